@@ -26,6 +26,7 @@ import { headerOf, overrunName } from './client-request.ts';
 import { type BrokerRequest, dropBody, Exchange } from './exchange.ts';
 import { freeMemory } from './free-memory.ts';
 import { largeBodyBytes } from './large-bodies.ts';
+import { failUnexpectedly } from './unexpected-error.ts';
 import { unpackZstd } from './zstd.ts';
 
 /** Largest piece that node reads from a connection at once. A larger body has a buffer of its own. */
@@ -182,7 +183,11 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     const packed = this.#packedBody;
     if (packed !== null) {
       this.#packedBody = null;
-      this.#unpack(packed);
+      try {
+        this.#unpack(packed);
+      } catch (error) {
+        this.#failHandler(error);
+      }
       return;
     }
     const piece = this.#waiting;
@@ -222,8 +227,22 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     this.#memory = noMemory;
   }
 
+  /** Continues with the result from the thread for large bodies. */
+  protected afterScan<Scanned>(scan: Promise<Scanned>, then: (scanned: Scanned) => void): void {
+    scan.then(then, (error: Error) => this.#failScan(error)).catch((error: unknown) => this.#failHandler(error));
+  }
+
+  /**
+   * A body arrives after the router has returned, so nothing above catches what its handler throws. The body's memory is left to the garbage
+   * collector, because the engine may already refer to it.
+   */
+  #failHandler(error: unknown): void {
+    this.#budget?.leave(this);
+    failUnexpectedly(this.services, this.request, this.response, error);
+  }
+
   /** Answers a request whose body was lost, because the thread for large bodies has failed. */
-  protected failScan(error: Error): void {
+  #failScan(error: Error): void {
     this.services.options.log({ level: 'error', text: `a large body could not be read: ${error.message}` });
     this.releaseBody();
     this.fail('retry', 'the body could not be read; nothing was done');
@@ -291,8 +310,12 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     if (!this.request.complete) this.#dropRest();
     const body = this.#received === this.#body.length ? this.#body : this.#body.subarray(0, this.#received);
     this.#body = emptyBody;
-    if (this.#coding === zstdCoding) this.#measureZstd(body);
-    else this.#makeRoomForParts(body);
+    try {
+      if (this.#coding === zstdCoding) this.#measureZstd(body);
+      else this.#makeRoomForParts(body);
+    } catch (error) {
+      this.#failHandler(error);
+    }
   }
 
   #makeRoomForParts(body: Uint8Array): void {
@@ -342,9 +365,8 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
       return;
     }
     const { engine, largeBodies } = this.services;
-    largeBodies.scan('zstd', body, engine.identity, bytes).then(
-      (scanned) => this.#unpacked(scanned.ok ? scanned.items : undefined),
-      (error: Error) => this.failScan(error),
+    this.afterScan(largeBodies.scan('zstd', body, engine.identity, bytes), (scanned) =>
+      this.#unpacked(scanned.ok ? scanned.items : undefined),
     );
   }
 

@@ -46,10 +46,7 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
     const identity = this.services.identityFor(this.caller);
     if (body.length < largeBodyBytes) this.#ack(scanAck(body, identity), body);
     else {
-      largeBodies.scan('ack', body, identity).then(
-        (scanned) => this.#ack(scanned),
-        (error: Error) => this.failScan(error),
-      );
+      this.afterScan(largeBodies.scan('ack', body, identity), (scanned) => this.#ack(scanned));
     }
   }
 

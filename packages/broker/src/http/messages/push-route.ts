@@ -68,13 +68,10 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       return;
     }
     const { engine, largeBodies } = this.services;
-    largeBodies.scan('push', body, engine.identity).then(
-      (scanned) => {
-        if (scanned.ok) this.keepMemory(scanned.items.bytes, scanned.items.slices, scanned.items.hashes);
-        this.#push(scanned);
-      },
-      (error: Error) => this.failScan(error),
-    );
+    this.afterScan(largeBodies.scan('push', body, engine.identity), (scanned) => {
+      if (scanned.ok) this.keepMemory(scanned.items.bytes, scanned.items.slices, scanned.items.hashes);
+      this.#push(scanned);
+    });
   }
 
   /** @param body missing = the thread that reads large bodies has taken it */

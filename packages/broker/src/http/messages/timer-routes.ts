@@ -57,10 +57,7 @@ class OperationsExchange extends TimerExchange {
       return;
     }
     const { engine, largeBodies } = this.services;
-    largeBodies.scan('timers', body, engine.identity).then(
-      (scanned) => this.#run(scanned),
-      (error: Error) => this.failScan(error),
-    );
+    this.afterScan(largeBodies.scan('timers', body, engine.identity), (scanned) => this.#run(scanned));
   }
 
   #run(scanned: ScannedTimers): void {

@@ -69,13 +69,10 @@ class TransactionExchange extends BodyExchange implements Reply<Committed | Roll
       this.#transact(scanTransaction(body, engine.identity));
       return;
     }
-    largeBodies.scan('transaction', body, engine.identity).then(
-      (scanned) => {
-        if (scanned.ok && scanned.items.request.push !== null) this.keepMemory(scanned.items.request.push.bytes);
-        this.#transact(scanned);
-      },
-      (error: Error) => this.failScan(error),
-    );
+    this.afterScan(largeBodies.scan('transaction', body, engine.identity), (scanned) => {
+      if (scanned.ok && scanned.items.request.push !== null) this.keepMemory(scanned.items.request.push.bytes);
+      this.#transact(scanned);
+    });
   }
 
   #transact(scanned: ScannedTransaction): void {

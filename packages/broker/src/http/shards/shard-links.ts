@@ -1,4 +1,5 @@
 /** The ways of one thread to the shards on all other threads. */
+import { shardOf } from '../../core/mod.ts';
 import type { ShardLink } from './shard-link.ts';
 
 export class ShardLinks {
@@ -15,6 +16,12 @@ export class ShardLinks {
   /** Number of all shards. */
   get count(): number {
     return this.others.length + 1;
+  }
+
+  /** The shard that a partition id from a client names, or `home` if the broker has no such shard. `home` then reports the id as unknown. */
+  shardOfId(id: number, home: number): number {
+    const shard = shardOf(id);
+    return id >= 0 && shard < this.count ? shard : home;
   }
 
   /** @param shard another one than that of this thread */

@@ -259,13 +259,10 @@ class CycleExchange extends BodyExchange implements Reply<CycleOutcome> {
       this.#run(scanCycleBody(body, engine.identity));
       return;
     }
-    largeBodies.scan('cycle', body, engine.identity).then(
-      (scanned) => {
-        if (scanned.ok && scanned.items.push !== null) this.keepMemory(scanned.items.push.bytes);
-        this.#run(scanned);
-      },
-      (error: Error) => this.failScan(error),
-    );
+    this.afterScan(largeBodies.scan('cycle', body, engine.identity), (scanned) => {
+      if (scanned.ok && scanned.items.push !== null) this.keepMemory(scanned.items.push.bytes);
+      this.#run(scanned);
+    });
   }
 
   #run(scanned: ScannedCycle): void {

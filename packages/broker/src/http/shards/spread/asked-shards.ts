@@ -180,13 +180,12 @@ export class AskedShards {
 
   /** Replies with an outcome that several shards gave together. */
   answer<Outcome>(reply: Reply<Outcome>, outcome: Promise<Outcome>): void {
-    outcome.then(
-      (found) => {
+    outcome
+      .then((found) => {
         reply.encode(found);
         reply.send(null);
-      },
-      (error: Error) => reply.send(refusalOf(error, reply.caller.audit !== undefined)),
-    );
+      })
+      .catch((error: Error) => reply.send(refusalOf(error, reply.caller.audit !== undefined)));
   }
 }
 

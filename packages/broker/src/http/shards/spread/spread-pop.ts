@@ -222,7 +222,8 @@ export class SpreadPop extends Exchange {
   }
 
   #drop({ shard, leaseStamp }: Delivery): void {
-    if (leaseStamp > 0) void this.#spread.handBack(shard, leaseStamp);
+    // If this fails, the lease expires instead.
+    if (leaseStamp > 0) this.#spread.handBack(shard, leaseStamp).catch(() => undefined);
   }
 
   #finish(answer: ShardAnswer | null): void {

@@ -9,7 +9,6 @@ import {
   type PushOutcome,
   pushSlice,
   type Refusal,
-  shardOf,
   shardOfPartition,
 } from '../../../core/mod.ts';
 import type { Caller, Engine, Reply } from '../../../engine/mod.ts';
@@ -128,11 +127,7 @@ export class SpreadTraffic implements Traffic {
 
   #shardsOfAcks({ count, pids }: AckItems, { home }: SpreadTenant): Uint8Array {
     const shards = new Uint8Array(count);
-    // An id that names no shard of the broker is reported at home.
-    for (let i = 0; i < count; i++) {
-      const shard = pids[i] < 0 ? home : shardOf(pids[i]);
-      shards[i] = shard < this.#links.count ? shard : home;
-    }
+    for (let i = 0; i < count; i++) shards[i] = this.#links.shardOfId(pids[i], home);
     return shards;
   }
 
@@ -161,8 +156,8 @@ export class SpreadTraffic implements Traffic {
       shard === own
         ? asked((part) => askHere(items, { ...part, encode: (outcome) => part.encode(copy(outcome)) }), reply.caller)
         : askOther(this.#links.to(shard), items);
-    Promise.all(portions.map(ask)).then(
-      (outcomes) => {
+    Promise.all(portions.map(ask))
+      .then((outcomes) => {
         const refusal = outcomes.find(isRefused);
         if (refusal !== undefined) {
           // A shard may decide a request after a deletion that came later, because it had to read from the disk first.
@@ -174,9 +169,8 @@ export class SpreadTraffic implements Traffic {
         const parts = portions.map(({ places }, i) => ({ places, outcome: outcomes[i] as Outcome }));
         reply.encode(portions.length === 1 ? parts[0].outcome : join(parts));
         reply.send(null);
-      },
-      (error: Error) => reply.send({ ok: false, code: 'outcome_unknown', message: error.message }),
-    );
+      })
+      .catch((error: Error) => reply.send({ ok: false, code: 'outcome_unknown', message: error.message }));
   }
 
   /** The identity with which the acks of a tenant are read. */

@@ -1,6 +1,6 @@
 /** A transaction of a tenant with spread queues: one shard does all of it, or nothing is done. */
 import { isBinaryTransaction, type ScannedTransaction, unpackedTransactionBytes } from '../../../codec/mod.ts';
-import { anyShard, pushSlice, type Refusal, shardOf } from '../../../core/mod.ts';
+import { anyShard, pushSlice, type Refusal } from '../../../core/mod.ts';
 import type { BodyBudget } from '../../exchange/body-budget.ts';
 import { BodyExchange } from '../../exchange/body-exchange.ts';
 import { largeBodyBytes } from '../../exchange/large-bodies.ts';
@@ -46,9 +46,8 @@ export class SpreadTransaction extends BodyExchange {
       return;
     }
     // The thread takes the memory of what it gets.
-    largeBodies.scan('transaction', new Uint8Array(body), identity).then(
-      (scanned) => this.#pass(body, scanned),
-      (error: Error) => this.failScan(error),
+    this.afterScan(largeBodies.scan('transaction', new Uint8Array(body), identity), (scanned) =>
+      this.#pass(body, scanned),
     );
   }
 
@@ -70,11 +69,11 @@ export class SpreadTransaction extends BodyExchange {
   }
 
   #shardsOf({ items: { request } }: ScannedTransaction & { readonly ok: true }): Set<number> {
-    const { tenant } = this.#spread;
+    const { parts, tenant } = this.#spread;
     const shards = new Set<number>();
     if (request.kv.length + request.timers.length > 0) shards.add(tenant.home);
     for (const { items } of request.acks) {
-      for (const pid of items.pids.subarray(0, items.count)) shards.add(pid < 0 ? tenant.home : shardOf(pid));
+      for (const pid of items.pids.subarray(0, items.count)) shards.add(parts.links.shardOfId(pid, tenant.home));
     }
     for (const { queue, partition } of request.positions) shards.add(this.#spread.shardOfLane(queue, partition));
     const { push } = request;
