@@ -6,8 +6,8 @@ const lookMs = 10_000;
 const silentMs = 3000;
 /** One that is further behind would need longer to take over. */
 const behindEntriesMax = 1000;
-/** Time for which a broker gets nothing that has not taken over what it was to get. */
-const avoidedMs = 600_000;
+/** A broker that misses a hand-over gets no shard for a while, twice as long after each further miss: the first may be just a pause of its process. */
+const backoffMs = { first: 5000, max: 600_000 } as const;
 
 export interface BalanceOptions {
   /** All shards, in the order of their numbers. */
@@ -60,6 +60,8 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
 /** Looks regularly, until the returned function is called. */
 export function keepBalance({ views, log }: BalanceOptions): () => void {
   const avoided = new Set<string>();
+  /** Consecutive missed hand-overs, by URL. */
+  const misses = new Map<string, number>();
   let isMoving = false;
   const look = async (): Promise<void> => {
     const move = isMoving ? null : findMove(views, avoided);
@@ -72,8 +74,14 @@ export function keepBalance({ views, log }: BalanceOptions): () => void {
       (error: Error) => error.message,
     );
     isMoving = false;
-    if (taken === to.node) return;
-    log('warn', `${to.node} has not taken over shard ${shard} (${taken}), and gets no other one for a while`);
+    if (taken === to.node) {
+      misses.delete(to.url);
+      return;
+    }
+    const missed = misses.get(to.url) ?? 0;
+    misses.set(to.url, missed + 1);
+    const avoidedMs = Math.min(backoffMs.first * 2 ** missed, backoffMs.max);
+    log('warn', `${to.node} has not taken over shard ${shard} (${taken}), and gets no shard for ${avoidedMs / 1000} s`);
     avoided.add(to.url);
     setTimeout(() => avoided.delete(to.url), avoidedMs).unref();
   };

@@ -4,8 +4,22 @@ import type { KnownNode, NodeFacts } from './engine/mod.ts';
 /** A broker of which nothing is heard for so long is forgotten. */
 const forgottenMs = 3_600_000;
 
+/** One run of a broker's process. */
+type NodeRun = Pick<NodeFacts, 'url' | 'startedAt'>;
+
 export class ClusterNodes {
   readonly #heard = new Map<string, { readonly facts: NodeFacts; readonly atMs: number }>();
+  /** `startedAt` of removed brokers, by URL. */
+  readonly #removed = new Map<string, number | undefined>();
+
+  /** Marks a broker as removed until it restarts. */
+  remove({ url, startedAt }: NodeRun): void {
+    this.#removed.set(url, startedAt);
+  }
+
+  isRemoved({ url, startedAt }: NodeRun): boolean {
+    return this.#removed.has(url) && this.#removed.get(url) === startedAt;
+  }
 
   hear(facts: NodeFacts, heardMs = 0): void {
     this.#heard.set(facts.url, { facts, atMs: performance.now() - heardMs });

@@ -28,7 +28,10 @@ import { callerFor, type Shard } from './runtime/mod.ts';
 import type { NodeDisk } from './system/node-disk.ts';
 import { version } from './version.ts';
 
-/** Time for which a broker that has handed over lets the others go first. */
+/** The same in all threads of the process. */
+const startedAt = performance.timeOrigin;
+
+/** Longest time for which a broker that has handed over lets the others go first. */
 const restMs = 5000;
 /** Time in which another broker must have taken over. */
 const takeOverMs = 10_000;
@@ -73,12 +76,10 @@ export class ClusterSide implements ClusterView {
   readonly #nodes = new ClusterNodes();
   readonly #shards: number;
   readonly #listeners = new Set<() => void>();
-  /** URLs of brokers that are to take over from no other one. */
-  readonly #removed = new Set<string>();
   /** Tenants by name, as they were when somebody asked for them last. */
   readonly #tenants = new Map<string, Caller>();
-  /** This broker claims nothing until then, by the monotonic clock. */
-  #restsUntilMs = 0;
+  /** After handing over in `epoch`, this broker claims nothing until another one has, or until `untilMs` on the monotonic clock. */
+  #rest = { epoch: 0, untilMs: 0 };
   #shard: Shard | null = null;
   #tokens: TokenExchange | null = null;
   readonly #leaving = new AbortController();
@@ -109,7 +110,7 @@ export class ClusterSide implements ClusterView {
         snapshotLogBytes: config.snapshotLogBytes,
       },
       copyFolder: (url, member) => this.#copyFolder(url, member, config.clusterToken),
-      mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && performance.now() >= this.#restsUntilMs,
+      mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
     });
     this.member.onOwnership = () => this.#changed();
   }
@@ -193,7 +194,11 @@ export class ClusterSide implements ClusterView {
   }
 
   get #mayDecide(): boolean {
-    return !this.#removed.has(this.self.url);
+    return !this.#nodes.isRemoved({ url: this.self.url, startedAt });
+  }
+
+  get #isResting(): boolean {
+    return this.member.epoch <= this.#rest.epoch && performance.now() < this.#rest.untilMs;
   }
 
   /**
@@ -262,7 +267,9 @@ export class ClusterSide implements ClusterView {
 
   /** URLs of brokers that are to take over from no other one. */
   get removed(): readonly string[] {
-    return [...this.#removed];
+    return this.nodes()
+      .filter((node) => this.#nodes.isRemoved(node))
+      .map(({ url }) => url);
   }
 
   /** The shard has begun to decide, or has stopped. */
@@ -291,6 +298,7 @@ export class ClusterSide implements ClusterView {
       ...this.self,
       version,
       uptimeSeconds: Math.round(process.uptime()),
+      startedAt,
       epoch,
       applied: store === null ? 0 : store.log.nextSequence - 1,
       synced: store?.log.storedSequence ?? 0,
@@ -317,16 +325,21 @@ export class ClusterSide implements ClusterView {
   learn({ nodes, removed }: ClusterReport): void {
     for (const { heardMs, ...facts } of nodes) this.#hear(facts, heardMs);
     this.member.hearOwner(nodes[0]);
-    if (!removed.includes(this.self.url) || !this.#mayDecide) return;
-    this.#removed.add(this.self.url);
+    // The report may still describe the previous run of this broker.
+    const own = nodes.find((node) => node.url === this.self.url && node.startedAt === startedAt);
+    if (own === undefined || !removed.includes(own.url) || !this.#mayDecide) return;
+    this.#nodes.remove(own);
     this.#parts.log('info', 'this broker was removed: it takes over from no other one until it is started again');
   }
 
   async handOver(to: string): Promise<HandedOver> {
     const startedMs = performance.now();
-    this.#restsUntilMs = startedMs + restMs;
+    this.#rest = { epoch: this.member.epoch, untilMs: startedMs + restMs };
     this.member.successor = to;
-    const [{ node, atMs }] = await Promise.all([this.#nextOwner(), this.#shard?.handOver()]);
+    const [{ node, atMs }] = await Promise.all([this.#nextOwner(), this.#shard?.handOver()]).finally(() => {
+      // A later shutdown must not make the others wait for this successor.
+      this.member.successor = '';
+    });
     return { from: this.self.node, to: node, tookMs: Math.round(atMs - startedMs) };
   }
 
@@ -341,9 +354,10 @@ export class ClusterSide implements ClusterView {
       const look = (): void => {
         const { owner, self } = this;
         hasStopped ||= !this.#isServing;
-        // It may still read of the time in which this broker decided.
+        // It may still read of the time in which this broker decided, or of leaders before it.
         const isOther = owner !== null && (this.#isServing || owner.url !== self.url);
-        if (!hasStopped || !isOther) return;
+        const isEarlier = this.member.isFollowing && this.member.epoch <= this.#rest.epoch;
+        if (!hasStopped || !isOther || isEarlier) return;
         end();
         resolve({ node: owner.node, atMs: performance.now() });
       };
@@ -355,8 +369,8 @@ export class ClusterSide implements ClusterView {
     });
   }
 
-  async remove({ url }: KnownNode): Promise<void> {
-    this.#removed.add(url);
-    if (url === this.self.url && this.decidesHere) await this.handOver('');
+  async remove(node: KnownNode): Promise<void> {
+    this.#nodes.remove(node);
+    if (node.url === this.self.url && this.decidesHere) await this.handOver('');
   }
 }

@@ -1,7 +1,8 @@
 /** Which shard a broker hands over, so that all brokers of a cluster have about as many. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findMove } from '../src/balance.ts';
+import { setImmediate } from 'node:timers/promises';
+import { findMove, keepBalance } from '../src/balance.ts';
 import type { ClusterView, KnownNode } from '../src/engine/mod.ts';
 
 const nodeAt = (node: string): { readonly node: string; readonly url: string } => ({ node, url: `http://${node}` });
@@ -60,4 +61,19 @@ describe('a broker that decides for several shards', () => {
     }
     assert.equal(findMove(seenByA(['a', 'a', 'a'], [healthy('b')]), new Set(['http://b'])), null);
   });
+});
+
+it('retries a missed hand-over with exponential backoff, which a success resets', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setInterval', 'setTimeout'] });
+  const views = seenByA(['a', 'a'], [healthy('b')]);
+  const attempts: number[] = [];
+  let second = 0;
+  views[1].handOver = async () => ({ from: 'a', to: attempts.push(second) === 6 ? 'b' : 'a', tookMs: 0 });
+  const stop = keepBalance({ views, log: () => undefined });
+  while (++second <= 250) {
+    mock.timers.tick(1000);
+    await setImmediate();
+  }
+  stop();
+  assert.deepEqual(attempts.slice(0, 8), [10, 20, 40, 70, 120, 210, 220, 230]);
 });

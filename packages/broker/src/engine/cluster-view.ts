@@ -14,6 +14,8 @@ export interface ClusterNode {
 export interface NodeFacts extends ClusterNode {
   readonly version: string;
   readonly uptimeSeconds: number;
+  /** Start time of its process, which tells one run from the next. Earlier releases do not send it. */
+  readonly startedAt?: number;
   /** Number of the newest claim that it knows: it rises whenever a broker takes over. */
   readonly epoch: number;
   /** Newest log entry in its state, and on its disk. */

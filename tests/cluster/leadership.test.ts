@@ -1,0 +1,36 @@
+/** Which broker may lead after a hand-over or a removal. */
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import type { ClusterMemberRow } from '@lanemq/protocol';
+import type { BrokerProcess } from '../e2e/broker-process.ts';
+import { eventually } from '../e2e/clock.ts';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+
+describe('leadership', { skip: withoutNats }, () => {
+  let cluster: BrokerCluster;
+
+  before(async () => {
+    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args: ['--cluster-lease-ms', '30000'] });
+  });
+  after(() => cluster.dispose());
+
+  it('is open again to a removed follower after its restart', async () => {
+    const leader = await cluster.owner();
+    const follower = cluster.brokers.find((broker) => broker !== leader) as BrokerProcess;
+    const name = `b${cluster.brokers.indexOf(follower) + 1}`;
+    const mayLead = async (): Promise<boolean | undefined> => {
+      const { body } = await follower.operator.request<{ members: ClusterMemberRow[] }>('GET', '/api/v1/raft/members');
+      return body.members.find(({ nodeId }) => nodeId === name)?.mayLead;
+    };
+    await cluster.ready();
+    await cluster.command('remove', name, '--url', leader.url);
+    await eventually(async () => (await mayLead()) === false, 60_000, 'the follower learns of its removal');
+    await follower.restart();
+    // A healthy follower has received the leader's list of removed brokers.
+    await cluster.ready();
+    assert.equal(await mayLead(), true);
+    await leader.stop();
+    assert.equal(await cluster.owner([follower]), follower);
+  });
+});
