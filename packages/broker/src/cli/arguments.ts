@@ -2,6 +2,7 @@
 
 import { parseArgs } from 'node:util';
 import { closestName } from '@lanemq/protocol';
+import { redactCredentials } from '../config/mod.ts';
 import { type ExitCode, exitCode, type Terminal } from './terminal.ts';
 
 /** What a flag or an operand names on the broker: the shell completes it. */
@@ -74,7 +75,7 @@ export function readFlags(
       const facts = operands[Math.min(place++, operands.length - 1)];
       const earlier = facts === undefined ? undefined : values.get(facts.name);
       if (facts === undefined || (earlier !== undefined && facts.repeats !== true)) {
-        errors.push(`unexpected argument ${token.value}`);
+        errors.push(`unexpected argument ${redactCredentials(token.value)}`);
       } else values.set(facts.name, earlier === undefined ? token.value : `${earlier}\n${token.value}`);
     }
   }

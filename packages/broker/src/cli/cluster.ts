@@ -1,7 +1,7 @@
 /** `lanemq cluster …`: begins a cluster, shows its brokers, and moves the work from one to another. */
 
 import type { ClusterMemberRow } from '@lanemq/protocol';
-import { optionTable, sizeText } from '../config/mod.ts';
+import { optionTable, refusalText, sizeText } from '../config/mod.ts';
 import type { CreatedCluster, createCluster } from '../create-cluster.ts';
 import { type FlagFacts, flagsHelp, type OperandFacts, operandsText, readFlags, usage } from './arguments.ts';
 import { callCommand } from './call.ts';
@@ -52,7 +52,7 @@ const createFlags: readonly FlagFacts[] = [
 function addressesOf(given: Given, flag: string, pattern: RegExp, example: string): readonly string[] {
   const texts = (given.text(flag) ?? '').split(',').filter((text) => text !== '');
   if (texts.every((text) => pattern.test(text))) return texts;
-  throw new UsageError(`${flag} is ${JSON.stringify(given.text(flag))}, but must be addresses such as ${example}`);
+  throw new UsageError(refusalText(flag, texts.join(','), `addresses such as ${example}`));
 }
 
 async function create({ args, environment, terminal, tools }: Invocation): Promise<ExitCode> {
@@ -67,7 +67,7 @@ async function create({ args, environment, terminal, tools }: Invocation): Promi
     replicas: given.number('--replicas', 1, 5) ?? replicasDefault,
     shards: given.number('--shards', 1, optionTable.shards.max) ?? null,
     dataFolder: given.text('--data') ?? null,
-    monitors: addressesOf(given, '--monitor', /^https?:\/\/[^\s/]+\/?$/i, 'http://n1:8222'),
+    monitors: addressesOf(given, '--monitor', /^https?:\/\/[^\s/@]+\/?$/i, 'http://n1:8222'),
   };
   const { bytesMax, isNew, streams }: CreatedCluster = await tools.createCluster(order, (text) => terminal.err(text));
   if (order.monitors.length === 0)

@@ -2,5 +2,6 @@
 export { isLoopback } from './loopback.ts';
 export { type BrokerConfig, type LogLevel, type LogLine, type OptionName, optionTable } from './option-table.ts';
 export { type Environment, type ParsedConfig, parseConfig, secretVariables } from './parse.ts';
+export { redactCredentials } from './redact.ts';
 export { optionsHelp, optionsMarkdown } from './tables.ts';
-export { sizeText } from './values.ts';
+export { refusalText, sizeText } from './values.ts';

@@ -6,10 +6,11 @@
  * together, not one per start.
  */
 
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { closestName } from '@lanemq/protocol';
 import { isLoopback } from './loopback.ts';
 import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } from './option-table.ts';
+import { redactCredentials } from './redact.ts';
 import { type GivenValue, parseValue } from './values.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -38,7 +39,7 @@ function readFlags(args: readonly string[], errors: string[]): Map<OptionName, G
   for (let i = 0; i < args.length; i++) {
     const arg = args[i];
     if (!arg.startsWith('-')) {
-      errors.push(`unexpected argument ${JSON.stringify(arg)}`);
+      errors.push(`unexpected argument ${JSON.stringify(redactCredentials(arg))}`);
       continue;
     }
     const equals = arg.indexOf('=');
@@ -65,7 +66,7 @@ function readFlags(args: readonly string[], errors: string[]): Map<OptionName, G
 }
 
 /** True for options whose flag names a file that holds the value. */
-function isInFile({ kind }: OptionFacts): boolean {
+export function isInFile({ kind }: OptionFacts): boolean {
   return kind === 'key' || kind === 'content';
 }
 
@@ -84,7 +85,7 @@ function ownName(facts: OptionFacts, text: string): string {
 }
 
 /** The name of the variable that names a file, for options whose value is in one. */
-function fileVariable({ variable }: OptionFacts): string {
+export function fileVariable({ variable }: OptionFacts): string {
   return `${variable}_FILE`;
 }
 
@@ -105,6 +106,27 @@ function readFromFile(
     errors.push(`${source} must name a file that can be read (${(error as NodeJS.ErrnoException).code})`);
     return undefined;
   }
+}
+
+/** The start of a path. Random base64 can begin with a slash too, so a match is only worth a warning. */
+const pathLike = /^(\.{1,2}|~|\/[a-z]{3,})\//;
+
+/** Reads a secret from its variable. A path given there by mistake would become a secret that anyone can guess. */
+function readSecretVariable(
+  facts: OptionFacts,
+  environment: Environment,
+  errors: string[],
+  warnings: string[],
+): Given | undefined {
+  const given = readVariable(facts, environment);
+  if (given === undefined) return undefined;
+  const advice = `but must hold the value itself: give a path in ${fileVariable(facts)} or with ${facts.flag}`;
+  if (existsSync(given.text.trim())) {
+    errors.push(`${given.source} names an existing file, ${advice}`);
+    return undefined;
+  }
+  if (pathLike.test(given.text)) warnings.push(`${given.source} looks like a path, ${advice}`);
+  return given;
 }
 
 /** Names of all variables that may hold a secret. */
@@ -146,6 +168,8 @@ function crossCheck(config: BrokerConfig, errors: string[]): void {
   const { jwtKeySetUrl } = config;
   if (jwtKeySetUrl !== '' && !(/^https?:/i.test(jwtKeySetUrl) && URL.canParse(jwtKeySetUrl))) {
     errors.push(`${optionTable.jwtKeySetUrl.flag} must be an address that begins with https:// or http://`);
+  } else if (/^https?:\/\/[^/?#]*@/i.test(jwtKeySetUrl)) {
+    errors.push(`${optionTable.jwtKeySetUrl.flag} must not contain a user name or password`);
   }
   if (config.traceUrl !== '' && !/^https?:\/\/\S*\{traceId\}\S*$/i.test(config.traceUrl)) {
     errors.push(
@@ -203,14 +227,16 @@ function tokenWarnings({ auth, jwtSecret, jwtPublicKey, jwtKeySetUrl }: BrokerCo
  */
 export function parseConfig(args: readonly string[], environment: Environment): ParsedConfig {
   const errors: string[] = [];
+  const warnings = mistypedVariables(environment);
   const flags = readFlags(args, errors);
   const values: Record<string, GivenValue | null> = {};
   const sources: string[] = [];
   for (const [name, facts] of optionRows) {
     values[name] = facts.default;
     const flag = flags.get(name);
-    const given =
-      (isInFile(facts) ? readFromFile(facts, flag, environment, errors) : flag) ?? readVariable(facts, environment);
+    const given = isInFile(facts)
+      ? (readFromFile(facts, flag, environment, errors) ?? readSecretVariable(facts, environment, errors, warnings))
+      : (flag ?? readVariable(facts, environment));
     if (given === undefined) continue;
     const parsed = parseValue(facts, given.source, given.text);
     if (!parsed.ok) {
@@ -218,11 +244,13 @@ export function parseConfig(args: readonly string[], environment: Environment): 
       continue;
     }
     values[name] = parsed.value;
-    sources.push(isInFile(facts) ? `${name} from ${given.source}` : `${name} ${given.text} from ${given.source}`);
+    const isHidden = isInFile(facts) || name === 'clusterCredentials';
+    const shown = given.text.includes('://') ? redactCredentials(given.text) : given.text;
+    sources.push(isHidden ? `${name} from ${given.source}` : `${name} ${shown} from ${given.source}`);
   }
   // The parser of each row made the value, so the values have the types of the table.
   const config = Object.freeze(values) as BrokerConfig;
   if (errors.length === 0) crossCheck(config, errors);
   if (errors.length > 0) return { ok: false, errors };
-  return { ok: true, config, sources, warnings: [...mistypedVariables(environment), ...tokenWarnings(config)] };
+  return { ok: true, config, sources, warnings: [...warnings, ...tokenWarnings(config)] };
 }

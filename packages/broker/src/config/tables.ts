@@ -1,7 +1,7 @@
 /** The option table as text: the help of `serve`, and docs/options.md. */
 
 import type { OptionFacts } from './option-table.ts';
-import { optionRows } from './parse.ts';
+import { fileVariable, isInFile, optionRows } from './parse.ts';
 import { boundsText, defaultText } from './values.ts';
 
 function wrap(text: string, width: number): string[] {
@@ -19,10 +19,15 @@ function wrap(text: string, width: number): string[] {
   return lines;
 }
 
+function variablesText(facts: OptionFacts, format: (name: string) => string): string {
+  const names = [facts.variable, ...(facts.alias === undefined ? [] : [facts.alias])].map(format).join(', ');
+  return isInFile(facts) ? `${format(fileVariable(facts))} (the path), or ${names} (the value itself)` : names;
+}
+
 function helpEntry(facts: OptionFacts): string {
-  const variables = [facts.variable, ...(facts.alias === undefined ? [] : [facts.alias])].join(', ');
+  const variables = variablesText(facts, String);
   const lines = [
-    `  ${facts.flag} <${facts.kind}>`,
+    `  ${facts.flag} <${isInFile(facts) ? 'file' : facts.kind}>`,
     ...wrap(facts.meaning, 84).map((line) => `      ${line}`),
     `      ${boundsText(facts)}; default ${defaultText(facts)}; ${variables}`,
   ];
@@ -42,7 +47,7 @@ function code(text: string): string {
 export function optionsMarkdown(): string {
   const lines = ['| Option | Variable | Values | Default | Meaning |', '|---|---|---|---|---|'];
   for (const [, facts] of optionRows) {
-    const variables = code(facts.variable) + (facts.alias === undefined ? '' : `, ${code(facts.alias)}`);
+    const variables = variablesText(facts, code);
     lines.push(
       `| ${code(facts.flag)} | ${variables} | ${boundsText(facts)} | ${code(defaultText(facts))} | ${facts.meaning} |`,
     );

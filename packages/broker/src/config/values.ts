@@ -1,6 +1,7 @@
 /** Converts option values from and to text. */
 
 import type { OptionFacts } from './option-table.ts';
+import { redactCredentials } from './redact.ts';
 
 export type GivenValue = number | string | readonly string[] | Uint8Array;
 
@@ -20,7 +21,14 @@ function accept(value: GivenValue): ParsedValue {
 
 /** `source`: the flag or variable that gave the value. */
 function refuse(source: string, text: string, wanted: string): ParsedValue {
-  return { ok: false, message: `${source} is ${JSON.stringify(text)}, but must be ${wanted}` };
+  return { ok: false, message: refusalText(source, text, wanted) };
+}
+
+/** Explains why a value is invalid, without printing credentials that it may contain. */
+export function refusalText(source: string, text: string, wanted: string): string {
+  const isNatsLogin = text.includes('@') && (source === '--cluster' || source === 'LANEMQ_CLUSTER');
+  const hint = isNatsLogin ? '; put the credentials in a file and name it with --cluster-credentials' : '';
+  return `${source} is ${JSON.stringify(redactCredentials(text))}, but must be ${wanted}${hint}`;
 }
 
 function readInteger(text: string): number | undefined {

@@ -183,7 +183,11 @@ export class NatsLink {
 }
 
 async function readCredentials(path: string): Promise<Authenticator> {
-  const text = (await readFile(path, 'utf8')).trim();
+  const content = await readFile(path, 'utf8').catch(({ code }: NodeJS.ErrnoException) => {
+    // The path is left out: it may be the credentials themselves, given by mistake.
+    throw new Error(`--cluster-credentials must name a file that can be read (${code})`);
+  });
+  const text = content.trim();
   // The client wants a line behind the last one.
   if (text.includes('-----BEGIN')) return credsAuthenticator(new TextEncoder().encode(`${text}\n`));
   if (/^SU[A-Z2-7]{56}$/.test(text)) return nkeyAuthenticator(new TextEncoder().encode(text));

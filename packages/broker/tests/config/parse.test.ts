@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { closestName, limits } from '@lanemq/protocol';
 import type { BrokerConfig } from '../../src/config/mod.ts';
-import { optionsHelp, optionTable, parseConfig } from '../../src/config/mod.ts';
+import { optionsHelp, optionTable, parseConfig, secretVariables } from '../../src/config/mod.ts';
 
 function accepted(args: readonly string[], environment: Readonly<Record<string, string>> = {}): BrokerConfig {
   const parsed = parseConfig(args, environment);
@@ -19,6 +19,23 @@ function refused(args: readonly string[], environment: Readonly<Record<string, s
   assert.ok(!parsed.ok, 'it was accepted');
   return parsed.errors;
 }
+
+describe('a path in the variable of a secret', () => {
+  for (const variable of secretVariables) {
+    it(`is refused in ${variable}, and the error names the documented _FILE variable`, () => {
+      const [error] = refused([], { [variable]: `${process.execPath}\n` });
+      const [, named] = /names an existing file.* (LANEMQ_\w+_FILE) /.exec(error) ?? assert.fail(error);
+      assert.ok(optionsHelp().includes(`${named} (the path)`));
+      assert.ok(!error.includes(process.execPath));
+    });
+  }
+
+  it('gets a warning when the file is missing', () => {
+    const parsed = parseConfig(['--auth', 'tokens'], { LANEMQ_JWT_SECRET: '/run/secrets/volume-that-is-not-mounted' });
+    assert.ok(parsed.ok);
+    assert.match(parsed.warnings.join(), /^LANEMQ_JWT_SECRET looks like a path/);
+  });
+});
 
 describe('the configuration of a broker', () => {
   it('is the defaults of the table when nothing is given, and frozen', () => {
