@@ -15,6 +15,7 @@ const entryPoints: readonly string[] = [
   'benchmarks/main.ts',
   'tests/browser/foreign-page.ts',
   'tests/browser/page.ts',
+  'tests/prerequisites.ts',
   'tests/releases/write-folder.ts',
 ];
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { fixedSeeds } from './fixed-seeds.ts';
+import { firstSeeds } from './fixed-seeds.ts';
 import { runWorld } from './world.ts';
 import { drawWorld } from './world-options.ts';
 
@@ -12,7 +12,7 @@ import { drawWorld } from './world-options.ts';
 const twiceEvery = 3;
 
 describe('in every simulated world all promises are kept, and a second run ends alike', () => {
-  for (const seed of fixedSeeds) {
+  for (const seed of firstSeeds(8, 200)) {
     it(`seed ${seed}`, async () => {
       const options = drawWorld(seed);
       const first = await runWorld(options);

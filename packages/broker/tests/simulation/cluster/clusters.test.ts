@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { firstSeeds } from '../fixed-seeds.ts';
 import { drawCluster } from './cluster-options.ts';
 import { runCluster } from './cluster-world.ts';
 
-const seeds = Array.from({ length: 12 }, (_, i) => i + 1);
+const seeds = firstSeeds(4, 50);
 
 describe('in every simulated cluster all promises are kept', () => {
   for (const seed of seeds) {

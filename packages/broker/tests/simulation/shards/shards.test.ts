@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { firstSeeds } from '../fixed-seeds.ts';
 import { drawShards } from './shards-options.ts';
 import { runShards } from './shards-world.ts';
 
-const seeds = Array.from({ length: 9 }, (_, i) => i + 1);
+const seeds = firstSeeds(4, 50);
 /** Each seed that is divisible by this is run twice. */
 const twiceEvery = 4;
 

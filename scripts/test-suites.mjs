@@ -1,0 +1,83 @@
+/** Which test files each suite runs. Files are named by the start of their source path. */
+import { readdirSync } from 'node:fs';
+
+/** @typedef {{ file: string, shards?: string }} Job */
+
+/** Files that need more than Node (NATS, Chromium, Python, OpenSSL, a registry) or take long. All others are quick. */
+const extended = [
+  'tests/cluster/',
+  'tests/install/',
+  'tests/dashboard/',
+  'tests/conformance/',
+  'tests/crash/',
+  'tests/hostile/',
+  'tests/e2e/browser',
+  'tests/e2e/contract-on-shards',
+  'tests/e2e/foreign-pages',
+  'tests/e2e/listening-threads',
+  'tests/e2e/live-page',
+  'tests/e2e/packages',
+  'tests/e2e/scenarios-',
+  'tests/e2e/shards',
+  'tests/e2e/spread-',
+  'tests/e2e/tenants-on-shards',
+  'tests/e2e/tls',
+  'packages/broker/tests/simulation/planted-bugs',
+  'packages/broker/tests/simulation/cluster/cluster-bugs',
+  'packages/broker/tests/simulation/shards/shards-bugs',
+];
+
+/** Exceptions to `extended`. */
+const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
+
+/** Files that the extended suite runs a second time, on brokers with three shards. */
+const alsoOnShards = ['tests/e2e/', 'tests/crash/kill', 'tests/crash/transaction'];
+
+/** Tests that are not run with several shards, by the beginning of their paths, and why. */
+const oneShardFiles = {
+  'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
+  'cluster/guides': 'runs commands as they are printed, for a cluster with one shard',
+  'cluster/shards': 'says itself how many shards there are, and which tenant is in which',
+  'crash/backup': 'harms files of the log in the folder of a backup',
+  'crash/damage': 'harms files of the log in the data folder',
+  'crash/full-disk': 'measures the disk that one log needs',
+  'crash/lost-folder': 'gives the log another folder, which holds less than was written',
+  'crash/snapshots': 'harms snapshots in the data folder',
+  'install/': 'tests the package, not the broker',
+  'e2e/listening-threads': 'says itself how many shards there are, and which tenant is in which',
+  'e2e/shards-on-threads': 'says itself how many shards there are, and which tenant is in which',
+  'e2e/spread-changes': 'says itself how many shards there are, and which tenant is in which',
+  'e2e/spread-pages': 'expects no tenant beside the default one',
+  'e2e/spread-queues': 'also has a broker with one shard, and deletes tenants as an operator',
+  'e2e/tenants': 'has requests of the default tenant beside those of others; tenants-on-shards.test.ts repeats it',
+};
+
+/** @type {(file: string, prefixes: string[]) => boolean} */
+const matches = (file, prefixes) => prefixes.some((prefix) => file.startsWith(prefix));
+
+/** @type {(file: string) => boolean} */
+const runsOnShards = (file) =>
+  file.startsWith('tests/') &&
+  !file.endsWith('-on-shards.test.ts') &&
+  !matches(file.slice('tests/'.length), Object.keys(oneShardFiles));
+
+/**
+ * Lists sources rather than compiled files, so that output left by a deleted test never runs.
+ * @param {string} suite quick, extended or full
+ * @param {string} [shards] runs every file that allows it with this many shards
+ * @returns {Job[]}
+ */
+export function jobsOf(suite, shards) {
+  const files = ['tests', 'packages/broker/tests'].flatMap((folder) =>
+    readdirSync(new URL(`../${folder}`, import.meta.url), { recursive: true })
+      .filter((name) => name.endsWith('.test.ts'))
+      .map((name) => `${folder}/${name}`)
+      .sort(),
+  );
+  const quick = files.filter((file) => !matches(file, extended) || matches(file, alwaysQuick));
+  const chosen = { quick, extended: files.filter((file) => !quick.includes(file)), full: files }[suite];
+  if (chosen === undefined) throw new Error(`unknown suite "${suite}": use quick, extended or full`);
+  if (shards !== undefined) return chosen.filter(runsOnShards).map((file) => ({ file, shards }));
+  const repeated = suite === 'quick' ? [] : files.filter((file) => matches(file, alsoOnShards) && runsOnShards(file));
+  return [...chosen.map((file) => ({ file })), ...repeated.map((file) => ({ file, shards: '3' }))];
+}
