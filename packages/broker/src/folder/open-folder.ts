@@ -67,8 +67,7 @@ export interface OpenedFolder extends Store {
 export async function openDataFolder(parts: DataFolderParts): Promise<OpenedFolder> {
   const { disk, scheduler, log } = parts;
   const plain = await createHasher(0, 0);
-  await removeUnfinishedSidecars(disk);
-  const soloLog = await SoloLog.open({ disk, checksum: plain, scheduler, options: parts.logOptions });
+  const soloLog = await SoloLog.openUnchanged({ disk, checksum: plain, scheduler, options: parts.logOptions });
   try {
     return await recover(parts, plain, soloLog);
   } catch (error) {
@@ -80,10 +79,6 @@ export async function openDataFolder(parts: DataFolderParts): Promise<OpenedFold
 
 async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog): Promise<OpenedFolder> {
   const { disk, scheduler, background, clock, log } = parts;
-  const { cut } = soloLog.recovery;
-  if (cut !== null) {
-    log('warn', `${cut.bytes} bytes of an unfinished write at log address ${cut.address} were dropped: ${cut.reason}`);
-  }
   if (soloLog.recovery.manifestIsDamaged) {
     log(
       'warn',
@@ -120,6 +115,8 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
   let replayed: Replayed;
   try {
     replayed = await replayLog(disk, plain, soloLog, index, start);
+    await removeUnfinishedSidecars(disk);
+    await finishRecovery(soloLog, log);
     await adoptPacked(disk, plain, soloLog, index, state, log);
   } catch (error) {
     await index.close();
@@ -196,6 +193,15 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
       await index.close();
     },
   };
+}
+
+/** Runs after the replay, so that a log which this broker does not understand is refused unchanged. */
+async function finishRecovery(soloLog: SoloLog, log: Say): Promise<void> {
+  const saved = await soloLog.finishRecovery();
+  const { cut } = soloLog.recovery;
+  if (cut === null) return;
+  const dropped = `${cut.bytes} bytes of an unfinished write at log address ${cut.address} were dropped: ${cut.reason}`;
+  log('warn', `${dropped}; ${saved === null ? 'the disk has no space for a copy' : `a copy is in ${saved}`}`);
 }
 
 function storedSegment({ base, end, pack }: SegmentRange, index: SegmentedIndex): StoredSegment {

@@ -127,6 +127,8 @@ export class SoloLog implements Log {
   #mark: LogMark;
   /** End of the log in its manifest; −1 when the log does not end there. */
   readonly #closedEnd: LogAddress;
+  /** The part of the recovery that changes files; null once it is done. */
+  #finishRecovery: RecoveredLog['finish'] | null;
   #busy = false;
   /** A sealed segment of which `onSegmentSealed` was not told yet. */
   #unreported: Segment | null = null;
@@ -149,6 +151,18 @@ export class SoloLog implements Log {
    * entries are missing or changed, and with errors of the disk.
    */
   static async open(parts: SoloLogParts): Promise<SoloLog> {
+    const log = await SoloLog.openUnchanged(parts);
+    try {
+      await log.finishRecovery();
+    } catch (error) {
+      await log.close().catch(() => undefined);
+      throw error;
+    }
+    return log;
+  }
+
+  /** As `open`, but an existing log stays as it is, and can only be read, until `finishRecovery`. */
+  static async openUnchanged(parts: SoloLogParts): Promise<SoloLog> {
     const options = logOptions(parts.options);
     const recovered = await recoverLog(parts.disk, parts.checksum, options);
     const directories = new Map<string, PackDirectory>();
@@ -174,6 +188,7 @@ export class SoloLog implements Log {
   ) {
     const { facts, segments } = recovered;
     this.recovery = facts;
+    this.#finishRecovery = recovered.finish;
     this.epoch = facts.lastEpoch + 1;
     this.#disk = parts.disk;
     this.#checksum = parts.checksum;
@@ -206,6 +221,13 @@ export class SoloLog implements Log {
       stampUs: facts.lastStampUs,
     };
     this.#closedEnd = facts.cleanlyClosed ? facts.tail : -1;
+  }
+
+  /** Cuts a torn write. Resolves with the path of its copy; null when nothing was cut, or the disk had no space for one. */
+  async finishRecovery(): Promise<string | null> {
+    const saved = (await this.#finishRecovery?.()) ?? null;
+    this.#finishRecovery = null;
+    return saved;
   }
 
   get nextSequence(): number {
@@ -442,7 +464,7 @@ export class SoloLog implements Log {
     await this.#idle();
     this.#closed = true;
     try {
-      if (this.#failure === null && this.#durable !== this.#closedEnd) {
+      if (this.#failure === null && this.#finishRecovery === null && this.#durable !== this.#closedEnd) {
         this.#disk.assertHeld();
         const facts = { sequence: this.#durableSequence, end: this.#durable };
         await writeLogManifest(this.#disk, this.#checksum, facts);
@@ -482,6 +504,7 @@ export class SoloLog implements Log {
 
   /** Makes the first segment, before any entry begins. */
   async #beginLog(): Promise<void> {
+    await this.finishRecovery();
     const segment = this.#newSegment(0);
     await this.#beginFile(segment);
     await this.#writer.publish();

@@ -5,7 +5,8 @@
  * entry. In a folder that a broker is writing to, the end of the log is the one at the moment of the read.
  */
 import type { Disk, LogAddress } from '../ports/mod.ts';
-import { EntryScanner, type EntryVisitor, type ScanEnd } from './segments/entry-scanner.ts';
+import { EntryScanner, type EntryVisitor, type ScanEnd, type ScanRange } from './segments/entry-scanner.ts';
+import { refuseLegacyLayout } from './segments/legacy-layout.ts';
 import type { Checksum } from './segments/log-checksum.ts';
 import { LogDamage } from './segments/log-damage.ts';
 import { walkRecords } from './segments/log-entry.ts';
@@ -77,6 +78,7 @@ export async function verifyLog(
   visit: EntryVisitor,
   options: ReadOptions = {},
 ): Promise<LogReport> {
+  await refuseLegacyLayout(disk, checksum);
   return new LogInspection(disk, checksum, visit, options).run();
 }
 
@@ -164,6 +166,8 @@ class LogInspection {
           this.#unfinishedBytes = tail.strayBytes;
           return;
         }
+        // A running broker may have finished the entry since the scan.
+        if (isLast && (await this.#scan(counts, this.#nextEntry(range, stop), file)).address > stop.address) return;
         this.#report(new LogDamage(segment.path, stop.address, stop.reason));
         const next = await findNextEntry(file, tailRange, this.#checksum, this.#options);
         if (next === null || next.address >= end) return;
@@ -175,6 +179,10 @@ class LogInspection {
     } finally {
       await file.close();
     }
+  }
+
+  #nextEntry(range: ScanRange, { address }: ScanEnd): ScanRange {
+    return { ...range, from: address, throughSequence: this.#scanner.sequence + 1 };
   }
 
   #beginSegment(segment: SegmentFile): void {

@@ -187,7 +187,7 @@ function isForLog(name: string): boolean {
 }
 
 /** True when the disk, or the quota of this user, is full. */
-function isOutOfRoom(error: unknown): boolean {
+export function isOutOfRoom(error: unknown): boolean {
   const { code } = error as { code?: unknown };
   return code === 'ENOSPC' || code === 'EDQUOT';
 }

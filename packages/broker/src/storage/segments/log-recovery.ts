@@ -4,15 +4,17 @@
  * Only the last segment can have an unfinished end after a crash, because a segment gets its name only after everything
  * before it was synced. Earlier segments are checked entry by entry when they are replayed.
  *
- * The end is treated in three steps before anything is served:
- * - bytes behind the last good entry are overwritten with zeros, unless they prove damage: see segment-tail.ts;
+ * `recoverLog` changes no file. Once the caller has accepted the log, `finish` treats the end in three steps:
+ * - a torn write (see segment-tail.ts) is saved beside the log, then overwritten with zeros;
  * - entries that may not have been synced are written again. A process that died leaves them only in the page cache,
  *   and after a failed sync the system may even consider them written; writing them again makes their pages dirty
  *   again;
  * - file and folder are synced, so that everything a reader sees from now on survives a power cut.
  */
 import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import { type CutBytes, cutTemporaryPath, saveCut } from './cut-file.ts';
 import { EntryScanner } from './entry-scanner.ts';
+import { refuseLegacyLayout } from './legacy-layout.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { type LogManifest, manifestTemporaryPath, noManifest, readLogManifest } from './log-manifest.ts';
@@ -23,7 +25,12 @@ import { listSegments, type SegmentFile, segmentsAmong } from './segment-list.ts
 import { judgeTail } from './segment-tail.ts';
 
 /** Unfinished files that a crash can leave. */
-const temporaryPaths: ReadonlySet<string> = new Set([spareSegmentPath, manifestTemporaryPath, packTemporaryPath]);
+const temporaryPaths: ReadonlySet<string> = new Set([
+  spareSegmentPath,
+  manifestTemporaryPath,
+  packTemporaryPath,
+  cutTemporaryPath,
+]);
 
 /** Result of the recovery. */
 export interface LogRecovery {
@@ -37,7 +44,7 @@ export interface LogRecovery {
   /** Address behind the last entry. */
   readonly tail: LogAddress;
   /** Bytes of an unfinished write that were removed behind the tail; null = none. */
-  readonly cut: { readonly address: LogAddress; readonly bytes: number; readonly reason: string } | null;
+  readonly cut: (CutBytes & { readonly reason: string }) | null;
   /** True when the manifest is damaged, so that it cannot prove the end of the log. */
   readonly manifestIsDamaged: boolean;
 }
@@ -46,14 +53,14 @@ export interface RecoveredLog {
   readonly facts: LogRecovery;
   /** All segments; the log continues in the last one. Empty: the log is new. */
   readonly segments: readonly SegmentFile[];
+  /** Makes the log safe to append to. Resolves with the path of the saved cut; null = no cut, or no space for it. */
+  finish(): Promise<string | null>;
 }
 
 export async function recoverLog(disk: Disk, checksum: Checksum, options: LogOptions): Promise<RecoveredLog> {
+  await refuseLegacyLayout(disk, checksum);
   await disk.makeFolder(segmentFolder);
   await disk.syncFolder('');
-  const names = await disk.list(segmentFolder);
-  const unfinished = names.map((name) => `${segmentFolder}/${name}`).filter((path) => temporaryPaths.has(path));
-  for (const path of [...unfinished, ...segmentsAmong(names).leftovers]) await disk.remove(path);
   const found = await readLogManifest(disk, checksum);
   const manifest = found ?? noManifest;
   const segments = await listSegments(disk, checksum, (damage) => {
@@ -64,27 +71,37 @@ export async function recoverLog(disk: Disk, checksum: Checksum, options: LogOpt
   if (segments.length === 0) {
     if (manifest.end > 0) throw endDamage(segmentFolder, 0, 'no segment is left', manifest);
     const end = { cleanlyClosed: true, lastSequence: 0, lastStampUs: 0, lastEpoch: 0, tail: 0, cut: null };
-    return { facts: { ...end, manifestIsDamaged }, segments };
+    return { facts: { ...end, manifestIsDamaged }, segments, finish: () => removeLeftovers(disk).then(() => null) };
   }
   const last = segments[segments.length - 1];
   if (last.pack !== null)
     throw new LogDamage(last.path, last.roomEnd, 'the log ends here, and its last segment is missing');
-  const file = await disk.open(last.path, 'write');
-  try {
-    const end = await recoverTail(file, last, manifest, checksum, options);
-    return { facts: { ...end, manifestIsDamaged }, segments };
-  } finally {
-    await file.close();
-  }
+  const file = await disk.open(last.path, 'read');
+  const end = await findEnd(file, last, manifest, checksum, options).finally(() => file.close());
+  return { facts: { ...end.facts, manifestIsDamaged }, segments, finish: () => secureEnd(disk, last, end, options) };
 }
 
-async function recoverTail(
+async function removeLeftovers(disk: Disk): Promise<void> {
+  const names = await disk.list(segmentFolder);
+  const unfinished = names.map((name) => `${segmentFolder}/${name}`).filter((path) => temporaryPaths.has(path));
+  const paths = [...unfinished, ...segmentsAmong(names).leftovers];
+  for (const path of paths) await disk.remove(path);
+  if (paths.length > 0) await disk.syncFolder(segmentFolder);
+}
+
+interface LogEnd {
+  readonly facts: Omit<LogRecovery, 'manifestIsDamaged'>;
+  /** Entries from this address on may not have been synced. */
+  readonly syncedThrough: LogAddress;
+}
+
+async function findEnd(
   file: DiskFile,
   segment: SegmentFile,
   manifest: LogManifest,
   checksum: Checksum,
   options: LogOptions,
-): Promise<Omit<LogRecovery, 'manifestIsDamaged'>> {
+): Promise<LogEnd> {
   const { base, path, fileBytes, roomEnd } = segment;
   const scanner = new EntryScanner(checksum, options);
   scanner.sequence = segment.firstSequence - 1;
@@ -92,31 +109,39 @@ async function recoverTail(
   const range = { base, path, from: base, end: roomEnd, throughSequence: Infinity };
   const { address: tail, reason } = await scanner.scan(file, range, () => undefined);
   const end = { base, from: tail, fileBytes };
-  const { proof, strayBytes } = await judgeTail(file, end, scanner, checksum, options);
-  if (proof !== null) {
-    throw new LogDamage(
-      path,
-      tail,
-      `${reason}, but entry ${proof.sequence} at address ${proof.address} says that everything below ` +
-        `${proof.syncedThrough} was on disk`,
-    );
-  }
+  const { proof, strayBytes, holdsEntry } = await judgeTail(file, end, scanner, checksum, options);
+  if (proof !== null) throw new LogDamage(path, tail, `${reason}, but ${proof}`);
   if (tail < manifest.end) throw endDamage(path, tail, reason, manifest);
-  await overwriteWithZeros(file, positionInSegment(base, tail), strayBytes, options.scanBytes);
   const entries = tail > base;
-  if (entries) {
-    const syncedThrough = Math.max(scanner.last.syncedThrough, manifest.end, base);
-    await writeAgain(file, { base, path, from: syncedThrough, end: tail }, options.scanBytes);
-  }
-  await file.sync();
-  return {
+  const position = positionInSegment(base, tail);
+  const facts = {
     cleanlyClosed: tail === manifest.end,
     lastSequence: scanner.sequence,
     lastStampUs: entries ? scanner.last.stampUs : 0,
     lastEpoch: scanner.epoch,
     tail,
-    cut: strayBytes === 0 ? null : { address: tail, bytes: strayBytes, reason: reason ?? '' },
+    cut: strayBytes === 0 ? null : { address: tail, position, bytes: strayBytes, holdsEntry, reason: reason ?? '' },
   };
+  return { facts, syncedThrough: Math.max(scanner.last.syncedThrough, manifest.end, base) };
+}
+
+async function secureEnd(
+  disk: Disk,
+  { base, path }: SegmentFile,
+  { facts: { cut, tail }, syncedThrough }: LogEnd,
+  { scanBytes }: LogOptions,
+): Promise<string | null> {
+  await removeLeftovers(disk);
+  const file = await disk.open(path, 'write');
+  try {
+    const saved = cut === null ? null : await saveCut(disk, file, cut, scanBytes);
+    if (cut !== null) await overwriteWithZeros(file, cut.position, cut.bytes, scanBytes);
+    await writeAgain(file, { base, path, from: syncedThrough, end: tail }, scanBytes);
+    await file.sync();
+    return saved;
+  } finally {
+    await file.close();
+  }
 }
 
 /** The damage of a log that ends before the entry with which it was closed. */
@@ -129,7 +154,7 @@ export function endDamage(path: string, tail: LogAddress, reason: string | null,
   );
 }
 
-/** Removes stray bytes. Their addresses and sequences would be rejected later too; zeros make that unnecessary. */
+/** Removes stray bytes. A later recovery could take them for damage. */
 async function overwriteWithZeros(file: DiskFile, from: number, length: number, chunkBytes: number): Promise<void> {
   const zeros = new Uint8Array(Math.min(length, chunkBytes));
   for (let done = 0; done < length; done += zeros.length) {

@@ -43,6 +43,15 @@ async function assertRecovers(disk: SimulatedDisk, lengths: readonly number[], c
   return log.recovery;
 }
 
+const filesOf = (disk: SimulatedDisk) => disk.paths().map((path) => [path, disk.contents(path)]);
+
+async function assertRefused(disk: SimulatedDisk, message: RegExp) {
+  disk.place('segments/spare.tmp', new Uint8Array(10));
+  const before = filesOf(disk);
+  await assert.rejects(openLog(disk, oneSegment), message);
+  assert.deepEqual(filesOf(disk), before, 'a refused log is left as it is');
+}
+
 test('a file cut at any byte of the last three entries loses just the entries that were cut', async () => {
   const lengths = [100, 30, 1, 61, 40];
   const { disk, appended, tail } = await killedLog(lengths);
@@ -65,11 +74,11 @@ test('a file cut at any byte of the last three entries loses just the entries th
   }
 });
 
-test('any change to the last entry of a crashed log is taken for an unfinished write', async () => {
+test('the last entry of a crashed log is taken for an unfinished write when it fails its checksum', async () => {
   const lengths = [100, 30, 25];
   const { disk, appended } = await killedLog(lengths);
   const last = appended[2];
-  for (let address = entryAddress(last); address < last.address + last.length; address++) {
+  for (let address = entryAddress(last) + 4; address < last.address + last.length; address++) {
     const copy = disk.copy();
     copy.flip(firstPath, positionOf(address), address % 8);
     const recovery = await assertRecovers(copy, lengths, 2);
@@ -147,10 +156,12 @@ test('an entry of a later format version is refused, not cut', async () => {
   hasher.checksum(bytes, at + 8, at + 40);
   view.setUint32(at + 4, hasher.low, true);
   disk.place(firstPath, bytes);
-  await assert.rejects(openLog(disk, oneSegment), /version 2 is not known/);
+  await assertRefused(disk, /version 2 is not known/);
+  disk.flip(firstPath, positionOf(appended[0].address + 20));
+  await assertRefused(disk, /fails its checksum, but entry format version 2 is not known/);
 });
 
-test('bytes of another history behind the tail are never taken for entries', async () => {
+test('an entry with a valid checksum that does not continue the log is refused, not cut', async () => {
   const lengths = [100, 30, 30, 30, 30, 30];
   const { disk, appended, tail } = await killedLog(lengths);
   const old = disk.contents(firstPath);
@@ -168,14 +179,49 @@ test('bytes of another history behind the tail are never taken for entries', asy
   stale.set(mixed);
   stale.set(old.subarray(mixed.length, positionOf(tail)), mixed.length);
   other.place(firstPath, stale);
-  const recovery = await assertRecovers(other, [100, 30, 30], 3);
-  assert.equal(recovery.cut?.bytes, positionOf(tail) - mixed.length);
-  assert.match(recovery.cut?.reason ?? '', /epoch 1 follows 2/);
+  await assertRefused(other, /epoch 1 follows 2, but the entry there has a valid checksum/);
   // These entries belong to another place in the same file.
   const moved = old.slice();
   moved.copyWithin(positionOf(tail), 64, positionOf(tail));
   disk.place(firstPath, moved);
-  await assertRecovers(disk, lengths, 6);
+  await assertRefused(disk, /written for address 0, but the entry there has a valid checksum/);
+  disk.place(firstPath, old);
+  disk.flip(firstPath, positionOf(entryAddress(appended[5])));
+  await assertRefused(disk, /bad magic.*valid checksum/);
+});
+
+test('cut bytes are saved beside the log, and a second cut at the same address keeps the first copy', async () => {
+  const { disk, appended, tail } = await killedLog([100, 1500]);
+  disk.flip(firstPath, positionOf(appended[1].address + 20));
+  const torn = disk.contents(firstPath);
+  for (const number of [1, 2]) {
+    disk.place(firstPath, torn);
+    await openLog(disk, oneSegment);
+    disk.crash();
+    const saved = disk.contents(`segments/00000000000000ac.${number}.cut`);
+    assert.deepEqual(saved, torn.slice(positionOf(0xac), positionOf(tail)));
+  }
+});
+
+test('on a full disk a fragment is cut without a copy, an intact entry never', async () => {
+  const disk = new SimulatedDisk();
+  const log = await openLog(disk, oneSegment);
+  const [first, second] = [100, 100].map((length) => append(log, length));
+  await durable(log, 2);
+  disk.kill();
+  const [fragment, reordered] = [second, first].map(({ address }) => {
+    const copy = disk.copy();
+    copy.flip(firstPath, positionOf(address + 20));
+    copy.setCapacity(copy.usedBytes());
+    return copy;
+  });
+  await assertRecovers(fragment, [100], 1);
+  assert.deepEqual(fragment.paths(), [firstPath]);
+  const before = filesOf(reordered);
+  await assert.rejects(openLog(reordered, oneSegment), /ENOSPC.*free 344 bytes/);
+  assert.deepEqual(filesOf(reordered), before);
+  reordered.setCapacity(reordered.usedBytes() + 344);
+  await assertRecovers(reordered, [], 0);
 });
 
 test('payload that looks like an entry proves nothing', async () => {
