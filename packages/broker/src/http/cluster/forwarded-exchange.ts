@@ -36,6 +36,8 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
   #cancelSent = notSent;
   /** Times that the request was sent. */
   #tries = 0;
+  /** True once a write was sent and its response was lost: no later error may claim that nothing was done. */
+  #mayHaveApplied = false;
   /** Time for which the request has waited for a broker that decides. */
   #heldMs = 0;
   /** When it began to wait; null = it does not. */
@@ -64,7 +66,17 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
 
   override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
     if (this.#end()) this.#cancelSent();
-    super.fail(code, message, retryAfterSeconds);
+    if (this.#mayHaveApplied && code !== 'outcome_unknown') this.#failUnknown(`the retry failed with ${code}`);
+    else super.fail(code, message, retryAfterSeconds);
+  }
+
+  #failUnknown(cause: string): void {
+    this.#forwarding.counters.unknown++;
+    this.fail('outcome_unknown', `the leader's response was lost (${cause}): the request may have taken effect or not`);
+  }
+
+  get #isWrite(): boolean {
+    return this.#route.method !== 'GET' && this.#route.access !== 'read-only';
   }
 
   /** False when the request was over already. */
@@ -109,7 +121,7 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
     const { options, counters, noLeaderText } = this.#forwarding;
     this.#sentTo = '';
     if (this.#heldMs >= options.holdMs) {
-      counters.unserved++;
+      if (!this.#mayHaveApplied) counters.unserved++;
       this.fail('no_leader', noLeaderText);
       return;
     }
@@ -143,8 +155,7 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
    * messages already, so its answer is waited for while the broker has time.
    */
   stop(): void {
-    const { method, access } = this.#route;
-    if (method !== 'GET' && access !== 'read-only') return;
+    if (this.#isWrite) return;
     if (this.#sentTo !== '' && !this.#isHarmlessTwice(null)) return;
     this.refuse({ ok: false, code: 'stopping', message: 'the broker is shutting down' });
   }
@@ -152,6 +163,7 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
   lost(error: Error, wasSent: boolean): void {
     this.#cancelSent = notSent;
     if (wasSent) {
+      this.#mayHaveApplied = this.#isWrite || !this.#isHarmlessTwice(null);
       const { options, running } = this.#forwarding;
       const tries = this.#tries;
       const judge = (forgetful: ReadonlySet<string> | null): void => {
@@ -165,11 +177,7 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
   #repeatOrFail({ message }: Error, isHarmless: boolean): void {
     const { counters } = this.#forwarding;
     if (!isHarmless) {
-      counters.unknown++;
-      this.fail(
-        'outcome_unknown',
-        `the broker that decides was lost before it answered (${message}): the request may have taken effect or not`,
-      );
+      this.#failUnknown(message);
       return;
     }
     counters.repeated++;
@@ -185,6 +193,8 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
       if (refusal === 'stranger') this.#tellStranger();
       counters.repeated++;
       this.#sendLater(againMs);
+    } else if (this.#mayHaveApplied && status >= 400) {
+      this.#failUnknown(`the retry failed with status ${status}`);
     } else if (this.#end()) {
       counters.answered++;
       // Other answers of the broker may have arrived in the same memory.

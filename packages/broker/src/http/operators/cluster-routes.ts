@@ -112,7 +112,7 @@ class HandOverExchange extends SmallBodyExchange {
       const handedOver = shard === 0 ? options.view.handOver(to) : sharedShards?.ask(shard, 'handOver', to);
       Promise.resolve(handedOver).then(
         (result) => this.answerValue(200, result as HandOverResult),
-        (error: Error) => this.fail('no_leader', error.message),
+        (error: Error) => this.fail('outcome_unknown', error.message),
       );
     });
   }
@@ -148,7 +148,7 @@ export function removeMember(call: Call): void {
           removed: name,
           leaderId: cluster.first.forwarding.owner?.node ?? null,
         } satisfies RemovedNode),
-      (error: Error) => exchange.fail('no_leader', error.message),
+      (error: Error) => exchange.fail('outcome_unknown', error.message),
     );
   });
 }
