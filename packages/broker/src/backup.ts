@@ -12,6 +12,7 @@ import { BackupError, type BackupManifest, manifestName, missingFiles, readManif
 import { createHasher, type Hasher } from './codec/mod.ts';
 import { optionTable } from './config/mod.ts';
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
+import { forkHistory } from './fork-history.ts';
 import type { Disk } from './ports/mod.ts';
 import { strangerAmong, verifyDataFolder } from './server.ts';
 import { holdsLog, listShards, shardLocation, shardsFolder } from './shard-folders.ts';
@@ -118,6 +119,7 @@ export async function restoreBackup(from: string, dataFolder: string, watcher: C
     ]);
     if (wrong.length > 0)
       throw new BackupError(`${source} cannot be restored, use another backup: ${wrong.join('; ')}`);
+    for (const shard of shards) await forkHistory(new NodeDisk(shardLocation(copy.location, shard)));
     return facts;
   });
 }

@@ -4,6 +4,7 @@ import { beginHistory, continueHistory } from './cluster/history.ts';
 import { writeMembership } from './cluster/membership.ts';
 import { createHasher, type Hasher } from './codec/mod.ts';
 import { StateReplay } from './folder/state-replay.ts';
+import { leaveCluster } from './fork-history.ts';
 import { countFrames, createStream, type LinkOptions, readSyncSetting, streamName } from './nats/mod.ts';
 import { listShards, refuseFewerShards, shardLocation } from './shard-folders.ts';
 import { verifyLog } from './storage/offline.ts';
@@ -47,7 +48,6 @@ export async function createCluster(order: ClusterOrder, log: (text: string) => 
   }
   const { dataFolder, shards } = order;
   const plain = await createHasher(0, 0);
-  if (dataFolder !== null) return continueFolder(order, dataFolder, plain, log);
   const numbers = Array.from({ length: shards ?? 1 }, (_, shard) => shard);
   const frames = await countFrames(
     linkOf(order, log),
@@ -55,6 +55,11 @@ export async function createCluster(order: ClusterOrder, log: (text: string) => 
   ).catch((error: Error) => {
     throw new NoStream(error.message);
   });
+  if (dataFolder !== null) {
+    // The replica of a lost cluster may lack its last entries. While that cluster exists, the command fails and changes nothing.
+    if (frames[0] === 0) await leaveCluster(resolve(dataFolder));
+    return continueFolder(order, dataFolder, plain, log);
+  }
   const missing = numbers.filter((shard) => frames[shard] === 0);
   const isNew = frames[0] === 0;
   // A cluster that lacks nothing is refused with the first stream.

@@ -15,6 +15,7 @@ import type { OpenedFolder } from './folder/open-folder.ts';
 import { FolderSeries } from './folder/series-file.ts';
 import { hashState } from './folder/snapshots.ts';
 import { StateReplay } from './folder/state-replay.ts';
+import { leaveCluster } from './fork-history.ts';
 import { FurtherShards, firstShardOf } from './further-shards.ts';
 import { buildHttpServer, servePages } from './http/mod.ts';
 import { type OpenSharedLog, openJetStream } from './open-shared-log.ts';
@@ -81,6 +82,11 @@ export async function startBroker(
   await refuseForeignFolder(disk);
   await refuseFewerShards(disk, config.shards);
   const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ level, text });
+  if (config.cluster.length === 0 && (await leaveCluster(location)))
+    say(
+      'warn',
+      `${location} belonged to a cluster and is served without --cluster: it can no longer rejoin that cluster`,
+    );
   const background = new WorkerBackground(disk, (text) => say('warn', text));
   const clock = new SystemClock();
   const scheduler = new SystemScheduler();

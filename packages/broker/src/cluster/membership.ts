@@ -24,6 +24,12 @@ export interface Membership {
   readonly mark: ReadMark;
   /** Who decided there; null = nobody yet. */
   readonly owner: Owner | null;
+  /** The last entry of the shared log at `mark`. Missing in files of earlier releases. */
+  readonly sequence?: number;
+  /** Fingerprint of the last leader's encryption key; '' = it had none. Missing in files of earlier releases. */
+  readonly key?: string;
+  /** True when the directory has continued outside the cluster, which it can then never rejoin. */
+  readonly isForked?: boolean;
 }
 
 /** Null = the folder belongs to no cluster. Rejects with errors of the disk, and when the file is damaged. */
@@ -40,8 +46,8 @@ export async function readMembership(disk: ReadableDisk): Promise<Membership | n
   const found = JSON.parse(new TextDecoder().decode(bytes.subarray(0, length))) as Membership & { version: number };
   if (found.version !== version)
     throw new Error(`${fileName} in ${disk.location} has version ${found.version}, which belongs to another release`);
-  const { history, member, genesis, mark, owner } = found;
-  return { history, member, genesis, mark, owner };
+  const { version: _, ...membership } = found;
+  return membership;
 }
 
 export async function writeMembership(disk: Disk, membership: Membership): Promise<void> {

@@ -306,6 +306,12 @@ export interface EphemeralRemovedRecord {
   readonly name: string;
 }
 
+/** The log continues without entries that clients may have seen. Counters skip the values that those may have handed out. */
+export interface ForkedRecord {
+  readonly nextKvVersion: number;
+  readonly nextPid: number;
+}
+
 /** Deletes the oldest appends of a partition. The reader reuses one mutable object. */
 export interface LogStartRecord {
   readonly pid: number;
@@ -353,6 +359,7 @@ export const recordType = {
   audit: json<AuditRecord>(42),
   ephemeralDeclared: json<EphemeralDeclaredRecord>(43),
   ephemeralRemoved: json<EphemeralRemovedRecord>(44),
+  forked: json<ForkedRecord>(45),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */

@@ -18,6 +18,7 @@ import type {
   DueChangedRecord,
   EphemeralDeclaredRecord,
   EphemeralRemovedRecord,
+  ForkedRecord,
   GenesisRecord,
   KvExpiredRecord,
   KvWrittenRecord,
@@ -199,6 +200,14 @@ export class BrokerState implements RecordHandlers {
     this.createdAtUs = record.createdAtUs;
     this.nextPid = firstNumber(record.shard) + 1;
     this.#seen(record.createdAtUs);
+  }
+
+  forked({ nextKvVersion, nextPid }: ForkedRecord): void {
+    assert(nextKvVersion > this.kv.nextVersion && nextPid >= this.nextPid, 'a fork moves counters forward');
+    this.kv.history.startAt(nextKvVersion);
+    this.nextPid = nextPid;
+    this.#mix(nextKvVersion);
+    this.#mix(nextPid);
   }
 
   queue(record: QueueRecord): void {
