@@ -8,7 +8,7 @@ export {
   pushHash,
   pushSlice,
 } from './decisions/commands.ts';
-export { type ConfigureCommand, decideConfigure, decideDeleteQueue } from './decisions/configure.ts';
+export { adoptGroups, type ConfigureCommand, decideConfigure, decideDeleteQueue } from './decisions/configure.ts';
 export {
   type Blocks,
   type BlockView,

@@ -1,5 +1,5 @@
 /** Engine calls about consumer groups. See engine.ts for how replies work. */
-import type { AfterReplay, PauseTerms, SeekTarget, SubscriptionMode } from '../core/mod.ts';
+import type { AfterReplay, PauseTerms, SeekTarget, SubscriptionMode, SubscriptionRecord } from '../core/mod.ts';
 import type { Reply } from './engine.ts';
 import type { GroupOnQueue } from './lane-engine.ts';
 
@@ -183,6 +183,9 @@ export interface GroupEngine {
   pause(request: PauseRequest, reply: Reply<PauseOutcome>): void;
   /** Makes a group known to a queue, as the pop of a partition does: another shard has a part of the queue, and knows the group. */
   introduce(place: GroupOnQueue, reply: Reply<object>): void;
+  /** The groups of a queue that is about to be spread, for `adopt` in the other shards. */
+  registrations(queue: string, reply: Reply<readonly SubscriptionRecord[]>): void;
+  adopt(queue: string, groups: readonly SubscriptionRecord[], reply: Reply<object>): void;
   /** Groups by queue, oldest queue first. */
   list(page: GroupPage, reply: RowsReply<ListedGroupRow, object>): void;
   /** Names of all groups in the list, in its order. */

@@ -1,5 +1,6 @@
 /** Decisions that create, configure and delete queues. */
 import { type QueueOptionName, type QueueOptions, queueOptionTable, readQueueOption } from '@lanemq/protocol';
+import type { SubscriptionRecord } from '../record-kinds.ts';
 import { defaultOptions, type Queue } from '../state/queue.ts';
 import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
@@ -69,6 +70,7 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
     if (isAsked || (value !== null && wasSet && options[name] === read.value)) setOptions.push(name);
     options[name] = read.value;
   }
+  const groups = isMadeAnew ? named.subscriptions.map((each) => each.record()) : [];
   if (isMadeAnew) journal.queueDeleted({ number: named.number });
   journal.queue({
     number: existing?.number ?? state.nextQueueNumber,
@@ -80,7 +82,27 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
     setOptions,
     createdAtUs: existing?.createdAtUs ?? nowUs,
   });
-  return findQueue(context, command.queue) as Queue;
+  const queue = findQueue(context, command.queue) as Queue;
+  adoptGroups(context, queue, groups);
+  return queue;
+}
+
+/** Gives an empty spread queue the groups that it had before it was spread. */
+export function adoptGroups(
+  { state, journal, nowUs }: DecisionContext,
+  queue: Queue,
+  groups: readonly SubscriptionRecord[],
+): void {
+  for (const record of groups) {
+    journal.subscription({
+      ...record,
+      number: queue.subscription(record.group)?.number ?? state.nextSubscriptionNumber,
+      queueNumber: queue.number,
+      // Timestamps from another shard can be slightly ahead, and the group must get the very next push.
+      sinceUs: record.mode === 'new' ? Math.min(record.sinceUs, nowUs) : record.sinceUs,
+      createdAtUs: Math.min(record.createdAtUs, nowUs),
+    });
+  }
 }
 
 /**

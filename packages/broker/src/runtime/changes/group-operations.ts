@@ -1,6 +1,7 @@
 /** Operations that change groups: seek, delete, start from a time, pause. Long ones run in slices. */
 import { limits } from '@lanemq/protocol';
 import {
+  adoptGroups,
   decideDeleteGroup,
   decidePauseGroup,
   decidePausePartition,
@@ -18,6 +19,7 @@ import {
   positionOf,
   Queue,
   type Refusal,
+  type SubscriptionRecord,
   streamGroupRefusal,
   tooManyRefusal,
 } from '../../core/mod.ts';
@@ -67,9 +69,25 @@ export class GroupOperations extends GroupReads implements GroupEngine {
     this.session.submit(new SimpleOperation(() => decidePause(this.session, request), reply));
   }
 
+  registrations(name: string, reply: Reply<readonly SubscriptionRecord[]>): void {
+    const read = () => findQueue(this.session.context, name)?.subscriptions.map((each) => each.record()) ?? [];
+    this.session.submit(new SimpleOperation(read, reply));
+  }
+
+  adopt(name: string, groups: readonly SubscriptionRecord[], reply: Reply<object>): void {
+    this.session.submit(new SimpleOperation(() => decideAdoption(this.session, name, groups), reply));
+  }
+
   introduce(place: GroupOnQueue, reply: Reply<object>): void {
     this.session.submit(new SimpleOperation(() => decideIntroduction(this.session, place), reply));
   }
+}
+
+function decideAdoption({ context }: Session, name: string, groups: readonly SubscriptionRecord[]): object | Refusal {
+  const queue = findQueue(context, name);
+  const refusal = tooManyRefusal(context.state.tenants, context.tenant, { groups: groups.length });
+  if (queue !== undefined && refusal === null) adoptGroups(context, queue, groups);
+  return refusal ?? {};
 }
 
 function decideIntroduction({ context }: Session, { queue: name, group }: GroupOnQueue): object | Refusal {

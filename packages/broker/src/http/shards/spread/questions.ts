@@ -3,7 +3,7 @@
  * To ask for something else, add a line here, and say in spread-engine.ts how the outcomes are joined.
  */
 import type { Times } from '../../../answers/mod.ts';
-import type { TraceCommand, TraceOutcome } from '../../../core/mod.ts';
+import type { SubscriptionRecord, TraceCommand, TraceOutcome } from '../../../core/mod.ts';
 import type {
   ActivityRequest,
   ActivityView,
@@ -155,6 +155,13 @@ export const questions = {
     reply: Reply<{ readonly changed: number }>,
   ) => groups.startFrom(group, sinceUs, reply),
   introduce: ({ groups }: Engine, place: GroupOnQueue, reply: Reply<object>) => groups.introduce(place, reply),
+  registrations: ({ groups }: Engine, queue: string, reply: Reply<readonly SubscriptionRecord[]>) =>
+    groups.registrations(queue, reply),
+  adopt: (
+    { groups }: Engine,
+    { queue, records }: { readonly queue: string; readonly records: readonly SubscriptionRecord[] },
+    reply: Reply<object>,
+  ) => groups.adopt(queue, records, reply),
   pause: ({ groups }: Engine, request: PauseRequest, reply: Reply<PauseOutcome>) => groups.pause(request, reply),
 
   why: ({ lanes }: Engine, request: WhyRequest, reply: Reply<WhyView | null>) => lanes.why(request, reply),

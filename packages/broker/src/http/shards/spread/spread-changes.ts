@@ -3,10 +3,11 @@
  * a queue is made there last, and deleted there first. Nobody may use it meanwhile.
  */
 import { type ErrorCode, errorTable } from '@lanemq/protocol';
-import type { Refusal } from '../../../core/mod.ts';
+import { type Refusal, tenantGone } from '../../../core/mod.ts';
 import { isObject, parseJson, SmallBodyExchange } from '../../exchange/small-body.ts';
 import { asksForSpread } from '../../operators/configure-body.ts';
 import { isRefused } from '../called.ts';
+import { AskedShards, refusalOf } from './asked-shards.ts';
 import { changing, changingRefusal } from './spread-queues.ts';
 import { settleQueue } from './spread-remains.ts';
 import { refused, type ShardAnswer, type SpreadRequest } from './spread-request.ts';
@@ -89,7 +90,26 @@ export class ConfigureEverywhere extends SpreadChange {
       if (answer.status === 0 || answer.status >= 400) return answer;
       if (this.spread.tenant.queues.get(queue) !== spread) return refused(changingRefusal(queue));
     }
-    return this.spread.ask(home, undefined, body).answer;
+    const refusal = spread === changing ? await this.#copyGroups(queue, others) : null;
+    return refusal === null ? this.spread.ask(home, undefined, body).answer : refused(refusal);
+  }
+
+  /**
+   * Copies the groups of consumers that started before the queue was configured. This precedes the change in the tenant's shard, so that after a
+   * crash the queue is either not spread or has its groups in every shard.
+   */
+  async #copyGroups(queue: string, others: readonly number[]): Promise<Refusal | null> {
+    const { parts, tenant } = this.spread;
+    const shards = new AskedShards(parts, tenant, { tenant: tenant.number }, this.services.times);
+    try {
+      const records = await shards.ask(tenant.home, 'registrations', queue);
+      if (records.length > 0) await shards.askAll(others, 'adopt', { queue, records });
+      return null;
+    } catch (error) {
+      const refusal = refusalOf(error as Error);
+      // A shard learns of a new tenant with its first request, so there are no groups yet.
+      return refusal.message === tenantGone.message ? null : refusal;
+    }
   }
 }
 
