@@ -1,5 +1,5 @@
 /**
- * Generates docs/access.md, docs/cli.md, docs/errors.md and docs/options.md from the tables in the code.
+ * Generates docs/reference/access.md, docs/reference/cli.md, docs/reference/errors.md and docs/reference/options.md from the tables in the code.
  *
  *   node scripts/generate-docs.mjs           writes the files
  *   node scripts/generate-docs.mjs --check   fails when a file differs from what would be written
@@ -44,7 +44,7 @@ ${table(['Code', 'Status', 'Send again?', 'Meaning'], rows)}
 - A body over the limit is answered 413 in plain text, and the connection is closed: the rest of it is not read.
 - A pop answers 400 as \`{"success":false,"error":…,"messages":[]}\`, without a code.
 - Replays and deletions of dead letters that find none (404), and replays whose push was refused (409), have no \`code\`:
-  \`result\` and \`reason\` say it ([dead letters](api.md#replaying-and-deleting-dead-letters)).
+  \`result\` and \`reason\` say it ([dead letters](http/README.md#replaying-and-deleting-dead-letters)).
 - \`name_too_long\` has status 400 where it is about a trace.
 - Under \`/queue/v1\` and \`/graph/v3\` the body is \`{"timestamp","status","error","message"}\`, where \`error\` is the phrase of the status
   ([queue/v1](queue-v1.md#conventions)). The client finds the code by the status; a 503 is \`outcome_unknown\` to it.
@@ -84,7 +84,7 @@ ${optionsMarkdown()}
 Set by \`POST /api/v1/configure\`; \`null\` is the default. \`maxQueueSize\` is a second name of \`maxSize\`. Unknown names
 are ignored; values out of bounds are refused, but for \`minPopWaitTime\`, which is clamped.
 \`setOptions\` in answers names those that a client set, also to their default: for some of the others
-[something else is in force](api.md#what-is-in-force) than the value shown.
+[something else is in force](http/README.md#what-is-in-force) than the value shown.
 
 ${table(['Option', 'Values', 'Default', 'Meaning'], queueRows)}
 
@@ -117,13 +117,13 @@ function accessPage() {
 
 # Who may call which route
 
-On a broker with \`--auth tokens\` ([guide](guides/tokens.md)). Each route asks for one of these:
+On a broker with \`--auth tokens\` ([guide](../operations/authentication.md)). Each route asks for one of these:
 
 ${table(['Access', 'Asks for', ...roles.map((role) => `\`${role}\``)], levels)}
 
 The roles are sets, not steps: \`write-only\` cannot read, and \`read-only\` cannot push. A token may have several roles.
 The metrics are open to everybody unless \`--public-paths\` leaves them out. If several rows match a request, the first one counts;
-\`*\` stands for a name, \`**\` for a name with slashes. Requests to a route with an action are in the [audit log](api.md#audit-log); the others read, or
+\`*\` stands for a name, \`**\` for a name with slashes. Requests to a route with an action are in the [audit log](http/README.md#audit-log); the others read, or
 are the daily work of producers and consumers.
 
 ${table(['Route', 'Access', 'Action'], rows)}
@@ -164,7 +164,7 @@ lanemq pop orders --group billing | tee message.json | my-handler && lanemq ack 
 \`\`\`
 
 - The order is always queue, lane; \`--group\` names the group.
-- **On a terminal** results are tables, **in a pipe** JSON lines with the names of the [API](api.md).
+- **On a terminal** results are tables, **in a pipe** JSON lines with the names of the [API](http/README.md).
 - **A command never waits for an answer that nobody can give**: without a terminal nothing is asked. What destroys needs
   \`--yes\`, and says with \`--dry-run\` how much it would be.
 - Times are ISO times, or lengths: \`2h\` is two hours ago, or in two hours where the future is meant. Units: \`ms\`, \`s\`, \`m\`, \`h\`, \`d\`.
@@ -200,10 +200,10 @@ ${commands.map(commandSection).join('\n\n')}
 }
 
 const pages = {
-  'docs/access.md': accessPage(),
-  'docs/cli.md': cliPage(),
-  'docs/errors.md': errorsPage(),
-  'docs/options.md': optionsPage(),
+  'docs/reference/access.md': accessPage(),
+  'docs/reference/cli.md': cliPage(),
+  'docs/reference/errors.md': errorsPage(),
+  'docs/reference/options.md': optionsPage(),
 };
 const root = new URL('../', import.meta.url);
 const isCheck = process.argv.includes('--check');

@@ -94,8 +94,8 @@ describe('the README', () => {
   });
 });
 
-describe('docs/queue-v1.md', () => {
-  const page = readFileSync(join(repositoryRoot, 'docs/queue-v1.md'), 'utf8');
+describe('docs/reference/queue-v1.md', () => {
+  const page = readFileSync(join(repositoryRoot, 'docs/reference/queue-v1.md'), 'utf8');
   const hasCurl = spawnSync('curl', ['--version']).status === 0;
 
   it('prints commands that work as they stand', { skip: hasCurl ? false : 'curl is not installed' }, async () => {
@@ -268,7 +268,7 @@ describe('the guides', () => {
     const showsProgram = (name: string) =>
       blocksOf(readFileSync(join(folder, name), 'utf8'), 'ts').some((block) => block.includes("'@lanemq/client'"));
     // The program of one page is a web server, which tests/e2e/live-page.test.ts runs with a browser.
-    const pages = readdirSync(folder).filter((name) => showsProgram(name) && name !== 'live-pages.md');
+    const pages = readdirSync(folder).filter((name) => showsProgram(name) && name !== 'ephemeral-queues.md');
     assert.deepEqual(
       pages.sort(),
       Object.keys(guides)

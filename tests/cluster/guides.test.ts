@@ -54,7 +54,7 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
 
   /** Runs the n-th block of commands of a guide. */
   async function runBlock(guide: string, index: number): Promise<string> {
-    const page = readFileSync(join(repositoryRoot, `docs/guides/${guide}.md`), 'utf8');
+    const page = readFileSync(join(repositoryRoot, `docs/operations/${guide}.md`), 'utf8');
     const blocks = [...page.matchAll(/^```sh\n([\s\S]*?)^```/gm)].map((match) => match[1] ?? '');
     let script = blocks[index] as string;
     for (const [i, letter] of letters.entries()) {
@@ -75,15 +75,15 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
   }
 
   it('upgrade it, one broker after the other', async () => {
-    const output = await runBlock('upgrade-a-cluster', 0);
+    const output = await runBlock('rolling-restart', 0);
     assert.equal(output.match(/"state":"leader"/g)?.length, 3, output);
     await assertServes();
   });
 
   it('choose who decides', async () => {
-    await runBlock('upgrade-a-cluster', 1);
+    await runBlock('rolling-restart', 1);
     assert.equal(await cluster.owner(), cluster.brokers[0]);
-    assert.match(await runBlock('upgrade-a-cluster', 1), /"from":"b1","to":"b1"/);
+    assert.match(await runBlock('rolling-restart', 1), /"from":"b1","to":"b1"/);
     assert.equal(await cluster.owner(), cluster.brokers[0]);
   });
 
@@ -91,12 +91,12 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
     const lost = cluster.brokers[2] as BrokerProcess;
     await lost.kill();
     await rm(lost.dataFolder, { recursive: true });
-    assert.match(await runBlock('replace-a-machine', 0), /"nodeId":"b3"/);
+    assert.match(await runBlock('replace-a-node', 0), /"nodeId":"b3"/);
     await assertServes();
   });
 
   it('switch a machine off', async () => {
-    await runBlock('replace-a-machine', 1);
+    await runBlock('replace-a-node', 1);
     assert.notEqual(await cluster.owner(cluster.brokers.slice(0, 2)), cluster.brokers[2]);
     await cluster.brokers[2]?.launch();
   });

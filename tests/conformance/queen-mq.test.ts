@@ -1,4 +1,4 @@
-/** The official Python client `queen-mq` 2.6.0, unchanged, against our broker. What it sends is in docs/conformance.md. */
+/** The official Python client `queen-mq` 2.6.0, unchanged, against our broker. What it sends is in docs/reference/compatibility.md. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * Reads the entries of a data folder directly from its segment files, by the layout in docs/formats.md and without code of
+ * Reads the entries of a data folder directly from its segment files, by the layout in docs/internals/formats.md and without code of
  * the broker. Tests learn from it which bytes hold which records, and what a broker must know to be on disk.
  */
 import { readdirSync, readFileSync } from 'node:fs';

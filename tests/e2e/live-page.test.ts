@@ -73,7 +73,7 @@ it('two people see each other, and the bars of both, also after the broker was k
 });
 
 it('the guide shows the program as it is', () => {
-  const guide = readFileSync(join(repositoryRoot, 'docs/guides/live-pages.md'), 'utf8');
+  const guide = readFileSync(join(repositoryRoot, 'docs/guides/ephemeral-queues.md'), 'utf8');
   const program = readFileSync(join(repositoryRoot, 'examples/live-page.ts'), 'utf8');
   assert.ok(guide.includes(`\`\`\`ts\n${program}\`\`\``));
 });

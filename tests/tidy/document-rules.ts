@@ -100,7 +100,7 @@ export const flagsExist: Rule = (tree) => {
     if (!path.endsWith('.md')) continue;
     for (const match of text.matchAll(/(?<![\w-])--[a-z][a-z0-9-]*/g)) {
       if (known.has(match[0])) continue;
-      const message = `no program here knows ${match[0]}: see docs/options.md for the options there are`;
+      const message = `no program here knows ${match[0]}: see docs/reference/options.md for the options there are`;
       findings.push({ path, line: lineAt(text, match.index), message });
     }
   }

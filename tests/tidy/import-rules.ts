@@ -14,7 +14,7 @@ interface Part {
 const pure = { packages: [], host: false } as const;
 
 /**
- * The table of allowed imports. All others are forbidden; a new line is a decision (docs/decisions). `broker` is the
+ * The table of allowed imports. All others are forbidden; a new line is a decision (docs/internals). `broker` is the
  * composition root: the files directly in packages/broker/src.
  */
 export const importTable: Readonly<Record<string, Part>> = {
@@ -121,7 +121,7 @@ export const importsKeepToTheTable: Rule = (tree) => {
       findings.push({
         path,
         line: 0,
-        message: `the folder ${part} is not in the import table: add a line to tests/tidy/import-rules.ts and to ARCHITECTURE.md, with its reason in docs/decisions`,
+        message: `the folder ${part} is not in the import table: add a line to tests/tidy/import-rules.ts and to ARCHITECTURE.md, with its reason in docs/internals`,
       });
       continue;
     }

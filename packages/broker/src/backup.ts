@@ -1,6 +1,6 @@
 /**
  * Backups: `backUp` copies a data folder, even while a broker writes to it, and `restoreBackup` makes a data folder from the
- * copy. The broker takes no part (docs/decisions/0025-backups-are-taken-beside-the-broker.md).
+ * copy. The broker takes no part (docs/internals/storage.md).
  *
  * Both fill a folder `unfinished` inside the target and move its content out once everything is there, checked and on disk.
  * A crash before that leaves nothing that looks like a backup or a data folder.

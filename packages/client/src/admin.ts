@@ -51,7 +51,7 @@ import { LaneError } from './errors.ts';
 import { deleteGroup, groupPath, type SeekTarget, seekGroup, startGroupFrom } from './groups.ts';
 import { Inventory } from './inventory.ts';
 
-/** An answer whose fields are described in docs/api.md. */
+/** An answer whose fields are described in docs/reference/http. */
 export type Figures = Readonly<Record<string, unknown>>;
 
 /**
@@ -144,7 +144,7 @@ export class Admin extends Inventory {
   }
 
   /**
-   * Messages of the last hour with payload and state, newest first; filters as in docs/api.md. Leases nothing.
+   * Messages of the last hour with payload and state, newest first; filters as in docs/reference/http. Leases nothing.
    *
    * @example
    * const { messages } = await client.admin.listMessages({ queue: 'orders', limit: 20 });
@@ -284,7 +284,7 @@ export class Admin extends Inventory {
   }
 
   /**
-   * Who changed or destroyed what in the client's tenant, newest first; filters as in docs/api.md.
+   * Who changed or destroyed what in the client's tenant, newest first; filters as in docs/reference/http.
    *
    * @example
    * const { entries } = await client.admin.getAuditLog({ action: 'queue.delete' });

@@ -26,7 +26,7 @@ import { LaneError } from './errors.ts';
 import { groupPath, type SeekTarget } from './groups.ts';
 import { textAt, textsIn } from './json-text.ts';
 
-/** Query parameters of a list route (docs/api.md); undefined ones are not sent. */
+/** Query parameters of a list route (docs/reference/http); undefined ones are not sent. */
 export type ListParameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
 /** Which lanes `rankLanes` returns, and in which order. */

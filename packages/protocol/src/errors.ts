@@ -8,7 +8,7 @@ export interface ErrorFacts {
 }
 
 /**
- * Every code the broker answers with. Statuses, client errors and docs/errors.md derive from this table.
+ * Every code the broker answers with. Statuses, client errors and docs/reference/errors.md derive from this table.
  * A code keeps its meaning for ever; a retired one is never used again.
  */
 export const errorTable = {

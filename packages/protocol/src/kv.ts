@@ -3,7 +3,7 @@
 /** Names of the operations on keys. */
 export type KvOperationName = 'get' | 'getMany' | 'getPrefix' | 'put' | 'putIfAbsent' | 'delete' | 'incr' | 'check';
 
-/** One operation on keys, as the body of a call has it. Which fields an operation takes stands in docs/api.md. */
+/** One operation on keys, as the body of a call has it. Which fields an operation takes stands in docs/reference/http. */
 export interface KvOperationBody {
   /** Name of the operation. */
   readonly op: KvOperationName;

@@ -4,7 +4,7 @@ import type { KvOperationBody } from './kv.ts';
 /** Names of the operations on locks. */
 export type LockOperationName = 'acquire' | 'renew' | 'release' | 'get';
 
-/** One operation on a lock, as the body of a call has it. Which fields an operation takes stands in docs/api.md. */
+/** One operation on a lock, as the body of a call has it. Which fields an operation takes stands in docs/reference/http. */
 export interface LockOperationBody {
   /** Name of the operation. */
   readonly op: LockOperationName;

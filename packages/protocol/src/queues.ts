@@ -36,7 +36,7 @@ export interface QueueConfiguration {
   /** All options of the queue. */
   readonly options: ShownOptions;
   /**
-   * Names of the options that a client set. Others may have another value in force: docs/api.md, "What is in force".
+   * Names of the options that a client set. Others may have another value in force: docs/reference/http/queues.md.
    */
   readonly setOptions?: readonly string[];
   /**
@@ -121,7 +121,7 @@ interface QueueFacts {
   /** All options of the queue. */
   readonly options: ShownOptions;
   /**
-   * Names of the options that a client set. Others may have another value in force: docs/api.md, "What is in force".
+   * Names of the options that a client set. Others may have another value in force: docs/reference/http/queues.md.
    */
   readonly setOptions?: readonly string[];
   /** When it was created: ISO time, microseconds. */

@@ -1,4 +1,4 @@
-/** A line in the table of commands. Help, completion and docs/cli.md are made from it. */
+/** A line in the table of commands. Help, completion and docs/reference/cli.md are made from it. */
 
 import type { Environment } from '../config/mod.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';

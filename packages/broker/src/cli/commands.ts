@@ -1,5 +1,5 @@
 /**
- * The table of commands. The list of `lanemq --help`, the help of each command, the completion of shells and docs/cli.md come
+ * The table of commands. The list of `lanemq --help`, the help of each command, the completion of shells and docs/reference/cli.md come
  * from it.
  */
 

@@ -1,4 +1,4 @@
-/** Writers and readers of the records of edge tables that are not JSON. Layouts in docs/formats.md. */
+/** Writers and readers of the records of edge tables that are not JSON. Layouts in docs/internals/formats.md. */
 import {
   type EdgeBound,
   type EdgeItems,

@@ -1,5 +1,5 @@
 /**
- * Layout of entries and records, shared by writers, readers and docs/formats.md. The numbers of the record kinds are in
+ * Layout of entries and records, shared by writers, readers and docs/internals/formats.md. The numbers of the record kinds are in
  * `recordType`, core/record-kinds.ts.
  *
  * All integers are little-endian. Every u64 is below 2^53 and so exact as a JavaScript number.

@@ -1,7 +1,7 @@
 /**
  * Writers and readers of records. `recordWriters` append to the draft of a log entry; `readRecords` passes each record
  * of an entry to its handler. Kinds and their numbers are in core/record-kinds.ts; this file has the layouts of those that
- * are not JSON, see also format.ts and docs/formats.md. An unknown type or version stops the process with a clear
+ * are not JSON, see also format.ts and docs/internals/formats.md. An unknown type or version stops the process with a clear
  * error: the effect of such a record cannot be guessed.
  */
 import {

@@ -1,6 +1,6 @@
 /**
  * Every option of a broker process: its flag, its environment variables, its unit, default, bounds and meaning. The
- * parser, `lanemq serve --help` and docs/options.md derive from this table; a new option needs only a new row, unless
+ * parser, `lanemq serve --help` and docs/reference/options.md derive from this table; a new option needs only a new row, unless
  * its value depends on another option (see `crossCheck` in parse.ts).
  */
 

@@ -1,4 +1,4 @@
-/** The option table as text: the help of `serve`, and docs/options.md. */
+/** The option table as text: the help of `serve`, and docs/reference/options.md. */
 
 import type { OptionFacts } from './option-table.ts';
 import { fileVariable, isInFile, optionRows } from './parse.ts';

@@ -327,7 +327,7 @@ export interface LogStartRecord {
 /**
  * All kinds of records with their numbers on disk; edge tables have their own list in edge-records.ts. A `json` kind
  * needs only its line here and its handler in broker-state.ts. Every other kind also has a layout in codec/record-bytes.ts, a
- * method in Journal, and one in RecordHandlers. How to add a kind: docs/guides/adding-a-record.md.
+ * method in Journal, and one in RecordHandlers. How to add a kind: docs/internals/adding-a-record.md.
  */
 export const recordType = {
   block: 1,

@@ -1,6 +1,6 @@
 /**
  * Snapshot files: `snapshots/<sequence, 16 hex digits>.snap`. A file is a container of named chunks of bytes, whose
- * contents belong to the state. docs/formats.md shows the layout.
+ * contents belong to the state. docs/internals/formats.md shows the layout.
  *
  *   header 64 bytes | chunk | chunk | … | trailer
  *

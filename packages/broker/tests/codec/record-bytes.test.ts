@@ -86,7 +86,7 @@ describe('records', () => {
 
 describe('documents about records', () => {
   it('list every kind with its number', () => {
-    const rows = [...textOf('docs/formats.md').matchAll(/^\| (\d+) \| `([\w.]+)` \|/gm)];
+    const rows = [...textOf('docs/internals/formats.md').matchAll(/^\| (\d+) \| `([\w.]+)` \|/gm)];
     assert.deepEqual(
       rows.map(([, number, kind]) => [Number(number), kind]),
       [...recordNames].sort(([a], [b]) => a - b),
@@ -94,7 +94,7 @@ describe('documents about records', () => {
   });
 
   it('show lines that stand in the source', () => {
-    const examples = [...textOf('docs/guides/adding-a-record.md').matchAll(/^```ts\n\/\/ (\S+)\n(.*?)^```/gms)];
+    const examples = [...textOf('docs/internals/adding-a-record.md').matchAll(/^```ts\n\/\/ (\S+)\n(.*?)^```/gms)];
     assert.equal(examples.length, 4);
     for (const [, path = '', example = ''] of examples) {
       const source = withoutSpace(textOf(`packages/broker/src/${path}`));

@@ -111,7 +111,7 @@ export const configure = callCommand({
   name: 'configure',
   topic: 'queues',
   summary: 'Show the options of a queue, or change some; makes the queue when there is none.',
-  details: 'docs/options.md describes the options. `NAME=` without a value resets one.',
+  details: 'docs/reference/options.md describes the options. `NAME=` without a value resets one.',
   operands: [queueOperand, { name: 'name=value', repeats: true, meaning: 'Options to change. Default: show them.' }],
   run: async ({ client, given, printer, terminal }) => {
     const queue = given.required('queue');

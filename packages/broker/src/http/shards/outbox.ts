@@ -17,7 +17,7 @@
  *   line      level and text of a line for the log, which is there before the answer to its request
  *
  * Headers are one text, their names and values separated by line feeds. Short bodies are texts with one character for each byte: a message
- * with many texts costs a third of one with buffers (docs/decisions/0079-tenants-live-on-threads.md). Long ones are buffers that change hands.
+ * with many texts costs a third of one with buffers (docs/internals/sharding.md). Long ones are buffers that change hands.
  */
 import type { MessagePort } from 'node:worker_threads';
 

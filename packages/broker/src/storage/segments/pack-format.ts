@@ -1,5 +1,5 @@
 /**
- * Packed segments: files that hold only the live data of a range of the log. docs/formats.md shows the layout.
+ * Packed segments: files that hold only the live data of a range of the log. docs/internals/formats.md shows the layout.
  *
  * All bytes keep their addresses. A directory in memory, with one row per chunk of at most 64 KiB, tells which chunk
  * holds an address; the chunk lists its runs of bytes. Bytes that were not live read as zeros.

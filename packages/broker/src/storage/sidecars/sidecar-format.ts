@@ -1,5 +1,5 @@
 /**
- * Sidecar files: `segments/<base, 16 hex digits>.idx`, one per sealed segment. The layout is drawn in docs/formats.md.
+ * Sidecar files: `segments/<base, 16 hex digits>.idx`, one per sealed segment. The layout is drawn in docs/internals/formats.md.
  *
  * A sidecar consists of pages of 4 KiB. Each page ends with its number and a checksum, which is compared before any
  * byte is used: a flipped bit is reported as an error and never gives a wrong answer. All data of a sidecar comes from
