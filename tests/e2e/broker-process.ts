@@ -7,23 +7,25 @@
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { BrokerClient } from './broker-client.ts';
+import type { ServeOrder } from './broker-host.ts';
 import { freezeProcess } from './frozen-process.ts';
+import type { ManualClock } from './manual-clock.ts';
 import { operatorHeaders, shardVariables } from './tested-shards.ts';
 import { scheme, transportArgs } from './transport.ts';
 
 /** Root of the repository, seen from the compiled tests in dist/tests/e2e. */
 export const repositoryRoot = fileURLToPath(new URL('../../../', import.meta.url));
 export const brokerMain = join(repositoryRoot, 'packages/broker/dist/src/cli/main.js');
+const hostMain = fileURLToPath(new URL('./broker-host.js', import.meta.url));
 
-const readyTimeoutMs = 60_000;
-const stopTimeoutMs = 15_000;
+const readyTimeoutMs = 120_000;
+const stopTimeoutMs = 120_000;
 const outputKeptChars = 20_000;
 /** Kernel clock ticks per second of /proc/PID/stat; 100 on every Linux that Node runs on. */
 const ticksPerSecond = 100;
@@ -49,6 +51,10 @@ export interface BrokerSettings {
   readonly nodeArgs?: readonly string[];
   /** `ulimit -n` of the process. */
   readonly openFilesMax?: number;
+  /** Default: real time. */
+  readonly clock?: ManualClock;
+  /** See `BrokerProcess.pooled`. */
+  readonly isPooled?: boolean;
 }
 
 export interface Exit {
@@ -64,6 +70,8 @@ interface Launched {
 }
 
 const running = new Set<ChildProcess>();
+/** Host processes whose broker has stopped, with their clocks. */
+const idleHosts = new Map<ChildProcess, ManualClock | undefined>();
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
@@ -72,11 +80,44 @@ process.once('SIGTERM', () => process.exit(1));
 
 /** Decides whether the test process stays alive while the child runs. */
 function setHeld(child: ChildProcess, isHeld: boolean): void {
-  const handles = [child, child.stdout as Socket | null, child.stderr as Socket | null];
+  const handles = [child, child.channel, child.stdout as Socket | null, child.stderr as Socket | null];
   for (const handle of handles) {
     if (isHeld) handle?.ref();
     else handle?.unref();
   }
+}
+
+/** Runs `lanemq serve` in a new process, or in an idle host. */
+function serve(settings: BrokerSettings, order: ServeOrder): ChildProcess {
+  const { clock, isPooled = false, nodeArgs = [], openFilesMax } = settings;
+  for (const [host, hostClock] of isPooled ? idleHosts : []) {
+    if (hostClock !== clock) continue;
+    idleHosts.delete(host);
+    setHeld(host, true);
+    host.send({ order });
+    return host;
+  }
+  const limited = openFilesMax === undefined ? [] : ['/bin/sh', '-c', `ulimit -n ${openFilesMax}; exec "$0" "$@"`];
+  const main = isPooled ? [hostMain] : [brokerMain, 'serve'];
+  const [command, ...args] = [
+    ...limited,
+    process.execPath,
+    ...nodeArgs,
+    ...(clock?.nodeArgs ?? []),
+    ...main,
+    ...order.args,
+  ];
+  const child = spawn(command, args, {
+    stdio: ['ignore', 'pipe', 'pipe', isPooled || clock !== undefined ? 'ipc' : 'ignore'],
+    env: { ...order.env, ...clock?.env },
+  });
+  clock?.attach(child);
+  running.add(child);
+  child.once('exit', () => {
+    running.delete(child);
+    if (idleHosts.delete(child)) throw new Error('a broker crashed its process after it had stopped');
+  });
+  return child;
 }
 
 export class BrokerProcess {
@@ -110,6 +151,14 @@ export class BrokerProcess {
     return broker;
   }
 
+  /**
+   * Like `start`, but reuses the process of a pooled broker that has stopped, which is several times cheaper. `kill` still
+   * ends the process. Not for tests of the executable, or of a process's memory.
+   */
+  static pooled(settings: Omit<BrokerSettings, 'nodeArgs' | 'openFilesMax'> = {}): Promise<BrokerProcess> {
+    return BrokerProcess.start({ ...settings, isPooled: true });
+  }
+
   /** Creates a broker without starting it. */
   static async prepare(settings: BrokerSettings = {}): Promise<BrokerProcess> {
     const folder = settings.dataFolder ?? (await mkdtemp(join(tmpdir(), 'lanemq-e2e-')));
@@ -119,6 +168,11 @@ export class BrokerProcess {
   /** Output of the broker over all its starts; only the last part when it is long. */
   get output(): string {
     return this.#output;
+  }
+
+  get clock(): ManualClock {
+    assert.ok(this.#settings.clock !== undefined, 'the broker was started without a manual clock');
+    return this.#settings.clock;
   }
 
   get isRunning(): boolean {
@@ -156,7 +210,7 @@ export class BrokerProcess {
   }
 
   /** Starts a process that is expected to refuse. Resolves with its exit and its output. */
-  async launchToExit(timeoutMs: number): Promise<Exit & { readonly output: string; readonly tookMs: number }> {
+  async launchToExit(timeoutMs = readyTimeoutMs): Promise<Exit & { readonly output: string; readonly tookMs: number }> {
     const startedAt = performance.now();
     const { child, exit, printed } = this.#spawn();
     const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
@@ -258,43 +312,43 @@ export class BrokerProcess {
 
   #spawn(): Launched {
     const settings = this.#settings;
-    const nodeArgs = [
-      ...(settings.nodeArgs ?? []),
-      brokerMain,
-      'serve',
-      '--port',
-      String(settings.port ?? 0),
-      '--data',
-      this.dataFolder,
-      ...transportArgs,
-      ...(settings.args ?? []),
-    ];
-    const options = {
-      stdio: ['ignore', 'pipe', 'pipe'] as ['ignore', 'pipe', 'pipe'],
+    const child = serve(settings, {
+      args: [
+        '--port',
+        String(settings.port ?? 0),
+        '--data',
+        this.dataFolder,
+        ...transportArgs,
+        ...(settings.args ?? []),
+      ],
       env: { ...process.env, NODE_OPTIONS: '', ...shardVariables, ...settings.env },
-    };
-    const child =
-      settings.openFilesMax === undefined
-        ? spawn(process.execPath, nodeArgs, options)
-        : spawn(
-            '/bin/sh',
-            ['-c', `ulimit -n ${settings.openFilesMax}; exec "$0" "$@"`, process.execPath, ...nodeArgs],
-            options,
-          );
-    running.add(child);
+    });
     let printed = '';
     const keep = (chunk: Buffer): void => {
       printed = (printed + chunk.toString('utf8')).slice(-outputKeptChars);
       this.#output = (this.#output + chunk.toString('utf8')).slice(-outputKeptChars);
     };
-    child.stdout.on('data', keep);
-    child.stderr.on('data', keep);
-    const exit = once(child, 'close').then(([code, signal]): Exit => {
-      running.delete(child);
-      if (this.#child === child && !this.#endExpected) {
-        process.stderr.write(`the broker ended by itself (${code ?? signal}):\n${this.#output}\n`);
-      }
-      return { code: code as number | null, signal: signal as NodeJS.Signals | null };
+    child.stdout?.on('data', keep);
+    child.stderr?.on('data', keep);
+    const exit = new Promise<Exit>((resolve, reject) => {
+      const onEnd = (code: number | null, signal: NodeJS.Signals | null): void => {
+        child.off('close', onEnd).off('message', onMessage).off('error', reject);
+        for (const stream of [child.stdout, child.stderr]) stream?.removeAllListeners('data');
+        if (this.#child === child && !this.#endExpected) {
+          process.stderr.write(`the broker ended by itself (${code ?? signal}):\n${this.#output}\n`);
+        }
+        resolve({ code, signal });
+      };
+      const onMessage = (message: unknown): void => {
+        if (message !== 'stopped') return;
+        // The last output arrives in the same round of the event loop.
+        setImmediate(() => {
+          onEnd(0, null);
+          setHeld(child, false);
+          idleHosts.set(child, settings.clock);
+        });
+      };
+      child.on('close', onEnd).on('message', onMessage).on('error', reject);
     });
     return { child, exit, printed: () => printed };
   }

@@ -38,3 +38,8 @@ export async function eventually(look: () => Promise<boolean>, timeoutMs: number
     await passed(20);
   }
 }
+
+/** Calls `look` until it gives true. The timeout only guards against a hang. */
+export function until(look: () => Promise<boolean>, what: string): Promise<void> {
+  return eventually(look, 120_000, what);
+}

@@ -11,7 +11,8 @@ import {
   type Message,
 } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const leaseGone = 'invalid or expired lease';
 const stale = /unresolvable.*committed.*stale/;
@@ -20,10 +21,10 @@ const dataOf = (messages: readonly Message[]): unknown[] => messages.map((messag
 const deliveredOf = (messages: readonly Message[]): unknown[] =>
   messages.map((message) => [message.data, message.deliveryAttempt]);
 
-describe('ack', { concurrency: 32 }, () => {
+describe('ack', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -198,7 +199,7 @@ describe('ack', { concurrency: 32 }, () => {
     const [result] = await ackByIndex(messages, { 1: 'completed' });
     assert.deepEqual([result.success, result.leaseReleased], [true, false]);
     assert.deepEqual(await broker.client.pop(queue), []);
-    const again = await broker.client.pop(queue, { waitMs: 5000 });
+    const again = await endsAfter(broker, 2000, broker.client.pop(queue, { waitMs: 5000 }));
     assert.deepEqual(deliveredOf(again), [['2', 2]]);
   });
 
@@ -341,13 +342,13 @@ describe('ack', { concurrency: 32 }, () => {
   // Worked example 7; checklist 13
   it('redelivers after an ended lease as attempt 2, never charging the budget', async () => {
     const { queue } = await leased(3, { retryLimit: 0 }, 1);
-    const second = await broker.client.pop(queue, { waitMs: 5000, leaseSeconds: 1 });
+    const second = await endsAfter(broker, 1000, broker.client.pop(queue, { waitMs: 5000, leaseSeconds: 1 }));
     assert.deepEqual(deliveredOf(second), [
       ['0', 2],
       ['1', 2],
       ['2', 2],
     ]);
-    const third = await broker.client.pop(queue, { waitMs: 5000, leaseSeconds: 1 });
+    const third = await endsAfter(broker, 1000, broker.client.pop(queue, { waitMs: 5000, leaseSeconds: 1 }));
     assert.equal(third[0].deliveryAttempt, 3);
     assert.deepEqual(await deadLettersOf(queue), []);
   });
@@ -369,7 +370,7 @@ describe('ack', { concurrency: 32 }, () => {
   // Contract 5.4: an expired lease still in the row does count
   it('charges a failure that names no lease after the lease ended', async () => {
     const { queue, messages } = await leased(2, { retryLimit: 0 }, 1);
-    await passed(1150);
+    await clock.advance(1150);
     const [result] = await broker.client.ackItems(null, [ackWithoutLease(messages[0], 'failed')]);
     assert.deepEqual([result.success, result.dlq, result.leaseReleased], [true, true, true]);
     assert.deepEqual(dataOf(await broker.client.pop(queue)), ['1']);
@@ -476,7 +477,7 @@ describe('ack', { concurrency: 32 }, () => {
     const messages = await broker.client.pop(queue, { leaseSeconds: 2 });
     const [first] = await broker.client.ackItems(null, [ackOf(messages[2])]);
     assert.deepEqual([first.success, first.leaseReleased], [true, false]);
-    const rest = await broker.client.pop(queue, { waitMs: 5000 });
+    const rest = await endsAfter(broker, 2000, broker.client.pop(queue, { waitMs: 5000 }));
     assert.deepEqual(dataOf(rest), ['x', 't']);
     // Now the second record is the lowest in the span.
     assert.deepEqual((await broker.client.ackItems(null, [ackOf(rest[1])]))[0].leaseReleased, true);
@@ -517,7 +518,7 @@ describe('ack', { concurrency: 32 }, () => {
   // Checklist 16; contract 5.3.2, 5.3.3
   it('refuses an ended lease without moving the cursor, and takes an ack that names none', async () => {
     const { queue, messages } = await leased(2, {}, 1);
-    await passed(1150);
+    await clock.advance(1150);
     const [refused] = await ackByIndex(messages, { 1: 'completed' });
     assert.deepEqual([refused.success, refused.error], [false, leaseGone]);
     assert.equal((await broker.client.queueDetail(queue)).partitions[0].stats.pending, 2);
@@ -591,7 +592,7 @@ describe('ack', { concurrency: 32 }, () => {
   // Contract 5.3: items are grouped by (partition, leaseId)
   it('settles the items under the live lease although others of the call name a dead one', async () => {
     const { queue, messages } = await leased(2, {}, 1);
-    const again = await broker.client.pop(queue, { waitMs: 5000 });
+    const again = await endsAfter(broker, 1000, broker.client.pop(queue, { waitMs: 5000 }));
     const results = await broker.client.ackItems(null, [ackOf(messages[0]), ackOf(again[0]), ackOf(messages[1])]);
     assert.deepEqual(
       results.map((result) => [result.success, result.error]),
@@ -712,18 +713,18 @@ describe('ack', { concurrency: 32 }, () => {
     const queue = freshName('q');
     for (const partition of ['a', 'b']) await broker.client.pushAll(queue, partition, [partition]);
     const messages = await broker.client.pop(queue, { partitions: 2, leaseSeconds: 2 });
-    const askedAt = Date.now();
+    const askedAt = clock.nowMs();
     const extended = await broker.client.extend(messages[0].leaseId, 20);
     assert.equal(extended.leaseId, messages[0].leaseId);
     assert.deepEqual([extended.success, extended.renewed], [true, 2]);
     assert.equal(extended.expiresAt, extended.newExpiresAt);
     assert.equal(extended.lease_expires_at, extended.newExpiresAt);
     const expiresAt = Date.parse(extended.newExpiresAt ?? '');
-    assert.ok(expiresAt >= askedAt + 19_900 && expiresAt <= Date.now() + 20_100);
+    assert.ok(expiresAt >= askedAt + 19_900 && expiresAt <= clock.nowMs() + 20_100);
 
     const shortened = await broker.client.extend(messages[0].leaseId, 1);
     assert.deepEqual([shortened.success, shortened.newExpiresAt], [true, extended.newExpiresAt]);
-    await passed(2200);
+    await clock.advance(2200);
     assert.deepEqual(await broker.client.pop(queue, { partitions: 2 }), []);
     assert.ok((await broker.client.ack(messages)).every((result) => result.success));
   });
@@ -740,18 +741,18 @@ describe('ack', { concurrency: 32 }, () => {
       { json: { seconds: 'many' } },
       { json: { seconds: null } },
     ]) {
-      const askedAt = Date.now();
+      const askedAt = clock.nowMs();
       const answer = await broker.client.request<ExtendBody>('POST', path, parts);
       assert.equal(answer.status, 200);
       const gained = Date.parse(answer.body.newExpiresAt ?? '') - askedAt;
-      assert.ok(gained > 59_000 && gained < 62_000, `${JSON.stringify(parts)} gained ${gained} ms`);
+      assert.ok(Math.abs(gained - 60_000) < 50, `${JSON.stringify(parts)} gained ${gained} ms`);
     }
     const { messages: other } = await leased(1, {}, 1);
     for (const seconds of [0, -5]) {
-      const askedAt = Date.now();
+      const askedAt = clock.nowMs();
       const { newExpiresAt } = await broker.client.extend(other[0].leaseId, seconds);
       const gained = Date.parse(newExpiresAt ?? '') - askedAt;
-      assert.ok(gained > 900 && gained <= 2000, `seconds ${seconds} gained ${gained} ms`);
+      assert.ok(Math.abs(gained - 1000) < 50, `seconds ${seconds} gained ${gained} ms`);
     }
   });
 
@@ -760,7 +761,7 @@ describe('ack', { concurrency: 32 }, () => {
     const { queue, messages } = await leased(1, {}, 1);
     const { messages: settled } = await leased(1);
     await broker.client.ack(settled);
-    await passed(1150);
+    await clock.advance(1150);
     for (const leaseId of [
       '01a0fcd6-2cdf-7000-a9bb-2f832df96c36',
       'nonsense',
@@ -779,9 +780,9 @@ describe('ack', { concurrency: 32 }, () => {
   // Contract 6: an extended lease really ends later, and wakes a waiter then
   it('redelivers at the extended expiry and not at the first', async () => {
     const { queue, messages } = await leased(1, {}, 1);
-    const askedAt = performance.now();
     await broker.client.extend(messages[0].leaseId, 2);
-    assert.deepEqual(deliveredOf(await broker.client.pop(queue, { waitMs: 10_000 })), [['0', 2]]);
-    assert.ok(performance.now() - askedAt >= 1990);
+    assert.deepEqual(deliveredOf(await endsAfter(broker, 2000, broker.client.pop(queue, { waitMs: 10_000 }))), [
+      ['0', 2],
+    ]);
   });
 });

@@ -2,7 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { eventually } from './clock.ts';
 
-const stopTimeoutMs = 15_000;
+const stopTimeoutMs = 120_000;
 
 /** Sends SIGSTOP. Resolves when all threads of the process are stopped; SIGCONT lets it go on. */
 export async function freezeProcess(pid: number): Promise<void> {

@@ -16,7 +16,7 @@ export const hostLines = Object.entries({ Host: 'localhost', ...tenantHeaders })
   .map(([name, value]) => `${name}: ${value}\r\n`)
   .join('');
 
-const answerTimeoutMs = 20_000;
+const answerTimeoutMs = 120_000;
 
 export class RawConnection {
   readonly socket: Socket;

@@ -58,7 +58,8 @@ function bootId(): string {
   }
 }
 
-const hostSources: ClockSources = {
+/** The default sources. End-to-end tests replace their methods to control the time of a broker process. */
+export const hostSources: ClockSources = {
   wallUs: () => Date.now() * 1000,
   monotonicUs: () => performance.now() * 1000,
   uptimeUs: () => uptime() * 1_000_000,
