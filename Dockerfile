@@ -3,7 +3,7 @@ FROM node:24-slim AS build
 WORKDIR /source
 COPY . .
 RUN npm ci --no-audit --no-fund
-RUN mkdir /packages && npm pack -w packages/protocol -w packages/client -w packages/broker --pack-destination /packages
+RUN mkdir /packages && npm pack --pack-destination /packages
 
 FROM node:24-slim
 WORKDIR /app

@@ -1,5 +1,5 @@
 /** The billing: start as many of these as you like. A customer's events are with one of them at a time, in order. */
-import { LaneClient } from '@lanemq/client';
+import { LaneClient } from 'lanemq/client';
 
 interface OrderEvent {
   readonly order: string;

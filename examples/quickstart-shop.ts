@@ -1,5 +1,5 @@
 /** The shop: tells what happens to an order, in the lane of its customer. */
-import { LaneClient } from '@lanemq/client';
+import { LaneClient } from 'lanemq/client';
 
 interface OrderEvent {
   readonly order: string;

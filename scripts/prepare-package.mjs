@@ -1,29 +1,87 @@
 /**
- * Makes a package ready for `npm pack`, which calls this in the folder of the package: builds everything, and gives libraries a
- * second build for programs in CommonJS.
+ * The lifecycle scripts of all packages; npm runs them in the directory of the package.
+ *
+ * The repository root is itself the package `lanemq`, because that is what npm installs from a git URL. Each package bundles
+ * the workspace packages that it depends on, so that no install asks a registry for one of them.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { execFileSync, execSync } from 'node:child_process';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
-const typescript = createRequire(import.meta.url).resolve('typescript/package.json');
-const compiler = join(dirname(typescript), 'bin/tsc');
+const root = dirname(dirname(fileURLToPath(import.meta.url)));
+const compiler = join(root, 'node_modules/typescript/bin/tsc');
+/** Output goes to stderr: the stdout of `npm pack` is the name of the tarball. */
+const inRoot = { cwd: root, stdio: ['ignore', 2, 2] };
+const { env } = process;
 
-/** Output goes to stderr: that of `npm pack` is the name of the file. */
-function run(...args) {
-  execFileSync(process.execPath, args, { cwd: root, stdio: ['ignore', 2, 2] });
+const node = (...args) => execFileSync(process.execPath, args, inRoot);
+const isWithin = (path, directory) => (realpathSync(path) + sep).startsWith(realpathSync(directory) + sep);
+
+function build() {
+  // The flags override those of the outer npm command, which are inherited through the environment.
+  if (!existsSync(compiler)) {
+    execSync(
+      'npm ci --global=false --location=project --dry-run=false --include=dev --include=optional --ignore-scripts --no-audit --no-fund',
+      inRoot,
+    );
+  }
+  node(compiler, '-b', 'packages/broker/src/cli');
+  node('packages/dashboard/build.mjs');
+  for (const library of ['packages/protocol', 'packages/client']) {
+    const output = join(root, library, 'dist/commonjs');
+    rmSync(output, { recursive: true, force: true });
+    node(compiler, '-p', `${library}/src/tsconfig.commonjs.json`);
+    writeFileSync(join(output, 'package.json'), '{"type":"commonjs"}\n');
+  }
 }
 
-run(compiler, '-b');
-// Brokers read the pages when they start: those of a build that is there are not replaced under them.
-if (!existsSync(join(root, 'packages/broker/dist/dashboard/index.html'))) run('packages/dashboard/build.mjs');
-const project = join(process.cwd(), 'src/tsconfig.commonjs.json');
-if (existsSync(project)) {
-  const folder = join(process.cwd(), 'dist/commonjs');
-  rmSync(folder, { recursive: true, force: true });
-  run(compiler, '-p', project);
-  writeFileSync(join(folder, 'package.json'), '{"type":"commonjs"}\n');
+/** npm bundles only what is in a package's own node_modules, and links workspaces only into that of the root. */
+function bundleLinks() {
+  if (process.cwd() === root) return [];
+  const { bundleDependencies = [] } = JSON.parse(readFileSync('package.json', 'utf8'));
+  return bundleDependencies.map((name) => join('node_modules', name));
 }
+
+/**
+ * For `npm install --global <git URL>`, npm runs a nested `npm install` in a temporary clone. That command inherits
+ * `--global`, so it replaces the install directory with a link to the clone, which npm deletes afterwards.
+ */
+function undoGlobalLink() {
+  const { npm_config_global_prefix: prefix, npm_config_cache: cache } = env;
+  if (!prefix || !cache || !existsSync(cache) || !isWithin(root, cache)) return;
+  const installed = join(prefix, process.platform === 'win32' ? '' : 'lib', 'node_modules/lanemq');
+  if (!existsSync(installed) || realpathSync(installed) !== root) return;
+  unlinkSync(installed);
+  mkdirSync(installed);
+}
+
+const scripts = {
+  /** The only script that npm runs for a git dependency. It also runs for `npm ci` in a checkout, which needs no build. */
+  prepare() {
+    if (isWithin(env.INIT_CWD ?? root, root)) return;
+    undoGlobalLink();
+    build();
+  },
+  prepack() {
+    build();
+    for (const link of bundleLinks().filter((path) => !existsSync(path))) {
+      mkdirSync(dirname(link), { recursive: true });
+      symlinkSync(realpathSync(join(root, link)), link, 'junction');
+    }
+  },
+  postpack() {
+    for (const link of bundleLinks()) unlinkSync(link);
+  },
+};
+
+scripts[process.argv[2] ?? 'prepack']();

@@ -34,6 +34,11 @@ export class NodeDisk implements Disk {
    * @param root the `root` of another disk of this process that has locked the folder
    */
   constructor(location: string, root?: string) {
+    if (process.platform === 'win32') {
+      const message =
+        'the broker does not run on native Windows, because it needs POSIX file semantics: use WSL or a Linux container';
+      throw Object.assign(new Error(message), { code: 'EPLATFORM' });
+    }
     this.location = resolve(location);
     this.#root = root ?? this.location;
   }
