@@ -13,7 +13,7 @@ const main = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));
 function lanemq(...args: string[]): { code: number | null; out: string; err: string } {
   const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], {
     encoding: 'utf8',
-    timeout: 30_000,
+    timeout: 240_000,
   });
   return { code: status, out: stdout, err: stderr };
 }

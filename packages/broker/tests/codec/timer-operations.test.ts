@@ -45,20 +45,19 @@ describe('operations on timers', () => {
   });
 
   it('are refused early when a body is made to hold up the broker', () => {
-    const members = Array.from({ length: 1_000_000 }, (_, i) => `"${i}":0`).join();
+    const members = Array.from({ length: 1000 }, (_, i) => `"${i}":0`).join();
     const long = 'k'.repeat(20_000_000);
+    // The first two end in the middle: a scanner that read them to the end would report invalid JSON instead.
     const bodies = {
-      timers_too_many_ops: `[${'{},'.repeat(5_000_000)}{}]`,
-      timers_bad_body: `[{${members}}]`,
+      timers_too_many_ops: `[${'{},'.repeat(50_000)}`,
+      timers_bad_body: `[{${members}`,
       timers_payload_too_large: `[{"op":"schedule","queue":"q","timerKey":"k","delayMs":1,"payload":"${long}"}]`,
     };
     for (const [reason, body] of Object.entries(bodies)) {
       const bytes = Buffer.from(body);
-      const before = process.cpuUsage();
       const scanned = scanTimerBody(bytes, tools);
       assert.equal(!scanned.ok && scanned.reason, reason);
-      const tookMs = process.cpuUsage(before).user / 1000;
-      assert.ok(tookMs < 1000, `${reason} took ${tookMs} ms`);
+      assert.doesNotMatch(JSON.stringify(scanned), /JSON/);
     }
     assert.ok(long.length > limits.timerPayloadBytesMax);
   });

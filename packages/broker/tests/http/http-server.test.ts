@@ -732,11 +732,10 @@ describe('connections', () => {
   });
 
   it('that have sent nothing do not hold up a server that closes', async () => {
-    const server = await startServer({ stopGraceMs: 5000 });
-    await RawClient.open(server.port);
-    const startedAtMs = performance.now();
-    await server.close();
-    assert.ok(performance.now() - startedAtMs < 4000);
+    const server = await startServer({ stopGraceMs: 3_600_000 });
+    const silent = await RawClient.open(server.port);
+    await Promise.all([server.close(), silent.closed()]);
+    await assert.rejects(RawClient.open(server.port), { code: 'ECONNREFUSED' });
   });
 });
 

@@ -1,48 +1,9 @@
-/** Helpers for tests that measure how long large operations block the event loop. */
+/** Helpers for tests that count the turns of large operations. */
 
-import { existsSync, readFileSync } from 'node:fs';
 import { scanPushBody } from '../../src/codec/mod.ts';
 import type { Refusal } from '../../src/core/mod.ts';
 import { defaultCaller, type PopRequest, type Reply } from '../../src/engine/mod.ts';
 import type { Shard } from '../../src/runtime/mod.ts';
-
-/** Longest time, in milliseconds, for which an operation may block the loop. */
-export const turnMsMax = 20;
-
-/**
- * Measures the longest time between two runs of a task that runs in each round of the event loop. Time in which this thread
- * had no processor does not count, where the system reports it, because other programs use the machine too.
- */
-export class LoopWatch {
-  longestMs = 0;
-  #isOver = false;
-
-  constructor() {
-    this.#watch(performance.now(), usedMs());
-  }
-
-  #watch(sinceMs: number, sinceUsedMs: number): void {
-    setImmediate(() => {
-      const nowMs = performance.now();
-      const nowUsedMs = usedMs();
-      this.longestMs = Math.max(this.longestMs, Math.min(nowMs - sinceMs, nowUsedMs - sinceUsedMs));
-      if (!this.#isOver) this.#watch(nowMs, nowUsedMs);
-    });
-  }
-
-  stop(): number {
-    this.#isOver = true;
-    return this.longestMs;
-  }
-}
-
-const schedstat = '/proc/self/schedstat';
-const hasSchedstat = existsSync(schedstat);
-
-/** Milliseconds of processor time of the main thread: the first number of its schedstat, which is in nanoseconds. */
-function usedMs(): number {
-  return hasSchedstat ? Number.parseInt(readFileSync(schedstat, 'latin1'), 10) / 1e6 : performance.now();
-}
 
 /** Resolves with the outcome of an operation. Rejects with the message of a refusal. */
 export function call<Outcome>(send: (reply: Reply<Outcome>) => void): Promise<Outcome> {
@@ -75,7 +36,6 @@ export interface WatchedWork<Outcome> {
   readonly outcome: Outcome;
   readonly turns: number;
   readonly pushes: number;
-  readonly longestMs: number;
   /** Summary for the test's output. */
   readonly text: string;
 }
@@ -87,9 +47,7 @@ export async function whilePushing<Outcome>(
   work: () => Promise<Outcome>,
 ): Promise<WatchedWork<Outcome>> {
   const turnsBefore = shard.metrics()['turns'];
-  const watch = new LoopWatch();
   let isOver = false;
-  const startedAtMs = performance.now();
   const working = work().finally(() => {
     isOver = true;
   });
@@ -99,10 +57,8 @@ export async function whilePushing<Outcome>(
     pushes++;
   }
   const outcome = await working;
-  const tookMs = performance.now() - startedAtMs;
-  const longestMs = watch.stop();
-  const text = `${tookMs.toFixed(0)} ms, ${pushes} pushes meanwhile, loop held up for at most ${longestMs.toFixed(1)} ms`;
-  return { outcome, turns: shard.metrics()['turns'] - turnsBefore, pushes, longestMs, text };
+  const turns = shard.metrics()['turns'] - turnsBefore;
+  return { outcome, turns, pushes, text: `${turns} turns, ${pushes} pushes meanwhile` };
 }
 
 /** A pop of up to `batch` messages of one partition, from the oldest on, under a lease of ten minutes. */

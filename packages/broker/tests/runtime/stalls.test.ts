@@ -1,6 +1,6 @@
 /**
  * Operations on very many partitions or dead letters run in slices, and pushes are served between them.
- * With LANEMQ_TEST_SLOW=1 there are a million of them, and the longest turn is compared with its limit.
+ * With LANEMQ_TEST_SLOW=1 there are a million of them. The benchmark `long-operations` times the turns.
  */
 
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import { createHasher, scanAckBody } from '../../src/codec/mod.ts';
 import { idText, type PopOutcome, type SeekTarget } from '../../src/core/mod.ts';
 import { defaultCaller, type RankingView, type Reply, type RowsReply, type WhyView } from '../../src/engine/mod.ts';
 import type { Shard } from '../../src/runtime/mod.ts';
-import { call, popOf, pushItems, turnMsMax, whilePushing } from './loop-watch.ts';
+import { call, popOf, pushItems, whilePushing } from './loop-watch.ts';
 import { openShard } from './open-shard.ts';
 
 const { LANEMQ_TEST_SLOW } = process.env;
@@ -23,11 +23,6 @@ const partitionCount = slow ? 1_000_000 : 20_000;
 const letterCount = slow ? 1_000_000 : 20_000;
 const itemsPerPush = 2000;
 const group = 'g';
-/**
- * Limit for turns while a million dead letters are deleted one by one. The garbage collector must visit their millions of
- * objects several times, and its last step alone takes longer than a turn may.
- */
-const collectorMsMax = 80;
 
 /** Passes on only the number of rows, because keeping a million rows would itself block the loop. */
 function counted<Row, End>(reply: Reply<End>, count: (rows: readonly Row[]) => void): RowsReply<Row, End> {
@@ -43,14 +38,9 @@ describe('work on very many rows', () => {
   let folder: string;
   let shard: Shard;
 
-  async function watched<Outcome>(
-    context: TestContext,
-    work: () => Promise<Outcome>,
-    msMax = turnMsMax,
-  ): Promise<Outcome> {
+  async function watched<Outcome>(context: TestContext, work: () => Promise<Outcome>): Promise<Outcome> {
     const seen = await whilePushing(shard, { queue: 'other', partition: 'p', payload: 1 }, work);
     context.diagnostic(seen.text);
-    if (slow) assert.ok(seen.longestMs < msMax, seen.text);
     return seen.outcome;
   }
 
@@ -268,15 +258,11 @@ describe('work on very many rows', () => {
     });
 
     it('are redriven', async (context) => {
-      await watched(
-        context,
-        async () => {
-          const { id } = await call<{ id: string }>((reply) => shard.deadLetterChanges.startRedrive(every, reply));
-          while (shard.deadLetterChanges.redrive(id, defaultCaller)?.state === 'running') await delay(5);
-          assert.equal(shard.deadLetterChanges.redrive(id, defaultCaller)?.moved, letterCount);
-        },
-        collectorMsMax,
-      );
+      await watched(context, async () => {
+        const { id } = await call<{ id: string }>((reply) => shard.deadLetterChanges.startRedrive(every, reply));
+        while (shard.deadLetterChanges.redrive(id, defaultCaller)?.state === 'running') await delay(5);
+        assert.equal(shard.deadLetterChanges.redrive(id, defaultCaller)?.moved, letterCount);
+      });
       assert.equal(shard.metrics()['deadLetters'], 0);
     });
 
@@ -293,12 +279,10 @@ describe('work on very many rows', () => {
 
   it('10000 queues that one push makes', async (context) => {
     const items = Array.from({ length: 10_000 }, (_, i) => ({ queue: `new-${i}`, partition: 'p', payload: 1 }));
-    const { longestMs, turns, text } = await whilePushing(shard, { queue: 'other', partition: 'p', payload: 1 }, () =>
+    const { turns, text } = await whilePushing(shard, { queue: 'other', partition: 'p', payload: 1 }, () =>
       pushItems(shard, items),
     );
     context.diagnostic(text);
     assert.ok(turns > 30, `decided in ${turns} turns`);
-    // Far above what it takes: the first queues are made by code that is not compiled yet.
-    assert.ok(longestMs < 250, text);
   });
 });

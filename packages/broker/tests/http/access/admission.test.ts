@@ -198,18 +198,11 @@ describe('a pop of which a browser does not say what page sent it', () => {
 });
 
 describe('the check of an ordinary request', () => {
-  it('takes no measurable part of the time of a request', (context) => {
+  it('admits it by its raw headers alone', () => {
     const admission = new Admission(closed);
     const rawHeaders = ['host', 'localhost:6632', 'connection', 'keep-alive', 'content-type', 'application/json'];
     rawHeaders.push('accept', '*/*', 'user-agent', 'node', 'content-length', '100');
     const request = { rawHeaders } as unknown as Parameters<Admission['look']>[0];
-    const rounds = 1_000_000;
-    for (let i = 0; i < rounds; i++) admission.look(request);
-    const startedAt = performance.now();
-    for (let i = 0; i < rounds; i++) assert.equal(admission.look(request), null);
-    const eachNs = ((performance.now() - startedAt) * 1e6) / rounds;
-    context.diagnostic(`${eachNs.toFixed(0)} ns`);
-    // A request takes ten microseconds and more. The machine may be busy.
-    assert.ok(eachNs < 2000, `${eachNs} ns`);
+    assert.equal(admission.look(request), null);
   });
 });

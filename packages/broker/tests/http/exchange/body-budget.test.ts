@@ -75,7 +75,8 @@ describe('admission', () => {
     assert.deepEqual([b.state, late.state, admission.bytesInUse], ['going on', 'going on', 50]);
   });
 
-  it('refuses after the wait time, give or take a quarter, and lets in what waits behind', async () => {
+  it('refuses after the wait time, give or take a quarter, and lets in what waits behind', (context) => {
+    context.mock.timers.enable({ apis: ['setTimeout'] });
     const waitMs = 400;
     // The body that waits longest gives up first.
     const draws = [0, 0.9];
@@ -84,15 +85,14 @@ describe('admission', () => {
     const worked = new Body(admission).begin().ask(90);
     admission.arrived(worked);
     const exceeding = new Body(admission).begin().ask(1);
-    const startedAt = performance.now();
-    const refused = new Promise<void>((resolve) => {
-      new Body(admission, 0, resolve).begin().ask(5);
-      exceeding.ask(50);
-      new Body(admission, 0, resolve).begin();
-    });
-    await awake(refused);
-    const tookMs = performance.now() - startedAt;
-    assert.ok(tookMs >= waitMs * 0.74 && tookMs < waitMs * 1.25 + 1000, `${tookMs} ms`);
+    const first = new Body(admission).begin().ask(5);
+    exceeding.ask(50);
+    const second = new Body(admission).begin();
+    const refused = () => [first, second].filter(({ state }) => state === 'refused').length;
+    context.mock.timers.tick(waitMs * 0.75 - 1);
+    assert.equal(refused(), 0);
+    context.mock.timers.tick(1);
+    assert.equal(refused(), 1);
   });
 
   it('refuses a body that stands still as soon as others need its room, and never one that is whole', async () => {

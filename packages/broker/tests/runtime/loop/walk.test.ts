@@ -1,6 +1,6 @@
 /**
  * Reads of a queue with very many partitions take many turns, and pushes are served between them.
- * With LANEMQ_TEST_SLOW=1 the queue has a million partitions, and the longest turn is compared with its limit.
+ * With LANEMQ_TEST_SLOW=1 the queue has a million partitions.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -12,7 +12,7 @@ import type { QueueSizes, Reply } from '../../../src/engine/mod.ts';
 import { rowsPerTurn } from '../../../src/runtime/loop/turn-budget.ts';
 import { comparedPerRow } from '../../../src/runtime/loop/walk.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
-import { call, pushItems, turnMsMax, type WatchedWork, whilePushing } from '../loop-watch.ts';
+import { call, pushItems, type WatchedWork, whilePushing } from '../loop-watch.ts';
 import { openShard } from '../open-shard.ts';
 
 const { LANEMQ_TEST_SLOW } = process.env;
@@ -48,7 +48,6 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
   async function watched<Outcome>(context: TestContext, read: () => Promise<Outcome>): Promise<WatchedWork<Outcome>> {
     const work = await whilePushing(shard, { queue: 'q', partition: 'partition-0', payload: 1 }, read);
     context.diagnostic(work.text);
-    if (slow) assert.ok(work.longestMs < turnMsMax, work.text);
     return work;
   }
 
