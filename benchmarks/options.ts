@@ -5,8 +5,10 @@ import { parseArgs } from 'node:util';
 import { payloadBytesMin } from './support/push-request.ts';
 
 export interface BenchOptions {
-  /** Letters of the cases, in the order given. */
+  /** Names or aliases of the cases, in the order given. */
   readonly cases: readonly string[];
+  /** Words that select systems and workloads of the case `sdk`. */
+  readonly only: readonly string[];
   /** Length of each phase that runs for a fixed time. */
   readonly seconds: number;
   /** Overrides for the values that a case chooses; null = the case's own value. */
@@ -28,31 +30,10 @@ export interface BenchOptions {
   readonly nodeArgs: readonly string[];
 }
 
-export const usage = `npm run bench -- CASE … [options]
+export const usage = (caseLines: readonly string[]): string => `npm run bench -- CASE … [options]
 
 cases
-  a   100 messages per push to one of 10,000 partitions; push, pop, ack
-  b   1,000 messages per push scattered over 100,000 partitions; consumed and acked in order
-  c   one message per push, 64 connections
-  d   push to waiting pop, 100 per second, open loop
-  e   1,000,000 partitions by first push; memory, consumption, restart
-  f   memory per remembered transactionId
-  g   a replay of everything from disk
-  h   the disk of an expired backlog of 2 GB, and the latency of others meanwhile
-  i   operations over 1,000,000 partitions and dead letters, and the latency of others meanwhile
-  j   places in one partition of 1,000,000 appends, searched and read after a restart
-  k   queue/v1: 1,000 messages per enqueue and poll, a commit of 100,000, polls after as many commits as messages
-  l   the work of a through the client, against fetch and JSON by hand
-  m   an import that is sent again, over one partition, 200 and 100,000
-  n   1,000,000 pending timers: memory, CPU, restart; 200,000 that are due at once
-  o   a transaction per message, 32 connections: ack, push to the next queue, write a key
-  q   5,000 pushes per second to an ephemeral queue, beside Redis
-  p   the dashboard beside 1,000,000 partitions: time of each view under load, cost of an open page
-  r   the work of a by one broker and by a cluster of three, in turns; CPU of each process
-  s   a stream of the client counts messages by key and minute; a million keys with an open window
-  t   the work of a by LaneMQ, Redis Streams and Kafka, in turns; CPU of each server
-  u   the work of b by LaneMQ and Redis Streams, in turns; CPU of each server
-  v   pushes of two tenants, and to a spread queue, with one shard and with three, in turns; CPU of each thread
+${caseLines.join('\n')}
 
 options
   --seconds N        length of each timed phase (10)
@@ -60,11 +41,12 @@ options
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
   --payload N        bytes of each payload (256)
+  --only WORD        case sdk: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)
-  --folder DIR       where data folders are made (.bench-data)
-  --json FILE        write the figures there too
+  --folder DIR       where data directories are created (.bench-data)
+  --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof
 `;
@@ -80,6 +62,7 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
       partitions: { type: 'string' },
       messages: { type: 'string' },
       payload: { type: 'string', default: '256' },
+      only: { type: 'string', multiple: true, default: [] },
       'no-ids': { type: 'boolean', default: false },
       'json-forms': { type: 'boolean', default: false },
       tokens: { type: 'boolean', default: false },
@@ -92,11 +75,12 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
   });
   if (values.help || positionals.length === 0) return null;
   const unknown = positionals.find((id) => !caseIds.includes(id));
-  if (unknown !== undefined) throw new Error(`there is no case "${unknown}"; there are ${caseIds.join(', ')}`);
+  if (unknown !== undefined) throw new Error(`there is no case "${unknown}"; --help lists them`);
   const folder = resolve(values.folder);
   mkdirSync(folder, { recursive: true });
   return {
     cases: positionals,
+    only: values.only,
     seconds: numberIn('seconds', values.seconds, 0.1, 3600),
     connections: optionalIn('connections', values.connections, 1, 4096),
     partitions: optionalIn('partitions', values.partitions, 1, 20_000_000),

@@ -1,0 +1,118 @@
+/** One interface over the public clients of LaneMQ, BullMQ and GroupMQ, each with its default settings. */
+
+export interface Payload {
+  readonly sentAtMs: number;
+  readonly text: string;
+}
+
+type Stop = () => Promise<void>;
+type StartWorker = (concurrency: number, handler: (payload: Payload) => Promise<void> | void) => Stop;
+
+export interface BenchQueue {
+  push(partition: string, payload: Payload): Promise<unknown>;
+  readonly consume: StartWorker;
+  /** Like `consume`, and pushes each message to a second queue first. Atomic with the ack only in LaneMQ. */
+  readonly forward: StartWorker;
+  close(): Promise<void>;
+}
+
+const host = '127.0.0.1';
+
+/** Each client is imported on use, so that a process holds only one of them. */
+export const systems = {
+  async LaneMQ(port: number, name: string): Promise<BenchQueue> {
+    const { LaneClient } = await import('@lanemq/client');
+    const client = new LaneClient(`http://${host}:${port}`);
+    const [queue, next] = [name, `${name}-next`].map((each) => client.queue<Payload>(each));
+    const worker =
+      (forwards: boolean): StartWorker =>
+      (concurrency, handler) => {
+        const stop = new AbortController();
+        const workers = queue.group('workers').subscriptionMode('all').concurrency(concurrency).each();
+        const running = Promise.resolve(
+          workers.consume(
+            async (message) => {
+              if (forwards) {
+                await client
+                  .transaction()
+                  .ack(message)
+                  .push(next.partition(message.partition), message.data, {
+                    transactionId: `of-${message.transactionId}`,
+                  })
+                  .commit({ onDuplicate: 'ack' });
+              }
+              await handler(message.data);
+            },
+            { signal: stop.signal },
+          ),
+        );
+        return async () => {
+          stop.abort();
+          await running;
+        };
+      };
+    return {
+      push: async (partition, payload) => await queue.partition(partition).push(payload),
+      consume: worker(false),
+      forward: worker(true),
+      close: () => client.close(),
+    };
+  },
+
+  /** Open-source BullMQ has no partitions, so it keeps no order. */
+  async BullMQ(port: number, name: string): Promise<BenchQueue> {
+    const { Queue, Worker } = await import('bullmq');
+    const connection = { host, port };
+    const [queue, next] = [name, `${name}-next`].map((each) => new Queue<Payload>(each, { connection }));
+    await queue.waitUntilReady();
+    const worker =
+      (forwards: boolean): StartWorker =>
+      (concurrency, handler) => {
+        const running = new Worker<Payload>(
+          name,
+          async (job) => {
+            if (forwards) await next.add(job.name, job.data, { jobId: `of-${job.id}` });
+            await handler(job.data);
+          },
+          { connection, concurrency },
+        );
+        return () => running.close();
+      };
+    return {
+      push: (partition, payload) => queue.add(partition, payload),
+      consume: worker(false),
+      forward: worker(true),
+      close: () => queue.close().then(() => next.close()),
+    };
+  },
+
+  async GroupMQ(port: number, name: string): Promise<BenchQueue> {
+    const { Queue, Worker } = await import('groupmq');
+    const { Redis } = await import('ioredis');
+    const redis = new Redis(port, host);
+    const [queue, next] = [name, `${name}-next`].map((namespace) => new Queue<Payload>({ redis, namespace }));
+    await redis.ping();
+    const worker =
+      (forwards: boolean): StartWorker =>
+      (concurrency, handler) => {
+        const running = new Worker<Payload>({
+          queue,
+          concurrency,
+          handler: async ({ id, groupId, data }) => {
+            if (forwards) await next.add({ groupId, data, jobId: `of-${id}` });
+            await handler(data);
+          },
+        });
+        void running.run();
+        return () => running.close();
+      };
+    return {
+      push: (groupId, data) => queue.add({ groupId, data }),
+      consume: worker(false),
+      forward: worker(true),
+      close: () => queue.close(),
+    };
+  },
+};
+
+export type SystemName = keyof typeof systems;

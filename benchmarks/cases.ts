@@ -1,0 +1,62 @@
+/** All cases by name. The `id` of a case is an alias. */
+import { batchedPushes } from './cases/batched-pushes.ts';
+import type { BenchCase } from './cases/case.ts';
+import { cluster } from './cases/cluster.ts';
+import { coldReplay } from './cases/cold-replay.ts';
+import { edgeQueue } from './cases/edge-queue.ts';
+import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
+import { expiringBacklog } from './cases/expiring-backlog.ts';
+import { longOperations } from './cases/long-operations.ts';
+import { longPartition } from './cases/long-partition.ts';
+import { manyPartitions } from './cases/many-partitions.ts';
+import { openDashboard } from './cases/open-dashboard.ts';
+import { pendingTimers } from './cases/pending-timers.ts';
+import { rememberedIds } from './cases/remembered-ids.ts';
+import { repeatedImport } from './cases/repeated-import.ts';
+import { scatteredPushes } from './cases/scattered-pushes.ts';
+import { sdkComparison } from './cases/sdk-comparison.ts';
+import { sdkOverhead } from './cases/sdk-overhead.ts';
+import { severalShards } from './cases/several-shards.ts';
+import { singlePushes } from './cases/single-pushes.ts';
+import { streams } from './cases/streams.ts';
+import { syncedBatches, syncedScatter } from './cases/synced-streams.ts';
+import { transactions } from './cases/transactions.ts';
+import { waitingPop } from './cases/waiting-pop.ts';
+
+export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
+  { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
+  {
+    ...batchedPushes,
+    name: 'batched-push',
+    summary: '100 messages per push to one of 10,000 partitions; push, pop, ack',
+  },
+  {
+    ...scatteredPushes,
+    name: 'scattered-push',
+    summary: '1,000 messages per push over 100,000 partitions; push, pop, ack',
+  },
+  { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
+  { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
+  { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
+  { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
+  { ...coldReplay, name: 'replay', summary: 'reading all messages from disk' },
+  { ...expiringBacklog, name: 'retention', summary: 'freeing 2 GB of expired messages, and latency meanwhile' },
+  {
+    ...longOperations,
+    name: 'long-operations',
+    summary: 'seeks, lists and redrives of 1,000,000 rows, and latency meanwhile',
+  },
+  { ...longPartition, name: 'long-partition', summary: 'random access in one partition of 1,000,000 messages' },
+  { ...edgeQueue, name: 'queue-v1', summary: 'enqueue, poll and commit in the Actionbase queue/v1 API' },
+  { ...sdkOverhead, name: 'sdk-batches', summary: 'batches through the SDK, beside plain fetch and JSON' },
+  { ...repeatedImport, name: 'repeated-import', summary: 'deduplicating an import that is sent twice' },
+  { ...pendingTimers, name: 'timers', summary: '1,000,000 pending timers; 200,000 that fire at once' },
+  { ...transactions, name: 'transactions', summary: 'ack, push and key write per transaction, 32 connections' },
+  { ...openDashboard, name: 'dashboard', summary: 'dashboard views with 1,000,000 partitions' },
+  { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
+  { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },
+  { ...streams, name: 'streams', summary: 'a windowed count; 1,000,000 keys with an open window' },
+  { ...syncedBatches, name: 'batched-vs-redis', summary: 'server CPU for batches, beside Redis Streams and Kafka' },
+  { ...syncedScatter, name: 'scattered-vs-redis', summary: 'server CPU for scattered batches, beside Redis Streams' },
+  { ...severalShards, name: 'shards', summary: 'one shard beside three' },
+];
