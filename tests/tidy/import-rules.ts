@@ -44,6 +44,11 @@ export const importTable: Readonly<Record<string, Part>> = {
     packages: ['fastify', 'zstddec'],
     host: true,
   },
+  migration: {
+    parts: ['protocol', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder', 'system'],
+    packages: [],
+    host: true,
+  },
   tokens: { parts: ['protocol', 'core', 'http'], packages: ['jose'], host: true },
   config: { parts: ['protocol'], packages: [], host: true },
   broker: {
@@ -64,13 +69,18 @@ export const importTable: Readonly<Record<string, Part>> = {
       'system',
       'http',
       'tokens',
+      'migration',
       'config',
     ],
     packages: [],
     host: true,
   },
   // codec and storage: the offline commands print record types by name, and the report about a log.
-  cli: { parts: ['protocol', 'client', 'config', 'broker', 'codec', 'storage', 'tokens'], packages: [], host: true },
+  cli: {
+    parts: ['protocol', 'client', 'config', 'broker', 'codec', 'storage', 'tokens', 'migration'],
+    packages: [],
+    host: true,
+  },
 };
 
 /** Parts in which nothing of the host (Node) may be used. */

@@ -41,6 +41,7 @@ import {
 import { ShardThreads } from './shard-threads.ts';
 import { inspectLog, type LogReport, verifyLog } from './storage/offline.ts';
 import { ReservedDisk } from './storage/reserve.ts';
+import { needsMigration } from './storage/segments/legacy-layout.ts';
 import { listSidecarCopies, listSidecars } from './storage/sidecars/sidecar-build.ts';
 import { checkSidecar } from './storage/sidecars/sidecar-check.ts';
 import { sidecarCopyPath, sidecarPath } from './storage/sidecars/sidecar-format.ts';
@@ -77,11 +78,14 @@ export async function startBroker(
   const tls = await readCertificate(config, log);
   const location = resolve(config.dataFolder);
   const disk = new NodeDisk(location);
+  const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ level, text });
+  if (await needsMigration(disk, await createHasher(0, 0))) {
+    await (await import('./migration/migrate.ts')).migrateDataFolder(location, say);
+  }
   if (config.newLog === 'refused' && !(await holdsLog(disk))) throw new NoLog(location);
   await disk.makeFolder('');
   await refuseForeignFolder(disk);
   await refuseFewerShards(disk, config.shards);
-  const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ level, text });
   if (config.cluster.length === 0 && (await leaveCluster(location)))
     say(
       'warn',

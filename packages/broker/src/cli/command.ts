@@ -15,6 +15,8 @@ export interface Tools {
   readonly startBroker: StartBroker;
   readonly inspectFolder: InspectFolder;
   readonly verifyFolder: VerifyFolder;
+  /** Resolves false when the directory needs no migration. */
+  readonly migrateFolder: (folder: string, log: (level: string, text: string) => void) => Promise<boolean>;
   readonly backUp: BackUp;
   readonly restoreBackup: RestoreBackup;
   readonly tokens: TokenTools;

@@ -24,6 +24,7 @@ import { tail } from './commands/tail.ts';
 import { quota, tenants } from './commands/tenants.ts';
 import { timers } from './commands/timers.ts';
 import { top } from './commands/top.ts';
+import { migrateCommand } from './migrate.ts';
 import { inspect, inspectFlags, verify, verifyFlags } from './offline.ts';
 import { serve } from './serve.ts';
 import { token, tokenHelp, tokenOperands } from './token.ts';
@@ -96,6 +97,7 @@ export const commands: readonly Command[] = [
     flags: verifyFlags,
     run: ({ args, terminal, tools }) => verify(args, terminal, tools.verifyFolder),
   },
+  migrateCommand,
   {
     name: 'backup',
     topic: 'data folder',

@@ -13,7 +13,8 @@ import type { Terminal } from './terminal.ts';
 /** Rejects when the folder has no log: a mistyped path must not be reported as an empty log without damage. */
 async function requireDataFolder(folder: string): Promise<string> {
   try {
-    await access(join(folder, 'segments'));
+    // An interrupted migration may have moved the segments.
+    await access(join(folder, 'migration.tmp')).catch(() => access(join(folder, 'segments')));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw Object.assign(new Error(`${folder} is no data folder: its segments cannot be opened (${code})`), { code });
@@ -82,6 +83,8 @@ const code = await run(process.argv.slice(2), environment, terminal, {
   startBroker: async (config, log) => (await server()).startBroker(config, log),
   inspectFolder: async (folder) => (await server()).inspectDataFolder(await requireDataFolder(folder)),
   verifyFolder: async (folder) => (await server()).verifyDataFolder(await requireDataFolder(folder)),
+  migrateFolder: async (folder, log) =>
+    (await import('../migration/migrate.ts')).migrateDataFolder(await actAsOwner(folder), log),
   backUp: async (order, watcher) => {
     await requireDataFolder(order.dataFolder);
     return (await backups()).backUp(order, watcher);

@@ -8,6 +8,7 @@
  * The salt of the broker masks all 44, so two brokers do not mint the same ids. Stamps rise strictly within a partition, so
  * message ids are unique and sort, as strings, in offset order within a partition.
  */
+import { fromLegacyLayout, toLegacyLayout } from './legacy-ids.ts';
 
 /** Numbers that ids and hashes of one log are made with. All logs of a broker have the same salt and seed. */
 export interface BrokerIdentity {
@@ -19,6 +20,12 @@ export interface BrokerIdentity {
   /** Seed of the keyed hashes, 2 × 32 bits. */
   readonly seedHigh: number;
   readonly seedLow: number;
+  /** Only in a migrated data directory: ids of earlier stamps have the layout of legacy-ids.ts. A whole millisecond. */
+  readonly legacyIdsBeforeUs?: number;
+}
+
+function isLegacy({ legacyIdsBeforeUs }: BrokerIdentity, stampUs: number): boolean {
+  return legacyIdsBeforeUs !== undefined && stampUs < legacyIdsBeforeUs;
 }
 
 export interface IdParts {
@@ -83,6 +90,10 @@ export function writeId(
   number: number,
   index: number,
 ): number {
+  if (isLegacy(identity, stampUs)) {
+    writeIdBytes(bytesOf, 0, identity, stampUs, number, index);
+    return writeUuid(t, at, bytesOf);
+  }
   const ms = Math.floor(stampUs / 1000);
   const us = stampUs - ms * 1000;
   const msHigh = Math.floor(ms / 0x1_0000);
@@ -146,6 +157,16 @@ export function writeId(
   return at + idTextLength;
 }
 
+function writeUuid(t: Uint8Array, at: number, id: Uint8Array): number {
+  let p = at;
+  for (let i = 0; i < 16; i++) {
+    if (i === 4 || i === 6 || i === 8 || i === 10) t[p++] = dash;
+    t[p++] = firstDigit[id[i]];
+    t[p++] = secondDigit[id[i]];
+  }
+  return p;
+}
+
 /** Writes the 16 bytes whose text `writeId` writes. */
 export function writeIdBytes(
   t: Uint8Array,
@@ -178,6 +199,7 @@ export function writeIdBytes(
   t[at + 13] = ((low & 15) << 4) | (index >>> 16);
   t[at + 14] = index >>> 8;
   t[at + 15] = index;
+  if (isLegacy(identity, stampUs)) toLegacyLayout(t, at);
 }
 
 const idCharacters = new Uint8Array(36);
@@ -221,7 +243,12 @@ export function resemblesId(
   end: number,
 ): boolean {
   if (end - start !== idTextLength) return false;
-  const low = (number ^ identity.saltLow) >>> 12;
+  const masked = number ^ identity.saltLow;
+  if (hasNumberBits(masked >>> 12, bytes, start)) return true;
+  return identity.legacyIdsBeforeUs !== undefined && hasNumberBits(masked >>> 10, bytes, start);
+}
+
+function hasNumberBits(low: number, bytes: Uint8Array, start: number): boolean {
   const first = (low >>> 8) & 255;
   const second = low & 255;
   return (
@@ -251,10 +278,16 @@ export function readUuid(bytes: Uint8Array, start: number, end: number, into: Ui
 /** Like `parseId`, from the 16 bytes at `at`. */
 export function readIdBytes(identity: BrokerIdentity, b: Uint8Array, at: number, into: IdParts): boolean {
   if (b[at + 6] >>> 4 !== 7 || b[at + 8] >>> 6 !== 2) return false;
-  const us = ((b[at + 6] & 15) << 6) | (b[at + 7] >>> 2);
-  if (us > 999) return false;
   const msHigh = b[at] * 0x100_0000 + ((b[at + 1] << 16) | (b[at + 2] << 8) | b[at + 3]);
   const ms = msHigh * 0x1_0000 + ((b[at + 4] << 8) | b[at + 5]);
+  if (!isLegacy(identity, ms * 1000)) return readBehindMs(identity, ms, b, at, into);
+  const converted = fromLegacyLayout(b, at);
+  return converted !== null && readBehindMs(identity, ms, converted, 0, into);
+}
+
+function readBehindMs(identity: BrokerIdentity, ms: number, b: Uint8Array, at: number, into: IdParts): boolean {
+  const us = ((b[at + 6] & 15) << 6) | (b[at + 7] >>> 2);
+  if (us > 999) return false;
   const numberHigh = ((b[at + 7] & 3) << 10) | ((b[at + 8] & 63) << 4) | (b[at + 9] >>> 4);
   const numberLow =
     ((b[at + 9] & 15) << 28) | (b[at + 10] << 20) | (b[at + 11] << 12) | (b[at + 12] << 4) | (b[at + 13] >>> 4);

@@ -124,7 +124,9 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
   }
   state.collectGarbage(Number.POSITIVE_INFINITY);
 
-  clock.startAt(Math.max(state.lastStampUs, soloLog.recovery.lastStampUs), state.clockFacts);
+  // Legacy ids have no room for a shard, so a new shard starts behind them even when the clock was set back.
+  const earliestUs = parts.identity?.legacyIdsBeforeUs ?? 0;
+  clock.startAt(Math.max(state.lastStampUs, soloLog.recovery.lastStampUs, earliestUs), state.clockFacts);
   if (!state.exists) await beginState(parts.genesis ?? newGenesis(parts), plain, soloLog, state);
   else if (parts.identity !== undefined) checkIdentity(state.identity, parts.identity);
   const hasher = await createHasher(state.identity.seedHigh, state.identity.seedLow);
@@ -247,7 +249,8 @@ export function newGenesis({
   identity,
   random,
 }: Pick<DataFolderParts, 'clock' | 'identity' | 'random'>): Genesis {
-  return { identity: identity ?? drawIdentity(random), createdAtUs: clock.nowUs(), clock: clock.facts };
+  const createdAtUs = Math.max(clock.nowUs(), identity?.legacyIdsBeforeUs ?? 0);
+  return { identity: identity ?? drawIdentity(random), createdAtUs, clock: clock.facts };
 }
 
 /** Writes the first entry of a new log. */

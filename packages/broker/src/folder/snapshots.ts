@@ -24,9 +24,12 @@ export type Say = (level: 'info' | 'warn' | 'error', text: string) => void;
  */
 export const roomForRows = 1 << 20;
 
+/** Format 3 with `legacyIdsBeforeUs` in the identity. A release that ignored the field would give stored messages other ids. */
+const migratedFormat = 4;
+
 /** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
 export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
-  if (meta.format !== stateFormat) {
+  if (meta.format !== stateFormat && meta.format !== migratedFormat) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);
@@ -95,21 +98,26 @@ export async function buildSnapshot(
       throw error instanceof LogDamage && start.unread !== null ? start.unread : error;
     });
   }
-  const meta = {
-    sequence: throughSequence,
-    address,
-    stampUs: state.lastStampUs,
-    digest: state.digest >>> 0,
-    format: stateFormat,
-  };
   // Keeps two whole snapshots: the new one, and either a newer one that exists already or the one that it was built
   // from.
   const [newest] = await listSnapshots(disk);
   const isNewerWhole = newest > throughSequence && (await checkSnapshot(disk, hasher, newest)) === undefined;
   const oldest = isNewerWhole ? throughSequence : start.sequence;
-  const { bytes } = await writeSnapshot(disk, hasher, meta, saveState(state), oldest);
+  const { bytes } = await saveSnapshot(disk, hasher, { state, sequence: throughSequence, address }, oldest);
   const builtFrom = { sequence: start.sequence, address: start.address };
   return { sequence: throughSequence, address, digest: state.digest, bytes, builtFrom };
+}
+
+/** Writes a state as a snapshot; see `writeSnapshot`. */
+export function saveSnapshot(
+  disk: Disk,
+  hasher: Hasher,
+  { state, sequence, address }: Omit<Start, 'unread'>,
+  oldest: number,
+): Promise<{ bytes: number }> {
+  const format = state.identity.legacyIdsBeforeUs === undefined ? stateFormat : migratedFormat;
+  const meta = { sequence, address, stampUs: state.lastStampUs, digest: state.digest >>> 0, format };
+  return writeSnapshot(disk, hasher, meta, saveState(state), oldest);
 }
 
 /** 64-bit hash of a whole state, as 16 hexadecimal digits: equal for equal states. */

@@ -196,6 +196,7 @@ export class BrokerState implements RecordHandlers {
       saltLow: record.saltLow,
       seedHigh: record.seedHigh,
       seedLow: record.seedLow,
+      ...(record.legacyIdsBeforeUs === undefined ? {} : { legacyIdsBeforeUs: record.legacyIdsBeforeUs }),
     };
     this.createdAtUs = record.createdAtUs;
     this.nextPid = firstNumber(record.shard) + 1;

@@ -65,8 +65,15 @@ export async function hasLegacyLayout(disk: ReadableDisk, checksum: Checksum): P
   return false;
 }
 
+/** Exists while a migration is unfinished. */
+export const migrationFolder = 'migration.tmp';
+
+export async function needsMigration(disk: ReadableDisk, checksum: Checksum): Promise<boolean> {
+  return (await disk.list('')).includes(migrationFolder) || hasLegacyLayout(disk, checksum);
+}
+
 export async function refuseLegacyLayout(disk: ReadableDisk, checksum: Checksum): Promise<void> {
-  if (await hasLegacyLayout(disk, checksum)) throw new MigrationNeeded(disk.location);
+  if (await needsMigration(disk, checksum)) throw new MigrationNeeded(disk.location);
 }
 
 class MigrationNeeded extends Error {

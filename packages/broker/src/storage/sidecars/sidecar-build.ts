@@ -73,7 +73,7 @@ export function buildSidecarOf(disk: Disk, checksum: Checksum, rows: SegmentRows
   return writeSidecar(disk, checksum, SegmentColumns.of(rows));
 }
 
-async function writeSidecar(disk: Disk, checksum: Checksum, columns: SegmentColumns): Promise<BuiltSidecar> {
+export async function writeSidecar(disk: Disk, checksum: Checksum, columns: SegmentColumns): Promise<BuiltSidecar> {
   const { base } = columns;
   const content = sortSegment(columns);
   const facts = factsOf(columns, content);

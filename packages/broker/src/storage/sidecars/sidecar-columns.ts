@@ -14,7 +14,7 @@ const segmentSpanMax = 2 ** 48;
 export class SegmentColumns {
   readonly base: LogAddress;
   /** Address behind the last entry of the segment. */
-  readonly end: LogAddress;
+  end: LogAddress;
 
   blockCount = 0;
   pids = new Float64Array(firstCapacity);
