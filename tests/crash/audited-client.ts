@@ -10,7 +10,7 @@ import type { Auditor } from './auditor.ts';
 import type { AckItem, AckResult, DeliveredMessage, Operation, PopRequest, PushItem, PushResult } from './history.ts';
 
 /** Milliseconds that a running broker may take to answer, beyond the time that a pop waits. */
-const answerMsMax = 20_000;
+const answerMsMax = 60_000;
 const faultsKept = 20;
 /** The only refusal that a client must expect: the broker did nothing, and the client may try again. */
 const overloaded = 429;

@@ -2,7 +2,7 @@
  * `lanemq backup` beside a real broker under load, and `lanemq restore` of the result. Each backup shows one moment of the
  * broker's life, with everything that was answered before the command began. An incomplete copy never looks like a backup.
  *
- *   LANEMQ_BACKUPS   number of backups taken while segments are reclaimed (default 4)
+ *   LANEMQ_BACKUPS   number of backups taken while segments are reclaimed (default 2; 8 with LANEMQ_TEST_SLOW=1)
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -12,14 +12,14 @@ import { cp, mkdir, mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/p
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
+import { BrokerProcess, brokerMain, sized } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { segmentFiles } from './log-reader.ts';
 import { assertMoment, type LoadMark, NumberedLoad } from './numbered-load.ts';
 import { chooseCount } from './seeded-random.ts';
 import { serving } from './serving.ts';
 
-const backups = chooseCount('LANEMQ_BACKUPS', 4);
+const backups = chooseCount('LANEMQ_BACKUPS', sized(2, 8));
 const smallSegments = ['--segment-bytes', '64KiB', '--snapshot-log-bytes', '64KiB'];
 const mib = 1024 * 1024;
 
@@ -86,7 +86,7 @@ describe('backups of a broker under load', () => {
       const load = new NumberedLoad(broker);
       await load.setUp();
       const stop = new AbortController();
-      const running = load.run(8, 4, stop.signal);
+      const running = load.run(sized(3, 8), sized(2, 4), stop.signal);
       const taken: Taken[] = [];
       const isReclaimed = (): boolean => !segmentFiles(broker.dataFolder)[0].endsWith('/0000000000000000.seg');
       const take = async (...args: string[]): Promise<void> => {
@@ -101,7 +101,7 @@ describe('backups of a broker under load', () => {
         await eventually(async () => isReclaimed(), 60_000, 'segments are reclaimed');
         for (let i = 0; i < backups; i++) {
           const backup = i % 2 === 0 ? take() : take('--since', taken[taken.length - 1].folder);
-          if (i === 2) {
+          if (i % 3 === 1) {
             await passed(300);
             await broker.killAndRestart();
           }

@@ -3,7 +3,7 @@
  * A broker recovers with everything that is provable, or it refuses with a message that names the place. It never serves
  * anything that was not pushed. Indexes and snapshots may always be deleted, because they are derived from the log.
  *
- *   LANEMQ_DAMAGE_RUNS   number of damaged copies to test (default 28; a few hundred for a thorough run)
+ *   LANEMQ_DAMAGE_RUNS   number of damaged copies to test (default 14, one of each kind; 280 with LANEMQ_TEST_SLOW=1)
  *   LANEMQ_DAMAGE_SEED   the seed of a run that failed
  */
 import assert from 'node:assert/strict';
@@ -13,12 +13,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import type { PushItem } from '../e2e/broker-client.ts';
-import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
+import { BrokerProcess, brokerMain, sized } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 import { type EntrySpan, filesOf, readLog, segmentFiles } from './log-reader.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 
-const runs = chooseCount('LANEMQ_DAMAGE_RUNS', 28);
+const runs = chooseCount('LANEMQ_DAMAGE_RUNS', sized(14, 280));
 const seed = chooseSeed('LANEMQ_DAMAGE_SEED');
 const repeat = `LANEMQ_DAMAGE_SEED=${seed} LANEMQ_DAMAGE_RUNS=${runs} node --test dist/tests/crash/damage.test.js`;
 /** A broker is started on one in so many damaged copies; the others are only verified. */

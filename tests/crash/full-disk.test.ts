@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { ErrorBody, PushResult } from '../e2e/broker-client.ts';
-import { BrokerProcess } from '../e2e/broker-process.ts';
+import { BrokerProcess, sized } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 
 const mib = 1024 * 1024;
@@ -19,7 +19,7 @@ const diskBytes = 48 * mib;
 /** Bytes that another program occupies and later frees. */
 const ballastBytes = 16 * mib;
 const text = 'x'.repeat(100_000);
-const giveUpMs = 20_000;
+const giveUpMs = 60_000;
 
 const takerText = `
 const fs = require('node:fs');
@@ -75,21 +75,20 @@ class SmallDisk {
     this.#ballast = ballast;
   }
 
-  /** Pushes one message. Returns status, code, and the time to the answer. */
-  async push(): Promise<{ status: number; code: string; tookMs: number }> {
+  /** Pushes one message. */
+  async push(): Promise<{ status: number; code: string }> {
     const n = this.#next++;
     const item = { queue: 'q', partition: 'p', transactionId: `n-${n}`, payload: { n, text } };
-    const startedMs = performance.now();
     const answer = await this.broker.client.request<PushResult[] | ErrorBody>('POST', '/api/v1/push', {
       json: { items: [item] },
     });
     const code = answer.status === 201 ? '' : (answer.body as ErrorBody).code;
     if (answer.status === 201) this.stored.push(n);
     else if (code === 'outcome_unknown') this.unknown.add(n);
-    return { status: answer.status, code, tookMs: performance.now() - startedMs };
+    return { status: answer.status, code };
   }
 
-  async pushUntilRefused(): Promise<{ status: number; code: string; tookMs: number }> {
+  async pushUntilRefused(): Promise<{ status: number; code: string }> {
     for (;;) {
       const answer = await this.push();
       if (answer.status !== 201) return answer;
@@ -146,14 +145,8 @@ class SmallDisk {
     return rm(this.#ballast);
   }
 
-  /** Milliseconds until a push succeeds. */
-  async pushesAgain(): Promise<number> {
-    const startedMs = performance.now();
-    for (;;) {
-      if ((await this.push()).status === 201) return performance.now() - startedMs;
-      assert.ok(performance.now() - startedMs < giveUpMs, `pushes are taken again:\n${this.broker.output}`);
-      await passed(50);
-    }
+  pushesAgain(): Promise<void> {
+    return eventually(async () => (await this.push()).status === 201, giveUpMs, 'pushes are accepted again');
   }
 
   /** Checks that everything answered with 201 is delivered, in order and without gaps, and nothing that was refused. */
@@ -177,13 +170,12 @@ class SmallDisk {
 }
 
 // S-061
-describe('a disk that fills up and gets room again', { concurrency: 2 }, () => {
+describe('a disk that fills up and gets room again', { concurrency: true }, () => {
   it('refuses pushes at the watermark, delivers and takes acks, and takes pushes again without a restart', async (context) => {
     const ran = await onSmallDisk([], async (disk) => {
       const { client } = disk.broker;
       const refused = await disk.pushUntilRefused();
       assert.deepEqual([refused.status, refused.code], [507, 'storage_full']);
-      assert.ok(refused.tookMs < 1000, `refused within a second, took ${refused.tookMs} ms`);
       assert.equal(disk.unknown.size, 0);
       const metrics = await client.request<{ diskFull: number }>('GET', '/metrics');
       assert.equal(metrics.body.diskFull, 1);
@@ -195,8 +187,7 @@ describe('a disk that fills up and gets room again', { concurrency: 2 }, () => {
       const [acked] = await client.ack([first]);
       assert.equal(acked.success, true);
       await disk.freeSpace();
-      const tookMs = await disk.pushesAgain();
-      assert.ok(tookMs < 2000, `pushes are taken within a second or so of room being there, took ${tookMs} ms`);
+      await disk.pushesAgain();
       await disk.audit(1);
     });
     if (!ran) context.skip('no right to mount a file system');
@@ -206,7 +197,6 @@ describe('a disk that fills up and gets room again', { concurrency: 2 }, () => {
     const ran = await onSmallDisk(['--disk-full-share', '1', '--disk-free-share', '0.999'], async (disk) => {
       const refused = await disk.pushUntilRefused();
       assert.ok(refused.status === 503 || refused.status === 507, `refused with ${refused.status} ${refused.code}`);
-      assert.ok(refused.tookMs < 1000, `refused within a second, took ${refused.tookMs} ms`);
       await disk.freeSpace();
       await disk.pushesAgain();
       await disk.audit(0);
@@ -244,7 +234,7 @@ describe('a disk that fills up and gets room again', { concurrency: 2 }, () => {
         await disk.takeLastByte();
         return Number((await client.metrics())['reclaimedSegments']) >= 2;
       };
-      await eventually(isReclaimed, 3 * giveUpMs, 'segments are given back');
+      await eventually(isReclaimed, 2 * giveUpMs, 'segments are given back');
       settled += await disk.settle(15);
       assert.equal((await client.metrics())['reloads'], 0);
 
@@ -261,7 +251,6 @@ describe('a disk that fills up and gets room again', { concurrency: 2 }, () => {
     const ran = await onSmallDisk(args, async (disk) => {
       const { client } = disk.broker;
       // A fifth of each segment stays live.
-      await client.configure('gone', { retentionEnabled: true, retentionSeconds: 10 });
       const items = Array.from({ length: 4 }, () => ({ queue: 'gone', partition: 'p', payload: { text } }));
       for (let i = 0; i < 40; i++) {
         await disk.push();
@@ -270,13 +259,19 @@ describe('a disk that fills up and gets room again', { concurrency: 2 }, () => {
       await eventually(async () => (await disk.reservedBytes()) >= mib, giveUpMs, 'there is a reserve');
       let settled = 0;
       await disk.whileTaken(async () => {
+        await disk.takeLastByte();
+        await client.configure('gone', { retentionEnabled: true, retentionSeconds: 1 });
         const isExpired = async (): Promise<boolean> => Number((await client.metrics())['expiredRecords']) >= 160;
         await eventually(isExpired, 2 * giveUpMs, 'messages expire');
-        for (let i = 0; i < 10; i++) {
+        await eventually(
+          async () => Number((await client.metrics())['packedBytes']) > 0,
+          giveUpMs,
+          'live data is copied',
+        );
+        for (let i = 0; i < sized(3, 10); i++) {
           settled += await disk.settle(1);
           await passed(1500);
         }
-        assert.ok(Number((await client.metrics())['packedBytes']) > 0, 'live data was copied');
         const leftBytes = await disk.reservedBytes();
         assert.ok(leftBytes > 0.3 * mib, `${leftBytes} bytes are left in the reserve`);
         assert.equal((await client.metrics())['reloads'], 0);

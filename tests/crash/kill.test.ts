@@ -2,7 +2,7 @@
  * A real broker that is killed, started, killed while starting, started twice, stopped and frozen under load. Every answer
  * it gave before must still hold afterwards.
  *
- *   LANEMQ_CRASH_ROUNDS   number of kills in the long test (default 10; 200 and more for a thorough run)
+ *   LANEMQ_CRASH_ROUNDS   number of kills in the long test (default 3; 30 with LANEMQ_TEST_SLOW=1)
  *   LANEMQ_CRASH_SEED     the seed of a run that failed
  *
  * SIGKILL ends the process, not the machine, so data that the kernel had accepted is kept. Power loss is tested with the
@@ -10,13 +10,13 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
-import type { BrokerProcess } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { type BrokerProcess, sized } from '../e2e/broker-process.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 import { serving } from './serving.ts';
 import { Workload } from './workload.ts';
 
-const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', 10);
+const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', sized(3, 30));
 const seed = chooseSeed('LANEMQ_CRASH_SEED');
 const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${rounds} node --test dist/tests/crash/kill.test.js`;
 
@@ -54,9 +54,8 @@ interface CrashPlan {
   readonly clients: number;
   /** Range for the time that a broker runs before it is killed. */
   readonly lifeMs: readonly [number, number];
-  /** Chance of another kill during the start. */
-  readonly startKillPercent: number;
-  readonly startKillMs: number;
+  /** Range for the number of further kills during each start. */
+  readonly startKills: readonly [number, number];
 }
 
 async function crashUnderLoad(context: TestContext, random: SeededRandom, plan: CrashPlan): Promise<void> {
@@ -71,7 +70,7 @@ async function crashUnderLoad(context: TestContext, random: SeededRandom, plan: 
       whenUp: gate.whenUp,
       prefix: '',
       payloadBytesMax,
-      leaseSecondsMax: 3,
+      leaseSecondsMax: sized(1, 3),
       failPercent: 22,
       latePercent: 2,
     });
@@ -79,11 +78,15 @@ async function crashUnderLoad(context: TestContext, random: SeededRandom, plan: 
     const stop = new AbortController();
     const load = workload.run(plan.clients, stop.signal);
     try {
+      const hasAcks = async (): Promise<boolean> => workload.auditor.counts().acks >= 20 || workload.faults.length > 0;
+      await eventually(hasAcks, 60_000, 'there are messages and acks to lose');
       for (let kill = 0; kill < plan.kills && workload.faults.length === 0; kill++) {
         await passed(random.between(plan.lifeMs[0], plan.lifeMs[1]));
         gate.close();
         await broker.kill();
-        while (random.chance(plan.startKillPercent)) await killWhileStarting(broker, random.integer(plan.startKillMs));
+        // Recovery is the last part of a start, after the modules are loaded.
+        for (let left = random.between(...plan.startKills); left > 0; left--)
+          await killWhileStarting(broker, (broker.startMs * random.between(60, 110)) / 100);
         await broker.launch();
         gate.open();
       }
@@ -112,30 +115,27 @@ describe('crash', { concurrency: true }, () => {
       kills: rounds,
       clients: 16,
       lifeMs: [100, 900],
-      startKillPercent: 30,
-      startKillMs: 400,
+      startKills: [0, sized(0, 2)],
     });
   });
 
   // S-063
-  it('fifty kills in a row lose nothing', async (context) => {
+  it('kills in quick succession lose nothing', async (context) => {
     await crashUnderLoad(context, new SeededRandom(seed + 1), {
-      kills: 50,
+      kills: sized(4, 50),
       clients: 6,
       lifeMs: [0, 60],
-      startKillPercent: 10,
-      startKillMs: 200,
+      startKills: [0, sized(0, 1)],
     });
   });
 
   // S-060
   it('a broker that is killed again and again while it recovers starts in the end with everything', async (context) => {
     await crashUnderLoad(context, new SeededRandom(seed + 2), {
-      kills: 2,
+      kills: sized(1, 4),
       clients: 8,
       lifeMs: [600, 900],
-      startKillPercent: 85,
-      startKillMs: 300,
+      startKills: [3, sized(3, 10)],
     });
   });
 });

@@ -7,18 +7,19 @@ import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { ErrorBody, PushResult } from '../e2e/broker-client.ts';
-import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
+import { BrokerProcess, repositoryRoot, sized } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { serving } from './serving.ts';
 
-const patienceMs = 30_000;
+const patienceMs = 60_000;
 const lockHolder = join(repositoryRoot, 'packages/broker/dist/tests/system/lock-holder.js');
 
-/** Pushes one number after the other without a pause, and remembers the answers. */
+/** Pushes one number after the other and remembers the answers. */
 class Pusher {
   readonly #broker: BrokerProcess;
   readonly #stored: number[] = [];
@@ -43,8 +44,8 @@ class Pusher {
       else {
         assert.equal(answer.status, 503, answer.bytes.toString());
         if ((answer.body as ErrorBody).code === 'outcome_unknown') this.#unknown.add(n);
-        await passed(20);
       }
+      await passed(answer.status === 201 ? 2 : 20);
     }
   }
 
@@ -79,11 +80,11 @@ async function health(broker: BrokerProcess): Promise<{ status: number; word: st
 async function staysSettling(broker: BrokerProcess, reason: RegExp): Promise<void> {
   await eventually(
     async () => (await health(broker)).status === 503,
-    2000,
+    patienceMs,
     'the broker notices that its folder is gone',
   );
   await eventually(async () => reason.test((await health(broker)).detail), patienceMs, `the reason is told: ${reason}`);
-  const endMs = performance.now() + 1500;
+  const endMs = performance.now() + sized(500, 3000);
   while (performance.now() < endMs) {
     const { status, word, detail } = await health(broker);
     assert.deepEqual([status, word], [503, 'settling']);
@@ -120,7 +121,7 @@ describe('a data folder whose lock is removed under a running broker', { concurr
       await broker.freeze();
       rmSync(join(dataFolder, 'lock'), { recursive: true });
       const second = await BrokerProcess.prepare({ dataFolder });
-      const refused = await second.launchToExit(20_000);
+      const refused = await second.launchToExit(patienceMs);
       assert.notEqual(refused.code, 0);
       assert.match(refused.output, /in use by another running broker/);
       broker.thaw();
@@ -136,10 +137,11 @@ describe('a data folder whose lock is removed under a running broker', { concurr
       const { dataFolder } = broker;
       const pusher = new Pusher(broker);
       await pusher.hasStored(20);
-      const endMs = performance.now() + 6000;
+      const endMs = performance.now() + sized(2500, 10_000);
       const remove = async (): Promise<void> => {
         while (performance.now() < endMs) {
-          rmSync(join(dataFolder, 'lock'), { recursive: true, force: true });
+          // The broker may put a new lock into the directory meanwhile.
+          await rm(join(dataFolder, 'lock'), { recursive: true, force: true, maxRetries: 10 });
           await passed(700);
         }
       };
@@ -207,7 +209,9 @@ describe('a data folder that goes away under a running broker', { concurrency: t
       const pusher = new Pusher(broker);
       await pusher.hasStored(20);
       const copy = `${dataFolder}-copy`;
+      await broker.freeze();
       cpSync(join(dataFolder, 'segments'), join(copy, 'segments'), { recursive: true });
+      broker.thaw();
       await pusher.hasStored(20);
       renameSync(dataFolder, `${dataFolder}-away`);
       mkdirSync(dataFolder);
@@ -236,7 +240,9 @@ describe('a data folder that goes away under a running broker', { concurrency: t
   it('removed while it is idle: the broker notices, and can be stopped', async () => {
     const broker = await BrokerProcess.start();
     await broker.client.pushAll('q', 'p', ['one']);
+    await broker.freeze();
     rmSync(broker.dataFolder, { recursive: true });
+    broker.thaw();
     await staysSettling(broker, /no such file or directory/);
     await broker.stop();
     assert.ok(!existsSync(broker.dataFolder));
@@ -251,7 +257,7 @@ describe('a data folder that goes away under a running broker', { concurrency: t
     const next = await BrokerProcess.prepare({ dataFolder, args: ['--new-log', 'refused'] });
     for (const isThere of [false, true]) {
       if (isThere) mkdirSync(dataFolder);
-      const refused = await next.launchToExit(20_000);
+      const refused = await next.launchToExit(patienceMs);
       assert.equal(refused.code, 1);
       assert.match(refused.output, /holds no log, and --new-log is refused/);
       assert.equal(existsSync(dataFolder), isThere);

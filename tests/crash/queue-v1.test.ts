@@ -3,18 +3,18 @@
  * 200 is either still stored at the end, or was in a page that somebody committed. Messages of an answered commit are
  * gone.
  *
- *   LANEMQ_CRASH_ROUNDS   number of kills (default 10)
+ *   LANEMQ_CRASH_ROUNDS   number of kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
  *   LANEMQ_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import type { BrokerProcess } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { type BrokerProcess, sized } from '../e2e/broker-process.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { EdgeClient } from '../e2e/edge-client.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 import { serving } from './serving.ts';
 
-const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', 10);
+const rounds = chooseCount('LANEMQ_CRASH_ROUNDS', sized(4, 30));
 const seed = chooseSeed('LANEMQ_CRASH_SEED');
 const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${rounds} node --test dist/tests/crash/queue-v1.test.js`;
 
@@ -143,7 +143,9 @@ it('what queue/v1 answered survives kill -9, and a commit takes nothing that it 
     const load = new Load(client, queue, random);
     const running = load.run();
     for (let kill = 0; kill < rounds; kill++) {
-      await passed(random.between(100, 700));
+      const target = load.ledger.committed.size + 100;
+      await eventually(async () => load.ledger.committed.size > target, 60_000, 'more messages are committed');
+      await passed(random.integer(400));
       await broker.kill();
       await broker.launch();
     }

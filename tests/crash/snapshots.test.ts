@@ -55,7 +55,7 @@ it('a snapshot that cannot be read is not damage: an older one serves, and witho
 
     for (const path of snapshots.slice(0, 1)) await makeUnreadable(path);
     assert.match(await verify(dataFolder), /cannot be read: ELOOP/);
-    const refused = await broker.launchToExit(20_000);
+    const refused = await broker.launchToExit(60_000);
     assert.match(refused.output, /snapshots\S+ cannot be read: ELOOP/);
     assert.doesNotMatch(refused.output, /damaged/);
     for (const path of snapshots) await makeReadable(path);

@@ -3,18 +3,19 @@
  * answered. At the end each message has its result once, in order: a result without its ack would come a second time, and an
  * ack without its result would leave a hole.
  *
- *   LANEMQ_CRASH_ROUNDS   kills (default 10)
+ *   LANEMQ_CRASH_ROUNDS   kills (default 4; 30 with LANEMQ_TEST_SLOW=1)
  *   LANEMQ_CRASH_SEED     the seed of a run that failed
  */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { TransactionDone, TransactionRolledBack } from '@lanemq/protocol';
 import { type Answer, ackOf, type BrokerClient, type Message } from '../e2e/broker-client.ts';
+import { sized } from '../e2e/broker-process.ts';
 import { passed } from '../e2e/clock.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 import { serving } from './serving.ts';
 
-const kills = chooseCount('LANEMQ_CRASH_ROUNDS', 10);
+const kills = chooseCount('LANEMQ_CRASH_ROUNDS', sized(4, 30));
 const seed = chooseSeed('LANEMQ_CRASH_SEED');
 const repeat = `LANEMQ_CRASH_SEED=${seed} LANEMQ_CRASH_ROUNDS=${kills} node --test dist/tests/crash/transaction.test.js`;
 

@@ -11,7 +11,7 @@ import { Workload } from './workload.ts';
 
 const seed = chooseSeed('LANEMQ_CRASH_SEED');
 const kills = 7;
-const killsMax = 60;
+const killsMax = 600;
 const acksMin = 350;
 
 async function runOnTwin(context: TestContext, fault: PlantedFault | null): Promise<void> {

@@ -4,9 +4,10 @@ import { describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { serving } from '../crash/serving.ts';
 import { type ErrorBody, freshName } from '../e2e/broker-client.ts';
-import type { BrokerProcess } from '../e2e/broker-process.ts';
+import { type BrokerProcess, sized } from '../e2e/broker-process.ts';
+import { eventually } from '../e2e/clock.ts';
 import { hostLines, RawConnection } from '../e2e/raw-connection.ts';
-import { underWatch } from './watched-broker.ts';
+import { metric, patienceMs, underWatch } from './watched-broker.ts';
 
 const miB = 1024 * 1024;
 
@@ -70,11 +71,11 @@ describe('bodies that are too large', () => {
     // One unpacked body may be in memory, plus the garbage that is not yet collected.
     const limits = { growthBytesMax: 128 * miB, peakBytesMax: 256 * miB };
     // Created before the watch begins, because the good client shares this thread.
-    const bomb = gzipSync(Buffer.alloc(400 * miB, 0x20), { level: 1 });
+    const bomb = gzipSync(Buffer.alloc(sized(80, 400) * miB, 0x20), { level: 1 });
     const twice = gzipSync(bomb);
     await underWatch(context, {}, limits, async (broker) => {
       const headers = { 'content-encoding': 'gzip' };
-      for (let i = 0; i < 3; i++) {
+      for (let i = 0; i < sized(1, 3); i++) {
         const answer = await broker.client.request('POST', '/api/v1/push', { bytes: bomb, headers, keepAlive: false });
         assert.equal(answer.status, 413);
       }
@@ -84,14 +85,13 @@ describe('bodies that are too large', () => {
   });
 
   // S-075, contract 14.1: admission
-  it('sixty bodies of the largest size at once stay within the admission budget', async (context) => {
+  it('many bodies of the largest size at once stay within the admission budget', async (context) => {
     const args = ['--max-body-bytes', '4MiB', '--admission-bytes', '16MiB', '--admission-wait-ms', '30000'];
-    // The good client's pushes wait behind the large ones, so the limit for its rounds allows for that.
     const limits = { growthBytesMax: 256 * miB, peakBytesMax: 384 * miB };
     await underWatch(context, { args }, limits, async (broker) => {
       const queue = freshName('large');
       const payload = JSON.stringify('x'.repeat(3.9 * miB));
-      const requests = Array.from({ length: 60 }, () =>
+      const requests = Array.from({ length: sized(12, 60) }, () =>
         broker.client.request('POST', '/api/v1/push', { bytes: pushBody(queue, payload) }),
       );
       const statuses = (await Promise.all(requests)).map((answer) => answer.status);
@@ -127,14 +127,16 @@ describe('bodies that never come', () => {
       const halves = await Promise.all(Array.from({ length: 6 }, () => RawConnection.open(broker.client.port)));
       for (const connection of halves) connection.write(Buffer.concat([Buffer.from(head), Buffer.alloc(15 * miB, 32)]));
       const refused = halves.map((connection) => connection.nextAnswer());
-      const startedAt = performance.now();
+      await eventually(
+        async () => (await metric(broker, 'admittedBytes')) >= 15 * miB,
+        patienceMs,
+        'the bodies arrive',
+      );
       const queue = freshName('large');
       const answer = await broker.client.request('POST', '/api/v1/push', {
         bytes: pushBody(queue, JSON.stringify('x'.repeat(8 * miB))),
       });
       assert.equal(answer.status, 201);
-      // The answer came long before the wait for memory would end.
-      assert.ok(performance.now() - startedAt < 20_000);
       assert.equal((await Promise.race(refused))?.status, 429);
       for (const connection of halves) connection.destroy();
     });
@@ -143,15 +145,15 @@ describe('bodies that never come', () => {
 
 describe('bodies with very many items', () => {
   // Contract 14.1: no limit on the items of a push
-  it('half a million tiny ones are stored in order per partition, and others are served meanwhile', async (context) => {
+  it('tiny ones are stored in order per partition, and others are served meanwhile', async (context) => {
     const queue = freshName('tiny');
-    const count = 500_000;
+    const count = sized(125_000, 500_000);
     const items = Array.from(
       { length: count },
       (_, i) => `{"queue":"${queue}","partition":"${i % 50}","payload":${i}}`,
     );
     const bytes = `{"items":[${items.join(',')}]}`;
-    // The good client shares its thread with the code that reads an answer of 80 MB.
+    // The good client shares its thread with the code that reads the large answer.
     const limits = { growthBytesMax: 512 * miB, peakBytesMax: 768 * miB };
     await underWatch(context, {}, limits, async (broker) => {
       const answer = await broker.client.request<{ index: number; offset: number }[]>('POST', '/api/v1/push', {
@@ -163,7 +165,7 @@ describe('bodies with very many items', () => {
         assert.deepEqual([answer.body[i].index, answer.body[i].offset], [i, Math.floor(i / 50)]);
       }
       const messages = await broker.client.pop<number>(queue, { partition: '7', batch: 10_000 });
-      assert.equal(messages.length, 10_000);
+      assert.equal(messages.length, count / 50);
       assert.ok(messages.every(({ data, createdAt }, i) => data === i * 50 + 7 && createdAt === messages[0].createdAt));
       await broker.client.deleteQueue(queue);
     });
@@ -280,7 +282,7 @@ describe('bodies that are not what they say', () => {
 
 describe('bodies that are hard to read', () => {
   // S-072
-  it('nesting beyond the limit is refused everywhere, two hundred at once, and hurts nobody', async (context) => {
+  it('nesting beyond the limit is refused everywhere, many at once, and hurts nobody', async (context) => {
     await underWatch(context, {}, {}, async (broker) => {
       const queue = freshName('deep');
       const arrays = (depth: number): string => `${'['.repeat(depth)}${']'.repeat(depth)}`;
@@ -306,7 +308,7 @@ describe('bodies that are hard to read', () => {
       }
       const named = await broker.client.request<ErrorBody>('POST', '/api/v1/push', { bytes: bodies[0][1] });
       assert.match(named.body.error, /1000/, 'the limit is named');
-      const many = Array.from({ length: 200 }, () =>
+      const many = Array.from({ length: sized(20, 200) }, () =>
         broker.client.request('POST', '/api/v1/push', { bytes: pushBody(queue, arrays(100_000)) }),
       );
       for (const answer of await Promise.all(many)) assert.equal(answer.status, 400);

@@ -3,16 +3,15 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { it } from 'node:test';
-import { type BrokerProcess, sized, slow } from '../e2e/broker-process.ts';
+import { type BrokerProcess, sized } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 import { EventReader } from '../e2e/event-reader.ts';
 import { hostLines } from '../e2e/raw-connection.ts';
-import { dial, isOverTls } from '../e2e/transport.ts';
+import { dial } from '../e2e/transport.ts';
 import { underWatch } from './watched-broker.ts';
 
 const root = '/api/v1/ephemeral';
 const miB = 1024 * 1024;
-const alike = { skip: isOverTls && !slow };
 
 const post = (broker: BrokerProcess, path: string, json: object) =>
   broker.client.request('POST', `${root}${path}`, { json });
@@ -21,8 +20,8 @@ async function figure(broker: BrokerProcess, name: string): Promise<number> {
   return Number((await broker.client.metrics())[name]);
 }
 
-it('ten million messages through a queue of 16 MiB leave memory as it was', alike, async (context) => {
-  const requests = sized(100, 1000);
+it('many messages through a queue of 16 MiB leave memory as it was', async (context) => {
+  const requests = sized(40, 1000);
   const messages = Array.from({ length: 10_000 }, (_, n) => ({ payload: { n, text: 'x'.repeat(50) } }));
   await underWatch(context, {}, { growthBytesMax: 96 * miB, peakBytesMax: 256 * miB }, async (broker) => {
     await post(broker, '/configure', { queue: 'feed', options: { policy: 'dropOldest' } });
@@ -35,35 +34,33 @@ it('ten million messages through a queue of 16 MiB leave memory as it was', alik
   });
 });
 
-it(
-  'queues, partitions, groups and leases without end are refused before they take more than their memory',
-  alike,
-  async (context) => {
-    const bytesMax = 32 * miB;
-    const settings = { args: ['--ephemeral-bytes', String(bytesMax)] };
-    await underWatch(context, settings, { growthBytesMax: 128 * miB, peakBytesMax: 256 * miB }, async (broker) => {
-      const seen = new Set<string>();
-      const note = ({ status, body }: { status: number; body: unknown }) =>
-        seen.add(`${status} ${(body as { code?: string }).code ?? ''}`);
-      const payload = 'x'.repeat(20_000);
-      for (let i = 0; i < 3000; i++) {
-        note(await post(broker, '/push', { queue: `q${i % 300}`, partition: `p${i}`, messages: [{ payload }] }));
-      }
-      for (let i = 0; i < 1500; i++) {
-        note(await broker.client.request('GET', `${root}/pop?queue=q1&group=${'g'.repeat(400)}${i}&batch=10000`));
-      }
-      assert.ok((await figure(broker, 'ephemeralBytes')) <= bytesMax * 1.3);
-      assert.ok(seen.has('503 ephemeral_unavailable'), [...seen].join());
-      // Whoever has something can still settle it, which makes room.
-      const { body } = await broker.client.request('GET', `${root}/pop?queue=q2&batch=10000&commitOnDelivery=true`);
-      assert.ok((body as unknown as { messages: unknown[] }).messages.length > 0);
-    });
-  },
-);
+it('queues, partitions, groups and leases without end are refused before they take more than their memory', async (context) => {
+  const bytesMax = sized(8, 32) * miB;
+  const settings = { args: ['--ephemeral-bytes', String(bytesMax)] };
+  await underWatch(context, settings, { growthBytesMax: 128 * miB, peakBytesMax: 256 * miB }, async (broker) => {
+    const seen = new Set<string>();
+    const note = ({ status, body }: { status: number; body: unknown }) =>
+      seen.add(`${status} ${(body as { code?: string }).code ?? ''}`);
+    const payload = 'x'.repeat(20_000);
+    for (let i = 0; i < sized(750, 3000); i++) {
+      note(
+        await post(broker, '/push', { queue: `q${i % sized(75, 300)}`, partition: `p${i}`, messages: [{ payload }] }),
+      );
+    }
+    for (let i = 0; i < sized(400, 1500); i++) {
+      note(await broker.client.request('GET', `${root}/pop?queue=q1&group=${'g'.repeat(400)}${i}&batch=10000`));
+    }
+    assert.ok((await figure(broker, 'ephemeralBytes')) <= bytesMax * 1.3);
+    assert.ok(seen.has('503 ephemeral_unavailable'), [...seen].join());
+    // Whoever has something can still settle it, which makes room.
+    const { body } = await broker.client.request('GET', `${root}/pop?queue=q2&batch=10000&commitOnDelivery=true`);
+    assert.ok((body as unknown as { messages: unknown[] }).messages.length > 0);
+  });
+});
 
-it('followers that never read are cut, and the others get everything', alike, async (context) => {
-  const readers = sized(1000, 9000);
-  const sleepers = sized(20, 1000);
+it('followers that never read are cut, and the others get everything', async (context) => {
+  const readers = sized(100, 9000);
+  const sleepers = sized(5, 1000);
   const settings = { args: ['--slow-reader-seconds', '2', '--max-connections', '20000'] };
   await underWatch(
     context,
@@ -109,7 +106,7 @@ it('followers that never read are cut, and the others get everything', alike, as
   );
 });
 
-it('garbage for every route is refused, and breaks nothing', alike, async (context) => {
+it('garbage for every route is refused, and breaks nothing', async (context) => {
   await underWatch(context, {}, {}, async (broker) => {
     const values = [null, 0, -1, 1e99, '', 'x', '\u0000', [], [[]], {}, { a: 1 }, true, 'ä'.repeat(600)];
     const bodies = values.flatMap((value) => [

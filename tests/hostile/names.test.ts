@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseSeed, SeededRandom } from '../crash/seeded-random.ts';
 import { type ErrorBody, freshName } from '../e2e/broker-client.ts';
-import { BrokerProcess } from '../e2e/broker-process.ts';
+import { BrokerProcess, sized } from '../e2e/broker-process.ts';
 import { hostLines, RawConnection } from '../e2e/raw-connection.ts';
 
 let broker: BrokerProcess;
@@ -395,7 +395,7 @@ describe('parameters that make no sense', () => {
         Array.from({ length: random.integer(5) }, () => [random.pick(fields), nonsense(depth - 1)]),
       );
     };
-    for (let i = 0; i < 1500; i++) {
+    for (let i = 0; i < sized(500, 5000); i++) {
       let what: string;
       let answer: Awaited<ReturnType<typeof client.request<ErrorBody>>>;
       if (random.chance(50)) {

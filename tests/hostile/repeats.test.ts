@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { type AckResult, freshName, type PushItem, type PushResult } from '../e2e/broker-client.ts';
-import { BrokerProcess, type BrokerSettings } from '../e2e/broker-process.ts';
+import { BrokerProcess, type BrokerSettings, sized } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 import { underWatch } from './watched-broker.ts';
 
@@ -89,10 +89,10 @@ async function onFolder(use: (settings: BrokerSettings) => Promise<void>): Promi
 }
 
 const shapes: readonly Shape[] = [
-  { items: 10_000, partitions: 1, itemsPerPush: 10_000, payloadBytes: 1000 },
-  { items: 10_000, partitions: 200, itemsPerPush: 1000, payloadBytes: 1000 },
+  { items: sized(3000, 10_000), partitions: 1, itemsPerPush: 10_000, payloadBytes: 1000 },
+  { items: sized(3000, 10_000), partitions: 200, itemsPerPush: 1000, payloadBytes: 1000 },
   { items: 5000, partitions: 5000, itemsPerPush: 1000, payloadBytes: 500 },
-  { items: 120, partitions: 3, itemsPerPush: 30, payloadBytes: 150_000 },
+  { items: sized(40, 120), partitions: 3, itemsPerPush: 30, payloadBytes: 150_000 },
   { items: 2000, partitions: 20, itemsPerPush: 500, payloadBytes: 1000, encrypted: true },
 ];
 
@@ -119,7 +119,7 @@ describe('an import that is sent again', () => {
         const sent = new Import({ items: 3000, partitions: 20, itemsPerPush: 500, payloadBytes: 1000 });
         await sent.store(broker);
         await broker.client.configure(sent.queue, { retentionEnabled: true, retentionSeconds: 1 });
-        await eventually(async () => (await sent.stored(broker)) === 0, 30_000, 'the messages are removed');
+        await eventually(async () => (await sent.stored(broker)) === 0, 60_000, 'the messages are removed');
         await sent.repeat(broker, 3000);
       }),
     ));
@@ -129,7 +129,7 @@ describe('one ack for many partitions', () => {
   it('is resolved with a few blocks in memory at a time', (context) =>
     onFolder(async (settings) => {
       const queue = freshName('acked');
-      const partitions = Array.from({ length: 60 }, (_, n) => `p${n}`);
+      const partitions = Array.from({ length: sized(12, 60) }, (_, n) => `p${n}`);
       const large = 'x'.repeat(miB);
       let partitionIds: string[] = [];
       const before = await BrokerProcess.start(settings);
@@ -137,7 +137,7 @@ describe('one ack for many partitions', () => {
         partitions.map((partition) => ({ queue, partition, transactionId: 'first', payload: 1 })),
       );
       const first = await before.client.pop(queue, { partitions: 60, batch: 60, mode: 'all' });
-      assert.equal(first.length, 60);
+      assert.equal(first.length, partitions.length);
       partitionIds = first.map(({ partitionId }) => partitionId);
       await before.client.ack(first);
       for (const partition of partitions) {

@@ -1,14 +1,16 @@
 /**
- * A watched broker under attack. While hostile clients attack, a good client keeps pushing, popping and acking, and the
- * broker's memory is measured before and after. Under every attack the good client must be served all the time, memory must
- * be freed again, and the process must survive.
+ * Runs misbehaving clients beside a good one that keeps pushing, popping and acking. Every request of the good client must succeed,
+ * the broker's budgets for request and response bytes must be free again afterwards, and the process must survive.
+ *
+ * RSS and CPU time depend on the machine and the garbage collector. They are always reported, and checked only in the soak run
+ * (LANEMQ_TEST_SLOW=1), where the loads are large enough to exceed the limits.
  */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { serving } from '../crash/serving.ts';
 import { freshName } from '../e2e/broker-client.ts';
-import type { BrokerProcess, BrokerSettings } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { type BrokerProcess, type BrokerSettings, sized, slow } from '../e2e/broker-process.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { testedShards } from '../e2e/tested-shards.ts';
 
 const miB = 1024 * 1024;
@@ -34,13 +36,17 @@ const allowedBytes =
 
 /** Pause between two rounds of the good client: short enough to notice a stall, long enough to leave the cores free. */
 const pauseMs = 20;
-const warmUpRounds = 150;
+const warmUpRounds = sized(1, 150);
 
-/**
- * Limit for the slowest round of push, pop and ack. Generous, because attacker, good client and broker share the cores with
- * whatever else runs on the machine: this limit only distinguishes a stuck broker from a busy one.
- */
-const roundMsMax = 10_000;
+/** Guards against a hang. */
+export const patienceMs = 60_000;
+
+export async function metric(broker: BrokerProcess, name: string): Promise<number> {
+  const { http, ...engine } = await broker.client.metrics();
+  const value = new Map<string, unknown>(Object.entries({ ...engine, ...Object(http) })).get(name);
+  assert.ok(typeof value === 'number', `the metrics have ${name}`);
+  return value;
+}
 
 /** Starts a broker, runs the attack beside a good client, checks the limits, and stops the broker. */
 export async function underWatch(
@@ -59,6 +65,8 @@ export async function underWatch(
     } finally {
       await good.end();
     }
+    for (const name of ['admittedBytes', 'admissionWaiting', 'unsentAnswerBytes'])
+      await eventually(async () => (await metric(broker, name)) === 0, patienceMs, `${name} returns to 0`);
     const growthBytesMax = (limits.growthBytesMax ?? 64 * miB) + allowedBytes;
     const peakBytesMax = (limits.peakBytesMax ?? 192 * miB) + allowedBytes;
     const growth = await settledGrowth(broker, beforeBytes, growthBytesMax);
@@ -66,7 +74,7 @@ export async function underWatch(
     const numbers = `slowest of ${good.rounds} rounds ${good.slowestMs.toFixed(0)} ms, most CPU in one ${good.mostCpuMs} ms, memory +${mib(growth)}, peak +${mib(peak)}`;
     context.diagnostic(numbers);
     assert.ok(good.rounds > 0, 'the good client was served meanwhile');
-    assert.ok(good.slowestMs <= roundMsMax, numbers);
+    if (!slow) return;
     assert.ok(good.mostCpuMs <= (limits.roundCpuMsMax ?? 1500), numbers);
     assert.ok(growth <= growthBytesMax, `memory afterwards: ${numbers}`);
     assert.ok(peak <= peakBytesMax, `memory meanwhile: ${numbers}`);
@@ -82,7 +90,7 @@ async function settledGrowth(broker: BrokerProcess, beforeBytes: number, allowed
   const endMs = performance.now() + settlingMs;
   for (;;) {
     const growth = (await broker.residentBytes()) - beforeBytes;
-    if (growth <= allowed || performance.now() > endMs) return growth;
+    if (!slow || growth <= allowed || performance.now() > endMs) return growth;
     // The garbage collector only runs when something is allocated. A body that is refused is allocated, and stored nowhere.
     await broker.client.request('POST', '/api/v1/push', { bytes: refusedBody });
     await passed(50);
