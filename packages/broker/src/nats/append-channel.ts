@@ -27,6 +27,9 @@ export class AppendChannel {
   readonly #sent = new Map<number, SentFrame>();
   #number = 0;
   #timer: NodeJS.Timeout | null = null;
+  /** Appends that wait for the end of `whilePaused`; null = they are sent at once. */
+  #paused: (() => void)[] | null = null;
+  #newest: Promise<void> = Promise.resolve();
 
   constructor(connection: NatsConnection, stream: string, noteMajority: (isThere: boolean) => void) {
     this.connection = connection;
@@ -41,13 +44,39 @@ export class AppendChannel {
   }
 
   append(after: number, frame: Uint8Array): Promise<void> {
+    const paused = this.#paused;
+    if (paused === null) {
+      this.#newest = this.#send(after, frame);
+      return this.#newest;
+    }
+    const copy = new Uint8Array(frame);
+    return new Promise((resolve) => {
+      paused.push(() => resolve(this.append(after, copy)));
+    });
+  }
+
+  /** Runs `work` when no append is in flight. Appends made meanwhile are sent afterwards, in order. */
+  async whilePaused(work: () => Promise<void>): Promise<void> {
+    if (this.#paused !== null) throw new Error('appends are already paused');
+    const paused: (() => void)[] = [];
+    this.#paused = paused;
+    try {
+      await this.#newest.catch(() => undefined);
+      await work();
+    } finally {
+      this.#paused = null;
+      for (const send of paused) send();
+    }
+  }
+
+  #send(after: number, frame: Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
       const expectation = headers();
       expectation.set('Nats-Expected-Last-Sequence', String(after));
       const number = this.#number++;
       this.connection.publish(this.#stream, frame, { reply: this.#inbox + number, headers: expectation });
       this.#sent.set(number, { after, deadlineMs: performance.now() + appendMs, resolve, reject });
-      this.#timer ??= setTimeout(() => this.#rejectLate(), appendMs);
+      this.#timer ??= this.#checkAfter(appendMs);
     });
   }
 
@@ -67,12 +96,16 @@ export class AppendChannel {
     sent.resolve();
   }
 
-  #rejectLate(): void {
+  /** After a pause of this process, timers fire before the socket is read: responses that have arrived go first. */
+  #checkAfter(ms: number): NodeJS.Timeout {
+    return setTimeout(() => setImmediate((nowMs) => this.#rejectLate(nowMs), performance.now()), ms);
+  }
+
+  #rejectLate(nowMs: number): void {
     this.#timer = null;
-    const nowMs = performance.now();
     for (const [number, { deadlineMs, reject }] of this.#sent) {
       if (deadlineMs > nowMs) {
-        this.#timer = setTimeout(() => this.#rejectLate(), deadlineMs - nowMs);
+        this.#timer = this.#checkAfter(deadlineMs - nowMs);
         return;
       }
       this.#sent.delete(number);

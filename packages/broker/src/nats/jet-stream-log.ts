@@ -2,6 +2,7 @@
  * A shared log in a stream of NATS JetStream. The place of a frame is its sequence in the stream, whose only subject has the stream's name.
  * Appends are pipelined over one connection; NATS answers when a majority of the stream's servers has the frame.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { type JetStreamManager, jetstreamManager, type StreamInfo } from '@nats-io/jetstream';
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { SharedLog, SharedLogEnds } from '../ports/mod.ts';
@@ -19,6 +20,9 @@ export const jetStreamLimits = {
   leaderLookFrames: 10,
   /** Pause before the leader is moved again: a server that cannot keep it must not get it all the time. */
   leaderMoveMs: 300_000,
+  /** Longest wait for the new leader of the stream before appends go on, and the interval at which it is polled. */
+  electionMs: 1000,
+  electionPollMs: 50,
 } as const;
 
 export interface JetStreamLogOptions extends LinkOptions {
@@ -48,11 +52,15 @@ export class JetStreamLog implements SharedLog {
   }
 
   async append(after: number, frame: Uint8Array): Promise<void> {
+    await this.#currentChannel().append(after, frame);
+  }
+
+  #currentChannel(): AppendChannel {
     const { connection } = this.#link;
     if (this.#channel?.connection !== connection) {
       this.#channel = new AppendChannel(connection, this.#stream, (isThere) => this.#link.noteMajority(isThere));
     }
-    await this.#channel.append(after, frame);
+    return this.#channel;
   }
 
   read(
@@ -98,7 +106,7 @@ export class JetStreamLog implements SharedLog {
 
   /**
    * Asks NATS to lead the stream on the server that this process is connected to, so that appends need no further machine. Whoever appends
-   * regularly does it by itself. Appends stop for about 200 ms, and those on their way may be refused.
+   * regularly does it by itself. Appends are paused meanwhile: a leader that steps down drops those in flight without a response.
    *
    * @returns false when nothing was to be done: the stream is led here, or has no copy here
    */
@@ -107,13 +115,28 @@ export class JetStreamLog implements SharedLog {
     const here = connection.info?.server_name;
     const { cluster } = await this.#info();
     if (here === undefined || (cluster?.replicas ?? []).every(({ name }) => name !== here)) return false;
-    const request = JSON.stringify({ placement: { preferred: here } });
-    const options = { timeout: jetStreamLimits.requestMs };
-    const answer = await connection.request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`, request, options);
-    const { error } = answer.json<{ error?: { description: string } }>();
-    if (error !== undefined) throw new Error(error.description);
+    await this.#currentChannel().whilePaused(() => this.#moveLeader(connection, here));
     this.#log('info', `the stream ${this.#stream} is led by NATS server ${here} from now on`);
     return true;
+  }
+
+  async #moveLeader(connection: NatsConnection, to: string): Promise<void> {
+    const { requestMs, electionMs, electionPollMs } = jetStreamLimits;
+    const request = JSON.stringify({ placement: { preferred: to } });
+    const answer = await connection.request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`, request, {
+      timeout: requestMs,
+    });
+    const { error } = answer.json<{ error?: { description: string } }>();
+    if (error !== undefined) throw new Error(error.description);
+    let isElected = false;
+    const note = ({ cluster }: StreamInfo): void => {
+      isElected ||= cluster?.leader === to;
+    };
+    for (const endMs = performance.now() + electionMs; !isElected && performance.now() < endMs; ) {
+      // Not awaited: a request sent during the election may get no response.
+      this.#info().then(note, () => undefined);
+      await pause(electionPollMs);
+    }
   }
 
   async #lookForLeader(): Promise<void> {
