@@ -56,6 +56,8 @@ export class PeerLink {
     this.#lastNumber = (this.#lastNumber + 1) >>> 0;
     const number = this.#lastNumber;
     this.#usedMs = performance.now();
+    // Silence on an idle connection says nothing about the other broker.
+    if (this.#socket !== null && this.#running.size === 0) this.#heardMs = this.#usedMs;
     this.#running.set(number, { answer, pieces: [] });
     if (this.#writer === null) this.#waiting.push(() => this.#write(number, request));
     else this.#write(number, request);
