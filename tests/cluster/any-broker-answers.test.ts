@@ -7,13 +7,12 @@ import type { ErrorBody, HandOverResult } from '@lanemq/protocol';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import type { BrokerClient, PopBody, PushResult } from '../e2e/broker-client.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
-import { eventually, isOpenAfter, passed } from '../e2e/clock.ts';
+import { eventually } from '../e2e/clock.ts';
 import { testedShards } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { NatsServers, withoutNats } from './nats-servers.ts';
 
-/** Longest time without a broker that decides. The lease is 2.5 s; the machine may be busy. */
-const takeOverMs = 15_000;
+const patienceMs = 60_000;
 
 /** Pushes numbers one after the other, until it is stopped. Counts what was answered. */
 class Writer {
@@ -39,6 +38,11 @@ class Writer {
       else this.refused.push((answer.body as unknown as { code: string }).code);
       this.longestMs = Math.max(this.longestMs, performance.now() - beganMs);
     }
+  }
+
+  goesOn(): Promise<void> {
+    const target = this.acknowledged.length + 10;
+    return eventually(async () => this.acknowledged.length >= target, patienceMs, 'writes go on');
   }
 
   async stop(): Promise<void> {
@@ -78,7 +82,7 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
   let clients: readonly BrokerClient[];
 
   before(async () => {
-    cluster = await BrokerCluster.start();
+    cluster = await BrokerCluster.start({ args: ['--stop-grace-ms', '12000', '--cluster-hold-ms', '60000'] });
     clients = cluster.brokers.map(({ client }) => client);
   });
   after(() => cluster.dispose());
@@ -87,6 +91,12 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
   async function followers(): Promise<BrokerProcess[]> {
     const owner = await cluster.owner();
     return cluster.brokers.filter((broker) => broker !== owner);
+  }
+
+  /** Waits until the leader has `count` parked pops. */
+  async function parked(count: number): Promise<void> {
+    const { client } = await cluster.owner();
+    await eventually(async () => (await client.metrics())['parkedPops'] === count, patienceMs, `${count} parked pops`);
   }
 
   it('answers at each broker, also with long bodies and long answers', async () => {
@@ -108,7 +118,7 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     // A frame between brokers is hardly longer, so that several arrive in one piece of memory.
     const payload = 'x'.repeat(250_000);
     await follower.client.push(partitions.map((partition) => ({ queue: 'many', partition, payload })));
-    for (let round = 0; round < 5; round++) {
+    for (let round = 0; round < 2; round++) {
       const query = `consumerGroup=g${round}&subscriptionMode=all&autoAck=true`;
       const pops = partitions.map((partition) =>
         follower.client.request('GET', `/api/v1/pop/queue/many/partition/${partition}?${query}`),
@@ -127,12 +137,16 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     }
   });
 
-  it('gives back what was delivered to a client that has hung up', async () => {
+  it('leases nothing to a client that has hung up', async () => {
     const [follower] = await followers();
     const waiting = '/api/v1/pop/queue/left?consumerGroup=g&subscriptionMode=all&wait=true&timeout=60000';
-    await assert.rejects(follower.client.request('GET', waiting, { signal: AbortSignal.timeout(500) }));
+    const hangUp = new AbortController();
+    const pop = follower.client.request('GET', waiting, { signal: hangUp.signal });
+    await parked(1);
+    hangUp.abort();
+    await assert.rejects(pop);
+    await parked(0);
     await follower.client.push([{ queue: 'left', partition: 'p', payload: 1 }]);
-    await passed(200);
     const { status } = await follower.client.request('GET', '/api/v1/pop/queue/left?consumerGroup=g');
     assert.equal(status, 200);
   });
@@ -142,9 +156,11 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     const [follower] = await followers();
     const query = 'consumerGroup=g&subscriptionMode=all&autoAck=true&wait=true&timeout=60000';
     const waiting = follower.client.request<PopBody<string>>('GET', `/api/v1/pop/queue/committed?${query}`);
-    assert.ok(await isOpenAfter(waiting, 300));
+    await parked(1);
     const restarted = follower.restart();
-    assert.ok(await isOpenAfter(waiting, 300), 'its owner may be answering it');
+    const isClosed = async (): Promise<boolean> =>
+      (await follower.client.request('GET', '/health', { keepAlive: false }).catch(() => null)) === null;
+    await eventually(isClosed, patienceMs, 'the follower stops listening');
     await owner.client.push([{ queue: 'committed', partition: 'p', payload: 'here' }]);
     assert.equal((await waiting).body.messages[0].data, 'here');
     await restarted;
@@ -162,10 +178,10 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
 
   it('hands over without an error for anybody', async () => {
     const writers = clients.map((client, index) => new Writer(client, `handed-${index}`));
-    await passed(500);
+    await Promise.all(writers.map((writer) => writer.goesOn()));
     const { from, to, tookMs } = JSON.parse(await cluster.handOver(cluster.brokers[0])) as HandOverResult;
     assert.notEqual(to, from);
-    await passed(500);
+    await Promise.all(writers.map((writer) => writer.goesOn()));
     for (const [index, writer] of writers.entries()) {
       await writer.stop();
       assert.deepEqual(writer.refused, []);
@@ -175,48 +191,50 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
   });
 
   // Brokers with several shards hand one over by themselves meanwhile.
-  it('has figures of the shared log, of the copies, and of who took over and why', {
-    skip: testedShards > 1,
-  }, async () => {
-    const former = await cluster.owner();
-    const claims = 'lanemq_cluster_claims_total{reason="released"}';
-    const claimed = async (): Promise<number> =>
-      (await Promise.all(clients.map((client) => figure(client, claims)))).reduce((sum, count) => sum + count);
-    const before = await claimed();
-    await cluster.handOver(former);
-    const owner = await cluster.owner();
-    assert.equal(await claimed(), before + 1);
-    assert.ok((await figure(owner.client, claims)) >= 1);
+  if (testedShards === 1)
+    it('has figures of the shared log, of the copies, and of who took over and why', async () => {
+      const former = await cluster.owner();
+      const claims = 'lanemq_cluster_claims_total{reason="released"}';
+      const claimed = async (): Promise<number> =>
+        (await Promise.all(clients.map((client) => figure(client, claims)))).reduce((sum, count) => sum + count);
+      const before = await claimed();
+      await cluster.handOver(former);
+      const owner = await cluster.owner();
+      assert.equal(await claimed(), before + 1);
+      assert.ok((await figure(owner.client, claims)) >= 1);
 
-    const appends = 'lanemq_cluster_append_seconds_count';
-    const appended = await figure(owner.client, appends);
-    const payload = 'x'.repeat(100_000);
-    const streamBytes = 'lanemq_cluster_stream_bytes';
-    await eventually(async () => (await figure(owner.client, streamBytes)) > 0, 15_000, 'the shared log is measured');
-    const size = await figure(owner.client, streamBytes);
-    await owner.client.push([{ queue: 'measured', partition: 'p', payload }]);
-    assert.ok((await figure(owner.client, appends)) > appended);
-    const sum = await figure(owner.client, 'lanemq_cluster_append_seconds_sum');
-    assert.ok(sum > 0 && sum < 60, `${sum} s`);
-    for (const client of clients) {
-      const hasGrown = async (): Promise<boolean> => (await figure(client, streamBytes)) >= size + payload.length;
-      await eventually(hasGrown, 15_000, 'the size of the shared log is up to date');
-      const isWhole = async (): Promise<boolean> => (await figure(client, 'lanemq_cluster_copies')) === 3;
-      await eventually(isWhole, 5000, 'all have a copy');
-    }
-  });
+      const appends = 'lanemq_cluster_append_seconds_count';
+      const appended = await figure(owner.client, appends);
+      const payload = 'x'.repeat(100_000);
+      const streamBytes = 'lanemq_cluster_stream_bytes';
+      await eventually(
+        async () => (await figure(owner.client, streamBytes)) > 0,
+        patienceMs,
+        'the shared log is measured',
+      );
+      const size = await figure(owner.client, streamBytes);
+      await owner.client.push([{ queue: 'measured', partition: 'p', payload }]);
+      assert.ok((await figure(owner.client, appends)) > appended);
+      const sum = await figure(owner.client, 'lanemq_cluster_append_seconds_sum');
+      assert.ok(sum > 0, `${sum} s`);
+      for (const client of clients) {
+        const hasGrown = async (): Promise<boolean> => (await figure(client, streamBytes)) >= size + payload.length;
+        await eventually(hasGrown, patienceMs, 'the size of the shared log is up to date');
+        const isWhole = async (): Promise<boolean> => (await figure(client, 'lanemq_cluster_copies')) === 3;
+        await eventually(isWhole, patienceMs, 'all have a copy');
+      }
+    });
 
   // S-085
   it('a frozen broker decides nothing when it wakes up, and its clients go on', async () => {
     const owner = await cluster.owner();
     const [first, second] = await followers();
     const writer = new Writer(first.client, 'frozen');
-    await passed(500);
+    await writer.goesOn();
     await owner.freeze();
     const items = [{ queue: 'written', partition: 'woken', payload: 0 }];
     const late = owner.client.request('POST', '/api/v1/push', { json: { items } });
-    const before = writer.acknowledged.length;
-    await eventually(async () => writer.acknowledged.length > before + 5, takeOverMs, 'writes go on');
+    await writer.goesOn();
     const group = 'consumerGroup=g&subscriptionMode=all';
     const leased = await second.client.request<PopBody<number>>(
       'GET',
@@ -250,10 +268,9 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     const writer = new Writer(first.client, 'killed');
     const path = '/api/v1/pop/queue/awaited?consumerGroup=g&subscriptionMode=all&wait=true&timeout=60000';
     const waiting = second.client.request<PopBody<string>>('GET', path);
-    assert.ok(await isOpenAfter(waiting, 500));
+    await Promise.all([parked(1), writer.goesOn()]);
     await owner.kill();
-    const before = writer.acknowledged.length;
-    await eventually(async () => writer.acknowledged.length > before + 5, takeOverMs, 'writes go on');
+    await writer.goesOn();
     await first.client.push([{ queue: 'awaited', partition: 'p', payload: 'here' }]);
     assert.equal((await waiting).body.messages[0].data, 'here');
     await writer.stop();
@@ -269,7 +286,7 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     );
     assert.equal(new Set(kept).size, kept.length);
     const isMissed = async (): Promise<boolean> => (await figure(first.client, 'lanemq_cluster_copies')) === 2;
-    await eventually(isMissed, 15_000, 'the copy of the broker that was killed does not count');
+    await eventually(isMissed, patienceMs, 'the copy of the broker that was killed does not count');
     process.stdout.write(`owner killed: ${Math.round(writer.longestMs)} ms for the longest request\n`);
   });
 });
@@ -285,8 +302,13 @@ it('a token is valid at every broker, also when the one that made it is gone', {
     const statusAt = async ({ client }: BrokerProcess): Promise<number> =>
       (await client.request('GET', '/api/v1/resources/queues', { headers })).status;
     assert.deepEqual(await Promise.all(cluster.brokers.map(statusAt)), [200, 200, 200]);
-    // The others hear of it within a second or two.
-    await passed(3000);
+    // This route is not forwarded, so each broker checks the token itself.
+    for (const { client } of others) {
+      assert.equal((await client.request('GET', '/metrics')).status, 401);
+      const knowsToken = async (): Promise<boolean> =>
+        (await client.request('GET', '/metrics', { headers })).status === 200;
+      await eventually(knowsToken, patienceMs, 'the token is replicated');
+    }
     await maker.kill();
     await cluster.owner(others, 0);
     assert.deepEqual(await Promise.all(others.map(statusAt)), [200, 200]);

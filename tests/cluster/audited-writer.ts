@@ -1,5 +1,5 @@
 /**
- * Writes numbered frames to a shared log without a pause, as the owner of a cluster does: some at once, and after a failure from the end that the
+ * Writes numbered frames to a shared log, as the owner of a cluster does: some at once, and after a failure from the end that the
  * log then tells. It remembers what was confirmed and compares that with what the log holds in the end.
  */
 import assert from 'node:assert/strict';
@@ -60,10 +60,12 @@ export class AuditedWriter {
         const text = `${this.#name} ${this.#sent++}`;
         try {
           await this.#log.append(place - 1, new TextEncoder().encode(text));
-          this.#confirm(place, text);
         } catch {
           hasFailed = true;
+          return;
         }
+        this.#confirm(place, text);
+        await passed(place % 10);
       }
     };
     await Promise.all(Array.from({ length: inFlight }, write));
@@ -79,7 +81,14 @@ export class AuditedWriter {
 
   /** Checks that the log holds each confirmed frame once, at its place. Returns the texts of all frames. */
   async audit(): Promise<string[]> {
-    const { last } = await this.#log.ends();
+    let last = 0;
+    const isComplete = async (): Promise<boolean> => {
+      // Once this frame is stored, none with an unknown outcome can still be added.
+      ({ last } = await this.#log.ends());
+      await this.#log.append(last++, new TextEncoder().encode(`${this.#name} ${this.#sent++}`));
+      return true;
+    };
+    await eventually(() => isComplete().catch(() => false), 60_000, 'the log takes a last frame');
     const texts = (await readFrames(this.#log, 0, last)).map(({ text }) => text);
     assert.equal(new Set(texts).size, last, 'no frame is stored twice');
     for (const [place, text] of this.#confirmed) assert.equal(texts[place - 1], text, `the frame at place ${place}`);

@@ -9,15 +9,15 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
-import { eventually } from '../e2e/clock.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { operatorVariables, testedShards } from '../e2e/tested-shards.ts';
 import { FaultyNetwork } from './faulty-network.ts';
-import { NatsServers } from './nats-servers.ts';
+import { NatsServers, unsynced } from './nats-servers.ts';
 
 const run = promisify(execFile);
-const startMs = 30_000;
+const startMs = 90_000;
 /** Brokers hand over one shard in ten seconds. */
-const spreadMs = 60_000;
+const spreadMs = 180_000;
 
 /** A part of the answer of `GET /api/v1/raft/status`. */
 interface RaftStatus {
@@ -32,6 +32,8 @@ export interface ClusterSettings {
   readonly shards?: number;
   /** Further arguments of every broker. */
   readonly args?: readonly string[];
+  /** Further environment variables of every broker. */
+  readonly env?: Readonly<Record<string, string>>;
   /** Folder of a broker that ran alone, with which the first broker begins. */
   readonly dataFolder?: string;
 }
@@ -65,16 +67,17 @@ export class BrokerCluster {
   /** Begins a cluster, and waits until one of its brokers decides. */
   static async start(settings: ClusterSettings = {}): Promise<BrokerCluster> {
     const { nats = 1, brokers = 3, shards = testedShards, args = [], dataFolder } = settings;
-    const servers = await NatsServers.start(nats);
+    const servers = await (nats === 1 ? NatsServers.start(1, [], unsynced) : NatsServers.start(nats));
     const folder = await mkdtemp(join(tmpdir(), 'lanemq-cluster-'));
     await writeFile(join(folder, 'token'), '5'.repeat(32));
     const cluster = new BrokerCluster(servers, folder, args, shards);
+    Object.assign(cluster.#env, settings.env);
     try {
       const data = dataFolder === undefined ? [] : ['--data', dataFolder];
       const size = ['--replicas', String(nats), '--shards', String(shards)];
       await cluster.command('create', ...size, '--cluster', servers.addresses.join(), ...data);
       for (let i = 0; i < brokers; i++) await cluster.addBroker(i === 0 ? dataFolder : undefined);
-      await cluster.#spread();
+      await cluster.ready();
     } catch (error) {
       await cluster.dispose();
       throw error;
@@ -133,7 +136,9 @@ export class BrokerCluster {
         const owner = await this.owner(this.brokers, shard);
         counts.set(owner, (counts.get(owner) ?? 0) + 1);
       }
-      return Math.max(...counts.values()) - Math.min(...counts.values()) < 2;
+      if (Math.max(...counts.values()) - Math.min(...counts.values()) < 2) return true;
+      await passed(250);
+      return false;
     };
     await eventually(isSpread, spreadMs, 'the shards are spread over the brokers');
   }
@@ -193,16 +198,22 @@ export class BrokerCluster {
     return found as BrokerProcess;
   }
 
+  /** The leader that the other brokers choose in place of `former`. */
+  successorOf(former: BrokerProcess): Promise<BrokerProcess> {
+    return this.owner(this.brokers.filter((broker) => broker !== former));
+  }
+
   /** Asks a broker to let another one decide for the last shard. Resolves with what the command says. */
   handOver({ url }: BrokerProcess): Promise<string> {
     return this.command('hand-over', '--url', url, '--shard', String(this.#shards - 1));
   }
 
   async dispose(): Promise<void> {
-    await Promise.all(this.brokers.map((broker) => broker.dispose()));
+    const stops = await Promise.allSettled(this.brokers.map((broker) => broker.dispose()));
     for (const { toLog, fromBrokers } of this.#networks.values())
       await Promise.all([...toLog, fromBrokers].map((network) => network.close()));
     await this.nats.dispose();
     await rm(this.#folder, { recursive: true, force: true });
+    for (const stop of stops) if (stop.status === 'rejected') throw stop.reason;
   }
 }

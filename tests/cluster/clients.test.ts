@@ -29,14 +29,16 @@ describe('clients with several addresses go on when the broker that decides is k
 
   before(async () => {
     cluster = await BrokerCluster.start();
+    // Messages whose delivery the kill cuts off come back when their lease ends.
+    for (const queue of ['ours', 'python']) await cluster.brokers[0].client.configure(queue, { leaseTime: 10 });
   });
   after(() => cluster.dispose());
 
   async function killOwner(): Promise<void> {
     const owner = await cluster.owner();
     await owner.kill();
-    await passed(5000);
-    await owner.launch();
+    await cluster.successorOf(owner);
+    await cluster.mend();
   }
 
   it('LaneClient', async () => {

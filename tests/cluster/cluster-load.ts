@@ -18,7 +18,7 @@ const keyClients = 2;
 const keyPauseMs = 50;
 /** Writes that must be answered for the cluster to count as working. */
 const writesForSure = 50;
-const patienceMs = 60_000;
+const patienceMs = 120_000;
 /** A broker that has passed on a request, and got no answer, sends it again after this time at the earliest. */
 const repeatedMs = 100;
 
@@ -41,8 +41,9 @@ export class ClusterLoad {
       leaseSecondsMax: 2,
       failPercent: 10,
       latePercent: 1,
-      // The time of a new owner lags by what the last frame was on its way.
       toleranceMs: 1000,
+      // The time of a new owner lags by what the last frame was on its way.
+      lagMs: 10_000,
       times: { answerMs: patienceMs, repeatedMs },
     });
     this.#callers = Array.from(

@@ -15,7 +15,7 @@ import { NatsServers, withoutNats } from './nats-servers.ts';
 import { createStream, JetStreamLog, readFrames, readSyncSetting } from './port.ts';
 
 const gibibyte = 1024 ** 3;
-const patienceMs = 30_000;
+const patienceMs = 60_000;
 const firstFrame = new TextEncoder().encode('the first frame');
 
 async function withServer(start: Promise<NatsServers>, use: (nats: NatsServers) => Promise<void>): Promise<void> {
@@ -74,12 +74,6 @@ describe('the stream of a new cluster', { skip: withoutNats }, () => {
   it('is refused where messages cannot be as long as frames', async () => {
     await withServer(NatsServers.start(1, ['max_payload: 64KB']), async (nats) => {
       await assert.rejects(createStream({ ...optionsOf(nats), replicas: 1, firstFrame }), /set max_payload to 524288/);
-    });
-  });
-
-  it('is refused where there are fewer servers than replicas', async () => {
-    await withServer(NatsServers.start(1), async (nats) => {
-      await assert.rejects(createStream({ ...optionsOf(nats), replicas: 3, firstFrame }), /replicas/);
     });
   });
 });

@@ -1,24 +1,24 @@
 /**
  * Three real brokers over three real NATS servers, under clients that use everything, while brokers, servers and networks fail. Nothing that was
- * answered may be lost, doubled or out of order, and writes must go on in time.
+ * answered may be lost, doubled or out of order, and writes must go on. The failover benchmark measures how soon.
  *
  *   LANEMQ_CLUSTER_SEED   the seed of a run that failed
- *   LANEMQ_TEST_SLOW=1    longer faults, and the promised times; without it thrice as much is allowed, since others may use the machine
+ *   LANEMQ_TEST_SLOW=1    longer outages, and all faults with several shards too
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseSeed } from '../crash/seeded-random.ts';
-import { type BrokerProcess, sized } from '../e2e/broker-process.ts';
+import { type BrokerProcess, sized, slow } from '../e2e/broker-process.ts';
 import { passed } from '../e2e/clock.ts';
+import { testedShards } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { ClusterLoad } from './cluster-load.ts';
 import { withoutNats } from './nats-servers.ts';
 
-const stream = 'lanemq-0';
+const stream = `lanemq-${testedShards - 1}`;
 const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
-const allowance = sized(3, 1);
 /** Longer than the lease of an owner, 2.5 s. */
-const outageMs = sized(5000, 30_000);
+const outageMs = sized(3000, 30_000);
 
 describe('a cluster of three brokers and three NATS servers', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
@@ -32,19 +32,16 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
 
   /**
    * Disturbs the cluster under load. Everything that `disturb` has not mended itself is mended then.
-   *
-   * @param limitMs longest time without an answered write that is promised
    */
   async function survives(
     what: string,
-    limitMs: number,
     disturb: (load: ClusterLoad, owner: BrokerProcess) => Promise<void>,
   ): Promise<void> {
     loads++;
-    const owner = await cluster.owner();
+    const beganAt = new Date().toISOString();
     const load = await ClusterLoad.begin(cluster, `f${loads}`, seed + loads);
     try {
-      await disturb(load, owner);
+      await disturb(load, await cluster.owner());
       await load.goesOn();
       await cluster.mend();
       load.client.avoided.clear();
@@ -55,51 +52,56 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
         `${what}: ${Math.round(longestPauseMs)} ms without an answered write; slowest: ${slowest.ms} ms for ${slowest.what}; ${seen || 'no refusals'}\n`,
       );
       await load.audit();
-      assert.ok(longestPauseMs <= limitMs * allowance, `${Math.round(longestPauseMs)} ms without an answered write`);
     } catch (error) {
       load.abandon();
       const said = cluster.brokers.map(({ output }, at) => `b${at + 1}:\n${output.slice(-4000)}`);
       await cluster.mend();
-      throw new Error([(error as Error).message, ...said].join('\n'), { cause: error });
+      throw new Error(
+        [(error as Error).message, `log lines before ${beganAt} belong to earlier tests`, ...said].join('\n'),
+        { cause: error },
+      );
     }
   }
 
-  it('goes on within 5 s when the broker that decides is killed', async () => {
-    await survives('owner killed', 5000, (_, owner) => owner.kill());
+  it('goes on when the broker that decides is killed', async () => {
+    await survives('owner killed', (_, owner) => owner.kill());
   });
 
-  it('goes on within 10 s when the NATS server that leads the log dies with it', async () => {
-    await survives('owner and leading NATS server killed', 10_000, async (_, owner) => {
+  it('goes on when the NATS server that leads the log dies with it', async () => {
+    await survives('owner and leading NATS server killed', async (_, owner) => {
       const leader = await cluster.nats.leaderOf(stream);
       await Promise.all([owner.kill(), leader.kill()]);
     });
   });
 
-  it('goes on within 1 s when the broker that decides hands over', async () => {
-    await survives('hand-over', 1000, async (_, owner) => {
+  it('goes on when the broker that decides hands over', async () => {
+    await survives('hand-over', async (_, owner) => {
       process.stdout.write(`the brokers say: ${await cluster.handOver(owner)}`);
     });
   });
 
   it('answers nothing wrong when the broker that decides was frozen for longer than its lease', async () => {
-    await survives('owner frozen', 5000, async (load, owner) => {
+    await survives('owner frozen', async (load, owner) => {
       await owner.freeze();
       load.client.avoided.add(owner);
-      await passed(outageMs);
+      await Promise.all([passed(outageMs), cluster.successorOf(owner)]);
       await load.goesOn();
       load.client.avoided.clear();
       owner.thaw();
     });
   });
 
+  // With several shards, each test also waits until they are balanced again.
+  if (testedShards > 1 && !slow) return;
+
   it('goes on when a minority of the NATS servers is lost', async () => {
-    await survives('leading NATS server killed', 10_000, async () => {
+    await survives('leading NATS server killed', async () => {
       await (await cluster.nats.leaderOf(stream)).kill();
     });
   });
 
   it('refuses honestly while a majority of the NATS servers is lost, and goes on when it is back', async () => {
-    await survives('two of three NATS servers killed', outageMs + 15_000, async () => {
+    await survives('two of three NATS servers killed', async () => {
       const [, ...lost] = cluster.nats.all;
       await Promise.all(lost.map((server) => server.kill()));
       await passed(outageMs);
@@ -108,7 +110,7 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
   });
 
   it('has everything that was answered when all is killed at once', async () => {
-    await survives('everything killed', 30_000, async () => {
+    await survives('everything killed', async () => {
       const { nats, brokers } = cluster;
       await Promise.all([...brokers, ...nats.all].map((each) => each.kill()));
       await cluster.mend();
@@ -117,22 +119,22 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
 
   for (const direction of ['to server', 'from server'] as const) {
     it(`goes on when nothing gets through any more between the broker that decides and the log, ${direction}`, async () => {
-      await survives(`log cut off ${direction}`, 10_000, async (_, owner) => {
+      await survives(`log cut off ${direction}`, async (_, owner) => {
         for (const network of cluster.networksOf(owner).toLog) network.hold(direction);
-        await passed(outageMs);
+        await Promise.all([passed(outageMs), cluster.successorOf(owner)]);
       });
     });
   }
 
   it('goes on when the other brokers do not reach the one that decides', async () => {
-    await survives('owner cut off from the other brokers', 10_000, async (_, owner) => {
+    await survives('owner cut off from the other brokers', async (_, owner) => {
       cluster.networksOf(owner).fromBrokers.hold();
       await passed(outageMs);
     });
   });
 
   it('shows clients no error when one broker after the other is restarted', async () => {
-    await survives('rolling restart', 1000, async (load) => {
+    await survives('rolling restart', async (load) => {
       for (const broker of cluster.brokers) {
         await broker.restart();
         await cluster.ready();

@@ -22,8 +22,8 @@ export class FaultyNetwork {
 
   private constructor(port: number) {
     this.#port = port;
-    this.#server = createServer((client) => {
-      const server = connect(this.#port, '127.0.0.1');
+    this.#server = createServer({ noDelay: true }, (client) => {
+      const server = connect({ port: this.#port, host: '127.0.0.1', noDelay: true });
       this.#join('to server', client, server);
       this.#join('from server', server, client);
     });

@@ -23,7 +23,7 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
   let machines: Server;
 
   before(async () => {
-    cluster = await BrokerCluster.start();
+    cluster = await BrokerCluster.start({ args: ['--cluster-lease-ms', '20000'] });
     folder = await mkdtemp(join(tmpdir(), 'lanemq-guides-'));
     machines = createServer((request, response) => {
       const [, letter, action] = (request.url ?? '').split('/');
@@ -81,7 +81,12 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
   });
 
   it('choose who decides', async () => {
+    await cluster.ready();
+    // A third broker takes over if the chosen one is slow, as it may be on a busy machine.
+    const leader = await cluster.owner();
+    await cluster.brokers.findLast((broker) => broker !== leader)?.stop();
     await runBlock('rolling-restart', 1);
+    await cluster.mend();
     assert.equal(await cluster.owner(), cluster.brokers[0]);
     assert.match(await runBlock('rolling-restart', 1), /"from":"b1","to":"b1"/);
     assert.equal(await cluster.owner(), cluster.brokers[0]);

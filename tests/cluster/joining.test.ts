@@ -50,12 +50,12 @@ describe('a broker copies the data folder of another one', { skip: withoutNats }
     const servers = [cluster.nats.all[0]?.address ?? ''];
     const log = new JetStreamLog({ servers, stream, credentialsFile: null, name: 'test', log: () => undefined });
     try {
-      await eventually(async () => (await log.ends().catch(() => null)) !== null, 10_000, 'the log answers');
+      await eventually(async () => (await log.ends().catch(() => null)) !== null, 60_000, 'the log answers');
       const { last } = await log.ends();
       const running = cluster.brokers.filter(({ isRunning }) => isRunning);
       const haveRead = async (): Promise<boolean> =>
         (await Promise.all(running.map(placeOf))).every((place) => place >= last);
-      await eventually(haveRead, 20_000, 'the brokers have noted what they read');
+      await eventually(haveRead, 60_000, 'the brokers have noted what they read');
       await log.trim(last);
     } finally {
       await log.close();
@@ -70,7 +70,7 @@ describe('a broker copies the data folder of another one', { skip: withoutNats }
 
   async function assertHasAll(broker: (typeof cluster.brokers)[0]): Promise<void> {
     const others = cluster.brokers.filter((each) => each !== broker);
-    await eventually(async () => /copy of http/.test(broker.output), 20_000, 'the folder was copied');
+    await eventually(async () => /copy of http/.test(broker.output), 60_000, 'the folder was copied');
     // Only the new broker is left, so it has to decide, with what it has.
     await Promise.all(others.map((each) => each.stop()));
     assert.equal(await cluster.owner([broker]), broker);
@@ -82,7 +82,7 @@ describe('a broker copies the data folder of another one', { skip: withoutNats }
         read += (await broker.client.pop('orders', options)).length;
         return read >= messages;
       },
-      10_000,
+      60_000,
       'all messages are there',
     );
     assert.equal(read, messages);

@@ -7,18 +7,40 @@ import { eventually } from '../e2e/clock.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
+/** The brokers' monotonic clock all but stands still, so no timeout can decide who leads. */
+const slowClock = 'const now = performance.now.bind(performance); performance.now = () => now() / 1000;';
+const env = { NODE_OPTIONS: `--import data:text/javascript,${encodeURIComponent(slowClock)}` };
+
 describe('leadership', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
 
   before(async () => {
-    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args: ['--cluster-lease-ms', '30000'] });
+    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, env, args: ['--cluster-lease-ms', '30000'] });
   });
   after(() => cluster.dispose());
+
+  const nameOf = (broker: BrokerProcess): string => `b${cluster.brokers.indexOf(broker) + 1}`;
+
+  it('can be handed straight back, and a later shutdown names no successor', async () => {
+    const first = await cluster.owner();
+    const second = cluster.brokers.find((broker) => broker !== first) as BrokerProcess;
+    await cluster.command('hand-over', '--to', nameOf(second), '--url', first.url);
+    assert.equal(await cluster.owner(), second);
+    await cluster.command('hand-over', '--to', nameOf(first), '--url', first.url);
+    assert.equal(await cluster.owner(), first);
+    await second.stop();
+    await first.stop();
+    const release = await cluster.nats.administer((api) =>
+      api.streams.getMessage('lanemq-0', { last_by_subj: 'lanemq-0' }),
+    );
+    assert.match(release?.string() ?? '', /"to":""/);
+    await cluster.mend();
+  });
 
   it('is open again to a removed follower after its restart', async () => {
     const leader = await cluster.owner();
     const follower = cluster.brokers.find((broker) => broker !== leader) as BrokerProcess;
-    const name = `b${cluster.brokers.indexOf(follower) + 1}`;
+    const name = nameOf(follower);
     const mayLead = async (): Promise<boolean | undefined> => {
       const { body } = await follower.operator.request<{ members: ClusterMemberRow[] }>('GET', '/api/v1/raft/members');
       return body.members.find(({ nodeId }) => nodeId === name)?.mayLead;

@@ -3,7 +3,7 @@ import { eventually } from '../e2e/clock.ts';
 import type { NatsServers } from './nats-servers.ts';
 import { JetStreamLog } from './port.ts';
 
-const patienceMs = 30_000;
+const patienceMs = 60_000;
 
 export class LogConnections {
   readonly #nats: NatsServers;
@@ -50,6 +50,6 @@ export class LogConnections {
   }
 
   async close(): Promise<void> {
-    for (const log of this.#opened) await log.close();
+    for (const log of this.#opened.splice(0)) await log.close();
   }
 }

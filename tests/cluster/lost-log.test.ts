@@ -7,7 +7,7 @@ import { eventually } from '../e2e/clock.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
-const patienceMs = 30_000;
+const patienceMs = 60_000;
 const limits = ['--cluster-hold-ms', '1000', '--request-timeout-ms', '2000'];
 
 /** `queued`, or the code of the refusal. */
@@ -17,13 +17,19 @@ async function push({ client }: BrokerProcess, transactionId: string): Promise<s
   return status === 201 ? (body as unknown as readonly PushResult[])[0]?.status : body.code;
 }
 
+/** The short time limits of this test may also run out on a busy machine. Retries are idempotent. */
+function store(broker: BrokerProcess, transactionId: string): Promise<void> {
+  const isStored = async (): Promise<boolean> => ['queued', 'duplicate'].includes(await push(broker, transactionId));
+  return eventually(isStored, patienceMs, `${transactionId} is stored`);
+}
+
 it('refuses while the shared log is away, and goes on when it is back', { skip: withoutNats }, async () => {
   const cluster = await BrokerCluster.start({ brokers: 2, args: limits });
   try {
     const { brokers, nats } = cluster;
     const isHealthy = async ({ client }: BrokerProcess): Promise<boolean> =>
       (await client.request('GET', '/health')).status === 200;
-    for (const [at, broker] of brokers.entries()) assert.equal(await push(broker, `before-${at}`), 'queued');
+    for (const [at, broker] of brokers.entries()) await store(broker, `before-${at}`);
     await nats.all[0]?.kill();
     // What was decided before the loss was noticed may be in the log or not. Nobody knows before it is back.
     for (const code of await Promise.all(brokers.map((broker, at) => push(broker, `under-way-${at}`))))
@@ -34,7 +40,7 @@ it('refuses while the shared log is away, and goes on when it is back', { skip: 
     }
     nats.all[0]?.launch();
     await cluster.ready();
-    for (const [at, broker] of brokers.entries()) assert.equal(await push(broker, `after-${at}`), 'queued');
+    for (const [at, broker] of brokers.entries()) await store(broker, `after-${at}`);
     const [{ client }] = brokers as [BrokerProcess];
     const messages = await client.pop('orders', { group: 'g', mode: 'all', batch: 100 });
     const stored = messages.map(({ transactionId }) => transactionId).filter((id) => !id.startsWith('under-way'));

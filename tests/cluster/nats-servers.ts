@@ -1,6 +1,6 @@
 /**
  * Real NATS servers with JetStream, one or three, in a temporary folder. Tests kill, freeze and restart them, and disturb the network in front of each.
- * They sync every write, as the servers of a cluster must.
+ * By default they sync every write, as the servers of a cluster must.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
@@ -23,6 +23,9 @@ export const withoutNats =
   spawnSync(program, ['--version']).status === 0
     ? false
     : 'no nats-server: run `go install github.com/nats-io/nats-server/v2@v2.15.3` and put it into the PATH, or its path into NATS_SERVER';
+
+/** JetStream settings under which a busy disk does not time out appends. A single server still keeps what it confirmed when it is killed. */
+export const unsynced = 'max_file_store: 1TB';
 
 const running = new Set<ChildProcess>();
 process.once('exit', () => {
@@ -96,7 +99,7 @@ export class NatsServer {
   async isHealthy(): Promise<boolean> {
     if (this.#hasFailed) throw new Error(`${this.name} ended by itself:\n${this.#output}`);
     const answer = await fetch(`${this.monitorUrl}/healthz`, { signal: AbortSignal.timeout(1000) }).catch(() => null);
-    await answer?.body?.cancel();
+    await answer?.body?.cancel().catch(() => undefined);
     return answer?.status === 200;
   }
 }
@@ -237,7 +240,7 @@ async function leaderSeenBy(server: NatsServer, stream: string): Promise<string 
   const url = `${server.monitorUrl}/jsz?accounts=true&streams=true`;
   const answer = await fetch(url, { signal: AbortSignal.timeout(1000) }).catch(() => null);
   if (answer === null) return undefined;
-  const { account_details } = (await answer.json()) as {
+  const { account_details } = (await answer.json().catch(() => ({}))) as {
     account_details?: readonly { readonly stream_detail?: readonly StreamDetail[] }[];
   };
   const streams = (account_details ?? []).flatMap(({ stream_detail }) => stream_detail ?? []);

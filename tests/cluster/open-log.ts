@@ -7,8 +7,8 @@ const log = new JetStreamLog({ servers: [address], stream, credentialsFile: null
 let answer = '';
 const look = async (): Promise<boolean> => {
   answer = await log.ends().then(JSON.stringify, (error: Error) => error.message);
-  return !answer.includes('not connected yet');
+  return !/not connected yet|timeout/.test(answer);
 };
-await eventually(look, 10_000, 'the log answers');
+await eventually(look, 60_000, 'the log answers');
 process.stdout.write(answer);
 await log.close();

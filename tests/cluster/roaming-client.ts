@@ -15,7 +15,7 @@ const downMs = 5000;
 /** Time that one broker has to answer. */
 const answerMs = 20_000;
 /** Pause behind each answer, so that clients leave some processor time to the cluster. */
-const restMs = 2;
+const restMs = 10;
 
 export class RoamingClient implements Requester {
   readonly #brokers: readonly BrokerProcess[];

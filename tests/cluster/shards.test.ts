@@ -12,7 +12,7 @@ const shards = 3;
 /** 0 is the default tenant. */
 const tenants = [0, 1, 2, 3, 4, 5];
 /** Longer than requests wait for a broker that decides. */
-const unservedMs = 60_000;
+const patienceMs = 120_000;
 
 function nameOf(tenant: number): string {
   return `7e7a2700-0000-4000-8000-${String(tenant).padStart(12, '0')}`;
@@ -113,7 +113,8 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
   it('lets a consumer wait on when its shard is handed over, by the command', async () => {
     const [tenant, queue] = [5, 'awaited'];
     assert.equal((await push(cluster.brokers[0] as BrokerProcess, tenant, queue, 'first')).status, 201);
-    const query = 'consumerGroup=g&subscriptionMode=new&wait=true&timeout=30000';
+    assert.deepEqual(await read(cluster.brokers[0], tenant, queue, 'g'), ['first']);
+    const query = 'consumerGroup=g&partitions=1&wait=true&timeout=60000';
     const waiting = cluster.brokers.map((broker) =>
       send<PopBody>(broker, tenant, 'GET', `/api/v1/pop/queue/${queue}?${query}`),
     );
@@ -149,6 +150,11 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
     const victim = await cluster.owner(cluster.brokers, 1);
     const survivors = cluster.brokers.filter((broker) => broker !== victim);
     const stop = new AbortController();
+    const sent = tenants.map(() => 0);
+    const allWrite = (): Promise<void> => {
+      const targets = sent.map((count) => count + 10);
+      return eventually(async () => sent.every((count, i) => count >= targets[i]), patienceMs, 'all tenants write');
+    };
     const writing = tenants.map(async (tenant) => {
       const acknowledged: number[] = [];
       const refused: unknown[] = [];
@@ -156,14 +162,16 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
         const { status, body } = await push(survivors[number % 2] as BrokerProcess, tenant, 'killed', number);
         if (status === 201) acknowledged.push(number);
         else refused.push(body);
+        sent[tenant]++;
+        await passed(5);
       }
       return { acknowledged, refused };
     });
-    await passed(500);
+    await allWrite();
     await victim.kill();
     const next = await cluster.owner(survivors, 1);
     assert.notEqual(next, victim);
-    await passed(500);
+    await allWrite();
     stop.abort();
     for (const [tenant, written] of (await Promise.all(writing)).entries()) {
       assert.deepEqual(written.refused, []);
@@ -180,7 +188,7 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
     const health = (): Promise<Answer<Health>> => broker.client.request<Health>('GET', '/health');
     await eventually(
       async () => (await health()).body.status === 'partial',
-      unservedMs,
+      patienceMs,
       'the broker is partly healthy',
     );
     const { body, status } = await health();
@@ -211,7 +219,7 @@ it('a cluster gets more shards while it runs', { skip: withoutNats }, async () =
       await cluster.ready();
       await place();
     });
-    await eventually(async () => (await place()) === 1, 30_000, 'new tenants are in the new shard');
+    await eventually(async () => (await place()) === 1, patienceMs, 'new tenants are in the new shard');
     for (let tenant = 1; tenant <= tenants; tenant++)
       assert.deepEqual(await read(second, tenant, 'orders', 'all'), [tenant]);
 
@@ -219,7 +227,7 @@ it('a cluster gets more shards while it runs', { skip: withoutNats }, async () =
     const few = await cluster.addBroker(undefined, 1);
     const problem = async (): Promise<string> =>
       (await few.client.request<ClusterStatus>('GET', '/api/v1/raft/status')).body.error ?? '';
-    await eventually(async () => /start it with --shards 2/.test(await problem()), 10_000, 'it says what it lacks');
+    await eventually(async () => /start it with --shards 2/.test(await problem()), patienceMs, 'it says what it lacks');
     for (let tenant = 1; tenant <= tenants; tenant++)
       assert.deepEqual(await read(few, tenant, 'orders', 'few'), [tenant]);
     const told = await cluster.command('hand-over', '--to', 'b3', '--url', first.url);

@@ -4,17 +4,17 @@ import { after, before, describe, it } from 'node:test';
 import { eventually, passed } from '../e2e/clock.ts';
 import { AuditedWriter } from './audited-writer.ts';
 import { LogConnections } from './log-connections.ts';
-import { NatsServers, withoutNats } from './nats-servers.ts';
+import { NatsServers, unsynced, withoutNats } from './nats-servers.ts';
 import { type JetStreamLog, testSharedLog } from './port.ts';
 
-const patienceMs = 30_000;
+const patienceMs = 60_000;
 
 describe('a log in NATS JetStream', { skip: withoutNats }, () => {
   let nats: NatsServers;
   let connections: LogConnections;
 
   before(async () => {
-    nats = await NatsServers.start(1);
+    nats = await NatsServers.start(1, [], unsynced);
     connections = new LogConnections(nats);
   });
   after(async () => {
@@ -57,7 +57,10 @@ describe('a log in NATS JetStream', { skip: withoutNats }, () => {
       () => nats.all[0]?.network.cut(),
       () =>
         nats.administer(async (api) => {
-          for await (const { name } of api.consumers.list(stream)) await api.consumers.delete(stream, name);
+          for await (const { name } of api.consumers.list(stream)) {
+            // The reader may have deleted it first.
+            await api.consumers.delete(stream, name).catch((error: Error) => assert.match(error.message, /not found/));
+          }
         }),
       () => nats.all[0]?.network.slowDown(20),
       () => nats.all[0]?.network.cut(),

@@ -5,7 +5,7 @@
  *   LANEMQ_BACKUPS   number of backups taken while segments are reclaimed (default 2; 8 with LANEMQ_TEST_SLOW=1)
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmdirSync, statSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises';
@@ -36,15 +36,15 @@ interface Ended {
   readonly output: string;
 }
 
-function start(...args: string[]): { child: ChildProcess; ended: Promise<Ended> } {
-  const child = spawn(process.execPath, [brokerMain, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+function node(...args: string[]): Promise<Ended> {
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()));
-  return { child, ended: once(child, 'close').then(([code]) => ({ code: code as number | null, output })) };
+  return once(child, 'close').then(([code]) => ({ code: code as number | null, output }));
 }
 
 function lanemq(...args: string[]): Promise<Ended> {
-  return start(...args).ended;
+  return node(brokerMain, ...args);
 }
 
 async function succeeds(...args: string[]): Promise<string> {
@@ -140,12 +140,16 @@ describe('backups that are not whole', () => {
   });
   after(() => broker.dispose());
 
-  /** Starts a command and freezes it as soon as it has begun to fill `target`. */
-  async function stoppedWithin(target: string, ...args: string[]): Promise<ReturnType<typeof start>> {
-    const started = start(...args);
-    while (!existsSync(join(target, 'unfinished', 'segments'))) await passed(1);
-    started.child.kill('SIGSTOP');
-    return started;
+  /** Runs a command that gets a signal as soon as it has begun to fill `target`. It signals itself: another process could come too late. */
+  function interrupted(signal: NodeJS.Signals, target: string, args: readonly string[]): Promise<Ended> {
+    const watcher = `
+      import { existsSync } from 'node:fs';
+      const timer = setInterval(() => {
+        if (!existsSync(${JSON.stringify(join(target, 'unfinished', 'segments'))})) return;
+        clearInterval(timer);
+        process.kill(process.pid, '${signal}');
+      }, 1).unref();`;
+    return node('--import', `data:text/javascript,${encodeURIComponent(watcher)}`, brokerMain, ...args);
   }
 
   const commands = (target: string): string[][] => [
@@ -156,9 +160,7 @@ describe('backups that are not whole', () => {
   it('are taken for nothing when the command was killed, and are not overwritten', async () => {
     for (const args of commands(join(root, 'killed'))) {
       const target = args[args.length - 1];
-      const { child, ended } = await stoppedWithin(target, ...args);
-      child.kill('SIGKILL');
-      await ended;
+      await interrupted('SIGKILL', target, args);
       assert.deepEqual(readdirSync(target), ['unfinished']);
       await refuses(/is no whole backup/, 'restore', '--from', target, '--data', join(root, 'none'));
       await refuses(/is no LaneMQ data folder/, 'serve', '--port', '0', '--data', target);
@@ -171,10 +173,7 @@ describe('backups that are not whole', () => {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       for (const args of commands(join(root, 'told'))) {
         const target = args[args.length - 1];
-        const { child, ended } = await stoppedWithin(target, ...args);
-        child.kill(signal);
-        child.kill('SIGCONT');
-        const { code, output } = await ended;
+        const { code, output } = await interrupted(signal, target, args);
         assert.equal(code, 1, output);
         assert.match(output, new RegExp(`stopped by ${signal}; .*told is unchanged`));
         assert.equal(existsSync(target), false);

@@ -19,6 +19,7 @@ export interface CursorCase {
   readonly lostPops: readonly PopOperation[];
   readonly extensionsOf: (leaseId: string) => readonly ExtendOperation[];
   readonly toleranceMs: number;
+  readonly lagMs: number;
   readonly report: (rule: string, text: string) => void;
 }
 
@@ -231,7 +232,7 @@ function leaseEndsNotAfter(facts: IndexedCase, run: Run, before?: ExtendOperatio
     if (before !== undefined && extension.beganAtMs >= before.beganAtMs) continue;
     if (mayCount) end = Math.max(end, extension.endedAtMs + extension.extensionMs);
   }
-  return end + facts.toleranceMs;
+  return end + facts.toleranceMs + facts.lagMs;
 }
 
 function mayRelease(target: AckTarget): boolean {

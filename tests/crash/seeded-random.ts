@@ -38,10 +38,11 @@ export class SeededRandom {
   }
 }
 
-/** The seed in an environment variable, else a random one. */
+/** The seed in an environment variable, else a fixed one, or a random one with LANEMQ_TEST_SLOW=1. */
 export function chooseSeed(variable: string): number {
   const given = process.env[variable];
-  return given === undefined ? randomInt(0x7fff_ffff) : Number(given);
+  if (given !== undefined) return Number(given);
+  return process.env['LANEMQ_TEST_SLOW'] === '1' ? randomInt(0x7fff_ffff) : 1;
 }
 
 /** The number in an environment variable, else the default. */

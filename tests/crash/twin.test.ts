@@ -1,9 +1,10 @@
 /**
  * Workload and auditor together on the twin broker: a broker that keeps the contract passes, whatever connections break,
- * and one with a planted fault fails.
+ * and one with a planted fault fails. Time is simulated, so the seed alone determines the outcome.
  */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { passed } from '../e2e/clock.ts';
 import { chooseSeed, SeededRandom } from './seeded-random.ts';
 import { type PlantedFault, plantedFaults, TwinBroker } from './twin-broker.ts';
@@ -11,11 +12,30 @@ import { Workload } from './workload.ts';
 
 const seed = chooseSeed('LANEMQ_CRASH_SEED');
 const kills = 7;
-const killsMax = 600;
+const killsMax = 60;
 const acksMin = 350;
 
 async function runOnTwin(context: TestContext, fault: PlantedFault | null): Promise<void> {
   context.diagnostic(`repeat with: LANEMQ_CRASH_SEED=${seed} node --test dist/tests/crash/twin.test.js`);
+  const { timers } = context.mock;
+  timers.enable({ apis: ['setTimeout', 'Date'], now: Date.UTC(2026, 0) });
+  const realNow = performance.now;
+  let readings = 0;
+  // The auditor orders calls by their times, so no two readings may be equal.
+  performance.now = () => Date.now() - Date.UTC(2026, 0) + ++readings / 1e8;
+  let isOver = false;
+  const tick = async (): Promise<void> => {
+    for (; !isOver; await setImmediate()) timers.tick(1);
+  };
+  try {
+    await Promise.race([loadAndAudit(fault), tick()]);
+  } finally {
+    isOver = true;
+    performance.now = realNow;
+  }
+}
+
+async function loadAndAudit(fault: PlantedFault | null): Promise<void> {
   const random = new SeededRandom(seed);
   const twin = new TwinBroker(random.fork(), fault);
   const workload = new Workload({
@@ -31,7 +51,7 @@ async function runOnTwin(context: TestContext, fault: PlantedFault | null): Prom
   await workload.setUp();
   const stop = new AbortController();
   const load = workload.run(12, stop.signal);
-  // A busy machine does less work in the same time, so kills are repeated until the fault has had enough occasions.
+  // Kills are repeated until the fault has had enough occasions.
   for (let i = 0; i < kills || (workload.auditor.counts().acks < acksMin && i < killsMax); i++) {
     await passed(random.between(200, 300));
     twin.kill();
@@ -59,7 +79,7 @@ const ruleOf: Readonly<Record<PlantedFault, RegExp>> = {
   'a refused push is stored': /^invented: /m,
 };
 
-describe('the net', { concurrency: true }, () => {
+describe('the net', () => {
   it('passes a broker that keeps the contract', (context) => runOnTwin(context, null));
 
   for (const fault of plantedFaults) {

@@ -27,6 +27,7 @@ export interface WorkloadOptions {
   readonly latePercent: number;
   /** See `AuditorOptions`. */
   readonly toleranceMs?: number;
+  readonly lagMs?: number;
   readonly times?: CallTimes;
 }
 
@@ -70,11 +71,7 @@ export class Workload {
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
-    const { toleranceMs } = options;
-    this.auditor = new Auditor({
-      nowMs: () => performance.now(),
-      ...(toleranceMs === undefined ? {} : { toleranceMs }),
-    });
+    this.auditor = new Auditor({ ...options, nowMs: () => performance.now() });
     this.#calls = new AuditedClient(this.auditor, options.client, options.times);
     const plan = (
       stem: string,
