@@ -263,8 +263,8 @@ test('push options that do not exist are refused, and an envelope is called one'
     await client.queue('said-plain').push([{ data: 1 }, { transactionId: 'a', data: 1, amount: 5 }]);
     await new Queen(url).queue('said-queen').push([{ data: 1, transactionId: 'a' }]);`;
   assertLines(await heard(envelopes), [
-    /^lanemq: the value pushed to said-list is stored as it stands, and its transactionId has no effect\. Was pushMany\(\[\{ value, transactionId \}, …\]\) meant\?$/,
-    /^lanemq: the value pushed to said-single .* Was push\(value, \{ delayMs \}\) meant\?$/,
+    /^lanemq: the value pushed to said-list is stored as it stands, and its transactionId has no effect\. Was pushMany\(\[\{ value, transactionId \}, …\]\) meant\? /,
+    /^lanemq: the value pushed to said-single .* Was push\(value, \{ delayMs \}\) meant\? /,
   ]);
 });
 
