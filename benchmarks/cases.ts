@@ -4,6 +4,7 @@ import type { BenchCase } from './cases/case.ts';
 import { cluster } from './cases/cluster.ts';
 import { coldReplay } from './cases/cold-replay.ts';
 import { edgeQueue } from './cases/edge-queue.ts';
+import { embeddedStart } from './cases/embedded-start.ts';
 import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
 import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { longOperations } from './cases/long-operations.ts';
@@ -58,5 +59,6 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...streams, name: 'streams', summary: 'a windowed count; 1,000,000 keys with an open window' },
   { ...syncedBatches, name: 'batched-vs-redis', summary: 'server CPU for batches, beside Redis Streams and Kafka' },
   { ...syncedScatter, name: 'scattered-vs-redis', summary: 'server CPU for scattered batches, beside Redis Streams' },
+  { ...embeddedStart, name: 'embedded-start', summary: 'start-up time and disk use of startBroker()' },
   { ...severalShards, name: 'shards', summary: 'one shard beside three' },
 ];

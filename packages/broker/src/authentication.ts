@@ -2,7 +2,7 @@
 import type { BrokerConfig, LogLine } from './config/mod.ts';
 import { AuditNote, auditText, defaultCaller, type Engine } from './engine/mod.ts';
 import { type Identifier, withoutAuthentication } from './http/mod.ts';
-import { algorithmFault, type ProviderOptions, type TokenChange, TokenIdentifier } from './tokens/mod.ts';
+import type { ProviderOptions, TokenChange, TokenIdentifier } from './tokens/mod.ts';
 
 export interface Authentication {
   readonly identifier: Identifier;
@@ -27,11 +27,13 @@ export async function openAuthentication(
 ): Promise<Authentication> {
   if (config.auth === 'off')
     return { identifier: withoutAuthentication, noteChanges: () => undefined, shared: null, close: () => undefined };
+  // Brokers without authentication do not load jose.
+  const tokens = await import('./tokens/mod.ts');
   const provider = providerOf(config);
-  const fault = provider === null ? null : algorithmFault(provider);
+  const fault = provider === null ? null : tokens.algorithmFault(provider);
   if (fault !== null) throw new UnusableKeys(fault);
   const warn = (text: string): void => log({ level: 'warn', text });
-  const identifier = await TokenIdentifier.open(
+  const identifier = await tokens.TokenIdentifier.open(
     dataFolder,
     provider,
     {

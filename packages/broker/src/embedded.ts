@@ -27,7 +27,7 @@ export interface EmbeddedBroker extends Broker {
 }
 
 /** Segments are preallocated, so small ones make the start fast and the directory small. */
-const defaults: PlainOptions = { port: 0, logLevel: 'warn', segmentBytes: 2 * 1024 * 1024 };
+const defaults: PlainOptions = { port: 0, logLevel: 'warn', segmentBytes: 1024 * 1024 };
 /** Tests must not fail because the disk of a laptop or CI runner is 85% full. */
 const temporaryDefaults: PlainOptions = { ...defaults, diskFullShare: 1 };
 

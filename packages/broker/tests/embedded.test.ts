@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
@@ -36,6 +36,10 @@ describe('an embedded broker', () => {
     const dataFolder = join(home, 'data');
     const first = await startBroker({ port: 0, dataFolder, encryptionKey: new Uint8Array(32) });
     assert.equal(await push(first.url).finally(first.stop), 'queued');
+    const files = await Promise.all(
+      (await readdir(dataFolder, { recursive: true })).map((name) => stat(join(dataFolder, name))),
+    );
+    assert.ok(files.reduce((bytes, { blocks }) => bytes + blocks * 512, 0) < 5e6);
     const parsed = parseConfig(['--port', '0', '--data', dataFolder], { LANEMQ_ENCRYPTION_KEY: '0'.repeat(64) });
     assert.ok(parsed.ok);
     const second = await startBroker(parsed.config, () => undefined);

@@ -26,9 +26,14 @@ export class FolderSeries implements SeriesFile {
   }
 
   async write(bytes: Uint8Array, position: number): Promise<void> {
-    const file = (await this.#disk.open(path, 'write').catch(missing)) ?? (await this.#disk.open(path, 'create'));
+    const existing = await this.#disk.open(path, 'write').catch(missing);
+    const file = existing ?? (await this.#disk.open(path, 'create'));
     try {
-      await file.write(bytes, position);
+      // A new file is megabytes of zeros after its header. It is left sparse.
+      let end = bytes.length;
+      if (existing === null) while (end > 1 && bytes[end - 1] === 0) end--;
+      await file.write(bytes.subarray(0, end), position);
+      if (end < bytes.length) await file.write(bytes.subarray(-1), position + bytes.length - 1);
     } finally {
       await file.close();
     }

@@ -274,8 +274,13 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
   const services = new Services(engine, options);
   const stopLooking = endWaitsInTime(services);
   const connections = new WeakMap<Socket, Connection>();
+  const noSchemas = (): never => {
+    throw new Error('routes of the broker have no JSON schemas');
+  };
   const app = fastify({
     logger: false,
+    // Fastify's own compilers would load a hundred modules at every start.
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     serverFactory: (pages) => createNodeServer(services, connections, pages),
     clientErrorHandler: (error, socket) => answerMalformed(services, connections.get(socket), error, socket),
     bodyLimit: unwantedBytesMax,
