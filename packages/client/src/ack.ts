@@ -1,12 +1,9 @@
 /** Acks and lease renewals. */
-import type { AckBody, AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from '@lanemq/protocol';
-import { binaryForms } from '@lanemq/protocol';
+import type { AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from '@lanemq/protocol';
 import { badArgument, objectIn, pathSegment } from './answers.ts';
-import { binaryAck, readAcked } from './binary-ack.ts';
 import type { ClientContext } from './context.ts';
-import { LaneError } from './errors.ts';
 import { errorText } from './log.ts';
-import { type Answer, type Call, refusalsOfForm, type Transport } from './transport.ts';
+import type { Call, Transport } from './transport.ts';
 
 /** Fields by which an ack names its message; every delivered message has them. */
 export interface Ackable {
@@ -80,7 +77,8 @@ export async function ackMessages(
   );
   const offsets = messages.map(({ offset }) => offset);
   const group = context.group === undefined ? commonGroup(messages) : context.group;
-  const answered = ownAcks(client, items).then(() => sendAcks(client, group, items, { offsets }));
+  const send = () => sendAcks(client, group, items, { offsets });
+  const answered = ownAcks(client, items)?.then(send) ?? send();
   for (const item of items) client.leases.find(item.leaseId)?.ackedByProgram(item, answered);
   const outcome = await answered;
   warnOfRefused(client, group, items, outcome.results);
@@ -93,12 +91,12 @@ export async function ackMessages(
 }
 
 /**
- * Resolves when consumers have sent what they had to settle in the same leases. An ack with `failed` gives back all from the first
- * message on that is not settled yet: it must not overtake those that are.
+ * Resolves when consumers have sent what they had to settle in the same partitions. An ack with `failed` gives back all from the first
+ * message on that is not settled yet: it must not overtake those that are. Undefined: there are none.
  */
-async function ownAcks(client: ClientContext, items: readonly AckItem[]): Promise<void> {
-  const leases = new Set(items.map(({ leaseId }) => client.leases.find(leaseId)));
-  await Promise.all([...leases].map((lease) => lease?.ownAcks()));
+export function ownAcks(client: ClientContext, items: readonly AckItem[]): Promise<unknown> | undefined {
+  const pending = items.flatMap(({ leaseId, partitionId }) => client.leases.find(leaseId)?.ownAcks(partitionId) ?? []);
+  return pending.length === 0 ? undefined : Promise.all(pending);
 }
 
 /** Logs refused acks: programs need not look at the outcome, and refused messages are delivered again. */
@@ -139,17 +137,7 @@ export async function sendAcks(
   for (const [index, lease] of leases.entries()) lease?.ackSent(items[index].partitionId);
   let results: AckResult[] = [];
   try {
-    const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats } as const;
-    const bodyBytes = travelsBinary(client, items) ? binaryAck(group, items, offsets) : null;
-    let answer = bodyBytes === null ? null : await sendBinary(client.transport, { ...call, bodyBytes }, items);
-    if (answer === null) {
-      const body: AckBody = { acknowledgments: items, consumerGroup: group };
-      answer = await client.transport.send({ ...call, body });
-      // The broker took the same acks as JSON.
-      if (bodyBytes !== null) withJsonOnly.add(client);
-    }
-    const rows: readonly Partial<AckResult>[] = Array.isArray(answer.body) ? answer.body : [];
-    results = items.map((item, index) => ackResult(item, index, rows[index]));
+    results = await client.acks.send(group, items, offsets, callerRepeats);
   } finally {
     for (const [index, lease] of leases.entries()) {
       lease?.ackAnswered(items[index].partitionId, results[index]?.leaseReleased === true);
@@ -158,27 +146,6 @@ export async function sendAcks(
   const refusal = results.find((result) => !result.success);
   const outcome = { success: refusal === undefined, processed: items.length, results };
   return refusal?.error == null ? outcome : { ...outcome, error: refusal.error };
-}
-
-/** Smaller acks gain nothing from the binary form. */
-const binaryItemsMin = 8;
-/** Clients whose broker does not know the binary form. */
-const withJsonOnly = new WeakSet<ClientContext>();
-
-function travelsBinary(client: ClientContext, items: readonly AckItem[]): boolean {
-  return client.conventions.usesBinaryForms && items.length >= binaryItemsMin && !withJsonOnly.has(client);
-}
-
-/** Sends acks in their binary form; null: the broker refused the request, and may take it as JSON. */
-async function sendBinary(transport: Transport, call: Call, items: readonly AckItem[]): Promise<Answer | null> {
-  const headers = { 'content-type': binaryForms.ack };
-  const accepts = { type: binaryForms.acked, read: (bytes: Uint8Array) => readAcked(bytes, items) };
-  try {
-    return await transport.send({ ...call, headers, accepts });
-  } catch (error) {
-    if (error instanceof LaneError && refusalsOfForm.has(error.status ?? 0)) return null;
-    throw error;
-  }
 }
 
 /** @throws LaneError `bad_argument` when the message lacks its partitionId, or both transactionId and id. */
@@ -228,17 +195,4 @@ export function commonGroup(messages: readonly Ackable[]): string | null {
   const group = messages[0].consumerGroup ?? null;
   if (messages.every((message) => (message.consumerGroup ?? null) === group)) return group;
   throw badArgument('messages of two groups cannot be acked in one call');
-}
-
-function ackResult(item: AckItem, index: number, row: Partial<AckResult> | null | undefined): AckResult {
-  const success = row?.success === true;
-  return {
-    index,
-    transactionId: item.transactionId,
-    success,
-    error: success ? null : (row?.error ?? 'the broker did not confirm the ack'),
-    leaseReleased: row?.leaseReleased === true,
-    dlq: row?.dlq === true,
-    noop: row?.noop === true,
-  };
 }

@@ -7,9 +7,9 @@ import {
   type AckOutcome,
   ackMessages,
   type RenewOutcome,
-  renewLease,
   type SingleAckOutcome,
 } from './ack.ts';
+import { AckSender } from './ack-sender.ts';
 import { Admin } from './admin.ts';
 import { BufferManager, type BufferStats } from './buffer.ts';
 import { type LaneClientConfig, readClientConfig } from './client-options.ts';
@@ -23,7 +23,7 @@ import { LeaseBook } from './lease.ts';
 import { Lock, type LockOptions } from './lock.ts';
 import { Locks } from './locks.ts';
 import { logOf } from './log.ts';
-import { sendItems } from './push.ts';
+import { Producer } from './producer.ts';
 import { NamespaceV1 } from './queue-v1.ts';
 import { Tracing } from './tracing.ts';
 import { Transport } from './transport.ts';
@@ -79,12 +79,16 @@ export abstract class BrokerClient {
     const settings = readClientConfig(config);
     const log = logOf(settings, conventions.isOutspoken);
     const transport = new Transport(settings, log, conventions);
+    const tracing = settings.tracing === null ? null : new Tracing(settings.tracing);
+    const producer = new Producer(transport, tracing, conventions.usesBinaryForms);
     const context: ClientContext = {
       transport,
       log,
       conventions,
-      tracing: settings.tracing === null ? null : new Tracing(settings.tracing),
-      buffers: new BufferManager((items, signal) => sendItems(context, items, signal, true), log, this.#watchBuffers),
+      tracing,
+      producer,
+      acks: new AckSender(transport, conventions.usesBinaryForms),
+      buffers: new BufferManager((items, signal) => producer.sendBatch(items, signal), log, this.#watchBuffers),
       leases: new LeaseBook(),
       autopilotDefault: !['off', 'false', '0'].includes(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? ''),
       said: new Set(),
@@ -174,7 +178,7 @@ export abstract class BrokerClient {
   ): Promise<RenewOutcome | RenewOutcome[]> {
     const list = (Array.isArray(leases) ? leases : [leases]) as readonly (Ackable | string)[];
     const ids = new Set(list.map((lease) => (typeof lease === 'string' ? lease : (lease.leaseId ?? ''))));
-    const outcomes = await Promise.all([...ids].map((id) => renewLease(this.context.transport, id, seconds)));
+    const outcomes = await Promise.all([...ids].map((id) => this.context.acks.renew(id, seconds)));
     return Array.isArray(leases) ? outcomes : outcomes[0];
   }
 

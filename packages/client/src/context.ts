@@ -1,8 +1,10 @@
 /** Objects that the parts of one client share. */
+import type { AckSender } from './ack-sender.ts';
 import type { BufferManager } from './buffer.ts';
 import type { Conventions } from './conventions.ts';
 import type { LeaseBook } from './lease.ts';
 import type { Log } from './log.ts';
+import type { Producer } from './producer.ts';
 import type { Tracing } from './tracing.ts';
 import type { Transport } from './transport.ts';
 
@@ -20,6 +22,8 @@ export interface ClientContext {
   readonly conventions: Conventions;
   /** null: no tracer was given. */
   readonly tracing: Tracing | null;
+  readonly producer: Producer;
+  readonly acks: AckSender;
   readonly buffers: BufferManager;
   /** Leases whose messages are with handlers. */
   readonly leases: LeaseBook;

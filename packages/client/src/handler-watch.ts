@@ -5,7 +5,7 @@ import type { WireMessage } from '@lanemq/protocol';
 const firstWordMillis = 60_000;
 const wordsEveryMillisMax = 3_600_000;
 
-/** Watches the handlers of one delivery, which run one after the other. */
+/** Watches the handlers of one slot, which run one after the other. */
 export class HandlerWatch {
   readonly #say: (messages: readonly WireMessage[], seconds: number) => void;
   #messages: readonly WireMessage[] = [];

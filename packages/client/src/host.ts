@@ -34,6 +34,11 @@ export function programName(): string {
   return `${host.slice(0, 100)}:${hostProcess?.pid ?? 0}`;
 }
 
+/** Runs `work` after the I/O callbacks of this event-loop turn; in a browser, in a microtask. */
+export const afterTurn: (work: () => void) => void = (
+  (globalThis as { readonly setImmediate?: (work: () => void) => void }).setImmediate ?? queueMicrotask
+).bind(globalThis);
+
 /** A timer that does not keep a program running. */
 export function idleTimer(work: () => void, millis: number): ReturnType<typeof setTimeout> {
   const timer = setTimeout(work, millis);

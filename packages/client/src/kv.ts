@@ -11,6 +11,7 @@ import { arrayIn, badArgument, checkName, objectIn, shown } from './answers.ts';
 import { durationSeconds } from './duration.ts';
 import { isLaneError, LaneError } from './errors.ts';
 import { errorText } from './log.ts';
+import { Merger } from './merger.ts';
 import type { Transport } from './transport.ts';
 
 /**
@@ -176,6 +177,16 @@ export function isRepeatable({ op, expect }: KvOperationBody): boolean {
  */
 export class KeyValue {
   readonly #transport: Transport;
+  /** Items are operations as JSON. */
+  readonly #merger = new Merger<string, KvResult>({
+    itemsMax: limits.kvOperationsMax,
+    requestsMax: 64,
+    send: async (operations, options) => {
+      const bodyText = `[${operations.join(',')}]`;
+      const answer = await this.#transport.send({ method: 'POST', path: '/api/v1/kv', bodyText, ...options });
+      return arrayIn<KvResult>(answer, objectIn<{ readonly results?: unknown }>(answer).results, operations.length);
+    },
+  });
 
   /** @internal */
   constructor(transport: Transport) {
@@ -414,6 +425,15 @@ export class KeyValue {
   }
 
   async #one(operation: KvOperationBody): Promise<KvResult> {
+    const { op, ns, key } = operation;
+    // Other writes cannot be retried, and other reads would share one limit on the size of the response.
+    if ((op === 'get' || op === 'put') && isRepeatable(operation)) {
+      checkName('the namespace', ns);
+      const text = JSON.stringify(operation);
+      // The broker refuses a request that writes a key twice.
+      const ids = op === 'put' ? [`${ns} ${key}`] : [];
+      return (await this.#merger.send(op, { items: [text], size: text.length, ids }))[0];
+    }
     const outcome = await this.run([operation]);
     // An operation that is sent alone is never `required`.
     return (outcome as { readonly results: readonly KvResult[] }).results[0];

@@ -93,10 +93,13 @@ export class Lease {
   readonly #acking = new Map<string, number>();
   /** Acks sent by the program itself, by partition and message. */
   readonly #programAcks = new Map<string, ProgramAck>();
-  readonly #over = new AbortController();
-  #handling: Handling | null = null;
-  /** Resolves when the acks that the consumer itself has sent are answered. */
-  ownAcks: () => Promise<void> = () => Promise.resolve();
+  #isOver = false;
+  /** Created with the first renewal, which most leases never need. */
+  #over: AbortController | null = null;
+  readonly #handlings = new Set<Handling>();
+  #confirming: Promise<void> | null = null;
+  /** Resolves when the acks that the consumer itself has made in the partition are answered. */
+  ownAcks: (partitionId: string) => Promise<void> | undefined = () => undefined;
   #renewTimer: ReturnType<typeof setTimeout> | undefined;
   #endTimer: ReturnType<typeof setTimeout> | undefined;
   #renewing: Promise<void> | null = null;
@@ -130,11 +133,18 @@ export class Lease {
   }
 
   /** Resolves once the broker has renewed the lease, or the lease is lost or over. */
-  async confirm(): Promise<void> {
+  confirm(): Promise<void> {
+    this.#confirming ??= this.#confirm().finally(() => {
+      this.#confirming = null;
+    });
+    return this.#confirming;
+  }
+
+  async #confirm(): Promise<void> {
     while (this.isDoubtful && this.#open.size > 0 && this.#terms.isNeeded()) {
       await this.#renew();
       if (!this.isDoubtful || this.#open.size === 0) return;
-      await pause(this.#againMillis, this.#over.signal).catch(() => {});
+      await pause(this.#againMillis, this.#overSignal).catch(() => {});
     }
   }
 
@@ -149,17 +159,21 @@ export class Lease {
     return this.#lost.has(partitionId);
   }
 
-  /** Called before a handler begins with messages of these partitions; one handler runs at a time. */
-  begin(partitionIds: readonly string[]): HandlerContext {
-    this.#handling = new Handling(partitionIds);
-    return this.#handling;
+  /** Called before a handler begins with messages of these partitions. */
+  begin(partitionIds: readonly string[]): Handling {
+    const handling = new Handling(partitionIds);
+    this.#handlings.add(handling);
+    return handling;
   }
 
-  /** Tells the running handler that the client closes without it. */
+  finish(handling: Handling): void {
+    this.#handlings.delete(handling);
+  }
+
+  /** Tells the running handlers that the client closes without them. */
   hurry(): void {
-    this.#handling?.lose(
-      new LaneError({ code: 'closed', message: 'the client closes, and the time of the handler is nearly over' }),
-    );
+    const message = 'the client closes, and the time of the handler is nearly over';
+    for (const handling of this.#handlings) handling.lose(new LaneError({ code: 'closed', message }));
   }
 
   lose(partitionIds: Iterable<string>, why: string): void {
@@ -167,13 +181,19 @@ export class Lease {
     if (found.length === 0) return;
     for (const id of found) this.#lost.add(id);
     const reason = new LaneError({ code: 'lease_lost', message: `the lease is lost: ${why}` });
-    if (this.#handling?.partitionIds.some((id) => found.includes(id))) this.#handling.lose(reason);
+    for (const handling of this.#handlings) {
+      if (handling.partitionIds.some((id) => found.includes(id))) handling.lose(reason);
+    }
     this.#terms.onLost(reason, found);
   }
 
   /** Notes an ack that the program sends by itself. `answered` resolves with false when nothing of it was done. */
   ackedByProgram({ partitionId, transactionId, status }: AckItem, answered: Promise<unknown>): void {
     this.#programAcks.set(`${partitionId} ${transactionId}`, { status, answered });
+  }
+
+  get hasProgramAcks(): boolean {
+    return this.#programAcks.size > 0;
   }
 
   /** Status of the program's own ack, once the broker has answered it or could not; null: the program did not ack. */
@@ -204,10 +224,16 @@ export class Lease {
 
   /** Called when no handler has messages of the lease any more. */
   close(): void {
-    this.#over.abort();
+    this.#isOver = true;
+    this.#over?.abort();
     clearTimeout(this.#renewTimer);
     clearTimeout(this.#endTimer);
     this.#context.leases.remove(this.#terms.leaseId, this);
+  }
+
+  get #overSignal(): AbortSignal {
+    this.#over ??= new AbortController();
+    return this.#over.signal;
   }
 
   get #intervalMillis(): number {
@@ -225,7 +251,7 @@ export class Lease {
 
   #speakAt(atMs: number): void {
     clearTimeout(this.#renewTimer);
-    if (this.#over.signal.aborted) return;
+    if (this.#isOver) return;
     this.#renewTimer = setTimeout(() => void this.#renew(), Math.max(0, atMs - performance.now()));
   }
 
@@ -253,12 +279,12 @@ export class Lease {
         this.#terms.leaseId,
         seconds,
         // One try: this class makes the next one, and knows when it is too late.
-        { signal: this.#over.signal, attempts: 1, timeoutMillis: Math.max(timeoutMillisMin, patienceMillis) },
+        { signal: this.#overSignal, attempts: 1, timeoutMillis: Math.max(timeoutMillisMin, patienceMillis) },
       );
       this.#take(answer, sentAtMs, isRenewal ? seconds * 1000 : null);
       this.#speakAt(sentAtMs + this.#pauseMillis);
     } catch (error) {
-      if (this.#over.signal.aborted) return;
+      if (this.#isOver) return;
       this.#unrenewed = errorText(error);
       this.#speakAt(performance.now() + this.#againMillis);
     }
@@ -288,7 +314,7 @@ export class Lease {
 
   #watchEnd(): void {
     clearTimeout(this.#endTimer);
-    if (this.#over.signal.aborted || this.#endsAtMs === Number.POSITIVE_INFINITY) return;
+    if (this.#isOver || this.#endsAtMs === Number.POSITIVE_INFINITY) return;
     this.#endTimer = setTimeout(() => this.#end(), this.leftMillis);
   }
 

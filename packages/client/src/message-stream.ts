@@ -3,8 +3,9 @@
  * the one before. A loop that ends otherwise than by its signal or limit returns the current message.
  */
 
-import { type ConsumerJob, GiveBack, type MessageHandler, runConsumer } from './consumer.ts';
+import { type ConsumerJob, type MessageHandler, runConsumer } from './consumer.ts';
 import type { ClientContext } from './context.ts';
+import { GiveBack } from './delivery.ts';
 import type { HandlerContext } from './lease.ts';
 import { Message } from './message.ts';
 

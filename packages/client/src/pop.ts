@@ -176,7 +176,9 @@ function popQuery(
   if (target.group !== null) query.set('consumerGroup', target.group);
   if (namesItself && consumer !== null) query.set('consumer', consumer);
   const bothSet = batch > 0 && partitions !== null;
-  if (partitions !== null && (partitions > 1 || (autopilot && !bothSet))) query.set('partitions', String(partitions));
+  // A consumer states a width of 1 too: for a conflating group, the broker's default is the batch size.
+  if (partitions !== null && (partitions > 1 || (autopilot && (tellsLease || !bothSet))))
+    query.set('partitions', String(partitions));
   if (target.queue === '') {
     if (target.namespace !== null) query.set('namespace', target.namespace);
     if (target.task !== null) query.set('task', target.task);

@@ -1,12 +1,10 @@
-/** Pushes: items into requests, and results into callbacks. */
-import { binaryForms, closestName, type MessageHeaders, type NewMessage, type PushResult } from '@lanemq/protocol';
-import { arrayIn, badArgument, checkName } from './answers.ts';
-import { binaryPush, readPushed } from './binary-push.ts';
+/** Pushes: values into items, and results into callbacks. */
+import { closestName, type MessageHeaders, type NewMessage, type PushResult } from '@lanemq/protocol';
+import { badArgument, checkName } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { errorText } from './log.ts';
 import { newTransactionId } from './transaction-id.ts';
-import { type Call, refusalsOfForm, type Transport } from './transport.ts';
 
 /** Options of a message beside its value. */
 export interface MessageOptions {
@@ -147,6 +145,8 @@ export class PushOperation<Result> extends Promise<Result> {
 export interface OutgoingItem {
   readonly item: SentItem;
   readonly payloadText: string;
+  /** True when the client generated the transactionId, so that no other item has it. */
+  readonly hasGeneratedId?: boolean;
 }
 
 /** @throws LaneError `bad_argument` when the payload has no JSON form. */
@@ -154,12 +154,12 @@ export function outgoingItem(
   queue: string,
   partition: string,
   payload: unknown,
-  { transactionId = newTransactionId(), traceId, headers, delayMs, dueAt }: MessageOptions,
+  { transactionId, traceId, headers, delayMs, dueAt }: MessageOptions,
 ): OutgoingItem {
   const item: SentItem = {
     queue,
     partition,
-    transactionId,
+    transactionId: transactionId === undefined ? newTransactionId() : transactionId,
     payload,
     ...(traceId === undefined ? {} : { traceId }),
     ...(headers === undefined ? {} : { headers }),
@@ -176,7 +176,7 @@ export function outgoingItem(
       cause: error,
     });
   }
-  if (payloadText !== undefined) return { item, payloadText };
+  if (payloadText !== undefined) return { item, payloadText, hasGeneratedId: transactionId === undefined };
   throw badArgument(`the pushed value has no JSON form: ${typeof payload}`);
 }
 
@@ -189,66 +189,6 @@ export function itemText({ item, payloadText }: OutgoingItem, traceHeaders: Mess
   return `${text.slice(0, -1)},"payload":${payloadText}}`;
 }
 
-/**
- * Sends items of one queue, and resolves with a result for each, refusals included. `callerRepeats`: see {@link Call}.
- */
-export async function sendItems(
-  context: ClientContext,
-  items: readonly OutgoingItem[],
-  signal: AbortSignal | undefined,
-  callerRepeats = false,
-): Promise<PushResult[]> {
-  if (items.length === 0) return [];
-  const { transport, tracing } = context;
-  const { queue, partition: first } = items[0].item;
-  const partition = items.every(({ item }) => item.partition === first) ? first : null;
-  const request = {
-    method: 'POST',
-    path: '/api/v1/push',
-    signal,
-    callerRepeats,
-    affinityKey: `${queue}:${partition ?? '*'}:__QUEUE_MODE__`,
-  } as const;
-  const send = async (traceHeaders: MessageHeaders | null) => {
-    const bodyBytes = traceHeaders === null && travelsBinary(context, items) ? binaryPush(items) : null;
-    const sent = bodyBytes === null ? null : await sendBinary(transport, { ...request, bodyBytes }, items);
-    if (sent !== null) return sent;
-    const bodyText = `{"items":[${items.map((item) => itemText(item, traceHeaders)).join(',')}]}`;
-    const answer = await transport.send({ ...request, bodyText });
-    // The broker took the same messages as JSON.
-    if (bodyBytes !== null) withJsonOnly.add(context);
-    return arrayIn<PushResult>(answer, answer.body, items.length);
-  };
-  if (tracing === null) return await send(null);
-  return await tracing.push({ queue, partition, count: items.length }, send);
-}
-
-/** Smaller pushes gain nothing from the binary form. */
-const binaryItemsMin = 8;
-/** Clients whose broker does not know the binary form. */
-const withJsonOnly = new WeakSet<ClientContext>();
-
-function travelsBinary(context: ClientContext, items: readonly OutgoingItem[]): boolean {
-  return context.conventions.usesBinaryForms && items.length >= binaryItemsMin && !withJsonOnly.has(context);
-}
-
-/** Sends a push in its binary form; null: the broker refused the request, and may take it as JSON. */
-async function sendBinary(
-  transport: Transport,
-  request: Call,
-  items: readonly OutgoingItem[],
-): Promise<PushResult[] | null> {
-  const headers = { 'content-type': binaryForms.push };
-  const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
-  try {
-    const answer = await transport.send({ ...request, headers, accepts });
-    return arrayIn<PushResult>(answer, answer.body, items.length);
-  } catch (error) {
-    if (error instanceof LaneError && refusalsOfForm.has(error.status ?? 0)) return null;
-    throw error;
-  }
-}
-
 /** Sends a push and tells its callbacks. */
 export async function runPush(
   context: ClientContext,
@@ -259,7 +199,7 @@ export async function runPush(
   const items = outgoing.map(({ item }) => item);
   let results: PushResult[];
   try {
-    results = await sendItems(context, outgoing, signal);
+    results = await context.producer.send(outgoing, signal);
   } catch (error) {
     if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
     await callbacks.onError(items, error);

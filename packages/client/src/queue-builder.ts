@@ -160,9 +160,10 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
    * effect.
    */
   #warnOfEnvelope(value: unknown): void {
-    const name = JSON.stringify(['envelope', this.name]);
     const list: readonly unknown[] = Array.isArray(value) ? value : [value];
-    if (list.length === 0 || !list.every(isEnvelope) || this.context.said.has(name)) return;
+    if (list.length === 0 || !list.every(isEnvelope)) return;
+    const name = JSON.stringify(['envelope', this.name]);
+    if (this.context.said.has(name)) return;
     this.context.said.add(name);
     const keys = Object.keys(list[0])
       .filter((key) => messageOptionNames.includes(key))

@@ -704,7 +704,11 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       let added: Promise<void>;
       try {
         outgoing = made();
-        if (schema !== null) for (const { item } of outgoing) await validated(schema, item.payload);
+        const turn = context.producer.inCallOrder(
+          this.name,
+          schema === null ? undefined : validateAll(schema, outgoing),
+        );
+        if (turn !== undefined) await turn;
         if (buffer === null) {
           const results = await runPush(context, outgoing, callbacks, signal);
           return (results === null ? null : resultOf(results)) as Result;
@@ -777,4 +781,8 @@ function attempt<Value>(make: () => Value): () => Value {
       throw error;
     };
   }
+}
+
+async function validateAll(schema: StandardSchema, outgoing: readonly OutgoingItem[]): Promise<void> {
+  for (const { item } of outgoing) await validated(schema, item.payload);
 }

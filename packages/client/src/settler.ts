@@ -3,10 +3,11 @@
  * handlers do not pay a round trip per message, and slow ones are acked at once. While the broker is unreachable, an
  * ack is repeated as long as the lease may live: a restart of the broker must not make handled messages come again.
  */
-import type { AckItem, AckResult, WireMessage } from '@lanemq/protocol';
+import { type AckItem, type AckResult, limits, type WireMessage } from '@lanemq/protocol';
 import { ackItem, sendAcks } from './ack.ts';
 import type { ClientContext } from './context.ts';
 import { isLaneError, LaneError } from './errors.ts';
+import { afterTurn } from './host.ts';
 import type { Lease } from './lease.ts';
 import { pause } from './transport.ts';
 
@@ -32,15 +33,23 @@ interface Entry {
   readonly item: AckItem;
 }
 
+/** The acks of one request, by partition. */
+interface Round {
+  readonly entries: Map<string, Entry[]>;
+  readonly answered: Promise<void>;
+}
+
 const againMillis = 500;
+/** Just over what the broker keeps of an error, so that the broker still chooses where to cut it. */
+const errorLengthMax = limits.errorTextBytesMax + 4;
 
 export class Settler {
   readonly #context: ClientContext;
   readonly #group: string | null;
   readonly #lease: Lease;
   readonly #events: SettlerEvents;
-  #waiting: Entry[] = [];
-  #sending: Promise<void> | null = null;
+  #waiting: Round | null = null;
+  #sending: Round | null = null;
   #fatal: unknown = null;
   /** When the broker last confirmed the lease, by the pop or by an ack. */
   confirmedAtMs = performance.now();
@@ -50,7 +59,8 @@ export class Settler {
     this.#group = group;
     this.#lease = lease;
     this.#events = events;
-    lease.ownAcks = () => this.#sending ?? Promise.resolve();
+    lease.ownAcks = (partitionId) =>
+      [this.#waiting, this.#sending].find((round) => round?.entries.has(partitionId))?.answered;
   }
 
   complete(message: WireMessage): void {
@@ -58,7 +68,7 @@ export class Settler {
   }
 
   fail(message: WireMessage, error: string): void {
-    this.#add(message, ackItem(message, 'failed', error));
+    this.#add(message, ackItem(message, 'failed', error.slice(0, errorLengthMax).replace(/[\ud800-\udbff]$/, '')));
   }
 
   /** Returns messages with which no handler has begun: their delivery does not count. */
@@ -71,24 +81,31 @@ export class Settler {
     for (const message of messages) this.#add(message, ackItem(message, 'retry'));
   }
 
-  /** Resolves when every ack was answered; rejects when the broker refused a request for good. */
-  async idle(): Promise<void> {
-    if (this.#sending !== null) await this.#sending;
+  /** Resolves when the acks made so far are answered; rejects when the broker refused a request for good. */
+  async flushed(): Promise<void> {
+    await (this.#waiting ?? this.#sending)?.answered;
     if (this.#fatal !== null) throw this.#fatal;
   }
 
   #add(message: WireMessage, item: AckItem): void {
-    this.#waiting.push({ message, item });
-    this.#sending ??= this.#drain();
+    this.#waiting ??= { entries: new Map(), answered: this.#sendNext() };
+    const { entries } = this.#waiting;
+    const earlier = entries.get(message.partitionId);
+    if (earlier === undefined) entries.set(message.partitionId, [{ message, item }]);
+    else earlier.push({ message, item });
   }
 
-  async #drain(): Promise<void> {
-    // A microtask later, so that acks made at the same moment share one request.
-    await Promise.resolve();
-    while (this.#waiting.length > 0) {
-      const batch = this.#waiting;
-      this.#waiting = [];
+  async #sendNext(): Promise<void> {
+    await (this.#sending?.answered ?? new Promise<void>(afterTurn));
+    const round = this.#waiting as Round;
+    this.#sending = round;
+    this.#waiting = null;
+    const batch: Entry[] = [];
+    for (const entries of round.entries.values()) batch.push(...entries);
+    try {
       await this.#send(batch);
+    } catch (error) {
+      this.#fatal ??= error;
     }
     this.#sending = null;
   }

@@ -8,7 +8,7 @@ import type {
   TransactionPosition,
   TransactionRolledBack,
 } from '@lanemq/protocol';
-import { type Ackable, type AckContext, ackItem, commonGroup, statusWord } from './ack.ts';
+import { type Ackable, type AckContext, ackItem, commonGroup, ownAcks, statusWord } from './ack.ts';
 import { arrayIn, badArgument, objectIn } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
@@ -172,7 +172,8 @@ export class TransactionOperations {
     const outgoing = pushed.map((operation) => operation.outgoing);
     const acks = this.#acks();
     const leases = acks.map(({ leaseId }) => this.#context.leases.find(leaseId));
-    const answered = this.#sendGuarded(outgoing, signal);
+    const send = () => this.#sendGuarded(outgoing, signal);
+    const answered = ownAcks(this.#context, acks)?.then(send) ?? send();
     const settled = answered.then(
       (answer) => answer.success || answer.alreadyDone === true,
       () => false,

@@ -17,6 +17,7 @@ import { type Endpoint, Endpoints } from './endpoints.ts';
 import { afterLostAnswer, LaneError, type LaneErrorCode } from './errors.ts';
 import { type FetchInit, hostFetch } from './host-fetch.ts';
 import { errorText, type Log, networkReason, reasonText } from './log.ts';
+import { fastFetch, type HttpResponse } from './node-dispatch.ts';
 
 /** A binary form of an answer. */
 export interface BinaryForm {
@@ -24,9 +25,6 @@ export interface BinaryForm {
   /** Gives what the JSON form holds. Errors make the answer a bad one. */
   readonly read: (bytes: Uint8Array, parse: (json: string) => unknown) => unknown;
 }
-
-/** Statuses by which a broker refuses a body that is no JSON, or a proxy on the way to it. */
-export const refusalsOfForm: ReadonlySet<number> = new Set([400, 403, 415]);
 
 /** One call of a route. */
 export interface Call {
@@ -55,6 +53,8 @@ export interface Call {
   readonly callerRepeats?: boolean;
   /** True for a long poll, which repeats 429 without limit. */
   readonly waiting?: boolean;
+  /** Returns false for a 429 that the caller wants at once, without retries. */
+  readonly retries429?: (error: LaneError) => boolean;
   /** Subject of the call, for the choice of an address. */
   readonly affinityKey?: string;
   /** True for an answer without an end: its body is the stream itself, and the signal ends it. */
@@ -70,7 +70,7 @@ export interface Answer {
   readonly body: unknown;
   /** The body as it came. */
   readonly text: string;
-  readonly headers: Headers;
+  readonly headers: HttpResponse['headers'];
   /** True: the answer to an earlier try was lost, and what the call asked for may have been done then. */
   readonly isAfterLostAnswer?: true;
 }
@@ -98,7 +98,7 @@ export class Transport {
   readonly #endpoints: Endpoints;
   readonly #token: BearerToken;
   readonly #log: Log;
-  readonly #fetch: (url: string, init: FetchInit) => Promise<Response>;
+  readonly #fetch: (url: string, init: FetchInit) => Promise<HttpResponse>;
   /**
    * Requests and pauses under way, each with its own controller: one signal for all would collect a listener for each.
    */
@@ -112,7 +112,7 @@ export class Transport {
     this.#settings = settings;
     this.#isPatient = isPatient;
     this.#log = log;
-    this.#fetch = settings.setsHost ? hostFetch() : (url, init) => fetch(url, init);
+    this.#fetch = settings.setsHost ? hostFetch() : fastFetch;
     this.#token = new BearerToken(settings.bearerToken);
     this.#endpoints = new Endpoints(settings.urls, {
       strategy: settings.strategy,
@@ -175,7 +175,7 @@ export class Transport {
         if (!(error instanceof LaneError) || !error.retriable) throw error;
         if (error.status === 429) {
           refusals += 1;
-          if (refusals >= this.#refusalsMax(call)) throw error;
+          if (refusals >= this.#refusalsMax(call) || call.retries429?.(error) === false) throw error;
           if (refusals % refusalsPerWord === 0) {
             const text = `${nameOf(call)} was refused ${refusals} times and is sent again: ${error.message}`;
             this.#log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
@@ -285,7 +285,8 @@ export class Transport {
     this.#active.add(stop);
     let isStreaming = false;
     try {
-      const response = await this.#fetch(endpoint.url + call.path, this.#requestOf(call, token, stop.signal));
+      const send = call.isStream === true && !this.#settings.setsHost ? fetch : this.#fetch;
+      const response = await send(endpoint.url + call.path, this.#requestOf(call, token, stop.signal));
       isStreaming = call.isStream === true && response.ok;
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
@@ -376,7 +377,7 @@ export function closedError(outcomeUnknown = false): LaneError {
 const isJson = /^application\/json\b/i;
 
 async function readAnswer(
-  response: Response,
+  response: HttpResponse,
   parse: ClientSettings['parse'],
   form: BinaryForm | undefined,
 ): Promise<Answer> {
@@ -403,7 +404,7 @@ async function readAnswer(
 }
 
 /** The broker's own code and text when the body has them; a body over the limit is answered in plain text. */
-function refusalOf(response: Response, text: string): LaneError {
+function refusalOf(response: HttpResponse, text: string): LaneError {
   const { status } = response;
   const body = parsedOrUndefined(text) as Partial<ErrorBody & ErrorBodyV1> | null | undefined;
   const isEdge = typeof body?.message === 'string' && body.status === status;
@@ -438,7 +439,7 @@ function codeOf(status: number, isEdge: boolean): LaneErrorCode {
 }
 
 /** Seconds of the `Retry-After` header, which holds seconds or a date; null when there is none. */
-function retryAfterOf(response: Response): number | null {
+function retryAfterOf(response: HttpResponse): number | null {
   const text = response.headers.get('retry-after') ?? '';
   const seconds = /^[\d.]+$/.test(text) ? Number(text) : (Date.parse(text) - Date.now()) / 1000;
   return Number.isFinite(seconds) ? Math.max(0, seconds) : null;
