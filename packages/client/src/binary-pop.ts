@@ -36,8 +36,8 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown):
     const isRedriven = view.getUint8(at + 4) === 1;
     let blocks = view.getUint32(at + 5, true);
     for (at += 9; blocks > 0; blocks--) {
-      const firstOffset = Number(view.getBigUint64(at, true));
-      const createdAt = timeText(Number(view.getBigUint64(at + 8, true)));
+      const firstOffset = numberAt(view, at);
+      const createdAt = timeText(numberAt(view, at + 8));
       const idOf = idsFrom(bytes, at + 16);
       const count = view.getUint32(at + 16 + idBytes, true);
       const ends = at + 20 + idBytes;
@@ -162,8 +162,16 @@ class ValueList {
   }
 }
 
+function numberAt(view: DataView, at: number): number {
+  return view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32;
+}
+
+/** Formatting a date is slow, and neighbouring messages are mostly from the same second. */
+let formatted = { second: -1, text: '' };
+
 /** ISO time with microseconds. */
 function timeText(us: number): string {
-  const text = new Date(Math.floor(us / 1000)).toISOString();
-  return `${text.slice(0, -1)}${String(us % 1000).padStart(3, '0')}Z`;
+  const second = Math.floor(us / 1e6);
+  if (second !== formatted.second) formatted = { second, text: new Date(second * 1000).toISOString().slice(0, -4) };
+  return `${formatted.text}${String(us % 1e6).padStart(6, '0')}Z`;
 }

@@ -2,19 +2,27 @@
 
 const digits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** The text of the 16 bytes of a UUID. */
+const hexCodes = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
+/** Character codes of a UUID, and the position of each byte among them. */
+const codes = Array.from({ length: 36 }, () => '-'.charCodeAt(0));
+const places = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
+
+/** The text of the 16 bytes of a UUID, built in one allocation. */
 export function uuidText(bytes: Uint8Array, at: number): string {
-  let text = '';
-  for (let i = 0; i < 16; i++) text += (i === 4 || i === 6 || i === 8 || i === 10 ? '-' : '') + digits[bytes[at + i]];
-  return text;
+  for (let i = 0; i < 16; i++) {
+    codes[places[i]] = hexCodes[bytes[at + i] >> 4];
+    codes[places[i] + 1] = hexCodes[bytes[at + i] & 15];
+  }
+  return String.fromCharCode(...codes);
 }
 
 /** Gives the texts of the ids from the one at `at` on: 0 is that id, 1 the next one. */
 export function idsFrom(bytes: Uint8Array, at: number): (number: number) => string {
   const text = uuidText(bytes, at);
-  const first = Number.parseInt(text.slice(-5), 16);
+  const first = ((bytes[at + 13] & 15) << 16) | (bytes[at + 14] << 8) | bytes[at + 15];
   const start = text.slice(0, -5);
   return (number) => {
+    if (number === 0) return text;
     const last = first + number;
     return start + (last >>> 16).toString(16) + digits[(last >>> 8) & 255] + digits[last & 255];
   };

@@ -1,0 +1,59 @@
+/** An HTTP proxy in front of a broker that records requests and injects a fault into those that a test chooses. */
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+
+/** A number is a status. `late` cuts the connection, and delivers the request after a later one. */
+export type Fault = 'none' | 'drop-request' | 'drop-response' | 'late' | number;
+
+export interface Proxied {
+  readonly path: string;
+  readonly bytes: number;
+}
+
+export class FaultyProxy {
+  readonly seen: Proxied[] = [];
+  faultOf: (request: Proxied) => Fault | Promise<Fault> = () => 'none';
+  url = '';
+  readonly #late: (() => Promise<unknown>)[] = [];
+  readonly #server = createServer({ keepAliveTimeout: 600_000 });
+
+  static async start(target: string): Promise<FaultyProxy> {
+    const proxy = new FaultyProxy();
+    proxy.#server.on('request', (from, to) => proxy.#serve(target, from, to).catch(() => to.destroy()));
+    await once(proxy.#server.listen(0, '127.0.0.1'), 'listening');
+    proxy.url = `http://127.0.0.1:${(proxy.#server.address() as AddressInfo).port}`;
+    return proxy;
+  }
+
+  count(path: string): number {
+    return this.seen.filter((seen) => seen.path.includes(path)).length;
+  }
+
+  [Symbol.dispose](): void {
+    this.#server.close().closeAllConnections();
+  }
+
+  async #serve(target: string, from: IncomingMessage, to: ServerResponse): Promise<void> {
+    const { url: path = '', method, headers } = from;
+    const body = await buffer(from);
+    const forward = async () => {
+      const [response] = await once(request(target + path, { method, headers }).end(body), 'response');
+      return { head: response as IncomingMessage, body: await buffer(response) };
+    };
+    const seen = { path, bytes: body.length };
+    this.seen.push(seen);
+    const fault = await this.faultOf(seen);
+    if (typeof fault === 'number') to.writeHead(fault).end('refused by the proxy');
+    else if (fault === 'none') {
+      const response = await forward();
+      await this.#late.shift()?.();
+      to.writeHead(response.head.statusCode ?? 502, response.head.headers).end(response.body);
+    } else {
+      if (fault === 'late') this.#late.push(forward);
+      if (fault === 'drop-response') await forward();
+      to.destroy();
+    }
+  }
+}
