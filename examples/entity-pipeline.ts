@@ -1,35 +1,23 @@
-/** Events of accounts: in order within an account, side by side between accounts. */
-import { LaneClient } from '@lanemq/client';
+/** Events in order within an account, and in parallel across accounts. */
+import { LaneClient } from 'lanemq/client';
 
-interface AccountEvent {
-  readonly kind: 'opened' | 'deposited' | 'withdrawn';
-  readonly cents: number;
-}
+await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
+const events = client.queue<{ cents: number }>('account-events');
 
-const { LANEMQ_URL = 'http://127.0.0.1:6632' } = process.env;
-await using client = new LaneClient(LANEMQ_URL);
-const events = client.queue<AccountEvent>('account-events');
-
-// The account is the partition. What one request holds for one account is stored as a whole, in this order, or not at all.
 for (const account of ['alice', 'bob', 'carol']) {
-  await events.partition(account).pushMany([
-    { value: { kind: 'opened', cents: 0 }, transactionId: `${account}-1` },
-    { value: { kind: 'deposited', cents: 500 }, transactionId: `${account}-2` },
-    { value: { kind: 'withdrawn', cents: 200 }, transactionId: `${account}-3` },
-  ]);
+  // One request to one partition is atomic and keeps its order.
+  await events.partition(account).pushMany([{ value: { cents: 500 } }, { value: { cents: -200 } }]);
 }
 
-// However many handlers run here, an account is with one of them at a time: this process needs no lock around its balance.
+// No lock is needed: only one handler at a time gets an account.
 const balances = new Map<string, number>();
 await events
   .group('balances')
   .subscriptionMode('all')
   .concurrency(20)
-  .limit(9)
-  .idleMillis(3000)
+  .limit(6)
   .each()
   .consume(({ partition, data }) => {
-    const before = balances.get(partition) ?? 0;
-    balances.set(partition, data.kind === 'withdrawn' ? before - data.cents : before + data.cents);
+    balances.set(partition, (balances.get(partition) ?? 0) + data.cents);
   });
-for (const [account, cents] of [...balances].sort()) process.stdout.write(`${account}: ${cents}\n`);
+for (const [account, cents] of [...balances].sort()) console.log(`${account}: ${cents}`);

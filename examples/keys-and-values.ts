@@ -1,32 +1,27 @@
-/** Keys with values: who may begin, how often, and changes that do not overwrite each other. */
-import { LaneClient } from '@lanemq/client';
+/** Run-once flags, counters and compare-and-swap. */
+import { LaneClient } from 'lanemq/client';
 
-const { LANEMQ_URL = 'http://127.0.0.1:6632' } = process.env;
-await using client = new LaneClient(LANEMQ_URL);
+await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 const { kv } = client;
 
-// Three workers wake up at midnight, and one of them is to send the report of the day.
+// Only the first caller gets true.
 const today = new Date().toISOString().slice(0, 10);
-const won = await Promise.all(['anna', 'ben', 'cora'].map(() => kv.once('reports', today, { ttl: '2d' })));
-process.stdout.write(`${won.filter((isFirst) => isFirst).length} of 3 sends the report\n`);
+const won = await Promise.all([1, 2, 3].map(() => kv.once('reports', today, { ttl: '2d' })));
+console.log(`${won.filter(Boolean).length} of 3 sends the report`);
 
-// A customer may call three times a minute.
-const calls: string[] = [];
-for (let call = 0; call < 4; call++) {
-  const { applied } = await kv.incr('calls', 'customer-42', 1, { ttl: '1m', max: 3 });
-  calls.push(applied ? 'answered' : 'refused');
+// Three calls an hour. The window starts with the first call.
+for (let call = 1; call <= 4; call++) {
+  const { applied } = await kv.incr('calls', 'customer-42', 1, { ttl: '1h', max: 3 });
+  if (!applied) console.log(`call ${call} refused`);
 }
-process.stdout.write(`calls: ${calls.join(', ')}\n`);
 
-/** Writes only over what was read, and reads again when somebody else was faster. */
-async function addToBasket(article: string): Promise<void> {
+// Compare-and-swap: retry if another writer changed the key.
+async function addToBasket(item: string): Promise<void> {
   for (;;) {
     const { value = [], version = 0 } = await kv.get<string[]>('baskets', 'customer-42');
-    const articles = [...new Set([...value, article])].sort();
-    const { applied } = await kv.put('baskets', 'customer-42', articles, { expect: version, ttl: '1h' });
-    if (applied) return;
+    const items = [...value, item].sort();
+    if ((await kv.put('baskets', 'customer-42', items, { expect: version, ttl: '1h' })).applied) return;
   }
 }
 await Promise.all([addToBasket('tea'), addToBasket('milk')]);
-const { value: basket = [] } = await kv.get<string[]>('baskets', 'customer-42');
-process.stdout.write(`the basket has ${basket.join(', ')}\n`);
+console.log(`basket: ${(await kv.get<string[]>('baskets', 'customer-42')).value}`);

@@ -1,19 +1,19 @@
-/** A web page with progress bars, and with the names of those who look at it. Open it in two windows: /?name=Anna and /?name=Ben */
+/** Progress bars and presence. Open /?name=Anna and /?name=Ben in two windows. */
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { LaneClient } from '@lanemq/client';
+import { LaneClient } from 'lanemq/client';
 
 const { LANEMQ_URL = 'http://127.0.0.1:6632', PORT = '8080' } = process.env;
 const client = new LaneClient(LANEMQ_URL);
 
-// What is older than a few seconds says nothing about who is here now. Nobody waits for a bar that nobody sees.
+// The TTL sets how much history a new subscriber sees.
 await client.ephemeral.configure('presence', { ttlSeconds: 3, policy: 'dropOldest' });
 await client.ephemeral.configure('progress', { ttlSeconds: 3600, policy: 'dropOldest' });
 
-/** Stands for an export that takes some seconds. Its bar matters now or never: a lost step is no reason to stop. */
+/** Simulates an export. A lost progress update does not fail it. */
 async function exportOrders(): Promise<void> {
   const partition = `export-${randomUUID().slice(0, 8)}`;
   for (let percent = 0; percent <= 100; percent += 5) {
@@ -22,7 +22,7 @@ async function exportOrders(): Promise<void> {
   }
 }
 
-/** Passes the events on to the browser. The broker itself stays out of its reach: here is the place to ask who it is. */
+/** Proxies the event stream, so that the broker stays private. Authenticate the user here. */
 async function passOn(queue: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const gone = new AbortController();
   response.once('close', () => gone.abort());
@@ -67,7 +67,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
 }
 
 const server = createServer((request, response) => {
-  // A browser comes again after a broken connection, but not after an error.
+  // EventSource reconnects after a dropped connection, but not after an error status.
   answer(request, response).catch(() => response.destroy());
 });
 server.listen(Number(PORT), '127.0.0.1', () => {

@@ -1,10 +1,10 @@
 /**
- * A scheduler of due jobs on queue/v1; examples/README.md tells how it works.
+ * A job scheduler on queue/v1.
  *
  *   node dist/examples/scheduler.js schedule <key> <inMs> <job>     runs the job once its time has come
  *   node dist/examples/scheduler.js work <k>/<n>                    the k-th of n workers that share the partitions
  */
-import { LaneClient, newTransactionId } from '@lanemq/client';
+import { LaneClient, newTransactionId } from 'lanemq/client';
 
 const { LANEMQ_URL = 'http://127.0.0.1:6632' } = process.env;
 await using client = new LaneClient(LANEMQ_URL);
@@ -14,15 +14,15 @@ const partitions = 6;
 
 const say = (text: string) => process.stdout.write(`${text}\n`);
 
-/** The due time is the seq: a partition is in the order of due times, whenever jobs were scheduled. */
+/** The due time is the seq, so the next job is always first in its partition. */
 async function schedule(key: string, inMs: number, value: string): Promise<void> {
   const seq = Date.now() + inMs;
-  // With a dedupId it may be sent again after a broken connection, and is one job all the same.
+  // The dedupId makes retries safe.
   await jobs.enqueue({ key, seq, value, dedupId: newTransactionId() });
   say(`scheduled ${value} for ${seq}`);
 }
 
-/** Runs what is due in this worker's partitions, until it is told to end. */
+/** Runs the due jobs of this worker's partitions until the process is stopped. */
 function work(worker: number, of: number): Promise<void> {
   return jobs.consume(
     ({ partition, seq, value }) => say(`ran ${value} at ${Date.now()}, due ${seq}, partition ${partition}`),

@@ -1,9 +1,9 @@
 /**
- * Streams on 329 recorded webhook deliveries of GitHub, a lane for each repository: what happens most, over all repositories; when a
- * repository comes to rest; and which pull requests were reviewed.
+ * Streams over 329 recorded GitHub webhooks, partitioned by repository: counts per event type, sessions per
+ * repository, and a join of pull requests with their reviews.
  */
 import { createRequire } from 'node:module';
-import { LaneClient, Stream } from '@lanemq/client';
+import { LaneClient, Stream } from 'lanemq/client';
 
 interface Delivery {
   readonly action?: string;
@@ -27,17 +27,18 @@ const recorded: { readonly name: string; readonly examples: readonly Delivery[] 
 const hooks = client.queue<Hook>('webhooks').subscriptionMode('all');
 const reviews = client.queue<Hook>('webhooks-of-reviews').subscriptionMode('all');
 const entries = recorded.flatMap(({ name: event, examples }) =>
-  examples.map((body, index) => {
+  examples.map((body) => {
     const partition = body.repository?.full_name ?? body.sender?.login ?? event;
-    return { partition, value: { event, body }, transactionId: `${event}-${index}` };
+    return { partition, value: { event, body } };
   }),
 );
 const isReview = ({ value }: (typeof entries)[number]) => value.event === 'pull_request_review';
-await hooks.pushMany(entries.filter((entry) => !isReview(entry)));
+const others = entries.filter((entry) => !isReview(entry));
+await hooks.pushMany(others);
 await reviews.pushMany(entries.filter(isReview));
 
-const counts = client.queue<{ readonly event: string; readonly count: number }>('webhooks-per-event');
-const rests = client.queue<{ readonly repository: string; readonly count: number }>('repositories-at-rest');
+const counts = client.queue<{ readonly key: string; readonly count: number }>('webhooks-per-event');
+const rests = client.queue<{ readonly key: string; readonly count: number }>('repositories-at-rest');
 const reviewed = client.queue<{ readonly pull: string; readonly state: string }>('reviewed-pulls');
 const pullOf = ({ data: { body } }: { readonly data: Hook }) =>
   `${body.repository?.full_name}#${body.pull_request?.number}`;
@@ -47,13 +48,13 @@ const runs = await Promise.all([
     .keyBy(({ data }) => data.event)
     .windowTumbling({ seconds: 1, idleFlushMs: 500 })
     .aggregate({ count: () => 1 })
-    .map(({ count }, { key }) => ({ event: key, count }))
+    .map(({ count }, { key }) => ({ key, count }))
     .to(counts)
     .run({ queryId: 'webhooks-per-event' }),
   Stream.from(hooks)
     .windowSession({ gap: 2, idleFlushMs: 500 })
     .aggregate({ count: () => 1 })
-    .map(({ count }, { key }) => ({ repository: key, count }))
+    .map(({ count }, { key }) => ({ key, count }))
     .to(rests)
     .run({ queryId: 'repositories-at-rest' }),
   Stream.from(hooks)
@@ -66,20 +67,24 @@ const runs = await Promise.all([
     .run({ queryId: 'reviewed-pulls' }),
 ]);
 
-/** Prints what a stream has pushed, the largest numbers first. */
-async function show<T>(title: string, queue: ReturnType<typeof client.queue<T>>, lineOf: (value: T) => string) {
-  const lines: string[] = [];
-  const reader = queue.group('show').subscriptionMode('all').each().idleMillis(4000);
-  await reader.consume(({ data }) => lines.push(lineOf(data)));
-  lines.sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
-  process.stdout.write(`${title}\n${lines.slice(0, 5).join('\n')}\n\n`);
+/** Reads window results until every webhook is counted, and prints the five largest. */
+async function showTop(title: string, queue: typeof counts): Promise<void> {
+  const rows: { key: string; count: number }[] = [];
+  let remaining = others.length;
+  while (remaining > 0) {
+    for (const { data } of await queue.commitOnDelivery().batch(100).partitions(64).pop()) {
+      rows.push(data);
+      remaining -= data.count;
+    }
+  }
+  console.log(title);
+  for (const { key, count } of rows.sort((a, b) => b.count - a.count).slice(0, 5)) console.log(`  ${count} ${key}`);
+  console.log();
 }
 
-await show('What happens most', counts, ({ event, count }) => `  ${count} ${event}`);
-await show(
-  'Repositories that came to rest',
-  rests,
-  ({ repository, count }) => `  ${count} deliveries of ${repository}`,
-);
-await show('Closed pull requests with a review', reviewed, ({ pull, state }) => `  ${pull}: ${state}`);
+await showTop('Most frequent events', counts);
+await showTop('Busiest repositories', rests);
+console.log('Reviews of closed pull requests');
+const firstReviews = reviewed.each().limit(3);
+await firstReviews.consume(({ data }) => console.log(`  ${data.pull}: ${data.state}`));
 for (const run of runs) await run.stop();

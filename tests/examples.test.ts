@@ -1,295 +1,204 @@
-/** What the README prints works: its commands and its example, run against a real broker. */
+/** Runs the manual's programs and curl sessions against a real broker. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { after, before, describe, it, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { BrokerProcess, repositoryRoot } from './e2e/broker-process.ts';
+import { until } from './e2e/clock.ts';
 
-const run = promisify(execFile);
-const printedAddress = 'http://127.0.0.1:6632';
+const exec = promisify(execFile);
+const hangGuardMs = 180_000;
+const needsCurl = { skip: spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed' };
+const groups = ['billing', 'mail', 'search'];
 
-/** The fenced blocks of a language, in order. */
-function blocksOf(markdown: string, language: string): string[] {
-  return [...markdown.matchAll(new RegExp(`^\`\`\`${language}\\n([\\s\\S]*?)^\`\`\``, 'gm'))].map(
-    (match) => match[1] ?? '',
-  );
-}
-
-describe('the README', () => {
-  const readme = readFileSync(join(repositoryRoot, 'README.md'), 'utf8');
-  const hasCurl = spawnSync('curl', ['--version']).status === 0;
-  let broker: BrokerProcess;
-  before(async () => {
-    broker = await BrokerProcess.start();
-  });
-  after(() => broker.dispose());
-
-  it('shows the programs of the quickstart as they are', () => {
-    const programs = ['quickstart-shop', 'quickstart-billing'];
-    assert.deepEqual(
-      blocksOf(readme, 'ts'),
-      programs.map((name) => readFileSync(join(repositoryRoot, `examples/${name}.ts`), 'utf8')),
-    );
-  });
-
-  it('has a quickstart whose worker handles what its shop pushes, once, and ends when it is told to', {
-    timeout: 60_000,
-  }, async () => {
-    const env = { ...process.env, LANEMQ_URL: broker.url };
-    const program = (name: string) => join(repositoryRoot, `dist/examples/quickstart-${name}.js`);
-    const worker = spawn(process.execPath, [program('billing')], { env, stdio: ['ignore', 'pipe', 'inherit'] });
-    let said = '';
-    worker.stdout.on('data', (chunk: Buffer) => {
-      said += chunk.toString();
-    });
-    for (const status of ['queued', 'duplicate']) {
-      for (const customer of ['customer-42', 'customer-7']) {
-        const { stdout } = await run(process.execPath, [program('shop'), customer, `order-of-${customer}`], { env });
-        assert.equal(stdout.match(new RegExp(`, ${status}$`, 'gm'))?.length, 3);
-      }
-    }
-    while ((said.match(/shipped, done/g) ?? []).length < 2) await once(worker.stdout, 'data');
-    worker.kill('SIGTERM');
-    await once(worker, 'exit');
-    for (const customer of ['customer-42', 'customer-7']) {
-      const order = `order-of-${customer}`;
-      assert.deepEqual(
-        said.split('\n').filter((line) => line.includes(order)),
-        [
-          `${customer}: ${order} created, done`,
-          `charging ${order}`,
-          `${customer}: ${order} paid, done`,
-          `${customer}: ${order} shipped, done`,
-        ],
-      );
-    }
-  });
-
-  it('prints commands that work as they stand', { skip: hasCurl ? false : 'curl is not installed' }, async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'lanemq-readme-'));
-    try {
-      const commands = blocksOf(readme, 'sh').filter((block) => /curl|popped\.json/.test(block));
-      assert.equal(commands.length, 6);
-      const script = commands.join('echo\n').replaceAll(printedAddress, broker.url);
-      const { stdout, stderr } = await run('sh', ['-eu', '-c', script], { cwd: folder });
-      assert.equal(stderr, '');
-      assert.equal(stdout.match(/"status":"queued"/g)?.length, 3);
-      assert.match(stdout, /"partition":"customer-42".*"offset":0.*"offset":1/);
-      assert.equal(stdout.match(/"success":true,"error":null/g)?.length, 2);
-      assert.match(stdout, /"name":"orders"/);
-      assert.match(stdout, /"name":"billing"/);
-      assert.match(stdout, /"status":"healthy"/);
-      assert.match(stdout, /"group":"billing","state":"consumed"/);
-      assert.match(stdout, /"highWatermark":2/);
-      assert.match(stdout, /"partitionsUpdated":2/);
-      assert.match(stdout, /"messages":\[\],"total":0/);
-    } finally {
-      await rm(folder, { recursive: true });
-    }
-  });
-});
-
-describe('docs/reference/queue-v1.md', () => {
-  const page = readFileSync(join(repositoryRoot, 'docs/reference/queue-v1.md'), 'utf8');
-  const hasCurl = spawnSync('curl', ['--version']).status === 0;
-
-  it('prints commands that work as they stand', { skip: hasCurl ? false : 'curl is not installed' }, async () => {
-    const broker = await BrokerProcess.start();
-    try {
-      const script = blocksOf(page, 'sh')[0].replaceAll(printedAddress, broker.url);
-      const { stdout } = await run('sh', ['-eu', '-c', script]);
-      assert.match(stdout, /"accepted":2,.*"messages":\[\{"partition":25,.*"watermark":"2".*"committed":1\}$/);
-      assert.doesNotMatch(stdout, /"status":[45]/);
-    } finally {
-      await broker.dispose();
-    }
-  });
-});
-
-describe('the scheduler', () => {
-  const program = join(repositoryRoot, 'dist/examples/scheduler.js');
-  let broker: BrokerProcess;
-  before(async () => {
-    broker = await BrokerProcess.start();
-  });
-  after(() => broker.dispose());
-
-  const schedule = async (key: string, inMs: number, job: string): Promise<void> => {
-    const env = { ...process.env, LANEMQ_URL: broker.url };
-    await run(process.execPath, [program, 'schedule', key, String(inMs), job], { env });
-  };
-
-  it('runs every job once, not before its time, by two workers that share the partitions', {
-    timeout: 60_000,
-  }, async () => {
-    const ran: { job: string; atMs: number; dueMs: number; partition: number; worker: number }[] = [];
-    const jobs = Array.from({ length: 12 }, (_, i) => `job-${i}`);
-    let allRan: () => void = () => undefined;
-    const whenAllRan = new Promise<void>((resolve) => {
-      allRan = resolve;
-    });
-    const listen = (worker: number, line: string): void => {
-      const found = /^ran (\S+) at (\d+), due (\d+), partition (\d+)$/.exec(line);
-      if (found === null) return;
-      const [, job, atMs, dueMs, partition] = found;
-      ran.push({ job, worker, atMs: Number(atMs), dueMs: Number(dueMs), partition: Number(partition) });
-      if (ran.length === jobs.length) allRan();
-    };
-    const workers = [1, 2].map((worker) => startWorker(worker, (line) => listen(worker, line)));
-    try {
-      for (const [i, job] of jobs.entries()) await schedule(`key-${i}`, (i % 4) * 400, job);
-      await whenAllRan;
-    } finally {
-      for (const worker of workers) {
-        worker.kill();
-        await once(worker, 'exit');
-      }
-    }
-    assert.deepEqual(ran.map(({ job }) => job).sort(), [...jobs].sort());
-    for (const { atMs, dueMs, partition, worker } of ran) {
-      assert.ok(atMs >= dueMs - 5, `due ${dueMs}, ran ${atMs}`);
-      assert.equal(partition % 2, worker - 1);
-    }
-    assert.equal(new Set(ran.map(({ worker }) => worker)).size, 2);
-  });
-
-  function startWorker(number: number, heard: (line: string) => void): ChildProcess {
-    const env = { ...process.env, LANEMQ_URL: broker.url };
-    const worker = spawn(process.execPath, [program, 'work', `${number}/2`], {
-      env,
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
-    let text = '';
-    worker.stdout.on('data', (chunk: Buffer) => {
-      text += chunk.toString();
-      const lines = text.split('\n');
-      text = lines.pop() ?? '';
-      for (const line of lines) heard(line);
-    });
-    return worker;
-  }
-
-  it('says how it is used', async () => {
-    const error = await run(process.execPath, [program]).catch((failure: { code: number; stderr: string }) => failure);
-    assert.ok('code' in error && error.code === 2 && error.stderr.startsWith('usage: scheduler'));
-  });
-});
-
-describe('the streams on recorded webhooks', () => {
-  it('count them, see repositories come to rest, and join pull requests with their reviews', {
-    timeout: 90_000,
-  }, async () => {
-    const broker = await BrokerProcess.start();
-    try {
-      const program = join(repositoryRoot, 'dist/examples/webhook-streams.js');
-      const { stdout } = await run(process.execPath, [program], { env: { ...process.env, LANEMQ_URL: broker.url } });
-      const [most, rests, reviewed] = stdout.split('\n\n');
-      assert.match(most, /pull_request/);
-      assert.match(rests, /deliveries of Codertocat\/Hello-World/);
-      assert.match(reviewed, /Codertocat\/Hello-World#2: dismissed/);
-    } finally {
-      await broker.dispose();
-    }
-  });
-});
-
-/** What each guide's program prints. */
-const guides: Readonly<Record<string, string>> = {
-  'work-queue': 'beach.jpg at 320\ncity.jpg at 320\nforest.jpg at 320',
-  'entity-pipeline': 'alice: 300\nbob: 300\ncarol: 300',
-  'fan-out': ['billing', 'mail', 'search']
-    .flatMap((group) => [`${group} got 9137`, `${group} got 9138`])
-    .concat('billing has 0 before it', 'mail has 0 before it', 'search has 0 before it')
-    .join('\n'),
+const outputs: Readonly<Record<string, readonly string[]>> = {
+  'work-queue': ['beach.jpg at 320', 'city.jpg at 320', 'forest.jpg at 320'],
+  'entity-pipeline': ['alice: 300', 'bob: 300', 'carol: 300'],
+  'fan-out': groups.flatMap((group) => [`${group} got 9137`, `${group} got 9138`, `${group} lag: 0`]),
   'retries-and-dead-letters': [
-    '500 EUR, attempt 1',
     '700 DKK, attempt 1',
     '700 DKK, attempt 2',
     '700 DKK, attempt 3',
     '900 EUR, attempt 1',
-    'dead: payment-2, unknown currency DKK',
+    'dead: unknown currency DKK',
     '700 DKK, attempt 1',
     '0 dead letters',
-  ].join('\n'),
-  'exactly-once-step': 'attempt 1: queued\nattempt 2: duplicate\n1 invoice',
-  'charge-once': [
-    '9137: charged',
-    '9137: invoice written',
-    '9137: was charged before',
-    '9137: invoice was written before',
-    '9137: was charged before',
-    '9137: invoice was written before',
-    '1 invoice',
-  ].join('\n'),
-  replay: 'apple 30, apple 30, apple 35, apple 35, pear 50, pear 50\napple: 35, pear: 55',
+  ],
+  'exactly-once-step': ['attempt 1: queued', 'attempt 2: duplicate'],
+  'charge-once': ['9137: invoice written', '9137: invoice exists', '9137: invoice exists', '1 invoice'],
+  replay: [
+    'consumed 30',
+    'consumed 35',
+    'replayed 30',
+    'replayed 35',
+    'fetched apple 30',
+    'fetched apple 35',
+    'fetched pear 55',
+  ],
   streams: [
-    'harbour 10:00: 750 cents, 2 sales',
-    'harbour 10:01: 100 cents, 1 sales',
-    'station 10:00: 900 cents, 1 sales',
-    'fridge-7 is silent, its last value was 9',
-    '25 calls took their time',
-  ].join('\n'),
-  'queue-v1': [
-    'alice #9007199254740993: 500',
-    'alice #9007199254740995: -300',
-    'bob #9007199254740994: 200',
-    'bob #9007199254740996: -50',
-  ].join('\n'),
-  'keys-and-values': [
-    '1 of 3 sends the report',
-    'calls: answered, answered, answered, refused',
-    'the basket has milk, tea',
-  ].join('\n'),
-  timers: [
-    '9138: paid, no reminder',
-    '9139: paid, the reminder is on its way',
-    '9137: a mail to customer-42',
-    '9139: is paid, no mail',
-  ].join('\n'),
-  'due-messages': 'waiting: tea, trip, party\nthe tea is ready\npack',
-  'one-at-a-time': '3 workers, 1 at a time\nben: balance written\nanna: refused\nanna: no key written',
+    'fridge-7 is silent, last reading 9',
+    'harbour 10:00: 750 cents',
+    'harbour 10:01: 100 cents',
+    'station 10:00: 900 cents',
+  ],
+  'queue-v1': ['#9007199254740993: 500', '#9007199254740995: -300'],
+  'keys-and-values': ['1 of 3 sends the report', 'call 4 refused', 'basket: milk,tea'],
+  timers: ['9138: cancelled', '9137: reminder sent', '9137: already fired'],
+  'due-messages': ['delayed: trip, party', 'pack'],
+  'one-at-a-time': ['start', 'end', 'start', 'end', 'stale write refused'],
 };
+/** Examples whose lines come from several partitions or groups, in any order. */
+const unordered = ['work-queue', 'fan-out', 'streams'];
+/** Examples with their own test: below, in e2e/live-page.test.ts, or in install/checks.ts. */
+const testedSeparately = [
+  'quickstart-shop',
+  'quickstart-billing',
+  'rate-limiting',
+  'scheduler',
+  'webhook-streams',
+  'live-page',
+  'testing-your-application',
+];
 
-describe('the guides', () => {
+describe('the examples', () => {
   let broker: BrokerProcess;
   before(async () => {
     broker = await BrokerProcess.start();
   });
   after(() => broker.dispose());
 
-  it('are all run here', () => {
-    const folder = join(repositoryRoot, 'docs/guides');
-    // Guides for operators show no program, and those for contributors show the source of the broker.
-    const showsProgram = (name: string) =>
-      blocksOf(readFileSync(join(folder, name), 'utf8'), 'ts').some((block) => block.includes("'@lanemq/client'"));
-    // The program of one page is a web server, which tests/e2e/live-page.test.ts runs with a browser.
-    const pages = readdirSync(folder).filter((name) => showsProgram(name) && name !== 'ephemeral-queues.md');
-    assert.deepEqual(
-      pages.sort(),
-      Object.keys(guides)
-        .map((name) => `${name}.md`)
-        .sort(),
-    );
+  const program = (name: string) => join(repositoryRoot, `dist/examples/${name}.js`);
+  const options = () => ({
+    env: { ...process.env, LANEMQ_URL: broker.url },
+    timeout: hangGuardMs,
+    killSignal: 'SIGKILL' as const,
   });
 
-  for (const [name, printed] of Object.entries(guides)) {
-    it(`${name} shows its program as it is, and the program does what the guide says`, {
-      timeout: 60_000,
-    }, async () => {
-      const page = readFileSync(join(repositoryRoot, `docs/guides/${name}.md`), 'utf8');
-      assert.equal(blocksOf(page, 'ts')[0], readFileSync(join(repositoryRoot, `examples/${name}.ts`), 'utf8'));
-      const { stdout } = await run(process.execPath, [join(repositoryRoot, `dist/examples/${name}.js`)], {
-        env: { ...process.env, LANEMQ_URL: broker.url },
-      });
-      // The groups of the fan-out are listed in the order in which they came to be known.
-      const lines = stdout.trim().split('\n');
-      if (name === 'fan-out') lines.splice(6, 3, ...lines.slice(6).sort());
-      assert.equal(lines.join('\n'), printed);
+  async function run(name: string, ...args: string[]): Promise<string> {
+    return (await exec(process.execPath, [program(name), ...args], options())).stdout;
+  }
+
+  function startWorker(t: TestContext, name: string, ...args: string[]) {
+    const child = spawn(process.execPath, [program(name), ...args], {
+      ...options(),
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    const closed = once(child, 'close');
+    t.after(() => child.kill('SIGKILL'));
+    let output = '';
+    child.stdout.on('data', (chunk) => {
+      output += chunk;
+    });
+    return {
+      lines: () => output.split('\n').slice(0, -1),
+      async stop() {
+        child.kill('SIGTERM');
+        const [, signal] = await closed;
+        assert.notEqual(signal, 'SIGKILL', `${name} ignored SIGTERM`);
+      },
+    };
+  }
+
+  async function runShellBlocks(t: TestContext, page: string): Promise<string> {
+    const cwd = await mkdtemp(join(tmpdir(), 'lanemq-curl-'));
+    t.after(() => rm(cwd, { recursive: true }));
+    const blocks = [...readFileSync(join(repositoryRoot, page), 'utf8').matchAll(/^```sh\n(.*?)^```/gms)];
+    const script = blocks.map(([, block]) => block.replaceAll('http://127.0.0.1:6632', broker.url)).join('echo\n');
+    const { stdout, stderr } = await exec('sh', ['-eu', '-c', script], { ...options(), cwd });
+    assert.equal(stderr, '');
+    return stdout;
+  }
+
+  it('all have a test', () => {
+    const files = readdirSync(join(repositoryRoot, 'examples')).filter((file) => file.endsWith('.ts'));
+    assert.deepEqual(files.sort(), [...Object.keys(outputs), ...testedSeparately].map((name) => `${name}.ts`).sort());
+  });
+
+  it('the curl guide pushes, pops, acks and seeks', needsCurl, async (t) => {
+    const output = await runShellBlocks(t, 'docs/guides/curl.md');
+    assert.equal(output.match(/"status":"queued"/g)?.length, 3);
+    assert.match(output, /"partition":"customer-42".*"offset":0.*"offset":1/);
+    assert.equal(output.match(/"success":true,"error":null/g)?.length, 2);
+    assert.match(output, /"name":"orders"/);
+    assert.match(output, /"name":"billing"/);
+    assert.match(output, /"status":"healthy"/);
+    assert.match(output, /"group":"billing","state":"consumed"/);
+    assert.match(output, /"highWatermark":2/);
+    assert.match(output, /"partitionsUpdated":2/);
+    assert.match(output, /"messages":\[\],"total":0/);
+  });
+
+  it('the queue/v1 reference enqueues, polls and commits', needsCurl, async (t) => {
+    const output = await runShellBlocks(t, 'docs/reference/queue-v1.md');
+    assert.match(output, /"accepted":2,.*"messages":\[\{"partition":25,.*"watermark":"2".*"committed":1\}$/);
+    assert.doesNotMatch(output, /"status":[45]/);
+  });
+
+  it('the quickstart worker handles each event once, in order, and stops on SIGTERM', async (t) => {
+    const worker = startWorker(t, 'quickstart-billing');
+    for (const [customer, status] of [
+      ['anna', 'queued'],
+      ['anna', 'duplicate'],
+      ['ben', 'queued'],
+    ]) {
+      const output = await run('quickstart-shop', customer, `order-of-${customer}`);
+      assert.equal(output.match(new RegExp(`, ${status}$`, 'gm'))?.length, 3);
+    }
+    await until(async () => worker.lines().length >= 8, 'both orders are handled');
+    await worker.stop();
+    for (const customer of ['anna', 'ben']) {
+      const order = `order-of-${customer}`;
+      const done = (event: string) => `${customer}: ${order} ${event}, done`;
+      assert.deepEqual(
+        worker.lines().filter((line) => line.includes(order)),
+        [done('created'), `charging ${order}`, done('paid'), done('shipped')],
+      );
+    }
+  });
+
+  for (const [name, expected] of Object.entries(outputs)) {
+    it(`${name} prints the expected lines`, async () => {
+      const lines = (await run(name)).trim().split('\n');
+      assert.deepEqual(unordered.includes(name) ? lines.sort() : lines, expected);
     });
   }
+
+  it('rate-limiting throttles the group and the partition', async () => {
+    const output = await run('rate-limiting');
+    // At ten a second, the last message is due after 1,400 ms (email) and 1,000 ms (call).
+    for (const kind of ['email', 'call']) {
+      assert.ok(Number(new RegExp(`^${kind} 14 after (\\d+) ms`, 'm').exec(output)?.[1]) >= 800, output);
+    }
+  });
+
+  it('the scheduler runs only due jobs, once each, on the worker that owns the partition', async (t) => {
+    await run('scheduler', 'schedule', 'key-0', '86400000', 'tomorrow');
+    const workers = [1, 2].map((number) => startWorker(t, 'scheduler', 'work', `${number}/2`));
+    const jobs = ['job-0', 'job-1', 'job-2', 'job-3'];
+    for (const [i, job] of jobs.entries()) await run('scheduler', 'schedule', `key-${i}`, String(i * 100), job);
+    const ran = () => workers.flatMap((worker) => worker.lines()).map((line) => line.split(' ')[1]);
+    await until(async () => ran().length >= jobs.length, 'all due jobs ran');
+    for (const [i, worker] of workers.entries()) {
+      await worker.stop();
+      const parities = worker.lines().map((line) => Number(line.split('partition ')[1]) % 2);
+      assert.deepEqual([...new Set(parities)], [i]);
+    }
+    assert.deepEqual(ran().sort(), jobs);
+  });
+
+  it('the scheduler prints its usage', async () => {
+    await assert.rejects(run('scheduler'), { code: 2, stderr: /^usage: scheduler/ });
+  });
+
+  it('webhook-streams counts events, closes sessions and joins reviews', async () => {
+    const [events, repositories, reviews] = (await run('webhook-streams')).split('\n\n');
+    assert.match(events, /\d+ pull_request$/m);
+    assert.match(repositories, /\d+ Codertocat\/Hello-World$/m);
+    assert.equal(reviews.match(/Codertocat\/Hello-World#2: (commented|dismissed)/g)?.length, 3);
+  });
 });

@@ -1,0 +1,51 @@
+/** A reader who starts at the README finds each feature under its usual name. */
+import assert from 'node:assert/strict';
+import { posix } from 'node:path';
+import { describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { readTree } from './tree.ts';
+
+const tree = readTree(fileURLToPath(new URL('../../../', import.meta.url)));
+
+function linksOf(page: string): { label: string; target: string }[] {
+  return [...(tree.get(page) ?? '').matchAll(/\[([^\]]+)\]\(([^):#]+\.md)[^)]*\)/g)].map(([, label, file]) => ({
+    label: label.replace(/\s+/g, ' ').toLowerCase(),
+    target: posix.join(posix.dirname(page), file),
+  }));
+}
+
+const usualNames = [
+  'high availability',
+  'retry backoff',
+  'rate limiting a consumer',
+  'exactly-once processing',
+  'mTLS',
+  'testing your application',
+  'upgrading',
+  'visibility timeout',
+  'nack',
+  'backpressure',
+  'outbox',
+  'readiness',
+  'dead-letter queue',
+  'graceful shutdown',
+];
+
+describe('within two links of the README', () => {
+  const links = linksOf('README.md').flatMap((link) => [link, ...linksOf(link.target)]);
+
+  for (const name of usualNames) {
+    it(`a link named "${name}" leads to a page with that heading`, () => {
+      const heading = new RegExp(`^#+ .*${name}`, 'im');
+      assert.ok(
+        links.some(({ label, target }) => label.includes(name.toLowerCase()) && heading.test(tree.get(target) ?? '')),
+      );
+    });
+  }
+
+  it('every page of the manual is linked', () => {
+    const reached = new Set(links.map(({ target }) => target));
+    const missing = [...tree.keys()].filter((path) => /^docs\/.*\.md$/.test(path) && !reached.has(path));
+    assert.deepEqual(missing, [], 'link these pages from the README.md of their directory');
+  });
+});
