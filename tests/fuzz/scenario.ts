@@ -1,0 +1,379 @@
+/** Valid requests for every route, in an order in which they succeed. A new route needs a step here. */
+import { binary } from './broker-modules.ts';
+
+/** Values for the `$name` placeholders of targets and JSON bodies. */
+export type Variables = Record<string, string>;
+
+export interface Step {
+  /** Method and target. */
+  readonly line: string;
+  readonly body: object | ((variables: Variables) => Buffer) | undefined;
+  /** Variables to set from the response, each with the name of the first member that has its value. */
+  readonly binds?: Variables;
+  /** Status of a request that a single broker always refuses. */
+  readonly status?: number;
+}
+
+export function fill(text: string, variables: Variables): string {
+  return text.replace(/"#(\w+)"|\$(\w+)/g, (_, number, name) => variables[number ?? name] ?? '1');
+}
+
+/** In a JSON body, the string `#name` stands for a variable as a number. */
+export function bodyOf({ body }: Step, variables: Variables): Buffer | undefined {
+  if (body === undefined) return undefined;
+  return typeof body === 'function' ? body(variables) : Buffer.from(fill(JSON.stringify(body), variables));
+}
+
+/** A target without a leading slash is below /api/v1. */
+function step(line: string, body?: Step['body'], rest: Partial<Step> = {}): Step {
+  return { line: line.replace(/ (?!\/)/, ' /api/v1/'), body, ...rest };
+}
+
+const reads = (targets: string): Step[] =>
+  targets
+    .trim()
+    .split(/\s+/)
+    .map((target) => step(`GET ${target}`));
+
+const lane = { queue: '$queue', partition: 'p' };
+const queue = 'resources/queues/$queue';
+const group = 'consumer-groups/$group/queues/$queue';
+const range = 'from=$past&to=$future';
+const page = 'limit=5&offset=0';
+const message = { ...lane, payload: { n: [1.5, 'é\n', null] }, headers: { a: 'b' }, traceId: '$uuid' };
+const ack = {
+  transactionId: '$id',
+  partitionId: '$pid',
+  leaseId: '$lease',
+  status: 'completed',
+  consumerGroup: '$group',
+};
+const put = { op: 'put', ns: '$plain', key: 'k', value: { a: 1 }, ttlSeconds: 600 };
+const timer = { op: 'schedule', queue: '$plain', partition: 'p', timerKey: 't', txn: 't', payload: 'e30=' };
+const lock = { name: '$plain', owner: 'me' };
+
+/** Leases a new message. */
+const lease = [
+  step('POST push', { items: [message] }),
+  step(`POST ${group}/partitions/p/try-now`),
+  step('GET pop/queue/$queue/partition/p?consumerGroup=$group&batch=1&leaseSeconds=600', undefined, {
+    binds: { id: 'transactionId', pid: 'partitionId', lease: 'leaseId', offset: 'offset' },
+  }),
+];
+const deadLetter = [...lease, step('POST ack', { ...ack, status: 'dlq', error: 'failed' })];
+
+const binaryGroups = ({ queue = 'q' }: Variables) => [
+  {
+    queue,
+    partition: 'p',
+    items: [
+      { id: 'b1', payload: { a: 1 } },
+      { id: 'b2', payload: 2 },
+    ],
+  },
+];
+
+function binaryAck({ group = '', lease = '', pid = '1', offset = '0' }: Variables): Buffer {
+  const texts = [group, lease].flatMap((text) => [binary.u16(text.length), Buffer.from(text)]);
+  return Buffer.concat([
+    Buffer.from('LAB1'),
+    ...texts,
+    Buffer.from(BigUint64Array.of(BigInt(pid), BigInt(offset)).buffer),
+  ]);
+}
+
+const messages = [
+  step('POST configure', { queue: '$queue', namespace: '$queue', task: 't', options: { spread: '#spread' } }),
+  step('POST configure', {
+    queue: '$plain',
+    mode: 'merge',
+    options: {
+      leaseTime: 600,
+      retryLimit: 3,
+      retryDelay: 0,
+      maxSize: 0,
+      ttl: 3600,
+      priority: 1,
+      delayedProcessing: 0,
+      windowBuffer: 0,
+      retentionEnabled: true,
+      retentionSeconds: 3600,
+      dedupWindowSeconds: 60,
+      maxPerSecond: 0,
+      maxDeliveries: 9,
+      maxLeaseSeconds: 0,
+    },
+  }),
+  step('POST push', { items: [...'pabcd'].map((partition) => ({ ...message, partition, transactionId: partition })) }),
+  ...[0, 4, 5, 6, 8].map((flags) =>
+    step('POST push', (variables) => binary.binaryPush(binaryGroups(variables), flags)),
+  ),
+  ...reads(`
+    pop/queue/$queue?consumerGroup=$group&subscriptionMode=all&batch=2&partitions=2&consumer=c&retryPolicy=backoff
+    pop/queue/$queue?consumerGroup=b&subscriptionFrom=$past&wait=true&timeout=1&autoAck=true&autopilot=true
+    pop/queue/$queue?consumerGroup=c&subscriptionMode=all&conflation=true&frames=true&tellLease=true&continues=1
+    pop?namespace=$queue&task=t&batch=1`),
+  ...lease,
+  step('POST lease/$lease/extend', { seconds: 600 }),
+  step('POST ack/batch', { consumerGroup: '$group', acknowledgments: [{ ...ack, status: 'failed', error: 'e' }] }),
+  ...lease,
+  step('POST ack/batch', binaryAck),
+  ...lease,
+  step('POST transaction', {
+    operations: [
+      { type: 'ack', ...ack },
+      { type: 'push', items: [message] },
+    ],
+    requiredLeases: ['$lease'],
+    positions: [{ ...lane, consumerGroup: 'd', offset: 1, metadata: 'm' }],
+  }),
+  ...lease,
+  step('POST transaction', { operations: [{ type: 'ack', ...ack }] }),
+  step('POST transaction', {
+    operations: [{ type: 'push', items: [{ ...message, queue: '$plain' }] }],
+    kv: [put],
+    timers: [{ ...timer, delayMs: 1 }],
+  }),
+  step('POST transaction', (variables) =>
+    binary.binaryTransaction({ operations: [] }, [{ ...binaryGroups(variables)[0], partition: 't' }]),
+  ),
+  step('POST traces', {
+    transactionId: '$id',
+    partitionId: '$pid',
+    traceNames: ['n'],
+    eventType: 'e',
+    data: {},
+    worker: 'w',
+  }),
+  step('POST fetch', { entries: [{ ...lane, offset: 0, maxBytes: 1000 }], maxWaitMs: 0, minBytes: 1, maxBytes: 9000 }),
+  step('POST fetch/offsets', {
+    entries: [
+      { ...lane, timestamp: '$past' },
+      { ...lane, timestamp: 1 },
+    ],
+  }),
+  step(
+    'POST partitions/changed',
+    { entries: [{ queue: '$queue', since: '$past', limit: 2 }] },
+    { binds: { next: 'next' } },
+  ),
+  step('POST partitions/changed', { entries: [{ queue: '$queue', after: '$next' }] }),
+  ...['$due', '$pid/$dueId', 'queues/$queue/partitions/p/$dueId'].flatMap((path) => [
+    step(
+      'POST push',
+      { items: [{ ...message, delayMs: 600_000 }] },
+      { binds: { due: 'message_id', dueId: 'transaction_id' } },
+    ),
+    step(`POST due/${path}`, path === '$due' ? { delayMs: 700_000 } : { dueAt: '$future' }),
+    step('GET due?queue=$queue&partition=p&limit=1'),
+    step(`DELETE due/${path}`),
+  ]),
+];
+
+const deadLetters = [
+  ...deadLetter,
+  step('POST messages/$pid/$id/retry', { toAllGroups: false }),
+  ...deadLetter,
+  step(`GET dlq?queue=$queue&consumerGroup=$group&partition=p&error=failed&${range}&${page}`, undefined, {
+    binds: { letter: 'id' },
+  }),
+  step('POST dlq/$letter/replay', lane),
+  ...deadLetter,
+  step('DELETE messages/$pid/$id'),
+  ...lease,
+  step(`POST ${group}/partitions/p/give-up`, { offset: '#offset', reason: 'r' }),
+  step('GET analytics/dlq-signatures?queue=$queue&limit=5'),
+  step(
+    'POST dlq/redrive',
+    {
+      ...lane,
+      from: '$past',
+      to: '$future',
+      max: 5,
+      perSecond: 100,
+      destination: lane,
+      toAllGroups: true,
+      dryRun: false,
+    },
+    { binds: { redrive: 'id' } },
+  ),
+  ...reads('dlq/redrive dlq/redrive/$redrive'),
+  step('DELETE dlq/redrive/$redrive'),
+  step('DELETE dlq?queue=$queue&dryRun=false'),
+];
+
+const monitoring = reads(`
+  resources/queues?stats=lanes&${page} ${queue}?partitionsLimit=2&partitionsAfter=1 ${queue}/depth?group=$group ${queue}/sizes
+  ${queue}/partitions/p/peek?${page}&group=$group ${queue}/partitions/p/events?from=0
+  consumer-groups?${page} consumer-groups/lagging?minLagSeconds=0 consumer-groups/$group?${page} ${group}/progress
+  why?queue=$queue&partition=p&group=$group lanes?queue=$queue&group=$group&prefix=p&limit=5
+  consumers?queue=$queue&group=$group&limit=5 find?text=$id activity?queue=$queue&after=0 series?queue=$queue&stepSeconds=60
+  analytics/partition-liveness?queue=$queue&limit=5 analytics/queue-lag?${range} analytics/queue-ops?queue=$queue&${range}
+  analytics/queue-parked-replicas?${range} analytics/retention?${range} analytics/system-metrics?${range}
+  analytics/worker-metrics?${range}&workerId=0 analytics/workload?${range}&groupBy=queue
+  messages?queue=$queue&partition=p&status=pending&${range}&${page} messages/$pid/p
+  traces/names?${page} traces/by-name/n?${page} traces/$pid/$id
+  resources/overview resources/namespaces resources/tasks resources/tenant resources/tenants?limit=5
+  status?${range} status/analytics?${range} status/queues?${page} status/queues/$queue audit?${range}&limit=5
+  raft/status raft/members raft/liveness whoami /auth/me /health /metrics /metrics/prometheus
+  system/maintenance system/maintenance/pop system/kv-timers system/ephemeral`);
+
+const groups = [
+  ...[queue, `${queue}/partitions/p`, group].flatMap((path) => [
+    step(`POST ${path}/pause`, { until: '$future', by: 'me', reason: 'r' }),
+    step('GET why?queue=$queue&partition=p'),
+    step(`POST ${path}/resume`),
+  ]),
+  step('POST consumer-groups/$group/subscription', { subscriptionTimestamp: '$past' }),
+  step(`POST ${group}/seek`, { timestamp: '$past', until: '$future', afterwards: 'resume', dryRun: false }),
+  step(`POST ${group}/partitions/p/seek`, { offset: 1 }),
+  step(`POST ${group}/try-now`),
+  step('POST consumer-groups/positions', { consumerGroup: '$group', entries: [lane] }),
+];
+
+const ephemeral = [
+  step('POST ephemeral/configure', {
+    queue: '$plain',
+    options: { maxBytes: 9000, maxLength: 9, ttlSeconds: 600, leaseSeconds: 600, retryLimit: 1 },
+  }),
+  step('POST ephemeral/push', { queue: '$plain', partition: 'p', messages: [{ payload: 1 }, { payload: {} }] }),
+  step('GET ephemeral/pop?queue=$plain&partition=p&group=g&batch=1', undefined, { binds: { ephemeral: 'id' } }),
+  step('POST ephemeral/ack', {
+    queue: '$plain',
+    group: 'g',
+    acks: [{ id: '$ephemeral', status: 'failed', error: 'e' }],
+  }),
+  ...reads('ephemeral/queues ephemeral/queues/$plain/depth?group=g ephemeral/queues/$plain/events?partition=p'),
+  step('POST ephemeral/reset', { queue: '$plain' }),
+  step('DELETE ephemeral/queue/$plain'),
+];
+
+const keysAndTimers = [
+  step('POST kv', {
+    operations: [
+      put,
+      { op: 'incr', ns: '$plain', key: 'n', delta: 1, min: 0, max: 9, ttlSeconds: 600 },
+      { op: 'getMany', ns: '$plain', keys: ['k'] },
+      { op: 'getPrefix', ns: '$plain', prefix: 'k', after: 'a', limit: 5 },
+    ],
+  }),
+  step('PUT kv/$plain/a/b', { value: 1, forever: true, expect: 0 }),
+  step('POST kv/watch', { ns: '$plain', prefix: 'k', after: 1, waitMs: 1 }),
+  step('POST resources/kv/list', { namespace: '$plain', prefix: 'k', limit: 5, keysOnly: false, includeExpired: true }),
+  step(
+    'POST locks',
+    { operations: [{ op: 'acquire', ...lock, ttlSeconds: 600, limit: 2 }] },
+    { binds: { token: 'token', slot: 'slot' } },
+  ),
+  step('POST locks', { operations: [{ op: 'renew', ...lock, ttlSeconds: 600, token: '#token', slot: '#slot' }] }),
+  step('POST timers', {
+    operations: [
+      { ...timer, dueAt: '$future' },
+      { ...timer, timerKey: 'e', everyMs: 600_000, delayMs: 1 },
+      { ...timer, timerKey: 'c', cron: '0 0 1 1 *', timeZone: 'UTC' },
+    ],
+  }),
+  ...reads(
+    'kv/$plain/k resources/kv/namespaces resources/locks?prefix=p&after=a&limit=5 timers?limit=5 timers/$plain?after=a&limit=5 timers/$plain/t',
+  ),
+  step('DELETE kv/$plain/k', { expect: 1 }),
+  step('DELETE timers/$plain/t?txn=t'),
+];
+
+const streams = [
+  step(
+    'POST /streams/v1/queries',
+    { name: '$plain', source_queue: '$plain', sink_queue: 'sink', consumer_group: 's', config_hash: 'h', reset: true },
+    { binds: { query: 'query_id' } },
+  ),
+  step('GET pop/queue/$plain?consumerGroup=s&subscriptionMode=all', undefined, {
+    binds: { id: 'transactionId', pid: 'partitionId', lease: 'leaseId' },
+  }),
+  step('POST /streams/v1/cycle', {
+    query_id: '$query',
+    partition_id: '$pid',
+    consumer_group: 's',
+    state_ops: [{ type: 'upsert', key: 'k', value: {}, expect: 0, ttlSeconds: 600 }],
+    push_items: [{ queue: 'sink', partition: 'p', payload: 1 }],
+    ack: { transactionId: '$id', leaseId: '$lease', status: 'completed', count: 1 },
+    release_lease: true,
+  }),
+  step('POST /streams/v1/state/get', {
+    query_id: '$query',
+    partition_id: '$pid',
+    key_prefix: 'k',
+    ripe_at_or_before: 1,
+    limit: 5,
+  }),
+  step('GET /streams/v1/queries?after=a&limit=5'),
+  step('DELETE /streams/v1/queries/$plain'),
+];
+
+const database = '/graph/v3/databases/$plain';
+const table = `${database}/tables/log`;
+const scan = `${table}/edges/scan/by?start=1&direction=OUT&limit=5&ranges=seq:gte:1`;
+const queuesV1 = '/queue/v1/namespaces/$plain/queues';
+const schema = {
+  type: 'IMMUTABLE_EDGE',
+  source: { type: 'LONG', comment: '' },
+  target: { type: 'STRING', comment: '' },
+  properties: [{ name: 'seq', type: 'LONG', comment: '', nullable: false }],
+  direction: 'OUT',
+  indexes: [{ index: 'by', fields: [{ field: 'seq', order: 'ASC' }] }],
+  groups: [],
+};
+
+const edges = [
+  step('POST /graph/v3/databases', { database: '$plain', comment: 'c' }),
+  step(`POST ${database}/tables`, { table: 'log', schema, storage: 'datastore://$plain/log' }),
+  ...['edges', 'edges/sync'].map((path) =>
+    step(`POST ${table}/${path}`, {
+      mutations: [{ type: 'INSERT', edge: { version: 1, source: 1, target: path, properties: { seq: 1 } } }],
+    }),
+  ),
+  step(`POST ${queuesV1}`, { queue: 'q', storage: 'datastore://$plain/q', partitions: 1, dedupWindowMs: 60_000 }),
+  step(`POST ${queuesV1}/q/messages`, { messages: [{ key: 'k', seq: 1, value: { n: 1 }, dedupId: 'd' }] }),
+  ...reads(`/graph/v3/databases ${database} ${database}/tables ${table} ${scan}&filters=seq:lt:9 ${queuesV1} ${queuesV1}/q
+    ${queuesV1}/q/partitions ${queuesV1}/q/depth ${queuesV1}/q/partitions/0/poll?${page}&until=9`),
+  ...[`POST ${table}/edges/get`, `GET ${table}/edges/get`, `GET ${table}/edges/count`].map((line) =>
+    step(line, undefined, { status: 400 }),
+  ),
+  step(`DELETE ${scan}`),
+  step(`DELETE ${queuesV1}/q/partitions/0/messages?offset=1&watermark=1`),
+  step(`PUT ${queuesV1}/q/enable`),
+  step(`DELETE ${queuesV1}/q/messages`),
+  step(`PUT ${queuesV1}/q/disable`),
+  step(`DELETE ${queuesV1}/q`),
+  ...[table, database].flatMap((path) => [
+    step(`PUT ${path}`, { active: false, comment: 'c' }),
+    step(`DELETE ${path}`),
+  ]),
+];
+
+const administration = [
+  step('POST stats/refresh'),
+  ...['maintenance', 'maintenance/pop'].map((path) => step(`POST system/${path}`, { enabled: false })),
+  step('POST system/kv-timers', { kv: true, timersSchedule: true, timersFire: true }),
+  step('POST system/ephemeral', { enabled: true }),
+  ...['resources/quota', 'system/quota', '/system/quotas'].map((path) =>
+    step(`POST ${path}`, { tenant: '$uuid', maxQueues: 5, maxBytes: 9000 }),
+  ),
+  step('DELETE resources/tenant', { tenant: '$uuid' }),
+  step('POST raft/hand-over', { to: 'b', shard: 0 }, { status: 409 }),
+  step('DELETE raft/members/b', undefined, { status: 409 }),
+  step(`DELETE ${group}?deleteMetadata=false`),
+  step('DELETE consumer-groups/$group?dryRun=false'),
+  step(`DELETE ${queue}?dryRun=false`),
+];
+
+export const scenario: readonly Step[] = [
+  messages,
+  deadLetters,
+  groups,
+  monitoring,
+  ephemeral,
+  keysAndTimers,
+  streams,
+  edges,
+  administration,
+].flat();
