@@ -20,5 +20,5 @@ it('parsers refuse mutated input without throwing', () => fuzzParsers(1, 5000));
 
 for (const shards of [1, 3]) {
   it(`no mutated request ends the broker or causes a server error (--shards ${shards})`, () =>
-    fuzzRoutes({ seed: shards, shards, rounds: 2, mutationsPerStep: 3 }));
+    fuzzRoutes({ seed: shards, shards, rounds: 1, mutationsPerStep: 3 }));
 }

@@ -26,6 +26,9 @@ const strings = [
     'x'.repeat(256),
     '€'.repeat(400),
     'x'.repeat(70_000),
+    '€'.repeat(70_000),
+    'queen-streams',
+    'queen-locks',
   ],
 ];
 const otherJson = [

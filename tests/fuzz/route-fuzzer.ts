@@ -111,7 +111,7 @@ async function send(
   bytes: Buffer | undefined,
   accept: string,
 ): Promise<Answer<unknown> | null> {
-  const request = `${method} ${target} ${bytes?.toString('latin1').replace(/(.)\1{50,}/g, '$1…') ?? ''}`;
+  const request = `${method} ${target} ${bytes?.toString().replace(/([x€ [\]])[x€ [\]]{50,}/g, '$1…') ?? ''}`;
   const signal = /wait|\/events/i.test(request) ? AbortSignal.timeout(hangUpMs) : undefined;
   const headers = { accept, ...(bytes?.includes('QPB1') ? { 'content-type': binaryForms.push } : {}) };
   const response = await client

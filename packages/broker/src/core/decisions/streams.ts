@@ -40,15 +40,27 @@ function textAt({ state, tenant, nowUs }: Scope, key: string): string | null {
   return state.kv.find(kvPlace(tenant, streamNamespace, key), nowUs)?.value ?? null;
 }
 
+/** Null for a value that is not a query: clients can change these keys through the key-value API. */
+function parseQuery(key: string, text: string): StreamQuery | null {
+  const query: Partial<StreamQuery> = JSON.parse(text) ?? {};
+  const { name, number = 0, source, sink, group = '', shape } = query;
+  const hasStrings = [source, sink ?? '', group, shape].every((each) => typeof each === 'string');
+  return name === key && hasStrings && Number.isSafeInteger(number) && number > 0 ? (query as StreamQuery) : null;
+}
+
+function parseName(text: string | null): string | null {
+  return text?.startsWith('"') ? (JSON.parse(text) as string) : null;
+}
+
 export function streamNamed(context: Scope, name: string): StreamQuery | null {
   const text = textAt(context, name);
-  return text === null ? null : (JSON.parse(text) as StreamQuery);
+  return text === null ? null : parseQuery(name, text);
 }
 
 /** The query with this number; null = the tenant has none. */
 export function streamNumbered(context: Scope, number: number): StreamQuery | null {
-  const name = textAt(context, streamNumberKey(number));
-  return name === null ? null : streamNamed(context, JSON.parse(name) as string);
+  const name = parseName(textAt(context, streamNumberKey(number)));
+  return name === null ? null : streamNamed(context, name);
 }
 
 /**
@@ -59,7 +71,7 @@ export function streamGroupRefusal({ state, tenant, nowUs }: Scope, group: strin
   const start = kvPlace(tenant, streamNamespace, streamGroupKey(group, ''));
   let name: string | null = null;
   state.kv.forEachFrom(start, nowUs, (place, entry) => {
-    if (entry !== null && place.startsWith(start)) name = JSON.parse(entry.value) as string;
+    if (entry !== null && place.startsWith(start)) name = parseName(entry.value);
     return false;
   });
   if (name === null) return null;
@@ -74,9 +86,9 @@ export function listStreams({ state, tenant, nowUs }: Scope, after: string, limi
   const afterPlace = kvPlace(tenant, streamNamespace, after);
   state.kv.forEachFrom(afterPlace, nowUs, (place, entry) => {
     if (!place.startsWith(start) || found.length === limit) return false;
-    if (entry !== null && place !== afterPlace && isStreamName(namesOfPlace(place).key)) {
-      found.push(JSON.parse(entry.value) as StreamQuery);
-    }
+    const { key } = namesOfPlace(place);
+    const query = entry !== null && place !== afterPlace && isStreamName(key) ? parseQuery(key, entry.value) : null;
+    if (query !== null) found.push(query);
     return true;
   });
   return found;
@@ -96,6 +108,7 @@ export function writeStream(
   const query: StreamQuery = { name, number: known?.number ?? context.nowUs, source, sink, group, shape };
   const planned = new PlannedKeys();
   const write = (key: string, value: string | null): void => {
+    if (value === null && textAt(context, key) === null) return;
     const place = kvPlace(context.tenant, streamNamespace, key);
     planned.write(context, { namespace: streamNamespace, key }, place, value, 0);
   };
@@ -112,6 +125,7 @@ export function writeStream(
 }
 
 function deleteKey({ state, journal, tenant, nowUs }: DecisionContext, namespace: string, key: string): void {
+  if (state.kv.find(kvPlace(tenant, namespace, key), nowUs) === null) return;
   const version = state.kv.nextVersion;
   journal.kvWritten({ tenant, namespace, key, version, stampUs: nowUs, value: null, expiresUs: 0 });
 }

@@ -34,9 +34,19 @@ const beyondLatin = /[^\0-\xff]/;
  * The place of a prefix is where the keys with this prefix begin.
  */
 export function kvPlace(tenant: number, namespace: string, key: string): string {
-  const bytes = beyondAscii.test(key) ? String.fromCharCode(...encoder.encode(key)) : key;
+  const bytes = beyondAscii.test(key) ? byteString(encoder.encode(key)) : key;
   // A joined text lies in one piece, unlike one of a template: V8 compares it several times faster.
   return [tenant, namespace, bytes].join('\0');
+}
+
+/** More arguments than this could overflow the stack. */
+const argumentsMax = 4096;
+
+function byteString(bytes: Uint8Array): string {
+  let text = '';
+  for (let at = 0; at < bytes.length; at += argumentsMax)
+    text += String.fromCharCode(...bytes.subarray(at, at + argumentsMax));
+  return text;
 }
 
 export interface KvNames {
