@@ -8,6 +8,9 @@ import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import type { Message } from './broker-client.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
+import { EventReader } from './event-reader.ts';
+
+const events = '/api/v1/resources/queues/chat/partitions/p/events';
 
 const lanemq = (...args: string[]) => promisify(execFile)(process.execPath, [brokerMain, ...args]);
 
@@ -31,7 +34,7 @@ describe('after a restore', () => {
   let root: string;
   let restored: BrokerProcess;
   /** What clients got from the history that the restore has lost. */
-  let lost: { version: number; token: number; message: Message };
+  let lost: { version: number; token: number; message: Message; lastEventId: string };
 
   async function restore(name: string): Promise<BrokerProcess> {
     await lanemq('restore', '--from', join(root, 'backup'), '--data', join(root, name));
@@ -46,7 +49,15 @@ describe('after a restore', () => {
     await lanemq('backup', '--data', original.dataFolder, '--to', join(root, 'backup'));
     const { version } = await put(original);
     for (let i = 0; i < 8; i++) await acquire(original);
-    lost = { version, token: await acquire(original), message: await leaseNewPartition(original, 'lost') };
+    await original.client.pushAll('chat', 'p', ['lost']);
+    const reader = await EventReader.open(original, events);
+    reader.close();
+    lost = {
+      lastEventId: reader.lastId,
+      version,
+      token: await acquire(original),
+      message: await leaseNewPartition(original, 'lost'),
+    };
     await original.dispose();
     restored = await restore('first');
     await put(restored);
@@ -72,6 +83,15 @@ describe('after a restore', () => {
     const [stale] = await restored.client.ackItems('g', [{ partitionId, transactionId, status: 'completed' }]);
     assert.equal(stale.success, false);
     assert.equal((await restored.client.ackOne(message)).success, true);
+  });
+
+  it('follow reports the restore and continues with the first message written since', async () => {
+    await restored.client.pushAll('chat', 'p', ['a', 'b', 'c']);
+    const reader = await EventReader.open(restored, events, { 'last-event-id': lost.lastEventId });
+    const [missed, first] = await reader.next(2);
+    reader.close();
+    assert.deepEqual(missed.data, { reason: 'restarted' });
+    assert.deepEqual([first.id, (first.data as { payload: unknown }).payload], ['1', 'a']);
   });
 
   it('fencing tokens exceed all earlier ones, also when the same backup is restored again', async () => {

@@ -157,7 +157,7 @@ async function serve(): Promise<void> {
     ownShard: identity.shard,
     shardPorts: askingPorts,
     sharesPort: true,
-    ...(member === null ? {} : { decidesHere: () => member.side.decidesHere }),
+    ...(member === null ? {} : { decidesHere: () => member.side.decidesHere, members: () => member.side.nodes() }),
   };
   const http = openConnections === null ? null : buildHttpServer(shard, options);
   if (http !== null && config.dashboard === 'on') servePages(http.app, await readDashboard());

@@ -23,6 +23,11 @@ import type { Answer, Transport } from './transport.ts';
 export interface FetchOptions {
   /** First offset to read, by partition. Default 0 each. */
   readonly offsets?: Readonly<Record<string, number>>;
+  /**
+   * Last record that was read, by partition; takes precedence over `offsets`. Unlike a bare offset it is checked, with one more request:
+   * see `restarted` in the result.
+   */
+  readonly after?: Readonly<Record<string, Pick<FetchedRecord, 'offset' | 'ts'>>>;
   /** Most payload bytes of one request; further requests read the rest. Default 8 MiB. */
   readonly maxBytes?: number;
   /**
@@ -42,7 +47,7 @@ export interface FetchOptions {
 export interface FollowOptions {
   /** `all`: with the oldest record; a number: with the record of this offset. Default `new`: with the next one. */
   readonly from?: 'all' | 'new' | number;
-  /** Called when records are missing before the next one, because retention has removed them. */
+  /** Called when retention has removed unread records (`removed`), and when offsets repeat because the queue was recreated or restored (`restarted`). */
   readonly onMissed?: (reason: MissedEvent['reason']) => unknown;
   /** Ends the loop. */
   readonly signal?: AbortSignal;
@@ -60,6 +65,8 @@ export interface FetchedPartition<T = unknown> {
   readonly logStartOffset: number;
   /** Offset at which the next read continues. */
   readonly nextOffset: number;
+  /** Set when the record in `after` was lost, because the queue was recreated or restored. `records` begin with the first one written since. */
+  readonly restarted?: true;
 }
 
 /** Partitions that were written since a time. */
@@ -84,6 +91,50 @@ const maxBytesDefault = 8 * 1024 * 1024;
 const waitGraceMillis = 5000;
 
 export async function fetchPartitions<T>(
+  transport: Transport,
+  queue: string,
+  partitions: string | readonly string[],
+  options: FetchOptions,
+): Promise<Map<string, FetchedPartition<T>>> {
+  const after = Object.entries(options.after ?? {});
+  const offsets = { ...options.offsets, ...Object.fromEntries(after.map(([name, { offset }]) => [name, offset + 1])) };
+  const read = await fetchFromOffsets<T>(transport, queue, partitions, { ...options, offsets });
+  // Checked after the read: a record that is still there was there during it.
+  const lost = await lostPositions(
+    transport,
+    queue,
+    after.filter(([name]) => read.has(name)),
+  );
+  if (lost.size === 0) return read;
+  const again = { ...options, offsets: Object.fromEntries(lost), waitMillis: 0 };
+  for (const [name, found] of await fetchFromOffsets<T>(transport, queue, [...lost.keys()], again))
+    read.set(name, { ...found, restarted: true });
+  return read;
+}
+
+/** Partitions that no longer have their last read record for another reason than retention, each with the offset of its first newer one. */
+async function lostPositions(
+  transport: Transport,
+  queue: string,
+  after: readonly (readonly [string, Pick<FetchedRecord, 'offset' | 'ts'>])[],
+): Promise<Map<string, number>> {
+  const lost = new Map<string, number>();
+  for (let i = 0; i < after.length; i += entriesPerCall) {
+    const chunk = after.slice(i, i + entriesPerCall);
+    const found = await fetchOffsets(
+      transport,
+      queue,
+      chunk.map(([partition, { ts }]) => ({ partition, timestamp: ts })),
+    );
+    for (const [at, [name, last]] of chunk.entries()) {
+      const first = found[at].offset ?? found[at].highWatermark;
+      if (first <= last.offset && found[at].ts !== last.ts) lost.set(name, first);
+    }
+  }
+  return lost;
+}
+
+async function fetchFromOffsets<T>(
   transport: Transport,
   queue: string,
   partitions: string | readonly string[],

@@ -32,6 +32,10 @@ export interface NodeFacts extends ClusterNode {
   readonly mayDecide: boolean;
   /** Why it does not follow; '' = it does, or decides. */
   readonly problem: string;
+  /** `stalled`: it receives no entries. `refused`: its history or its encryption key is not the cluster's. Earlier releases do not send it. */
+  readonly replication?: 'ok' | 'stalled' | 'refused';
+  /** It accepts `offset@timestamp` as `Last-Event-ID`. Earlier releases do not. */
+  readonly readsPositions?: true;
   /** Number of its shards. Earlier releases have one, and do not tell it. */
   readonly shards?: number;
   /** Its tokens, which are valid at all brokers; null = it asks for none. Never to be shown. */

@@ -35,6 +35,8 @@ export interface PartitionBounds {
   readonly highWatermark: number;
   /** Oldest offset that is kept. */
   readonly logStart: number;
+  /** Stamps of the partition's creation and of its newest record; missing when it does not exist, or is in another shard. */
+  readonly stamps?: { readonly createdAtUs: number; readonly lastUs: number } | undefined;
 }
 
 /** Receives the answer of a fetch: entries in request order, records in offset order. */

@@ -66,6 +66,8 @@ export interface HttpOptions {
   readonly cluster: ClusterOptions | null;
   /** Given in the thread of a shard of a cluster: whether this broker decides for the shard. */
   readonly decidesHere?: () => boolean;
+  /** Given there too: the members of the cluster. */
+  readonly members?: ClusterOptions['view']['nodes'];
   /** Number of the shard on this thread. */
   readonly ownShard: number;
   /** Ways to the threads of all other shards, in the order of their numbers; see shards/shard-server.ts. */

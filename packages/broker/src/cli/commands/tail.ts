@@ -20,6 +20,7 @@ class Follower {
   readonly #queue: QueueBuilder;
   readonly #start: string | null;
   readonly #next = new Map<string, number>();
+  readonly #last = new Map<string, Pick<FetchedRecord, 'offset' | 'ts'>>();
 
   constructor(queue: QueueBuilder, start: string | null) {
     this.#queue = queue;
@@ -35,9 +36,18 @@ class Follower {
     await this.#begin(lanes.filter((lane) => !this.#next.has(lane)));
     for (let behind = lanes; behind.length > 0; ) {
       const offsets = Object.fromEntries(behind.map((lane) => [lane, this.#next.get(lane) ?? 0]));
-      const read = await this.#queue.fetch(behind, { offsets, once: true, ...(wait ? { waitMillis } : {}) });
+      const after = Object.fromEntries(
+        behind.flatMap((lane) => {
+          const last = this.#last.get(lane);
+          return last === undefined ? [] : [[lane, last] as const];
+        }),
+      );
+      const read = await this.#queue.fetch(behind, { offsets, after, once: true, ...(wait ? { waitMillis } : {}) });
       behind = [];
-      for (const { partition, records, nextOffset, highWatermark } of read.values()) {
+      for (const { partition, records, nextOffset, highWatermark, restarted } of read.values()) {
+        const last = records.at(-1);
+        if (last !== undefined) this.#last.set(partition, { offset: last.offset, ts: last.ts });
+        else if (restarted) this.#last.delete(partition);
         this.#next.set(partition, nextOffset);
         for (const record of records) yield { partition, ...record };
         if (nextOffset < highWatermark) behind = [...behind, partition];

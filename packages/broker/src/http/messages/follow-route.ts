@@ -1,6 +1,10 @@
 /**
  * GET /api/v1/resources/queues/{queue}/partitions/{partition}/events: the messages of a lane as server-sent events, read by offset,
  * without a lease. One fetch follows the other; each waits until there is something.
+ *
+ * Offsets repeat after a restore, and in a partition that was deleted and created again; stamps do not. So a client's position is
+ * `offset@stamp`: no record up to that offset is newer than that stamp. A newer one proves that the client has read another history.
+ * The id of a message event is its offset. The position follows as an id without data, which the client sends back when it reconnects.
  */
 import { limits } from '@lanemq/protocol';
 import { joinLines, writeFetchedRecord, writeMissedEvent } from '../../answers/mod.ts';
@@ -16,6 +20,7 @@ export function followLane(call: Call): void {
 }
 
 const offsetForm = /^\d{1,15}$/;
+const positionForm = /^(-1|\d{1,15})(?:@(\d{1,16}))?$/;
 
 class LaneEvents extends EventStream implements FetchReply {
   readonly #writer = new ByteWriter(1024);
@@ -23,6 +28,10 @@ class LaneEvents extends EventStream implements FetchReply {
   #next = 0;
   /** Offset behind all that was sent. */
   #sent = 0;
+  /** No record before `#next`, and none before `#sent`, is newer than these stamps; 0 = unknown. */
+  #nextUs = 0;
+  #sentUs = 0;
+  #sendsPositions = false;
   /** The queue was deleted: nothing more will come. */
   #isGone = false;
   /** The client has had messages before this offset. */
@@ -44,18 +53,21 @@ class LaneEvents extends EventStream implements FetchReply {
       send: (failure) => {
         if (failure !== null) this.refuse(failure);
         else if (found === undefined || found.error !== null) this.fail('not_found', 'there is no such queue');
-        else this.#begin(typeof from === 'number' ? from : from === 'all' ? found.logStart : found.highWatermark);
+        else this.#begin(from, found);
       },
     };
-    engine.reads.fetchOffsets([{ queue, partition, stampUs: engine.nowUs() }], reply);
+    const stampUs = this.#nextUs > 0 ? this.#nextUs + 1 : engine.nowUs();
+    engine.reads.fetchOffsets([{ queue, partition, stampUs }], reply);
   }
 
   /** The offset to begin with, or an end of the lane; null when the request is refused. */
   #from(): number | 'all' | 'new' | null {
     const { 'last-event-id': lastId } = this.request.headers;
-    if (lastId !== undefined && offsetForm.test(String(lastId))) {
+    const [, offset, stampUs = 0] = positionForm.exec(String(lastId)) ?? [];
+    if (offset !== undefined) {
+      this.#nextUs = Number(stampUs);
       this.#isContinued = true;
-      return Number(lastId) + 1;
+      return Number(offset) + 1;
     }
     try {
       const parameters = new QueryParameters(this.call.query);
@@ -72,15 +84,42 @@ class LaneEvents extends EventStream implements FetchReply {
     }
   }
 
-  #begin(offset: number): void {
-    this.#next = offset;
-    this.#sent = offset;
+  /** @param found the first record that is newer than the client's position */
+  #begin(from: number | 'all' | 'new', found: FoundOffset): void {
+    const { cluster, options } = this.services;
+    const { offset, logStart, highWatermark, stamps } = found;
+    const hasPosition = this.#nextUs > 0;
+    // A member of an earlier release would ignore a position when it takes over, and skip messages.
+    const members = cluster?.options.view.nodes() ?? options.members?.() ?? [];
+    this.#sendsPositions = members.every(({ readsPositions }) => readsPositions);
+    this.#next = typeof from === 'number' ? from : from === 'all' ? logStart : highWatermark;
+    if (!hasPosition) this.#nextUs = stamps?.lastUs ?? 0;
+    this.#sent = this.#next;
+    this.#sentUs = this.#nextUs;
+    const firstNew = offset < 0 ? highWatermark : offset;
+    if (hasPosition && firstNew < this.#next) this.#skipTo(firstNew, found, 'restarted');
     this.open();
+  }
+
+  /** Continues at another offset, and tells the client why. */
+  #skipTo(offset: number, { stamps }: PartitionBounds, reason: 'restarted' | 'removed' | null): void {
+    this.#next = offset;
+    this.#nextUs = stamps?.lastUs ?? 0;
+    if (reason === null) return;
+    writeMissedEvent(this.#writer, reason);
+    this.#writer.text(this.#position(offset, this.#nextUs));
+  }
+
+  /** Lines that set the client's `Last-Event-ID` to the place before the offset `next`. */
+  #position(next: number, stampUs: number): string {
+    if (!this.#sendsPositions) return next > 0 ? `id: ${next - 1}\n\n` : ':\n\n';
+    return `id: ${next - 1}@${stampUs}\n\n`;
   }
 
   protected sendMore(): void {
     if (this.#cancelFetch !== null) return;
     this.#sent = this.#next;
+    this.#sentUs = this.#nextUs;
     if (this.#writer.length > 0) this.sendEvents(this.#writer.take());
     else if (this.#isGone) this.endWait();
     else this.#fetch();
@@ -108,6 +147,7 @@ class LaneEvents extends EventStream implements FetchReply {
 
   begin(): Refusal | null {
     this.#next = this.#sent;
+    this.#nextUs = this.#sentUs;
     this.#writer.reset();
     return null;
   }
@@ -120,26 +160,34 @@ class LaneEvents extends EventStream implements FetchReply {
     const writer = this.#writer;
     const { engine, times } = this.services;
     this.#next = block.firstOffset + index + 1;
+    this.#nextUs = block.stampUs;
+    this.#isContinued = true;
     writer.text(`id: ${this.#next - 1}\ndata: `);
     const from = writer.length;
     writeFetchedRecord(writer, engine.identity, times, block, index, bytes, start, end, dueUs);
     joinLines(writer, from);
     writer.text('\n\n');
+    if (this.#sendsPositions) writer.text(this.#position(this.#next, this.#nextUs));
   }
 
-  closeEntry(_index: number, { error, logStart, highWatermark }: PartitionBounds): void {
+  closeEntry(_index: number, bounds: PartitionBounds): void {
+    const { error, logStart, highWatermark, stamps } = bounds;
+    if (this.#sent > 0 && this.#sentUs > 0 && (stamps?.createdAtUs ?? 0) > this.#sentUs) {
+      // The partition was deleted and created again between two fetches.
+      this.#writer.reset();
+      this.#skipTo(logStart, bounds, 'restarted');
+      return;
+    }
     switch (error) {
       case null:
         return;
       case 'RECORD_DAMAGED':
-        this.#next++;
-        writeMissedEvent(this.#writer, 'removed');
+        this.#skipTo(this.#next + 1, bounds, 'removed');
         return;
       case 'OFFSET_OUT_OF_RANGE': {
         // Beyond its end lies what the client has read of an earlier queue of this name.
         const isAnother = this.#next > highWatermark;
-        this.#next = logStart;
-        if (isAnother || this.#isContinued) writeMissedEvent(this.#writer, isAnother ? 'restarted' : 'removed');
+        this.#skipTo(logStart, bounds, isAnother ? 'restarted' : this.#isContinued ? 'removed' : null);
         return;
       }
       default:
@@ -158,7 +206,7 @@ class LaneEvents extends EventStream implements FetchReply {
   }
 
   protected signOfLife(): string {
-    return this.#sent > 0 ? `id: ${this.#sent - 1}\n\n` : ':\n\n';
+    return this.#position(this.#sent, this.#sentUs);
   }
 
   protected ended(): void {

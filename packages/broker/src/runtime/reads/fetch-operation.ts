@@ -13,7 +13,7 @@
 import { type EntryError, limits } from '@lanemq/protocol';
 import { BlockReader, recordFlag } from '../../codec/mod.ts';
 import type { BrokerState, Refusal } from '../../core/mod.ts';
-import type { Caller, FetchEntry, FetchReply, FetchRequest } from '../../engine/mod.ts';
+import type { Caller, FetchEntry, FetchReply, FetchRequest, PartitionBounds } from '../../engine/mod.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { BlockWaves, WaveBlock, WaveTarget } from '../store/block-waves.ts';
 import { FetchedFacts, StoreDamage } from '../store/store-access.ts';
@@ -28,7 +28,7 @@ const entryWork = 30;
 type Phase = 'queued' | 'parked' | 'held' | 'reading' | 'read' | 'sent';
 
 /** An entry with the bounds of its partition, and the progress of its read. */
-interface Target extends WaveTarget {
+interface Target extends WaveTarget, PartitionBounds {
   error: EntryError | null;
   highWatermark: number;
   logStart: number;
@@ -115,7 +115,7 @@ export class FetchOperation implements Operation, FetchWaiter {
     const { state } = this.#reads.session;
     return this.watched.map((entry) => {
       const bounds = this.#reads.find(this.caller.tenant, entry.queue, entry.partition);
-      const { slot, pid, highWatermark, logStart } = bounds;
+      const { slot, pid, highWatermark, logStart, stamps } = bounds;
       const outside = entry.offset < logStart || entry.offset > highWatermark;
       const error = bounds.error ?? (outside ? 'OFFSET_OUT_OF_RANGE' : null);
       return {
@@ -124,6 +124,7 @@ export class FetchOperation implements Operation, FetchWaiter {
         error,
         highWatermark,
         logStart,
+        stamps,
         next: entry.offset,
         end: error === null ? highWatermark : entry.offset,
         recordBytes: slot < 0 ? 0 : recordBytes(state, slot),

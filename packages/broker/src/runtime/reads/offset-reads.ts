@@ -106,6 +106,7 @@ export class OffsetReads implements OffsetReader {
       error: null,
       highWatermark: partitions.nextOffset[slot],
       logStart: partitions.logStart[slot],
+      stamps: { createdAtUs: partitions.createdAtUs[slot], lastUs: partitions.lastStampUs[slot] },
     };
   }
 
@@ -221,9 +222,16 @@ async function searchAll(
   for (let from = 0; from < entries.length; from += timesAtOnce) {
     const part = found.slice(from, from + timesAtOnce);
     const places = await Promise.all(part.map((each, i) => reads.firstFrom(each, entries[from + i].stampUs)));
-    part.forEach(({ error, highWatermark, logStart }, i) => {
+    part.forEach(({ error, highWatermark, logStart, stamps }, i) => {
       const place = places[i];
-      answer.push({ error, highWatermark, logStart, offset: place?.offset ?? -1, stampUs: place?.stampUs ?? 0 });
+      answer.push({
+        error,
+        highWatermark,
+        logStart,
+        stamps,
+        offset: place?.offset ?? -1,
+        stampUs: place?.stampUs ?? 0,
+      });
     });
   }
   return answer;
