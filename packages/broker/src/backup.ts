@@ -14,6 +14,7 @@ import { optionTable } from './config/mod.ts';
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
 import { forkHistory } from './fork-history.ts';
 import type { Disk } from './ports/mod.ts';
+import { awaitSync } from './replica-sync.ts';
 import { strangerAmong, verifyDataFolder } from './server.ts';
 import { holdsLog, listShards, shardLocation, shardsFolder } from './shard-folders.ts';
 import { LogDamage } from './storage/segments/log-damage.ts';
@@ -29,6 +30,8 @@ export interface BackupOrder {
   readonly target: string;
   /** Folder of an earlier backup. Files unchanged since then become hard links to its files instead of copies. */
   readonly since?: string;
+  /** True: a cluster member is copied as it is, even if it lacks acknowledged writes. */
+  readonly allowsStale?: boolean;
 }
 
 /**
@@ -54,6 +57,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher): Promise<
       // An earlier backup may have had fewer shards.
       const earlier = since === null || (shard > 0 && !existsSync(since)) ? null : await openEarlier(since, watcher);
       const from = new NodeDisk(shardLocation(source.location, shard));
+      if (order.allowsStale !== true) await awaitSync(from, Date.parse(beganAt), watcher);
       const { facts, files } = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
       await requireWhole(into, hasher, facts.lastSequence);
       const manifest: BackupManifest = { format: 1, version, beganAt, lastSequence: facts.lastSequence, files };

@@ -6,7 +6,6 @@ import { createHmac } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { TokenExchange } from './authentication.ts';
 import { ClusterMember, type MemberParts } from './cluster/member.ts';
-import type { Membership } from './cluster/membership.ts';
 import { type TrimRule, trimBefore } from './cluster/trimming.ts';
 import { ClusterNodes } from './cluster-nodes.ts';
 import type { BrokerConfig } from './config/mod.ts';
@@ -20,10 +19,9 @@ import type {
   KnownNode,
   NodeFacts,
 } from './engine/mod.ts';
-import { PeerDisk } from './http/mod.ts';
 import { FolderLender } from './lent-folder.ts';
-import { copyPeerFolder } from './peer-folder.ts';
-import { OwnerMoved } from './ports/mod.ts';
+import { copyFromCluster } from './peer-folder.ts';
+import { reportSync } from './replica-sync.ts';
 import { callerFor, type Shard } from './runtime/mod.ts';
 import type { NodeDisk } from './system/node-disk.ts';
 import { version } from './version.ts';
@@ -85,6 +83,8 @@ export class ClusterSide implements ClusterView {
   readonly #leaving = new AbortController();
   readonly #trimTimer: NodeJS.Timeout;
   readonly #measureTimer: NodeJS.Timeout;
+  #syncReport: Promise<void> | null = null;
+  #loggedRefusal = '';
   #logBytes: number | null = null;
   /** False since too few brokers are there to trim the shared log. */
   #isTrimmed = true;
@@ -109,27 +109,22 @@ export class ClusterSide implements ClusterView {
         key: fingerprintOf(config.encryptionKey),
         snapshotLogBytes: config.snapshotLogBytes,
       },
-      copyFolder: (url, member) => this.#copyFolder(url, member, config.clusterToken),
+      copyFolder: (url, member) =>
+        copyFromCluster(url, {
+          disk: parts.dataDisk,
+          shard: parts.shard,
+          member,
+          token: config.clusterToken,
+          self: this.facts(),
+          signal: this.#leaving.signal,
+          log: parts.log,
+        }),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
     });
     this.member.onOwnership = () => this.#changed();
-  }
-
-  async #copyFolder(url: string, member: string, token: string): Promise<Membership> {
-    const { dataDisk, log, shard } = this.#parts;
-    const peer = new PeerDisk(url, shard, token);
-    const { signal } = this.#leaving;
-    const breakOff = (): void => peer.close();
-    signal.addEventListener('abort', breakOff);
-    log('info', `copying the data folder of ${url}`);
-    try {
-      return await copyPeerFolder(dataDisk, peer, member, log);
-    } catch (error) {
-      throw signal.aborted ? new OwnerMoved('this broker leaves the cluster') : error;
-    } finally {
-      signal.removeEventListener('abort', breakOff);
-      peer.close();
-    }
+    this.member.onLocked = () => {
+      this.#syncReport ??= reportSync(this.member, parts.shared, parts.disk, this.#leaving.signal);
+    };
   }
 
   /** Removes from the shared log what enough brokers have on disk. */
@@ -152,6 +147,10 @@ export class ClusterSide implements ClusterView {
   }
 
   async #measure(): Promise<void> {
+    const { isFollowing, refusal } = this.member;
+    // The shard logs why a folder cannot be opened.
+    if (isFollowing && refusal !== '' && refusal !== this.#loggedRefusal) this.#parts.log('error', refusal);
+    this.#loggedRefusal = refusal;
     this.#logBytes = await this.#parts.shared.ends().then(
       ({ bytes }) => bytes,
       () => null,
@@ -160,7 +159,9 @@ export class ClusterSide implements ClusterView {
 
   figures(): ClusterFigures {
     const { appends, claims, skippedFrames } = this.member.counts;
-    const copies = this.nodes().filter(({ synced, heardMs }) => synced > 0 && heardMs <= liveMs).length;
+    const copies = this.nodes().filter(
+      ({ synced, heardMs, replication }) => synced > 0 && (replication ?? 'ok') === 'ok' && heardMs <= liveMs,
+    ).length;
     return { appends, claims, skippedFrames, logBytes: this.#logBytes, copies };
   }
 
@@ -174,6 +175,8 @@ export class ClusterSide implements ClusterView {
   async close(): Promise<void> {
     clearInterval(this.#trimTimer);
     clearInterval(this.#measureTimer);
+    this.#leaving.abort();
+    await this.#syncReport;
     await this.folder.closeAll();
   }
 
@@ -283,7 +286,9 @@ export class ClusterSide implements ClusterView {
 
   /** Why this broker neither decides nor follows; '' = it does one of them. */
   get #problem(): string {
-    const { isFollowing, isLogAway } = this.member;
+    const { isCutOff, isFollowing, isLogAway, refusal } = this.member;
+    if (refusal !== '') return refusal;
+    if (isCutOff) return 'this broker receives nothing from the shared log';
     if (isLogAway) return 'the shared log does not answer';
     const lacked = this.#lackedShards;
     if (lacked > 0)
@@ -293,7 +298,7 @@ export class ClusterSide implements ClusterView {
 
   facts(): NodeFacts {
     const { folder } = this.#parts;
-    const { store, epoch } = this.member;
+    const { store, epoch, isCutOff, refusal } = this.member;
     return {
       ...this.self,
       version,
@@ -309,6 +314,8 @@ export class ClusterSide implements ClusterView {
       mayDecide: this.#mayDecide,
       tokens: this.#tokens?.share() ?? null,
       problem: this.#problem,
+      replication: refusal !== '' ? 'refused' : isCutOff || store === null ? 'stalled' : 'ok',
+      readsPositions: true,
       shards: this.#shards,
     };
   }

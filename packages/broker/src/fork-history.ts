@@ -10,6 +10,7 @@ import { Replay } from './folder/replay.ts';
 import { newestState, roomForRows } from './folder/snapshots.ts';
 import { SoloLog } from './log/solo-log.ts';
 import type { Disk } from './ports/mod.ts';
+import { forgetSync, replicaFile } from './replica-sync.ts';
 import { DraftJournal } from './runtime/mod.ts';
 import { holdsLog, listShards, shardLocation } from './shard-folders.ts';
 import { NodeDisk } from './system/node-disk.ts';
@@ -24,6 +25,7 @@ export async function forkHistory(disk: Disk): Promise<void> {
   if (await holdsLog(disk)) await appendFork(disk);
   const membership = await readMembership(disk);
   if (membership !== null) await writeMembership(disk, { ...membership, isForked: true });
+  await forgetSync(disk);
 }
 
 /** Forks every shard of a data directory that still belongs to a cluster. Resolves with false when none does. */
@@ -33,7 +35,8 @@ export async function leaveCluster(dataFolder: string): Promise<boolean> {
   for (const shard of await listShards(root)) {
     const disk = new NodeDisk(shardLocation(dataFolder, shard));
     const membership = await readMembership(disk);
-    if (membership !== null && membership.isForked !== true) members.push(disk);
+    if (membership === null) continue;
+    if (membership.isForked !== true || (await disk.list('')).includes(replicaFile)) members.push(disk);
   }
   if (members.length === 0) return false;
   const lock = await root.lock();

@@ -7,8 +7,10 @@ import { join } from 'node:path';
 import { unfinishedCopy } from './cluster/member.ts';
 import { type Membership, readMembership, writeMembership } from './cluster/membership.ts';
 import { createHasher } from './codec/mod.ts';
+import type { KnownNode, NodeFacts } from './engine/mod.ts';
 import { type CopyFacts, copyFolder } from './folder-copy.ts';
-import type { ReadableDisk } from './ports/mod.ts';
+import { PeerDisk } from './http/mod.ts';
+import { OwnerMoved, type ReadableDisk } from './ports/mod.ts';
 import { segmentFolder } from './storage/segments/segment-format.ts';
 import { snapshotFolder } from './storage/snapshot-file.ts';
 import { NodeDisk } from './system/node-disk.ts';
@@ -18,8 +20,66 @@ const fullShare = 0.85;
 /** Interval at which the log tells how far the copy is. */
 const tellMs = 10_000;
 
+/** A member that the leader has not heard from for longer is not asked for a copy. */
+const liveMs = 10_000;
+
+export interface CopyOrder {
+  /** The locked data directory of the shard. */
+  readonly disk: NodeDisk;
+  readonly shard: number;
+  /** Identifies the directory from then on. */
+  readonly member: string;
+  /** Secret of the cluster. */
+  readonly token: string;
+  readonly self: NodeFacts;
+  /** Fires when this broker stops. */
+  readonly signal: AbortSignal;
+  log(level: 'info' | 'warn', text: string): void;
+}
+
+/** Copies the leader's data directory or, if that fails, the first follower's that is sound. */
+export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Promise<Membership> {
+  const { disk, member, self, signal, log } = order;
+  const isSource = ({ url, synced, problem, heardMs }: KnownNode): boolean =>
+    url !== leaderUrl && url !== self.url && synced > 0 && problem === '' && heardMs <= liveMs;
+  const urls = [leaderUrl];
+  const failures: string[] = [];
+  for (const url of urls) {
+    log('info', `copying the data folder of ${url}`);
+    try {
+      return await withPeer(url, order, (peer) => copyPeerFolder(disk, peer, member, log));
+    } catch (error) {
+      if (signal.aborted) throw new OwnerMoved('this broker leaves the cluster');
+      const failure = `the copy from ${url} failed: ${(error as Error).message}`;
+      log('warn', failure);
+      failures.push(failure);
+    }
+    if (url !== leaderUrl) continue;
+    const members = await withPeer(url, order, (peer) => peer.members(self)).catch(() => []);
+    urls.push(...members.filter(isSource).map((node) => node.url));
+  }
+  throw new Error(failures.join('; '));
+}
+
+async function withPeer<Result>(
+  url: string,
+  { shard, token, signal }: CopyOrder,
+  use: (peer: PeerDisk) => Promise<Result>,
+): Promise<Result> {
+  signal.throwIfAborted();
+  const peer = new PeerDisk(url, shard, token);
+  const close = (): void => peer.close();
+  signal.addEventListener('abort', close);
+  try {
+    return await use(peer);
+  } finally {
+    signal.removeEventListener('abort', close);
+    close();
+  }
+}
+
 /** Replaces the content of a data folder, which must be locked. Rejects with errors of either disk; the next call begins anew. */
-export async function copyPeerFolder(
+async function copyPeerFolder(
   disk: NodeDisk,
   peer: ReadableDisk,
   member: string,
@@ -33,7 +93,7 @@ export async function copyPeerFolder(
   for (const folder of [segmentFolder, snapshotFolder]) await copy.makeFolder(folder);
   // Read before the log: entries that the copy has twice are passed over, and none may be missing.
   const known = await readMembership(peer);
-  if (known === null) throw new Error(`${peer.location} belongs to no cluster`);
+  if (known === null || known.isForked === true) throw new Error(`${peer.location} belongs to no cluster`);
   const facts = await copyAll(peer, copy, log);
   for (const folder of [segmentFolder, snapshotFolder, '']) await copy.syncFolder(folder);
   for (const folder of [snapshotFolder, segmentFolder]) {

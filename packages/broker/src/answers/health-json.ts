@@ -13,14 +13,14 @@ export interface BrokerFacts {
 }
 
 /** Facts about the log, in the words that clients know. `leads`: this broker decides. */
-export function logJson({ epoch, sequence, durableSequence }: HealthReport, leads: boolean) {
+export function logJson({ epoch, sequence, durableSequence, leaderSequence = 0 }: HealthReport, leads: boolean) {
   return {
     role: leads ? 'leader' : 'follower',
     leader: leads,
     term: epoch,
     applied: sequence,
     commit: durableSequence,
-    lag: Math.max(0, sequence - durableSequence),
+    lag: Math.max(0, sequence - durableSequence, leaderSequence - durableSequence),
   };
 }
 

@@ -19,6 +19,7 @@ export const backupFlags: readonly FlagFacts[] = [
     value: 'folder',
     meaning: 'An earlier backup on the same disk: the new one shares its unchanged files.',
   },
+  { flag: '--allow-stale', meaning: 'Back up a cluster member even if it is not in sync with its cluster.' },
 ];
 
 export const restoreFlags: readonly FlagFacts[] = [
@@ -71,7 +72,8 @@ export async function backup(args: readonly string[], terminal: Terminal, backUp
   if (!flags.ok) return usage('backup', flags.errors, terminal);
   const { '--data': dataFolder = '', '--to': target = '', '--since': since } = Object.fromEntries(flags.values);
   return watched('backup', target, terminal, async (watcher) => {
-    const facts = await backUp({ dataFolder, target, ...(since === undefined ? {} : { since }) }, watcher);
+    const stale = flags.values.has('--allow-stale') ? { allowsStale: true } : {};
+    const facts = await backUp({ dataFolder, target, ...stale, ...(since === undefined ? {} : { since }) }, watcher);
     const shared = facts.sharedBytes === 0 ? '' : `, ${sizeText(facts.sharedBytes)} of it shared with ${since}`;
     terminal.out(`${target} holds ${reach(facts)}`);
     terminal.out(`${facts.files} files, ${sizeText(facts.bytes)}${shared}`);

@@ -18,13 +18,17 @@ import type { ClusterHost, FrameCodec } from './frame-codec.ts';
 import { FrameRule, type ReadMark } from './frame-rule.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import type { ClaimReason, MemberCounts } from './member-counts.ts';
+import type { Membership } from './membership.ts';
 import type { Claimed } from './owner-log.ts';
+import { PrefixCheck } from './prefix-check.ts';
 
 export const followerLimits = {
   /** Interval at which a follower looks whether it should claim, and asks a silent log for its end. */
   lookMs: 250,
   /** Silence from which on the log is asked for its end. */
   silentMs: 1000,
+  /** Silence after which the follower reports that it receives nothing. */
+  cutOffMs: 3000,
   /** Random time added to the lease, so that followers do not claim together. */
   spreadMs: 300,
   /** Time for which the others let those go first that have more room on disk, or the key that the last owner had. */
@@ -47,10 +51,9 @@ export interface FollowerParts {
   readonly host: ClusterHost;
   readonly codec: FrameCodec;
   readonly store: OpenedFolder;
-  readonly mark: ReadMark;
+  readonly membership: Membership;
   /** End of the log when this broker opened its folder, and when that was, by `Clock.elapsedUs`. */
   readonly opened: { readonly place: number; readonly atUs: number };
-  readonly owner: Owner | null;
   readonly snapshotLogBytes: number;
   readonly counts: MemberCounts;
   isDiskFull(): boolean;
@@ -61,7 +64,7 @@ export interface FollowerParts {
   /** Another broker decides now, or none (null). */
   ownerChanged(owner: Owner | null): void;
   /** Everything up to a mark was read and sealed, and `sequence` is the last entry of it. */
-  read(mark: ReadMark, sequence: number): void;
+  read(mark: ReadMark, sequence: number, key: string): void;
   /** The state contradicts itself, and the process must end. */
   fatal(error: Error): void;
 }
@@ -82,7 +85,12 @@ export class Follower {
   readonly #replay: Replay;
   readonly #upkeep: FolderUpkeep;
   readonly #changes: ReturnType<typeof indexChanges>;
+  readonly #prefix: PrefixCheck;
   #owner: Owner | null;
+  /** Fingerprint of the last leader's encryption key; '' = none. */
+  #clusterKey: string;
+  /** When the newest frame arrived. Unlike `#heardUs`, an unreachable log does not reset it. */
+  #receivedUs: number;
   /** Run of the owner that `ownerChanged` was told of. One of whom only the folder knew may be gone. */
   #shownRun = '';
   /** The owner has stopped: anybody may claim. The value says whom it would like to go on. */
@@ -104,7 +112,8 @@ export class Follower {
   #whenStored: (() => void) | null = null;
 
   constructor(parts: FollowerParts) {
-    const { store, host, mark, owner } = parts;
+    const { store, host, membership } = parts;
+    const { mark, owner } = membership;
     const { log, state, index } = store;
     this.#parts = parts;
     this.#rule = new FrameRule(mark);
@@ -122,6 +131,9 @@ export class Follower {
     // The records of an entry lie in the draft while it is applied.
     this.#changes = indexChanges(state, index, (at) => log.draft.base + at);
     this.#owner = owner;
+    this.#clusterKey = membership.key ?? owner?.key ?? '';
+    this.#prefix = new PrefixCheck(log, membership.sequence ?? null);
+    this.#receivedUs = host.clock.elapsedUs();
     this.#loss = new LossWatch(host.clock);
     this.#heardUs = host.clock.elapsedUs();
     this.#told = { run: owner?.run ?? '', stampUs: state.lastStampUs, atUs: parts.opened.atUs, isNews: false };
@@ -135,6 +147,30 @@ export class Follower {
   /** Number of the newest claim that was read. */
   get epoch(): number {
     return this.#rule.epoch;
+  }
+
+  /** True when not even the leader's heartbeats arrive. */
+  get isCutOff(): boolean {
+    return this.#parts.host.clock.elapsedUs() - this.#receivedUs > followerLimits.cutOffMs * 1000;
+  }
+
+  /** Why this broker does not fit into the cluster; '' = it does, or is still catching up. */
+  get refusal(): string {
+    if (this.#rule.place < this.#parts.opened.place) return '';
+    if (this.#hasClusterKey) return this.#prefix.mismatch;
+    return "this broker does not have the cluster's encryption key: restart it with the same --encryption-key-file as the other members";
+  }
+
+  /** A cluster without a key accepts any, so that a rolling restart can introduce one. */
+  get #hasClusterKey(): boolean {
+    return this.#clusterKey === '' || this.#clusterKey === this.#parts.codec.self.key;
+  }
+
+  get #mayClaim(): boolean {
+    const { queueByNumber, timers } = this.#parts.store.state;
+    // With nothing to decrypt, a wrong key at the very first start can still be corrected.
+    const isEmpty = queueByNumber.size === 0 && timers.size === 0;
+    return (this.#hasClusterKey || isEmpty) && this.#prefix.mismatch === '' && this.#parts.mayClaim();
   }
 
   /** Resolves when this broker's claim counts. Rejects when it cannot follow any more. */
@@ -195,6 +231,7 @@ export class Follower {
     const { state, log } = this.#parts.store;
     const { nextSequence } = log;
     this.#heardUs = this.#parts.host.clock.elapsedUs();
+    this.#receivedUs = this.#heardUs;
     switch (frame.kind) {
       case frameKind.claim:
         this.#joiner.drop();
@@ -209,7 +246,7 @@ export class Follower {
         this.#shownRun = '';
         this.#parts.ownerChanged(null);
         // Requests wait: the end of the log need not be asked for, because the claim is refused when this was not it.
-        if (this.#claimAfterMs() === 0 && this.#parts.mayClaim()) void this.#claim(this.#rule.place);
+        if (this.#claimAfterMs() === 0 && this.#mayClaim) void this.#claim(this.#rule.place);
         break;
       case frameKind.halt:
         throw new LogHalted(`the shared log was halted: ${decodeFacts<{ reason: string }>(frame).reason}`);
@@ -221,7 +258,8 @@ export class Follower {
         if (state.hasGarbage) state.collectGarbage(followerLimits.garbagePartitions);
         break;
     }
-    if (this.#joiner.isBetweenEntries && !this.#hasEnded) this.#parts.read(this.#rule.mark, log.nextSequence - 1);
+    if (this.#joiner.isBetweenEntries && !this.#hasEnded && this.#prefix.mismatch === '')
+      this.#parts.read(this.#rule.mark, log.nextSequence - 1, this.#clusterKey);
   }
 
   /** What a stamp in the newest frame tells of the owner's time. */
@@ -247,6 +285,7 @@ export class Follower {
     const isNew = this.#shownRun !== owner.run;
     this.#shownRun = owner.run;
     this.#owner = owner;
+    this.#clusterKey = owner.key;
     if (owner.run !== codec.self.run) {
       if (isClaim) this.#claimedUs = 0;
       if (isNew && owner.key !== codec.self.key)
@@ -279,8 +318,10 @@ export class Follower {
   }
 
   /** Writes an entry of the owner into the own log, and applies it. Throws StateDiverged when it was decided by another state. */
-  #apply({ bytes, view, at, length, sequence }: SentEntry): void {
+  #apply(entry: SentEntry): void {
+    const { bytes, view, at, length, sequence } = entry;
     const { log } = this.#parts.store;
+    this.#prefix.see(entry);
     if (sequence < log.nextSequence) return;
     if (sequence > log.nextSequence)
       throw new Error(`the shared log goes on with entry ${sequence}, not with ${log.nextSequence}`);
@@ -331,7 +372,7 @@ export class Follower {
       // What is there and was not received yet is a sign of life.
       if (this.#hasEnded || last !== this.#rule.place) return;
       const isOver = (host.clock.elapsedUs() - this.#heardUs) / 1000 >= waitMs;
-      if (isOver && this.#parts.mayClaim()) await this.#claim(last);
+      if (isOver && this.#mayClaim) await this.#claim(last);
     } catch {
       this.#heardUs = host.clock.elapsedUs();
     }

@@ -25,7 +25,7 @@ export function continueHistory(
   const mark = { place: 1, epoch: 0, number: 1 };
   return {
     frame: firstFrame(history, { genesis: null, sequence, digest }, plain),
-    membership: { history, member: drawName(random), genesis: null, mark, owner: null },
+    membership: { history, member: drawName(random), genesis: null, mark, owner: null, sequence },
   };
 }
 

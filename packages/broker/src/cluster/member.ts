@@ -16,12 +16,12 @@ import type { Store } from '../runtime/mod.ts';
 import { Follower } from './follower.ts';
 import { BadFrame, decodeFacts, decodeFrame, frameKind, type History, type Owner } from './frame.ts';
 import { type ClusterHost, FrameCodec } from './frame-codec.ts';
-import type { ReadMark } from './frame-rule.ts';
 import { beginHistory } from './history.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import { MemberCounts } from './member-counts.ts';
 import { drawName, type Membership, readMembership, writeMembership } from './membership.ts';
 import { OwnerLog } from './owner-log.ts';
+import { divergedText, HistoryDiverged } from './prefix-check.ts';
 import { readThrough } from './read-through.ts';
 
 /** Interval at which the folder notes how far the shared log was read. */
@@ -72,6 +72,9 @@ export interface Ownership {
   readonly isSelf: boolean;
 }
 
+/** How far the shared log was read, and what it had said by then. */
+type ReadNote = Required<Pick<Membership, 'mark' | 'sequence' | 'key'>>;
+
 const nobody: Ownership = { owner: null, isSelf: false };
 
 /** The folder or the log does not fit into this cluster; an operator must look. */
@@ -83,6 +86,8 @@ export class NoMember extends Error {
 export class ClusterMember {
   /** Who decides now. */
   ownership: Ownership = nobody;
+  /** Called whenever the folder was locked, before it is opened. */
+  onLocked: () => void = () => undefined;
   /** Called when the folder was opened, and is followed from now on. */
   onOpened: (store: OpenedFolder) => void = () => undefined;
   /** Called when `ownership` or `isLogAway` has changed. */
@@ -105,7 +110,8 @@ export class ClusterMember {
   /** Times that this process has noticed that. */
   #divergences = 0;
   /** A mark that the folder's entries do not reach yet. */
-  #unwritten: { readonly mark: ReadMark; readonly sequence: number } | null = null;
+  #unwritten: ReadNote | null = null;
+  #diverged: HistoryDiverged | null = null;
   #stopLooking: () => void = () => undefined;
   #cancelNote: () => void = () => undefined;
 
@@ -117,7 +123,9 @@ export class ClusterMember {
   /** Opens the folder and follows; resolves when this broker decides. Rejects when it cannot follow, or leaves. */
   async open(): Promise<Store> {
     const { folder, options, random, fatal } = this.#parts;
+    if (this.#diverged !== null) throw this.#diverged;
     const store = await folder.open(async () => {
+      this.onLocked();
       this.#membership = await this.#join();
       return this.#membership.genesis;
     });
@@ -137,16 +145,15 @@ export class ClusterMember {
         host: this.#parts,
         codec,
         store,
-        mark: membership.mark,
+        membership,
         opened: this.#opened,
-        owner: membership.owner,
         snapshotLogBytes: options.snapshotLogBytes,
         counts: this.counts,
         isDiskFull: () => folder.isDiskFull(),
         roomToCopy: () => folder.roomToCopy(),
         mayClaim: () => !this.#isLeaving && this.#parts.mayClaim(),
         ownerChanged: (owner) => this.#setOwner({ owner, isSelf: false }),
-        read: (mark, sequence) => this.#noteRead(mark, sequence),
+        read: (mark, sequence, key) => this.#noteRead({ mark, sequence, key }),
         fatal,
       });
       this.#stopLooking();
@@ -156,7 +163,7 @@ export class ClusterMember {
       this.onOpened(store);
       const claimed = await follower.run();
       const log = new OwnerLog(store.log, this.#parts, codec, this.counts, claimed);
-      log.onConfirmed = (mark, sequence) => this.#noteRead(mark, sequence);
+      log.onConfirmed = (mark, sequence) => this.#noteRead({ mark, sequence, key: options.key });
       log.onAway = () => this.onOwnership();
       this.#log = log;
       this.#setOwner({ owner: { ...self, stampUs: 0 }, isSelf: true });
@@ -165,6 +172,11 @@ export class ClusterMember {
       this.#letGo();
       await store.abandon();
       if (error instanceof StateDiverged) this.#noteDivergence(error);
+      if (error instanceof HistoryDiverged && this.#membership !== null) {
+        this.#diverged = error;
+        // The proof is gone once the shared log is trimmed.
+        await writeMembership(this.#parts.disk, { ...this.#membership, isForked: true });
+      }
       throw error;
     } finally {
       this.#follower = null;
@@ -243,6 +255,23 @@ export class ClusterMember {
     return this.#follower !== null;
   }
 
+  /** True while it follows, and receives nothing. */
+  get isCutOff(): boolean {
+    return this.#follower?.isCutOff === true;
+  }
+
+  /** Why this broker cannot lead until an operator steps in; '' = it can. */
+  get refusal(): string {
+    return this.#diverged?.message ?? this.#follower?.refusal ?? '';
+  }
+
+  /** The newest frame that this broker has applied, and the last entry up to it; zeros while it is no sound replica. */
+  get progress(): { readonly place: number; readonly sequence: number } {
+    if (this.#log !== null) return { place: this.#log.place, sequence: this.#log.durableSequence };
+    if (this.#follower === null || this.store === null || this.refusal !== '') return { place: 0, sequence: 0 };
+    return { place: this.#follower.place, sequence: this.store.log.nextSequence - 1 };
+  }
+
   /** Number of the newest claim that this broker knows of; 0 = of none. */
   get epoch(): number {
     return this.#log?.epoch ?? this.#follower?.epoch ?? this.#membership?.mark.epoch ?? 0;
@@ -273,6 +302,7 @@ export class ClusterMember {
     const { disk, shared, random } = this.#parts;
     const isWhole = !(await disk.list('')).includes(unfinishedCopy);
     const known = isWhole ? await readMembership(disk) : null;
+    if (known?.isForked === true) this.#refuse('it was served without --cluster, or repaired');
     const ends = known === null && isWhole ? await this.#beginLog() : await shared.ends();
     const { first, last } = ends;
     this.#opened = { place: last, atUs: this.#parts.clock.elapsedUs() };
@@ -291,9 +321,14 @@ export class ClusterMember {
       const begun = first === 1 ? await this.#begin() : null;
       if (begun !== null) return begun;
     }
-    const copied = await this.#parts.copyFolder(await this.#findPeer(ends), known?.member ?? drawName(random));
+    const copied = await this.#parts.copyFolder(await this.#findPeer(ends, known), known?.member ?? drawName(random));
     this.#hasDiverged = false;
     return copied;
+  }
+
+  #refuse(cause: string): never {
+    this.#diverged = new HistoryDiverged(divergedText(cause));
+    throw this.#diverged;
   }
 
   /** The ends of the shared log, which has a first frame afterwards if this broker may write that. Of several that try it, one succeeds. */
@@ -306,11 +341,12 @@ export class ClusterMember {
   }
 
   /** Address of a broker whose folder can be copied: the one that decides. */
-  async #findPeer({ first, last }: SharedLogEnds): Promise<string> {
+  async #findPeer({ first, last }: SharedLogEnds, known: Membership | null): Promise<string> {
     const { shared, plain, options } = this.#parts;
     const owners: Owner[] = [];
     await readThrough(shared, Math.max(first - 1, last - newestFrames), last, (_, bytes) => {
       const frame = decodeFrame(bytes, plain);
+      if (known !== null && frame.history !== known.history) this.#refuse('it belongs to another cluster');
       if (frame.kind === frameKind.alive || frame.kind === frameKind.claim) owners.push(decodeFacts<Owner>(frame));
     });
     const owner = owners.at(-1);
@@ -329,28 +365,28 @@ export class ClusterMember {
       const { genesis } = decodeFacts<History>(frame);
       if (genesis === null) return;
       const mark = { place: 1, epoch: 0, number: 1 };
-      found.push({ history: frame.history, member: drawName(random), genesis, mark, owner: null });
+      found.push({ history: frame.history, member: drawName(random), genesis, mark, owner: null, sequence: 1 });
     });
     if (found.length === 0) return null;
     await writeMembership(disk, found[0]);
     return found[0];
   }
 
-  #noteRead(mark: ReadMark, sequence: number): void {
-    this.#unwritten = { mark, sequence };
+  #noteRead(note: ReadNote): void {
+    this.#unwritten = note;
   }
 
   /** Writes down, now and then, how far the log was read. Only what the folder's entries reach, so that none is passed over after a crash. */
   #keepNotes(store: OpenedFolder): void {
-    let next: { readonly mark: ReadMark; readonly sequence: number } | null = null;
+    let next: ReadNote | null = null;
     const look = async (): Promise<void> => {
       next ??= this.#unwritten;
       if (next === null || store.log.storedSequence < next.sequence || this.#membership === null) return;
-      const { mark } = next;
+      const { mark, sequence, key } = next;
       next = null;
       if (mark.place === this.#membership.mark.place) return;
       const { owner } = this.ownership;
-      const membership = { ...this.#membership, mark, owner };
+      const membership = { ...this.#membership, mark, owner, sequence, key };
       await writeMembership(this.#parts.disk, membership);
       this.#membership = membership;
     };

@@ -115,6 +115,8 @@ export interface HealthReport {
   readonly sequence: number;
   readonly durableSequence: number;
   readonly storageReady: boolean;
+  /** On a follower: the leader's newest entry, as last reported. */
+  readonly leaderSequence?: number;
 }
 
 /** Its positions name partitions by text. */

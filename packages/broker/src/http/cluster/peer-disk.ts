@@ -1,5 +1,5 @@
 /** The data folder that another broker of the cluster has for a shard, read over the network. */
-import type { LentFile } from '../../engine/mod.ts';
+import type { ClusterReport, KnownNode, LentFile, NodeFacts } from '../../engine/mod.ts';
 import { internalPath } from './cluster-headers.ts';
 import type { FolderRequest } from './folder-exchange.ts';
 import { PlainClient } from './plain-client.ts';
@@ -59,6 +59,12 @@ export class PeerDisk {
     };
   }
 
+  /** The members that the peer knows; none unless it is the leader. */
+  async members(self: NodeFacts): Promise<readonly KnownNode[]> {
+    const { status, body } = await this.#send('nodes', self);
+    return status === 200 ? (JSON.parse(body.toString()) as ClusterReport).nodes : [];
+  }
+
   /** Ends the connection. Requests under way reject. */
   close(): void {
     this.#isClosed = true;
@@ -78,7 +84,7 @@ export class PeerDisk {
     const sinceMs = performance.now();
     for (;;) {
       try {
-        const answer = await this.#send(request);
+        const answer = await this.#send('folder', request);
         if (answer.status < 500) return answer;
         throw new Error(`${this.location} answered ${answer.status}: ${answer.body.toString()}`);
       } catch (error) {
@@ -88,12 +94,12 @@ export class PeerDisk {
     }
   }
 
-  #send(request: FolderRequest): Promise<Answer> {
+  #send(what: 'folder' | 'nodes', request: FolderRequest | NodeFacts): Promise<Answer> {
     const body = Buffer.from(JSON.stringify(request));
     const headers = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
     return new Promise((resolve, reject) => {
       this.#client.send(
-        { url: this.location, method: 'POST', target: internalPath(this.#shard, 'folder'), client: '', headers, body },
+        { url: this.location, method: 'POST', target: internalPath(this.#shard, what), client: '', headers, body },
         { replied: (status, _, pieces) => resolve({ status, body: Buffer.concat(pieces) }), lost: reject },
       );
     });

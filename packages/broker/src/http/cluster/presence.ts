@@ -9,7 +9,7 @@ import type { Forwarding } from './forwarding.ts';
 const tellMs = 1000;
 /** Time without an answer after which all brokers are asked. */
 const unansweredMs = 1500;
-/** A broker that is so many entries behind for so long leaves the work to others. */
+/** A broker that is so many entries behind, or does not replicate at all, for so long leaves the work to others. */
 const lag = { entriesMax: 1000, ms: 2000 } as const;
 
 export class Presence {
@@ -18,6 +18,7 @@ export class Presence {
   /** When a broker that decides was heard last, and since when this one is far behind it; by the monotonic clock. */
   #servedMs = Number.NEGATIVE_INFINITY;
   #behindSinceMs = Number.POSITIVE_INFINITY;
+  #leaderSequence = 0;
   /** URLs of brokers whose answers are missing. */
   readonly #asked = new Set<string>();
   readonly #ownerHeard: () => void;
@@ -73,7 +74,9 @@ export class Presence {
     const nowMs = performance.now();
     this.#servedMs = nowMs;
     const [owner]: readonly KnownNode[] = report.nodes;
-    const isBehind = owner.applied - view.facts().applied > lag.entriesMax;
+    const { applied, replication } = view.facts();
+    this.#leaderSequence = owner.applied;
+    const isBehind = replication === 'stalled' || owner.applied - applied > lag.entriesMax;
     this.#behindSinceMs = isBehind ? Math.min(this.#behindSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     view.learn(report);
   }
@@ -81,14 +84,14 @@ export class Presence {
   /** Whether a request that came now would be served. `own`: what the engine says of itself. */
   health(own: HealthReport): HealthReport {
     const { options } = this.#forwarding;
-    const { applied, epoch, problem, synced } = options.view.facts();
+    const { applied, epoch, problem, replication, synced } = options.view.facts();
     if (options.view.decidesHere || own.state === 'stopping') return { ...own, epoch };
     const nowMs = performance.now();
     const isServed = nowMs - this.#servedMs <= options.holdMs;
-    const isBehind = nowMs - this.#behindSinceMs > lag.ms;
+    const isBehind = this.#servedMs - this.#behindSinceMs > lag.ms;
 
     return {
-      state: isServed && !isBehind ? 'healthy' : 'settling',
+      state: isServed && !isBehind && replication !== 'refused' ? 'healthy' : 'settling',
       detail:
         problem ||
         (isBehind
@@ -99,6 +102,7 @@ export class Presence {
       epoch,
       sequence: applied,
       durableSequence: synced,
+      leaderSequence: this.#leaderSequence,
       storageReady: problem === '',
     };
   }

@@ -103,6 +103,11 @@ class HandOverExchange extends SmallBodyExchange {
       return;
     }
     const { options, owner, shard } = forwarding;
+    const refused = options.view.nodes().find(({ node, replication }) => node === to && replication === 'refused');
+    if (refused !== undefined) {
+      this.fail('conflict', `${to} cannot lead: ${refused.problem}`);
+      return;
+    }
     whenNoted(this, () => {
       if (to !== '' && to === owner?.node) {
         this.answerValue(200, { from: to, to, tookMs: 0 } satisfies HandOverResult);
