@@ -27,8 +27,14 @@ async function work(job: Job): Promise<JobAnswer> {
     }
     // The thread starts for each segment of a quiet broker: loading the state's code would take longer than most indexes.
     const { buildSnapshot } = await import('./folder/snapshots.ts');
+    const { tableCapacity } = await import('./config/mod.ts');
     const warnings: string[] = [];
-    const built = await buildSnapshot(disk, job.throughSequence, (_level, text) => warnings.push(text));
+    const built = await buildSnapshot(
+      disk,
+      job.throughSequence,
+      (_level, text) => warnings.push(text),
+      tableCapacity().rowsAtFirst,
+    );
     return { number: job.number, built, warnings };
   } catch (error) {
     const { message, code } = error as Error & { code?: string };

@@ -1,10 +1,11 @@
 /** What all shards of a broker have in common: the options of the process, as the parts of a shard take them. */
-import { type BrokerConfig, isLoopback, type LogLine } from './config/mod.ts';
+import { type BrokerConfig, isLoopback, type LogLine, stateLimitBytes, tableCapacity } from './config/mod.ts';
 import type { KeptFolderParts } from './folder/kept-folder.ts';
 import { type AdmissionOptions, CertificateFiles, type HttpOptions, type TlsOptions } from './http/mod.ts';
 import type { ShardOptions } from './runtime/mod.ts';
 import { AesCipher } from './system/aes-cipher.ts';
 import { connectionsThatFit } from './system/open-files.ts';
+import { SystemMemory } from './system/system-memory.ts';
 
 /** EX_SOFTWARE of sysexits.h. */
 export const fatalExitCode = 70;
@@ -18,15 +19,23 @@ const sharedLogGatherMs = 1000;
 export function folderOptions(
   config: BrokerConfig,
   isClustered: boolean,
-): Pick<KeptFolderParts, 'diskFullShare' | 'diskFreeShare' | 'logOptions'> {
+): Pick<KeptFolderParts, 'diskFullShare' | 'diskFreeShare' | 'logOptions' | 'rowsAtFirst'> {
   const { segmentBytes, tailBytes, coldBytes, diskFullShare, diskFreeShare } = config;
   const gatherMs = isClustered ? sharedLogGatherMs : 0;
-  return { diskFullShare, diskFreeShare, logOptions: { segmentBytes, tailBytes, coldBytes, gatherMs } };
+  return {
+    ...tableCapacity(),
+    diskFullShare,
+    diskFreeShare,
+    logOptions: { segmentBytes, tailBytes, coldBytes, gatherMs },
+  };
 }
 
 /** @param shards number of shards among which the shard distributes new tenants; 1 = it has all of them itself */
 export function shardOptions(config: BrokerConfig, shards: () => number): ShardOptions {
+  // A cluster member also holds the shards that others lead, so there each shard has a fixed share.
+  const isAlone = config.cluster.length === 0;
   return {
+    memory: new SystemMemory(stateLimitBytes(config) / (isAlone ? 1 : config.shards), isAlone),
     snapshotLogBytes: config.snapshotLogBytes,
     parkedPopsMax: config.maxParkedPops,
     tenancy: {

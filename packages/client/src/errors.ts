@@ -151,7 +151,15 @@ function isRetriable(code: string, status: number): boolean {
 }
 
 /** Codes of 5xx answers that promise that nothing was done; the last three come from clusters. */
-const nothingDone: readonly string[] = ['retry', 'stopping', 'storage_full', 'no_leader', 'owner_moved', 'standby'];
+const nothingDone: readonly string[] = [
+  'retry',
+  'stopping',
+  'memory_pressure',
+  'storage_full',
+  'no_leader',
+  'owner_moved',
+  'standby',
+];
 /** System codes of connections that were never made: nothing was sent. */
 const neverConnected: readonly unknown[] = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'];
 

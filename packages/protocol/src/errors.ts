@@ -192,6 +192,11 @@ export const errorTable = {
     retriable: true,
     meaning: 'The broker failed while the request was being made durable: the request may have taken effect or not.',
   },
+  memory_pressure: {
+    status: 503,
+    retriable: true,
+    meaning: 'The request would add more state than fits into memory. Pops, acks and deletes still work.',
+  },
   stopping: { status: 503, retriable: true, meaning: 'The broker is shutting down; nothing was done.' },
   storage_full: { status: 507, retriable: true, meaning: 'The disk is over its watermark; nothing was stored.' },
 } as const satisfies Record<string, ErrorFacts>;

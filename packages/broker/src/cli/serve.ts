@@ -2,6 +2,7 @@
 
 import {
   type BrokerConfig,
+  detectMemoryLimit,
   type Environment,
   type LogLevel,
   type LogLine,
@@ -70,7 +71,7 @@ export async function serve(
   version: string,
   startBroker: StartBroker,
 ): Promise<ExitCode> {
-  const parsed = parseConfig(args, environment);
+  const parsed = parseConfig(args, environment, detectMemoryLimit());
   if (!parsed.ok) {
     for (const error of parsed.errors) terminal.err(`lanemq serve: ${error}`);
     terminal.err('Run `lanemq serve --help` for the options.');

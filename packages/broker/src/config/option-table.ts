@@ -491,6 +491,17 @@ export const optionTable = {
     max: 64 * 1024 * giB,
     meaning: 'What the shared log keeps all the same, so that a broker that was away can catch up from it.',
   },
+  memoryLimitBytes: {
+    kind: 'bytes',
+    flag: '--memory-limit-bytes',
+    variable: 'LANEMQ_MEMORY_LIMIT_BYTES',
+    unit: 'bytes',
+    default: 0,
+    min: 0,
+    max: 64 * 1024 * giB,
+    meaning:
+      'Memory that the broker plans with; 0 = the limit of the container or machine. Growth that would not fit is refused with memory_pressure. A low limit also lowers the defaults of --max-body-bytes, --admission-bytes, --answer-bytes, --ephemeral-bytes, --tail-bytes and --cold-bytes.',
+  },
   maxBodyBytes: {
     kind: 'bytes',
     flag: '--max-body-bytes',

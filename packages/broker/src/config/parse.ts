@@ -9,6 +9,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { closestName } from '@lanemq/protocol';
 import { isLoopback } from './loopback.ts';
+import { bufferDefaults } from './memory-limit.ts';
 import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } from './option-table.ts';
 import { redactCredentials } from './redact.ts';
 import { type GivenValue, parseValue } from './values.ts';
@@ -224,13 +225,19 @@ function tokenWarnings({ auth, jwtSecret, jwtPublicKey, jwtKeySetUrl }: BrokerCo
  *
  * @param args arguments after the command; `--name value` or `--name=value`
  * @param environment the variables of the process
+ * @param detectedMemoryBytes the memory limit unless an option sets one
  */
-export function parseConfig(args: readonly string[], environment: Environment): ParsedConfig {
+export function parseConfig(
+  args: readonly string[],
+  environment: Environment,
+  detectedMemoryBytes = Number.POSITIVE_INFINITY,
+): ParsedConfig {
   const errors: string[] = [];
   const warnings = mistypedVariables(environment);
   const flags = readFlags(args, errors);
   const values: Record<string, GivenValue | null> = {};
   const sources: string[] = [];
+  const explicit = new Set<OptionName>();
   for (const [name, facts] of optionRows) {
     values[name] = facts.default;
     const flag = flags.get(name);
@@ -244,9 +251,16 @@ export function parseConfig(args: readonly string[], environment: Environment): 
       continue;
     }
     values[name] = parsed.value;
+    explicit.add(name);
     const isHidden = isInFile(facts) || name === 'clusterCredentials';
     const shown = given.text.includes('://') ? redactCredentials(given.text) : given.text;
     sources.push(isHidden ? `${name} from ${given.source}` : `${name} ${shown} from ${given.source}`);
+  }
+  const { memoryLimitBytes, shards } = values as BrokerConfig;
+  for (const [name, bytes] of bufferDefaults(memoryLimitBytes || detectedMemoryBytes, shards)) {
+    if (explicit.has(name) || values[name] === bytes) continue;
+    values[name] = bytes;
+    sources.push(`${name} ${bytes} from the memory limit`);
   }
   // The parser of each row made the value, so the values have the types of the table.
   const config = Object.freeze(values) as BrokerConfig;

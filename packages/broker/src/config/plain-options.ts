@@ -1,6 +1,7 @@
 /** Turns the options of an embedded broker into a configuration, with the validation of `lanemq serve`. */
 
 import { closestName } from '@lanemq/protocol';
+import { detectMemoryLimit } from './memory-limit.ts';
 import { type BrokerConfig, type OptionName, optionTable } from './option-table.ts';
 import { optionRows, type ParsedConfig, parseConfig } from './parse.ts';
 
@@ -32,7 +33,7 @@ export function parsePlainOptions(options: PlainOptions, defaults: PlainOptions)
     else variables[facts.variable] = String(value);
   }
   if (errors.length > 0) return { ok: false, errors };
-  const parsed = parseConfig([], variables);
+  const parsed = parseConfig([], variables, detectMemoryLimit());
   return parsed.ok
     ? { ...parsed, warnings: parsed.warnings.map(withOptionNames) }
     : { ok: false, errors: parsed.errors.map(withOptionNames) };

@@ -7,6 +7,7 @@ export type { PayloadCipher } from './cipher.ts';
 export type { Disk, DiskFile, DiskSpace, FolderLock, ReadableDisk, ReadableFile, WriteMode } from './disk.ts';
 export type { Calendar, Clock, ClockFacts, Random, Scheduler } from './host.ts';
 export { type EntryDraft, type EntryHeader, type Log, type LogAddress, OwnerMoved, type ResidentBytes } from './log.ts';
+export type { Memory } from './memory.ts';
 export type { BlockLocation, FoundId, FoundRecord, RecordIndex } from './record-index.ts';
 export type { SeriesFile } from './series-file.ts';
 export { frameBytesMax, type SharedLog, type SharedLogEnds } from './shared-log.ts';

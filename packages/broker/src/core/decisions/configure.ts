@@ -45,7 +45,9 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
   const refusal =
     (named === undefined
       ? tooManyRefusal(state.tenants, tenant, oneQueue, isSpread)
-      : existing && spreadRefusal(existing, command)) ?? timersRefusal(context, command);
+      : existing && spreadRefusal(existing, command)) ??
+    timersRefusal(context, command) ??
+    labelsRefusal(context, command, existing);
   if (refusal !== null) return refusal;
   const defaults = defaultOptions;
   const isMerged = existing !== undefined && command.mode === 'merge';
@@ -111,6 +113,17 @@ export function adoptGroups(
  */
 function isNamedOnly({ spread, slotCount, setOptions, pausedAtUs }: Queue): boolean {
   return spread === 0 && slotCount === 0 && setOptions.length === 0 && pausedAtUs === 0;
+}
+
+/** Labels have no length limit of their own. */
+function labelsRefusal(
+  { state }: DecisionContext,
+  { namespace, task }: ConfigureCommand,
+  queue?: Queue,
+): Refusal | null {
+  const growth = (label: string | null, old = ''): number => (label ? label.length - old.length : 0);
+  const characters = growth(namespace, queue?.namespace) + growth(task, queue?.task);
+  return characters > 0 ? state.tenants.memory.admit(2 * characters, 0) : null;
 }
 
 /** Refuses to spread a queue that is there, or to gather one. */

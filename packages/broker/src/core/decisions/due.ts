@@ -46,7 +46,7 @@ export function tooManyDueRefusal(context: DecisionContext, more: number): Refus
   const what = 'messages that wait for their time';
   const bound = { what, max: limits.dueMessagesMax, used: due.waiting, own: () => due.waitingOf(context.tenant) };
   const fault = sharedBoundFault(tenants, bound, more);
-  if (fault === null) return null;
+  if (fault === null) return more > 0 ? tenants.memory.admit(0, more * 64) : null;
   return { ok: false, code: 'too_many_due', message: `${fault}; nothing was stored`, retryAfterSeconds: 1 };
 }
 

@@ -20,6 +20,8 @@ export function declareEphemeral(
     if (ephemeralQueues.size >= limits.ephemeralQueuesMax) {
       return tooMany(`${ephemeralQueues.size} ephemeral queues are declared, the limit ephemeralQueuesMax`);
     }
+    const pressure = tenants.memory.admit(4096, 0);
+    if (pressure !== null) return pressure;
   }
   const record = { tenant, name, options };
   journal.ephemeralDeclared(record);

@@ -262,7 +262,7 @@ export function quotaRefusal({ state, tenant }: DecisionContext, { bytes }: Plan
   const what = 'bytes of keys and values in memory';
   const bound = { what, max: limits.kvBytesMax, used: kv.bytes, own: () => kv.bytesOf(tenant) };
   const fault = sharedBoundFault(tenants, bound, bytes);
-  if (fault === null) return null;
+  if (fault === null) return bytes > 0 ? tenants.memory.admit(2 * bytes, 0) : null;
   return {
     ok: false,
     code: 'kv_quota_exceeded',

@@ -48,7 +48,11 @@ export function tooManyRefusal(tenants: Tenants, number: number, added: Added, i
     const message = `${has}: ${more} more do not fit, nothing was done; ${remedy}${seeUse}`;
     return { ok: false, code: 'quota_exceeded', message };
   }
-  return null;
+  const { queues = 0, groups = 0, partitions = 0, positions = 0 } = added;
+  // With names of the greatest length.
+  const heapBytes = queues * 4096 + groups * 2560;
+  const tableBytes = partitions * 512 + positions * 74;
+  return heapBytes + tableBytes > 0 ? tenants.memory.admit(heapBytes, tableBytes, queues + partitions === 0) : null;
 }
 
 /** Refuses a command whose metadata of positions does not fit into what all tenants share. `added`: growth in bytes. */
@@ -63,7 +67,7 @@ export function tooMuchMetadataRefusal(
     own: () => tenants.of(tenant).metadataBytes,
   };
   const fault = sharedBoundFault(tenants, bound, added);
-  if (fault === null) return null;
+  if (fault === null) return added > 0 ? tenants.memory.admit(added, 0, true) : null;
   const remedy = 'shorter metadata, or none, makes room, and so does deleting groups that nobody uses';
   return { ok: false, code: 'quota_exceeded', message: `${fault}; nothing was done; ${remedy}` };
 }
@@ -73,7 +77,7 @@ export function storageRefusal(tenants: Tenants, number: number): Refusal | null
   const tenant = tenants.find(number);
   if (tenant === undefined) return null;
   const { maxBytes } = tenant.quota;
-  if (maxBytes === 0 || tenant.bytes < maxBytes) return null;
+  if (maxBytes === 0 || tenant.bytes < maxBytes) return tenants.memory.exhausted;
   return {
     ok: false,
     code: 'storage_quota_exceeded',

@@ -39,6 +39,8 @@ export function ensureTenant(
       message: `the broker has ${tenantsMax} tenants, the limit of --max-tenants: no other can begin until one was deleted`,
     };
   }
+  const pressure = tenants.memory.admit(2048, 0);
+  if (pressure !== null) return pressure;
   const begun = { number: tenants.nextNumber, name, createdAtUs: nowUs, exceptions: {}, isClosing: false };
   const shard = home ?? (tenants.nextShard(room.shards()) || undefined);
   journal.tenant(shard === undefined ? begun : { ...begun, shard });

@@ -205,7 +205,8 @@ function quotaRefusal({ state, tenant }: DecisionContext, bytes: number): Refusa
   const what = 'bytes of timers in memory';
   const bound = { what, max: limits.timerBytesMax, used: timers.bytes, own: () => timers.bytesOf(tenant) };
   const fault = sharedBoundFault(tenants, bound, bytes);
-  if (fault === null) return null;
+  // A timer for a queue without other timers also takes heap.
+  if (fault === null) return bytes > 0 ? tenants.memory.admit(16 * bytes, bytes) : null;
   return { ok: false, code: 'timers_quota_exceeded', message: `${fault}; nothing was done` };
 }
 

@@ -1,6 +1,7 @@
 /** Recording a trace: a note of a consumer about a message. */
-import { traceIdText } from '../state/traces.ts';
+import { traceIdText, weightOf } from '../state/traces.ts';
 import { type DecisionContext, findPartition } from './decision.ts';
+import type { Refusal } from './outcomes.ts';
 
 export interface TraceCommand {
   /** 0 = the trace names no partition. */
@@ -26,7 +27,7 @@ export interface TraceOutcome {
 }
 
 /** Records a trace. The message need not exist: traces outlive their messages. */
-export function decideTrace(context: DecisionContext, command: TraceCommand): TraceOutcome {
+export function decideTrace(context: DecisionContext, command: TraceCommand): TraceOutcome | Refusal {
   const { state, journal, tenant, nowUs } = context;
   const { partitionCreatedAtUs, ...facts } = command;
   if (command.pid !== 0) {
@@ -34,6 +35,9 @@ export function decideTrace(context: DecisionContext, command: TraceCommand): Tr
     const isOther = partitionCreatedAtUs !== 0 && state.partitions.createdAtUs[slot] !== partitionCreatedAtUs;
     if (slot < 0 || isOther) return { ok: true, stampUs: 0, id: '' };
   }
-  journal.trace({ stampUs: nowUs, tenant, ...facts });
+  const record = { stampUs: nowUs, tenant, ...facts };
+  const pressure = state.tenants.memory.admit(weightOf(record), 0);
+  if (pressure !== null) return pressure;
+  journal.trace(record);
   return { ok: true, stampUs: nowUs, id: traceIdText(state.identity, nowUs) };
 }

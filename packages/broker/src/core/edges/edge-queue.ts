@@ -157,7 +157,8 @@ export function decideEnqueue(
   const { edges, journal, nowUs } = context;
   const found = enabledQueue(context, database, queue);
   if ('ok' in found) return found;
-  const full = storageRefusal(edges.tenants, context.tenant);
+  const full =
+    storageRefusal(edges.tenants, context.tenant) ?? edges.tenants.memory.admit(items.count * 1024, items.count * 64);
   if (full !== null) return full;
   const { table, partitions } = found;
   const { number } = table.record;

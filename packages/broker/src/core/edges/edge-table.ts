@@ -114,7 +114,9 @@ export function decideInsertEdges(
 ): InsertOutcome | Refusal {
   const found = schemaTable(context, database, name);
   if ('ok' in found) return found;
-  const full = storageRefusal(context.edges.tenants, context.tenant);
+  const full =
+    storageRefusal(context.edges.tenants, context.tenant) ??
+    context.edges.tenants.memory.admit(0, mutations.length * 64);
   if (full !== null) return full;
   const { table, schema } = found;
   const [index] = schema.indexes;

@@ -87,6 +87,10 @@ export class DeadLetterRows {
     this.#rows.take();
   }
 
+  get textBytes(): number {
+    return this.#texts.usedBytes;
+  }
+
   add(record: DeadLetterRecord): number {
     const row = this.#rows.take();
     if (row >= this.stampUs.length) this.#grow(Math.max(this.stampUs.length * 2, roomyRows));

@@ -61,6 +61,10 @@ export class DeadLetters {
   readonly #removedQueues = new Set<number>();
   #count = 0;
 
+  get textBytes(): number {
+    return this.#rows.textBytes;
+  }
+
   get count(): number {
     return this.#count;
   }

@@ -97,6 +97,10 @@ export class PartitionTable {
     this.#arena = new Uint8Array(rows * nameBytesExpected);
   }
 
+  get liveNameBytes(): number {
+    return this.#arenaUsed - this.#arenaGarbage;
+  }
+
   get count(): number {
     return this.#rows.live;
   }

@@ -32,6 +32,10 @@ export class RowTexts {
     this.#page = this.#pages.take();
   }
 
+  get usedBytes(): number {
+    return this.#pages.live * pageBytes;
+  }
+
   startOf(row: number): number {
     return this.#at[row];
   }

@@ -5,6 +5,7 @@
 import type { TenantQuota } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import type { TenantRecord } from '../record-kinds.ts';
+import { type MemoryGate, unlimitedMemory } from './memory-gate.ts';
 import { defaultTenant } from './tenant-names.ts';
 
 /** Name of the default tenant in the contract. */
@@ -77,6 +78,8 @@ export class Tenants {
   });
   /** Shard of the log that these tenants are in. */
   ownShard = 0;
+  /** The memory that all tenants share. Like `defaults`, it belongs to the process and not to the state. */
+  memory: MemoryGate = unlimitedMemory;
   readonly #byNumber = new Map<number, Tenant>([[defaultTenant, this.default]]);
   readonly #byName = new Map<string, Tenant>([[defaultTenantName, this.default]]);
   /** Tenants of each shard, those included that are being deleted. */

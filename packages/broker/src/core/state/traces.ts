@@ -70,7 +70,7 @@ export class Traces {
   }
 }
 
-function weightOf(record: TraceRecord): number {
+export function weightOf(record: TraceRecord): number {
   let characters = record.transactionId.length + record.data.length + record.eventType.length;
   for (const text of [record.group, record.worker, record.traceId, record.messageId]) characters += text?.length ?? 0;
   for (const name of record.names) characters += name.length;

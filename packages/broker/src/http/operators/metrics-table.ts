@@ -138,6 +138,10 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   ephemeralParkedPops: { kind: 'gauge', meaning: 'Pops that wait for messages of ephemeral queues.' },
   ephemeralFollowers: { kind: 'gauge', meaning: 'Clients that follow ephemeral queues.' },
   diskUsedRatio: { kind: 'gauge', meaning: 'Used part of the disk, from 0 to 1.' },
+  memoryUsedRatio: {
+    kind: 'gauge',
+    meaning: 'Used share of the memory budget. At 1, growth is refused with memory_pressure.',
+  },
   diskFull: { kind: 'gauge', meaning: '1 while the disk is over its watermark and pushes are refused.' },
   parkedPops: { kind: 'gauge', meaning: 'Pops that wait for messages.' },
   parkedWatches: { kind: 'gauge', meaning: 'Watches of keys that wait for a change.' },
@@ -184,7 +188,13 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
 };
 
 /** Metrics of the engine of which the greatest counts for all shards together. Of the others the sum does. */
-export const notSummed: ReadonlySet<string> = new Set(['diskUsedRatio', 'diskFull', 'timersLateSeconds', 'logEpoch']);
+export const notSummed: ReadonlySet<string> = new Set([
+  'diskUsedRatio',
+  'diskFull',
+  'memoryUsedRatio',
+  'timersLateSeconds',
+  'logEpoch',
+]);
 
 /** Of a broker with several shards, with the label `shard`, which the metrics above have then, too. */
 export const shardHealthy: MetricFacts = { kind: 'gauge', meaning: '1 while the shard takes writes.' };

@@ -94,8 +94,9 @@ function decideIntroduction({ context }: Session, { queue: name, group }: GroupO
   const queue = findQueue(context, name);
   const refusal = groupNameRefusal(name, group);
   if (queue === undefined || refusal !== null) return refusal ?? {};
-  ensureSubscription(context, queue, group);
-  return {};
+  const tooMany = tooManyRefusal(context.state.tenants, context.tenant, { groups: queue.subscription(group) ? 0 : 1 });
+  if (tooMany === null) ensureSubscription(context, queue, group);
+  return tooMany ?? {};
 }
 
 class SeekOperation extends SlicedOperation<SeekOutcome> {

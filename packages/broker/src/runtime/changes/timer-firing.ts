@@ -47,6 +47,7 @@ const passingCodes: readonly Refusal['code'][] = [
   'overloaded',
   'retry',
   'storage_full',
+  'memory_pressure',
   'internal',
   'quota_exceeded',
   'storage_quota_exceeded',

@@ -6,6 +6,7 @@ export function gaugesOf(session: Session): Readonly<Record<string, number>> {
   const { host, housekeeping, schedule, snapshots, state, store, turns } = session;
   return {
     snapshots: snapshots.taken,
+    memoryUsedRatio: session.memory?.usedRatio ?? 0,
     queues: state.queues.size,
     partitions: state.partitions.count,
     cursors: state.cursors.count,

@@ -49,8 +49,10 @@ import { TenantOperations } from '../tenants/tenant-operations.ts';
 import { TenantPace } from '../tenants/tenant-pace.ts';
 import { ClaimSums } from '../upkeep/claim-sums.ts';
 import { Housekeeping, housekeepingDefaults } from '../upkeep/housekeeping.ts';
+import { MemoryGuard } from '../upkeep/memory-guard.ts';
 import type { SeriesKeeper } from '../upkeep/series-keeper.ts';
 import { SnapshotKeeper } from '../upkeep/snapshot-keeper.ts';
+import { stateSize } from '../upkeep/state-size.ts';
 import { DraftJournal } from './draft-journal.ts';
 import type { GivenUpLog } from './given-up-log.ts';
 import { Loader } from './loader.ts';
@@ -107,6 +109,7 @@ export class Session {
   readonly loader: Loader;
   readonly snapshots: SnapshotKeeper;
   readonly housekeeping: Housekeeping;
+  readonly memory: MemoryGuard | null;
   readonly timerFiring: TimerFiring;
   readonly claimSums = new ClaimSums(this);
 
@@ -205,6 +208,7 @@ export class Session {
       housekeeping,
     );
 
+    this.memory = this.#guardMemory();
     this.timerFiring = new TimerFiring(this);
 
     this.messages = new MessageOperations(this);
@@ -224,6 +228,24 @@ export class Session {
     this.edgeTables = new EdgeTables(this);
     this.tenants = new TenantOperations(this);
     this.tenants.resumeDeletions();
+  }
+
+  #guardMemory(): MemoryGuard | null {
+    const { host, store, turns } = this;
+    const { memory } = this.options;
+    if (memory === undefined) return null;
+    const guard = new MemoryGuard(memory, {
+      size: () => stateSize(store),
+      elapsedUs: () => host.clock.elapsedUs(),
+      log: (level, text) => host.log(level, text),
+    });
+    store.state.tenants.memory = guard;
+    memory.poll(() => {
+      if (turns.ended === null) guard.check();
+      else memory.report(0);
+      return turns.ended === null;
+    });
+    return guard;
   }
 
   /** All requests that wait for something. */

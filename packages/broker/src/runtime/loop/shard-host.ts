@@ -1,7 +1,7 @@
 import { limits, type TenantQuota } from '@lanemq/protocol';
 import { noQuota } from '../../core/mod.ts';
 import type { EphemeralSettings } from '../../ephemeral/options.ts';
-import type { Calendar, Clock, PayloadCipher, Scheduler, SeriesFile } from '../../ports/mod.ts';
+import type { Calendar, Clock, Memory, PayloadCipher, Scheduler, SeriesFile } from '../../ports/mod.ts';
 import type { Store } from '../store/store.ts';
 import type { HousekeepingOptions } from '../upkeep/housekeeping.ts';
 
@@ -27,6 +27,8 @@ export interface ShardOptions {
   /** Log bytes after which a snapshot is taken; more when the last snapshot was larger. */
   readonly snapshotLogBytes: number;
   readonly parkedPopsMax: number;
+  /** Missing: the state may grow without limit. */
+  readonly memory?: Memory;
   readonly tenancy?: Partial<TenancyOptions>;
   readonly housekeeping?: Partial<HousekeepingOptions>;
   readonly ephemeral?: Partial<EphemeralSettings>;

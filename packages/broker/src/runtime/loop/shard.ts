@@ -474,7 +474,10 @@ export class Shard implements Engine {
     const isServing = this.#phase === 'serving';
     return {
       state: isServing ? 'healthy' : this.#phase === 'reloading' ? 'settling' : 'stopping',
-      detail: this.#detail || (this.#host.isDiskFull() ? diskFullDetail : this.#tally.damage),
+      detail:
+        this.#detail ||
+        (this.#host.isDiskFull() ? diskFullDetail : this.#tally.damage) ||
+        (this.#session?.memory?.detail ?? ''),
       epoch: store?.epoch ?? 0,
       sequence: (store?.log.nextSequence ?? 1) - 1,
       durableSequence: store?.log.durableSequence ?? 0,

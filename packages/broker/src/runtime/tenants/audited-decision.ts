@@ -37,6 +37,8 @@ export function decideNoted(
   if (result !== 'done' || note.isPart) return result;
   const { facts, request, effects } = note;
   const refusal = operation.refusal ?? null;
+  // Entries take memory too, and clients retry this refusal.
+  if (refusal?.code === 'memory_pressure' && !effects.get('records')) return result;
   note.entry = {
     stampUs: context.nowUs,
     tenant,

@@ -1,0 +1,47 @@
+/** The memory that the process may use, and how it is divided between buffers and state. */
+import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import { type BrokerConfig, optionTable } from './option-table.ts';
+
+const miB = 1024 * 1024;
+
+/** `ulimit -d`; Infinity = none. Unlike a container's limit, it counts memory that is allocated and never written. */
+function dataLimitBytes(): number {
+  if (process.platform !== 'linux') return Number.POSITIVE_INFINITY;
+  return Number(/^Max data size +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? 'Infinity');
+}
+
+/** The lowest of the machine's memory, the container's limit and half the data limit: tables allocate up to twice what they use. */
+export function detectMemoryLimit(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || totalmem(), Math.floor(dataLimitBytes() / 2));
+}
+
+/** Defaults of the buffer options under a memory limit. None is above the default in the option table. */
+export function bufferDefaults(limitBytes: number, shards: number): readonly (readonly [keyof BrokerConfig, number])[] {
+  const divisors = [
+    ['maxBodyBytes', 8],
+    ['admissionBytes', 16],
+    ['answerBytes', 16],
+    ['ephemeralBytes', 8 * shards],
+    ['tailBytes', 32 * shards],
+    ['coldBytes', 32 * shards],
+  ] as const;
+  return divisors.map(([name, divisor]) => [
+    name,
+    Math.min(optionTable[name].default, Math.max(1, Math.floor(limitBytes / divisor / miB)) * miB),
+  ]);
+}
+
+/** Memory that is left for the state beside Node, its threads and the buffers. Buffers are rarely full at once, so they count for a third of the limit at most. */
+export function stateLimitBytes(config: BrokerConfig): number {
+  const { admissionBytes, answerBytes, ephemeralBytes, tailBytes, coldBytes, shards } = config;
+  const limit = config.memoryLimitBytes || detectMemoryLimit();
+  const buffers = 2 * admissionBytes + answerBytes + shards * (ephemeralBytes + tailBytes + coldBytes);
+  const runtime = (64 + 48 * shards) * miB;
+  return Math.max(limit / 8, limit - runtime - Math.min(buffers, limit / 3));
+}
+
+/** Tables normally reserve address space for a million rows. Under a data limit that is not free, so they start small. */
+export function tableCapacity(): { readonly rowsAtFirst?: number } {
+  return Number.isFinite(dataLimitBytes()) ? { rowsAtFirst: 1024 } : {};
+}

@@ -1,0 +1,15 @@
+/** What decisions ask before they let the state grow. Replay never asks: what was accepted is always applied. */
+import type { Refusal } from '../decisions/outcomes.ts';
+
+export interface MemoryGate {
+  /**
+   * Null = the growth fits. The sizes are upper estimates, for the JavaScript heap and for typed arrays.
+   *
+   * @param isForConsumer it may use a reserve, so that a backlog can be drained
+   */
+  admit(heapBytes: number, tableBytes: number, isForConsumer?: boolean): Refusal | null;
+  /** Set once the reserve is used up too, by index entries or dead letters: no more messages are stored. */
+  readonly exhausted: Refusal | null;
+}
+
+export const unlimitedMemory: MemoryGate = { admit: () => null, exhausted: null };

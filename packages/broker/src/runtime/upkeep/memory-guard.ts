@@ -1,0 +1,128 @@
+/**
+ * Refuses growth of the state before the thread's heap or the memory of the process runs out, early enough that a snapshot and a restart still fit.
+ *
+ * A request that adds to the state subtracts from an allowance, and memory is measured only when that is used up, and once a second. Garbage is
+ * no reason to refuse: the heap is collected first.
+ */
+import type { MemoryGate, Refusal } from '../../core/mod.ts';
+import type { Memory } from '../../ports/mod.ts';
+import type { StateSize } from './state-size.ts';
+
+const miB = 1024 * 1024;
+/** Share of the heap limit that live data may take. The rest is for requests, recovery and the collector. */
+const heapShare = 0.65;
+/** Heap of a thread without any state. */
+const idleHeapBytes = 24 * miB;
+/** A snapshot is built from a second copy of the state. The heap also doubles between collections. */
+const copies = { table: 2, heap: 3 } as const;
+/** Shares of a budget. */
+const levels = { relieved: 0.9, full: 1, consumerReserve: 1.1, exhausted: 1.15 } as const;
+/** Growth, as a share of the budget, that justifies another collection at once. */
+const collectionStep = 0.05;
+/** Otherwise the time between forced collections is this multiple of the duration of the last one. */
+const collectionSpacing = { afterDeletion: 10, otherwise: 200 } as const;
+
+export interface GuardedShard {
+  size(): StateSize;
+  elapsedUs(): number;
+  log(level: 'info' | 'warn', text: string): void;
+}
+
+export class MemoryGuard implements MemoryGate {
+  exhausted: Refusal | null = null;
+  /** Why growth is refused; '' = it is not. */
+  detail = '';
+  readonly #memory: Memory;
+  readonly #shard: GuardedShard;
+  readonly #heapBudget: number;
+  /** Estimate of the live heap: the result of the last collection plus what was admitted since, and never more than is in use. */
+  #liveHeap = Number.POSITIVE_INFINITY;
+  /** What all shards need of `stateLimitBytes`. */
+  #stateBytes = 0;
+  #allowance = 0;
+  #collected = { atUs: 0, tookUs: 0, heapBytes: 0, heapItems: 0 };
+
+  constructor(memory: Memory, shard: GuardedShard) {
+    this.#memory = memory;
+    this.#shard = shard;
+    this.#heapBudget = memory.heapLimitBytes * heapShare;
+  }
+
+  /** Used share of the tighter budget, at the last measurement. */
+  get usedRatio(): number {
+    return Number.isFinite(this.#liveHeap) ? this.#ratio(0, 0) : 0;
+  }
+
+  admit(heapBytes: number, tableBytes: number, isForConsumer = false): Refusal | null {
+    this.#allowance -= heapBytes + tableBytes;
+    if (this.#allowance < 0) {
+      this.#measure(heapBytes, tableBytes);
+      if (this.#ratio(heapBytes, tableBytes) > (isForConsumer ? levels.consumerReserve : levels.full))
+        return this.#refuse(heapBytes);
+      this.#allowance -= heapBytes + tableBytes;
+    }
+    this.#liveHeap += heapBytes;
+    return null;
+  }
+
+  /** Notices deletions, and growth that nobody asked for. */
+  check(): void {
+    this.#measure(0, 0);
+    const refusal = this.usedRatio > levels.full ? this.#refuse(0) : null;
+    this.exhausted = this.#stateBytes > this.#memory.stateLimitBytes * levels.exhausted ? refusal : null;
+    if (this.detail === '' || this.usedRatio > levels.relieved) return;
+    this.detail = '';
+    this.#shard.log('info', 'memory pressure has ended');
+  }
+
+  #ratio(heapBytes: number, tableBytes: number): number {
+    const stateBytes = this.#stateBytes + copies.heap * heapBytes + copies.table * tableBytes;
+    return Math.max((this.#liveHeap + heapBytes) / this.#heapBudget, stateBytes / this.#memory.stateLimitBytes);
+  }
+
+  #measure(heapBytes: number, tableBytes: number): void {
+    const memory = this.#memory;
+    const size = this.#shard.size();
+    const usedHeap = memory.heapBytes();
+    this.#report(Math.min(this.#liveHeap, usedHeap), size);
+    const budget = Math.min(this.#heapBudget, memory.stateLimitBytes / copies.heap);
+    const last = this.#collected;
+    const nowUs = this.#shard.elapsedUs();
+    const isOver = this.#ratio(heapBytes, tableBytes) > levels.full;
+    const hasGrown = this.#liveHeap - last.heapBytes > budget * collectionStep;
+    const isSuspect = isOver || this.detail !== '' || usedHeap > this.#heapBudget;
+    const hasShrunk = this.detail !== '' && size.heapItems < last.heapItems;
+    const isDue = nowUs - last.atUs >= last.tookUs * collectionSpacing[hasShrunk ? 'afterDeletion' : 'otherwise'];
+    if ((isOver && hasGrown) || (isSuspect && isDue)) {
+      memory.collectGarbage();
+      this.#report(memory.heapBytes(), size);
+      const atUs = this.#shard.elapsedUs();
+      this.#collected = { atUs, tookUs: atUs - nowUs, heapBytes: this.#liveHeap, heapItems: size.heapItems };
+    }
+    // Only a part of what is free, because other shards draw on the same memory.
+    this.#allowance = ((levels.full - this.usedRatio) * budget) / 16;
+  }
+
+  #report(liveHeap: number, { tableBytes, indexBytes }: StateSize): void {
+    this.#liveHeap = liveHeap;
+    this.#stateBytes = this.#memory.report(
+      copies.heap * Math.max(0, liveHeap - idleHeapBytes) + copies.table * tableBytes + indexBytes,
+    );
+  }
+
+  #refuse(heapBytes: number): Refusal {
+    const [what, used, budget, remedy] =
+      this.#liveHeap + heapBytes > this.#heapBudget
+        ? ['the JavaScript heap', this.#liveHeap, this.#heapBudget, "raise Node's --max-old-space-size"]
+        : [
+            "the broker's state",
+            this.#stateBytes,
+            this.#memory.stateLimitBytes,
+            'raise the memory limit (see --memory-limit-bytes)',
+          ];
+    const message = `memory pressure: ${what} needs ${Math.round(used / miB)} MiB of a budget of ${Math.round(budget / miB)} MiB, and requests that would exceed it are refused; delete unused queues, groups, keys or dead letters, or ${remedy}`;
+    if (this.detail === '') this.#shard.log('warn', message);
+    this.detail = message;
+    return { ok: false, code: 'memory_pressure', message };
+  }
+}

@@ -1,0 +1,58 @@
+/** `Memory` on V8. */
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
+import type { Memory } from '../ports/mod.ts';
+
+/** The sum of all reports. Threads inherit it from the one that starts them. */
+const totalKey = 'lanemq.stateBytes';
+const total =
+  (getEnvironmentData(totalKey) as BigInt64Array | undefined) ?? new BigInt64Array(new SharedArrayBuffer(8));
+setEnvironmentData(totalKey, total);
+
+/** V8's own limit includes the young generation, which holds no lasting data and does not shrink with --max-old-space-size. */
+function oldSpaceBytes(): number {
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
+  const mebibytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
+  const limit = getHeapStatistics().heap_size_limit;
+  return mebibytes > 0 ? Math.min(limit, mebibytes * 2 ** 20) : limit * 0.9;
+}
+
+export class SystemMemory implements Memory {
+  readonly heapLimitBytes = oldSpaceBytes();
+  readonly stateLimitBytes: number;
+  readonly #isShared: boolean;
+  #reported = 0n;
+  #collect: (() => void) | undefined;
+
+  /** @param isShared false: the limit is for this shard alone */
+  constructor(stateLimitBytes: number, isShared: boolean) {
+    this.stateLimitBytes = stateLimitBytes;
+    this.#isShared = isShared;
+  }
+
+  heapBytes(): number {
+    return getHeapStatistics().used_heap_size;
+  }
+
+  collectGarbage(): void {
+    if (this.#collect === undefined) {
+      setFlagsFromString('--expose-gc');
+      this.#collect = runInNewContext('gc') as () => void;
+    }
+    this.#collect();
+  }
+
+  report(bytes: number): number {
+    if (!this.#isShared) return bytes;
+    const change = BigInt(Math.round(bytes)) - this.#reported;
+    this.#reported += change;
+    return Number(Atomics.add(total, 0, change) + change);
+  }
+
+  poll(check: () => boolean): void {
+    const timer = setInterval(() => {
+      if (!check()) clearInterval(timer);
+    }, 1000).unref();
+  }
+}

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { MemoryGuard } from '../../../src/runtime/upkeep/memory-guard.ts';
+
+const miB = 1024 * 1024;
+
+/** A guard with budgets of 650 MiB for the heap and 4,000 MiB for the state. Sizes of the host are in MiB. */
+function guarded() {
+  const host = { live: 24, garbage: 0, tables: 0, otherShards: 0, nowUs: 0, measurements: 0, collections: 0 };
+  const memory = {
+    heapLimitBytes: 1000 * miB,
+    stateLimitBytes: 4000 * miB,
+    heapBytes: () => (host.live + host.garbage) * miB,
+    collectGarbage: () => {
+      host.garbage = 0;
+      host.nowUs += 100_000;
+      host.collections++;
+    },
+    report: (bytes: number) => bytes + host.otherShards * miB,
+    poll: () => undefined,
+  };
+  const size = () => {
+    host.measurements++;
+    return { tableBytes: host.tables * miB, indexBytes: 0, heapItems: host.live };
+  };
+  return { host, guard: new MemoryGuard(memory, { size, elapsedUs: () => host.nowUs, log: () => undefined }) };
+}
+
+it('measures once for 50,000 new partitions while there is room', () => {
+  const { host, guard } = guarded();
+  for (let i = 0; i < 50_000; i++) assert.equal(guard.admit(0, 512), null);
+  assert.deepEqual([host.measurements, host.collections], [1, 0]);
+});
+
+it('collects garbage instead of refusing', () => {
+  const { host, guard } = guarded();
+  for (; host.collections < 5; host.garbage++) assert.equal(guard.admit(miB, 0), null);
+});
+
+it('keeps a reserve for consumers, does not collect for each refusal, and recovers after deletions', () => {
+  const { host, guard } = guarded();
+  host.live = 660;
+  for (let i = 0; i < 100; i++) assert.match(guard.admit(1, 0)?.message ?? '', /--max-old-space-size/);
+  assert.equal(guard.admit(1, 0, true), null);
+  assert.equal(host.collections, 1);
+  Object.assign(host, { live: 100, garbage: 560, nowUs: 2_000_000 });
+  guard.check();
+  assert.deepEqual([guard.detail, guard.admit(1, 0)], ['', null]);
+});
+
+it('counts other shards, and stops all pushes only beyond the reserve', () => {
+  const { host, guard } = guarded();
+  Object.assign(host, { tables: 1000, otherShards: 2100 });
+  guard.check();
+  assert.match(guard.admit(0, 1)?.message ?? '', /--memory-limit-bytes/);
+  const exhaustedAt = (tables: number) => {
+    host.tables = tables;
+    guard.check();
+    return guard.exhausted?.code;
+  };
+  assert.deepEqual([1000, 1500, 0].map(exhaustedAt), [undefined, 'memory_pressure', undefined]);
+});

@@ -1,0 +1,118 @@
+/** A broker that runs out of memory refuses growth, keeps serving consumers, and restarts under the same limit. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import type { Answer, ErrorBody } from '../e2e/broker-client.ts';
+import { BrokerProcess, type BrokerSettings } from '../e2e/broker-process.ts';
+
+type Grow = (broker: BrokerProcess, round: number) => Promise<Answer<ErrorBody>>;
+
+const smallHeap = { nodeArgs: ['--max-old-space-size=64'] };
+const many = <Item>(length: number, item: (i: number) => Item) => Array.from({ length }, (_, i) => item(i));
+const push = ({ client }: BrokerProcess, items: object[]) =>
+  client.request('POST', '/api/v1/push', { json: { items } });
+
+const addQueues: Grow = (broker, round) =>
+  push(
+    broker,
+    many(100, (i) => ({ queue: `many.${round}-${i}`, payload: 1 })),
+  );
+const addPartitions: Grow = (broker, round) =>
+  push(
+    broker,
+    many(1000, (i) => ({ queue: 'wide', partition: `${round}-${i}`.padEnd(400, 'x'), payload: 1 })),
+  );
+
+interface Case {
+  readonly settings: BrokerSettings;
+  readonly prepare?: (broker: BrokerProcess) => Promise<unknown>;
+  readonly grow: Grow;
+  /** Rounds that must be accepted. */
+  readonly rounds: number;
+  /** The metric that counts what grows. */
+  readonly metric: string;
+  /** What to delete in order to free memory. */
+  readonly deleted: readonly string[];
+}
+
+const cases: Record<string, Case> = {
+  'queues in a 64 MB heap': { settings: smallHeap, grow: addQueues, rounds: 50, metric: 'queues', deleted: [] },
+  'groups in a 64 MB heap': {
+    settings: smallHeap,
+    prepare: (broker) => addQueues(broker, 0),
+    grow: ({ client }, round) => client.request('GET', `/api/v1/pop?namespace=many&consumerGroup=g${round}`),
+    rounds: 50,
+    metric: 'subscriptions',
+    deleted: many(50, (i) => `consumer-groups/g${i}`),
+  },
+  'keys in a 64 MB heap': {
+    settings: smallHeap,
+    grow: ({ client }, round) =>
+      client.request('PUT', `/api/v1/kv/ns/k${round}`, { json: { value: 'x'.repeat(60_000), forever: true } }),
+    rounds: 150,
+    metric: 'keys',
+    deleted: many(150, (i) => `kv/ns/k${i}`),
+  },
+  'partitions of two shards under a memory limit': {
+    settings: { args: ['--shards', '2', '--memory-limit-bytes', '300MiB'] },
+    prepare: ({ client }) => client.configure('wide', { spread: true }),
+    grow: addPartitions,
+    rounds: 15,
+    metric: 'partitions',
+    deleted: ['resources/queues/wide'],
+  },
+};
+
+async function metricLines({ operator }: BrokerProcess, name: string): Promise<string[]> {
+  const { bytes } = await operator.request('GET', '/metrics/prometheus');
+  const lines = bytes.toString().match(new RegExp(`^lanemq_${name}[ {].*`, 'gm'));
+  assert.ok(lines !== null);
+  return [...lines];
+}
+
+for (const [name, { settings, prepare, grow, rounds, metric, deleted }] of Object.entries(cases)) {
+  it(`refuses too many ${name}, and reopens what it accepted`, { timeout: 600_000 }, async (t) => {
+    const broker = await BrokerProcess.start({
+      ...settings,
+      args: [...(settings.args ?? []), '--snapshot-log-bytes', '4MiB'],
+    });
+    t.after(() => broker.dispose());
+    const { client } = broker;
+    const roundTrip = async () => {
+      await client.pushAll('orders', 'p', [1]);
+      assert.equal((await client.ack(await client.pop('orders')))[0].success, true);
+    };
+    await roundTrip();
+    await prepare?.(broker);
+
+    let round = 0;
+    let response = await grow(broker, round);
+    while (response.status < 300 && round < 2000) response = await grow(broker, ++round);
+    assert.deepEqual([response.status, response.body?.code], [503, 'memory_pressure']);
+    assert.ok(round >= rounds, `refused in round ${round}: ${response.body.error}`);
+    t.diagnostic(`round ${round}: ${response.body.error}`);
+    await roundTrip();
+
+    const accepted = await metricLines(broker, metric);
+    await broker.killAndRestart();
+    assert.deepEqual(await metricLines(broker, metric), accepted);
+    await roundTrip();
+
+    for (const path of deleted) assert.equal((await client.request('DELETE', `/api/v1/${path}`)).status, 200);
+    for (let more = 1; more <= 5 && deleted.length > 0; more++) {
+      while ((await grow(broker, round + more)).status >= 300) await setTimeout(200, null, { signal: t.signal });
+    }
+    assert.doesNotMatch(broker.output, /Z error /);
+  });
+}
+
+it('does not count garbage: keys of twice the heap size come and go without a refusal', async (t) => {
+  const broker = await BrokerProcess.start(smallHeap);
+  t.after(() => broker.dispose());
+  for (let round = 0; round < 140; round++) {
+    const change = round % 2 === 0 ? { op: 'put', value: 'x'.repeat(60_000), forever: true } : { op: 'delete' };
+    const operations = many(32, (i) => ({ ...change, ns: 'ns', key: `k${i}` }));
+    const { status, body } = await broker.client.request('POST', '/api/v1/kv', { json: { operations } });
+    assert.equal(status, 200, body.error);
+  }
+});
