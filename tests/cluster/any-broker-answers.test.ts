@@ -69,7 +69,8 @@ async function figure(client: BrokerClient, named: string): Promise<number> {
   const [name, labels = ''] = named.replace('}', '').split('{');
   const all = [labels, testedShards === 1 ? '' : `shard="${testedShards - 1}"`].filter((label) => label !== '');
   const sample = all.length === 0 ? name : `${name}{${all.join()}}`;
-  const { bytes } = await client.request('GET', '/metrics/prometheus');
+  const { status, bytes } = await client.request('GET', '/metrics/prometheus');
+  assert.equal(status, 200, bytes.toString());
   const line = bytes
     .toString()
     .split('\n')

@@ -64,7 +64,7 @@ async function refuses(expected: RegExp, ...args: string[]): Promise<void> {
 async function withRestored(backup: string, use: (broker: BrokerProcess) => Promise<void>): Promise<void> {
   const dataFolder = `${backup}-restored`;
   await succeeds('restore', '--from', backup, '--data', dataFolder);
-  await serving({ dataFolder, args: smallSegments }, use);
+  await serving({ isPooled: true, dataFolder, args: smallSegments }, use);
   await rm(dataFolder, { recursive: true });
 }
 
@@ -82,7 +82,7 @@ interface Taken {
 
 describe('backups of a broker under load', () => {
   it('each holds one moment with all that was answered before, while segments are reclaimed and the broker is killed', async (context) => {
-    await serving({ args: smallSegments }, async (broker) => {
+    await serving({ isPooled: true, args: smallSegments }, async (broker) => {
       const load = new NumberedLoad(broker);
       await load.setUp();
       const stop = new AbortController();
@@ -274,7 +274,7 @@ describe('a backup since an earlier one', () => {
       for (const each of payloads) await broker.client.pushAll('q', 'p', [each]);
       return payloads;
     };
-    await serving({ args: smallSegments }, async (broker) => {
+    await serving({ isPooled: true, args: smallSegments }, async (broker) => {
       const [first, second, third] = ['first', 'second', 'third'].map((name) => join(root, name));
       const common = await pushMany(broker, 'both');
       await succeeds('backup', '--data', broker.dataFolder, '--to', first);

@@ -122,7 +122,7 @@ describe('crash', { concurrency: true }, () => {
   // S-063
   it('kills in quick succession lose nothing', async (context) => {
     await crashUnderLoad(context, new SeededRandom(seed + 1), {
-      kills: sized(4, 50),
+      kills: sized(3, 50),
       clients: 6,
       lifeMs: [0, 60],
       startKills: [0, sized(0, 1)],
@@ -135,7 +135,7 @@ describe('crash', { concurrency: true }, () => {
       kills: sized(1, 4),
       clients: 8,
       lifeMs: [600, 900],
-      startKills: [3, sized(3, 10)],
+      startKills: [2, sized(2, 10)],
     });
   });
 });

@@ -132,7 +132,7 @@ describe('one ack for many partitions', () => {
       const partitions = Array.from({ length: sized(12, 60) }, (_, n) => `p${n}`);
       const large = 'x'.repeat(miB);
       let partitionIds: string[] = [];
-      const before = await BrokerProcess.start(settings);
+      const before = await BrokerProcess.pooled(settings);
       await before.client.push(
         partitions.map((partition) => ({ queue, partition, transactionId: 'first', payload: 1 })),
       );

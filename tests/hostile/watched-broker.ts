@@ -55,7 +55,7 @@ export async function underWatch(
   limits: WatchLimits,
   attack: (broker: BrokerProcess) => Promise<void>,
 ): Promise<void> {
-  await serving(settings, async (broker) => {
+  await serving({ ...settings, isPooled: !slow }, async (broker) => {
     const good = new GoodClient(broker);
     for (let i = 0; i < warmUpRounds; i++) await good.round();
     const beforeBytes = await broker.residentBytes();
