@@ -361,8 +361,7 @@ export class Follower {
   async #look(): Promise<void> {
     const { host } = this.#parts;
     const silentMs = (host.clock.elapsedUs() - this.#heardUs) / 1000;
-    const waitMs = this.#claimAfterMs();
-    if (silentMs < Math.min(waitMs, followerLimits.silentMs)) return;
+    if (silentMs < Math.min(this.#claimAfterMs(), followerLimits.silentMs)) return;
     try {
       const { last } = await host.shared.ends();
       if (this.#loss.isLost(last, this.#rule.place)) {
@@ -371,7 +370,8 @@ export class Follower {
       }
       // What is there and was not received yet is a sign of life.
       if (this.#hasEnded || last !== this.#rule.place) return;
-      const isOver = (host.clock.elapsedUs() - this.#heardUs) / 1000 >= waitMs;
+      // Another broker's claim may have arrived meanwhile, and with it a new lease.
+      const isOver = (host.clock.elapsedUs() - this.#heardUs) / 1000 >= this.#claimAfterMs();
       if (isOver && this.#mayClaim) await this.#claim(last);
     } catch {
       this.#heardUs = host.clock.elapsedUs();

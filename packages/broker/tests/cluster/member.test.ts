@@ -130,6 +130,29 @@ describe('members of a cluster', () => {
     assert.equal(ownership?.owner?.node, owner.member?.ownership.owner?.node);
   });
 
+  it('a restarted leader does not depose its successor when it catches up while it asks for the end of the log', async () => {
+    const cluster = new Cluster(2);
+    const { scheduler } = cluster;
+    const former = await cluster.ownerWithin(2000);
+    await scheduler.advance(12_000);
+    former.die();
+    const successor = await cluster.ownerWithin(5000);
+    const at = cluster.processes.indexOf(former);
+    cluster.start(at);
+    const { connection } = cluster.processes[at];
+    assert.ok(connection);
+    const [read, ends] = [connection.read.bind(connection), connection.ends.bind(connection)];
+    // The follower asks after 250 ms, gets its frames after 300 ms, and the response after 350 ms.
+    connection.read = (...args) => scheduler.after(300, () => void read(...args));
+    connection.ends = () => new Promise((resolve) => scheduler.after(100, () => resolve(ends())));
+    await scheduler.advance(5000);
+    assert.deepEqual(
+      cluster.owners.map((owner) => owner === successor),
+      [true],
+      cluster.lines.join('\n'),
+    );
+  });
+
   it('one that has just started goes on with the time of the owner, not with that of its own machine', async () => {
     const cluster = new Cluster(2);
     cluster.processes[1]?.die();
