@@ -7,6 +7,7 @@ import { edgeQueue } from './cases/edge-queue.ts';
 import { embeddedStart } from './cases/embedded-start.ts';
 import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
 import { expiringBacklog } from './cases/expiring-backlog.ts';
+import { failover } from './cases/failover.ts';
 import { longOperations } from './cases/long-operations.ts';
 import { longPartition } from './cases/long-partition.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
@@ -56,6 +57,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...openDashboard, name: 'dashboard', summary: 'dashboard views with 1,000,000 partitions' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },
+  { ...failover, name: 'failover', summary: 'how long writes stop when a broker or NATS server of a cluster fails' },
   { ...streams, name: 'streams', summary: 'a windowed count; 1,000,000 keys with an open window' },
   { ...syncedBatches, name: 'batched-vs-redis', summary: 'server CPU for batches, beside Redis Streams and Kafka' },
   { ...syncedScatter, name: 'scattered-vs-redis', summary: 'server CPU for scattered batches, beside Redis Streams' },

@@ -11,11 +11,15 @@ import { NatsServers } from './nats-servers.ts';
 const brokerCount = 3;
 const ownerMs = 30_000;
 
+type Relaunch = (broker: BrokerChild) => Promise<BrokerChild>;
+
 export class BenchCluster {
   readonly nats: NatsServers;
   /** The broker that decides, and those that follow it. */
   readonly owner: BrokerChild;
   readonly followers: readonly BrokerChild[];
+  /** Starts a broker that has ended again, on its data directory and port. The caller must end the new process. */
+  readonly relaunch: Relaunch;
 
   /** @param folder an empty folder for the data of all */
   static async start(options: BenchOptions, folder: string): Promise<BenchCluster> {
@@ -25,17 +29,21 @@ export class BenchCluster {
     const tokenFile = join(folder, 'token');
     writeFileSync(tokenFile, '5'.repeat(32));
     const brokers: BrokerChild[] = [];
+    const launches: (() => Promise<BrokerChild>)[] = [];
     for (const port of await freePorts(brokerCount)) {
       const dataFolder = join(folder, `b${brokers.length + 1}`);
       mkdirSync(dataFolder);
       const node = ['--node', `b${brokers.length + 1}`, '--advertise', `http://127.0.0.1:${port}`];
       const args = ['--cluster', cluster, '--cluster-token-file', tokenFile, ...node, ...options.brokerArgs];
-      brokers.push(await startBrokerChild({ dataFolder, port, args, nodeArgs: options.nodeArgs }));
+      const launch = () => startBrokerChild({ dataFolder, port, args, nodeArgs: options.nodeArgs });
+      launches.push(launch);
+      brokers.push(await launch());
     }
-    return new BenchCluster(nats, brokers, await ownerAmong(brokers));
+    return new BenchCluster(nats, brokers, await ownerAmong(brokers), (broker) => launches[brokers.indexOf(broker)]());
   }
 
-  private constructor(nats: NatsServers, brokers: readonly BrokerChild[], owner: BrokerChild) {
+  private constructor(nats: NatsServers, brokers: readonly BrokerChild[], owner: BrokerChild, relaunch: Relaunch) {
+    this.relaunch = relaunch;
     this.nats = nats;
     this.owner = owner;
     this.followers = brokers.filter((broker) => broker !== owner);

@@ -4,6 +4,8 @@ import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { jetstreamManager } from '@nats-io/jetstream';
+import { connect } from '@nats-io/transport-node';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 
 const program = process.env['NATS_SERVER'] ?? 'nats-server';
@@ -34,7 +36,9 @@ export class NatsServers {
       mkdirSync(join(folder, name));
       writeFileSync(file, lines.join('\n'));
       const child = spawn(program, ['-c', file], { stdio: 'ignore' });
-      process.on('exit', () => child.kill('SIGKILL'));
+      const kill = (): boolean => child.kill('SIGKILL');
+      process.on('exit', kill);
+      child.once('exit', () => process.off('exit', kill));
       return child;
     });
     // A server that has not begun with JetStream yet calls itself healthy.
@@ -55,8 +59,17 @@ export class NatsServers {
     return this.#children.map(({ pid }) => pid as number);
   }
 
+  /** Kills the server that leads a stream. */
+  async killLeaderOf(stream: string): Promise<void> {
+    const connection = await connect({ servers: [...this.addresses] });
+    const { cluster } = await (await jetstreamManager(connection)).streams.info(stream);
+    await connection.close();
+    this.#children[names.indexOf(cluster?.leader as (typeof names)[number])].kill('SIGKILL');
+  }
+
   async end(): Promise<void> {
     for (const child of this.#children) {
+      if (child.killed) continue;
       const exit = once(child, 'exit');
       child.kill('SIGKILL');
       await exit;
@@ -64,7 +77,7 @@ export class NatsServers {
   }
 }
 
-async function healthy(url: string): Promise<void> {
+export async function healthy(url: string): Promise<void> {
   for (const endMs = performance.now() + startMs; performance.now() < endMs; await delay(100)) {
     const answer = await fetch(url).catch(() => null);
     await answer?.body?.cancel();

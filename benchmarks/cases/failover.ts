@@ -1,0 +1,107 @@
+/** How long writes stop when part of a cluster fails. Each fault hits a new cluster with default settings, while one producer per broker pushes. */
+import { randomUUID } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { BrokerChild } from '../../scripts/lib/broker-child.ts';
+import type { BenchOptions } from '../options.ts';
+import { BenchCluster } from '../support/bench-cluster.ts';
+import { healthy } from '../support/nats-servers.ts';
+import type { BenchCase } from './case.ts';
+
+const stream = 'lanemq-0';
+const pushPauseMs = 5;
+/** Writes that must succeed before and after a fault. */
+const writesAround = 300;
+const giveUpMs = 120_000;
+
+interface Fault {
+  readonly name: string;
+  /** Longest pause that the design aims at. */
+  readonly targetMs: number;
+  /** Adds the processes that it starts to `brokers`. */
+  inject(cluster: BenchCluster, brokers: BrokerChild[]): unknown;
+}
+
+const faults: readonly Fault[] = [
+  {
+    name: 'hand-over',
+    targetMs: 1000,
+    async inject({ owner }) {
+      const response = await fetch(`${owner.url}/api/v1/raft/hand-over`, { method: 'POST' });
+      if (!response.ok) throw new Error(`hand-over failed: ${await response.text()}`);
+    },
+  },
+  {
+    name: 'rolling restart',
+    targetMs: 1000,
+    async inject({ owner, followers, relaunch }, brokers) {
+      for (const broker of [owner, ...followers]) {
+        await broker.stop();
+        brokers.push(await relaunch(broker));
+        await healthy(`${broker.url}/health`);
+      }
+      // Within ten seconds the new leader moves the leader of the stream to its own NATS server.
+      await delay(11_000);
+    },
+  },
+  { name: 'leader killed', targetMs: 5000, inject: ({ owner }) => owner.kill() },
+  { name: 'leader frozen', targetMs: 5000, inject: ({ owner }) => process.kill(owner.pid, 'SIGSTOP') },
+  { name: 'NATS stream leader killed', targetMs: 10_000, inject: ({ nats }) => nats.killLeaderOf(stream) },
+  {
+    name: 'both leaders killed',
+    targetMs: 10_000,
+    inject: ({ nats, owner }) => nats.killLeaderOf(stream).then(() => owner.kill()),
+  },
+];
+
+export const failover: BenchCase = {
+  id: 'failover',
+  async run(options) {
+    const table: Record<string, string | number>[] = [];
+    for (const fault of faults) {
+      if (options.only.length > 0 && !options.only.some((word) => fault.name.includes(word))) continue;
+      const pauseMs = Math.round(await longestPauseMs(options, fault));
+      const { name, targetMs } = fault;
+      table.push({ fault: name, 'pause ms': pauseMs, 'target ms': targetMs, 'pause / target': pauseMs / targetMs });
+    }
+    const question = 'longest time without an acknowledged write';
+    return { name: 'failover', question, shape: { brokers: 3, 'NATS servers': 3 }, phases: [], facts: {}, table };
+  },
+};
+
+async function push(url: string): Promise<boolean> {
+  const body = JSON.stringify({ items: [{ queue: 'q', partition: url, transactionId: randomUUID(), payload: 1 }] });
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${url}/api/v1/push`, { method: 'POST', headers, body });
+  await response.arrayBuffer();
+  return response.status === 201;
+}
+
+async function longestPauseMs(options: BenchOptions, fault: Fault): Promise<number> {
+  const folder = mkdtempSync(join(options.folder, 'failover-'));
+  const cluster = await BenchCluster.start(options, folder);
+  const brokers = [cluster.owner, ...cluster.followers];
+  const writtenAt: number[] = [];
+  let isOver = false;
+  const producers = brokers.map(async ({ url }) => {
+    for (; !isOver; await delay(pushPauseMs)) if (await push(url).catch(() => false)) writtenAt.push(performance.now());
+  });
+  const writesGoOn = async (): Promise<void> => {
+    const endMs = performance.now() + giveUpMs;
+    for (const target = writtenAt.length + writesAround; writtenAt.length < target; await delay(50))
+      if (performance.now() > endMs) throw new Error(`${fault.name}: writes did not resume`);
+  };
+  try {
+    await writesGoOn();
+    writtenAt.splice(0, writtenAt.length - 1);
+    await fault.inject(cluster, brokers);
+    await writesGoOn();
+    return writtenAt.slice(1).reduce((longest, atMs, i) => Math.max(longest, atMs - writtenAt[i]), 0);
+  } finally {
+    isOver = true;
+    await Promise.all([...brokers.map((broker) => broker.kill()), ...producers]);
+    await cluster.nats.end();
+    rmSync(folder, { recursive: true });
+  }
+}
