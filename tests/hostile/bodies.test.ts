@@ -172,7 +172,7 @@ describe('bodies with very many items', () => {
   });
 
   it('too many for one partition, and too many acks, are refused whole', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('one');
       const item = `{"queue":"${queue}","payload":1}`;
       const push = await broker.client.request<ErrorBody>('POST', '/api/v1/push', {
@@ -227,7 +227,7 @@ describe('bodies that are not what they say', () => {
 
   // S-075
   it('two framings, or a framing that cannot be read, are refused', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('smuggled');
       const body = pushBody(queue);
       const chunked = `${body.length.toString(16)}\r\n${body}\r\n0\r\n\r\n`;
@@ -261,7 +261,7 @@ describe('bodies that are not what they say', () => {
 
   // Contract 17.3
   it('packed bodies that are cut, wrong or of an unknown coding are refused, good ones are read', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('packed');
       const whole = gzipSync(pushBody(queue));
       const send = async (bytes: Uint8Array, coding: string): Promise<number> => {
@@ -322,7 +322,7 @@ describe('bodies that are hard to read', () => {
 
   // S-071
   it('bytes that are not UTF-8 are refused, stored nowhere, and never replaced', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('bytes');
       const wrong = {
         'FF FE': [0xff, 0xfe],
@@ -356,7 +356,7 @@ describe('bodies that are hard to read', () => {
   });
 
   it('what is not JSON is refused with bad_body, and stores nothing', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('text');
       const texts = [
         '',
@@ -415,7 +415,7 @@ describe('bodies that are hard to read', () => {
 describe('payloads that must not change', () => {
   // S-070
   it('numbers, duplicate keys, escapes and spacing come back byte for byte, in pops, dead letters and after a restart', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('exact');
       const payloads = [
         '{"a":9007199254740993,"b":1724442618569203714,"c":1e400,"d":-0,"e":1.0,"f":1E5,"g":0.1000000000000000055}',

@@ -63,7 +63,7 @@ describe('connections that send no HTTP', () => {
   });
 
   it('requests pipelined before garbage are answered in order or not at all, and the garbage ends the connection', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('pipelined');
       const push = (n: number): string => postText('/api/v1/push', `{"items":[{"queue":"${queue}","payload":${n}}]}`);
       const garbage = '\x01\x02garbage\r\n\r\n';
@@ -85,7 +85,7 @@ describe('connections that send no HTTP', () => {
   });
 
   it('a thousand requests pipelined on one connection are all answered, in order', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('pipe');
       const connection = await RawConnection.open(broker.client.port);
       const requests = Array.from({ length: 1000 }, (_, n) =>
@@ -127,7 +127,7 @@ describe('headers and paths that are too much', () => {
   });
 
   it('odd but legal requests are answered', async () => {
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const { port } = broker.client;
       const statusOf = async (text: string): Promise<number | undefined> => {
         const connection = await RawConnection.open(port);
@@ -260,7 +260,7 @@ describe('clients that send ahead', () => {
     const seed = chooseSeed('LANEMQ_HOSTILE_SEED');
     context.diagnostic(`repeat with: LANEMQ_HOSTILE_SEED=${seed} node --test dist/tests/hostile/connections.test.js`);
     const random = new SeededRandom(seed);
-    await serving({ isPooled: true,}, async (broker) => {
+    await serving({ isPooled: true }, async (broker) => {
       const queue = freshName('sizes');
       const connection = await RawConnection.open(broker.client.port);
       const requests: string[] = [];
