@@ -14,7 +14,13 @@ import { DraftJournal } from '../runtime/mod.ts';
 import { replaceFile } from '../storage/replace-file.ts';
 import { emptyEntryFacts } from '../storage/segments/log-entry.ts';
 import { PackWriter } from '../storage/segments/pack-format.ts';
-import { newSegmentHeader, segmentFolder, segmentPath } from '../storage/segments/segment-format.ts';
+import {
+  downgradeGuardBase,
+  newSegmentHeader,
+  segmentFolder,
+  segmentHeader,
+  segmentPath,
+} from '../storage/segments/segment-format.ts';
 import { writeSidecar } from '../storage/sidecars/sidecar-build.ts';
 import { SegmentColumns } from '../storage/sidecars/sidecar-columns.ts';
 import { copySidecar } from '../storage/sidecars/sidecar-copy.ts';
@@ -73,6 +79,9 @@ async function beginLog(
   await saveSnapshot(disk, checksum, { state, sequence, address: base }, sequence);
   const header = newSegmentHeader({ base, firstSequence: sequence + 1, epoch }, checksum);
   await replaceFile(disk, '', segmentPath(base), header);
+  viewOf(header).setUint32(segmentHeader.versionAt, 2, true);
+  await replaceFile(disk, '', segmentPath(downgradeGuardBase), header);
+  // Opening syncs the names of both files.
   const log = await SoloLog.open({ disk, checksum, scheduler: new SystemScheduler() });
   const journal = new DraftJournal(log.draft, state, checksum);
   // There are no keys: the record only moves the last stamp past those of legacy ids.

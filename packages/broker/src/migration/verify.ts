@@ -1,7 +1,8 @@
 /** Reads a converted data directory with the broker's own readers, and checks that it holds all that its state refers to. */
 import { type Hasher, isWholeBlock, readRecords } from '../codec/mod.ts';
 import type { BrokerState, RecordHandlers } from '../core/mod.ts';
-import { hashState, newestState, roomForRows } from '../folder/snapshots.ts';
+import { rowsAtFirst } from '../core/state/columns.ts';
+import { hashState, newestState } from '../folder/snapshots.ts';
 import { SoloLog } from '../log/solo-log.ts';
 import type { Disk } from '../ports/mod.ts';
 import { readSegment } from '../storage/segments/log-reader.ts';
@@ -17,7 +18,7 @@ export async function verifyConverted(disk: Disk, hasher: Hasher, stateHash: str
   const refuse = (_level: string, text: string): never => {
     throw new Error(text);
   };
-  const { state } = await newestState(disk, hasher, refuse, roomForRows);
+  const { state } = await newestState(disk, hasher, refuse, rowsAtFirst);
   if ((await hashState(state)) !== stateHash) throw new Error('the new snapshot differs from the recovered state');
   await verifyMessages(disk, hasher, state);
   const log = await SoloLog.open({ disk, checksum: hasher, scheduler: new SystemScheduler() });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -9,6 +9,7 @@ import { NodeDisk } from '../../src/system/node-disk.ts';
 import { SystemClock } from '../../src/system/system-clock.ts';
 import { SystemRandom } from '../../src/system/system-random.ts';
 import { SystemScheduler } from '../../src/system/system-scheduler.ts';
+import { append, openLog } from '../storage/log/log-driver.ts';
 
 const third = { shard: 3, saltHigh: 0xabc, saltLow: 0x9876_5432, seedHigh: 1, seedLow: 2 };
 
@@ -50,6 +51,21 @@ describe('a data folder', () => {
     assert.deepEqual(await identityOf('first'), first);
     assert.deepEqual(await identityOf('second', { ...first, shard: 1 }), { ...first, shard: 1 });
     assert.notDeepEqual(await identityOf('other'), first);
+  });
+
+  it('whose log cannot be replayed is refused before its torn end is cut', async () => {
+    await identityOf('foreign');
+    const log = await openLog(new NodeDisk(join(root, 'foreign')));
+    append(log, 10);
+    await log.close();
+    const segments = join(root, 'foreign/segments');
+    const name = '0000000000000000.seg';
+    await rm(join(segments, 'manifest'));
+    const torn = (await readFile(join(segments, name))).fill(7, 64 + log.tail, 80 + log.tail);
+    await writeFile(join(segments, name), torn);
+    await assert.rejects(identityOf('foreign'), /entry 2 was written by a state/);
+    assert.deepEqual(await readdir(segments), [name]);
+    assert.deepEqual(await readFile(join(segments, name)), torn);
   });
 
   it('of another shard or broker is refused', async () => {

@@ -76,13 +76,13 @@ export async function refuseLegacyLayout(disk: ReadableDisk, checksum: Checksum)
   if (await needsMigration(disk, checksum)) throw new MigrationNeeded(disk.location);
 }
 
-class MigrationNeeded extends Error {
+export class MigrationNeeded extends Error {
   readonly code = 'EMIGRATIONNEEDED';
   override readonly name = 'MigrationNeeded';
 
-  constructor(location: string) {
+  constructor(location = 'DIR') {
     super(
-      `${location} has the log layout of an earlier release and was left unchanged: ` +
+      `the data directory has the log layout of an earlier release and was left unchanged: ` +
         `run \`lanemq migrate --data ${location}\``,
     );
   }

@@ -4,6 +4,7 @@
  */
 import type { DiskFile, LogAddress, ReadableFile } from '../../ports/mod.ts';
 import { EntryScanner, type ScannedFile } from './entry-scanner.ts';
+import { isLegacyEntry, MigrationNeeded } from './legacy-layout.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { type LogOptions, logOptionTable } from './log-options.ts';
@@ -61,6 +62,7 @@ export async function copySegment(
   const range = { base, path, from: base, end: addressInSegment(base, source.bytes), throughSequence: Infinity };
   const { address, reason } = await scanner.scan(copying, range, () => undefined);
   if (reason !== null) {
+    if (address === base && (await isLegacyEntry(file, base, header.length, checksum))) throw new MigrationNeeded();
     const isEnd = !source.isContinued && (await isUnfinished(source, address, scanner, checksum));
     if (!isEnd) throw new LogDamage(path, address, reason);
   }

@@ -52,11 +52,17 @@ export function segmentPath(base: LogAddress): string {
   return `${segmentFolder}/${base.toString(16).padStart(nameDigits, '0')}.seg`;
 }
 
+/**
+ * No segment can have this base. A migrated directory has a file of that name, whose header makes the legacy broker refuse
+ * to start: it would take current entries for a torn write, and erase them.
+ */
+export const downgradeGuardBase = 1;
+
 /** The base in a file's name; undefined when the file is no segment. */
 export function segmentBaseOf(name: string): LogAddress | undefined {
   if (!namePattern.test(name)) return undefined;
   const base = Number.parseInt(name.slice(0, nameDigits), 16);
-  return Number.isSafeInteger(base) ? base : undefined;
+  return Number.isSafeInteger(base) && base !== downgradeGuardBase ? base : undefined;
 }
 
 /** Position of an address in the file of its segment. */
