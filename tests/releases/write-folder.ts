@@ -1,6 +1,6 @@
 /**
  * Writes the data folder that later releases must open, with the answers that they must give. Run for each release, after a build. The
- * files are committed; once the release has its tag they are never written again:
+ * files are committed and never written again:
  *
  *   node dist/tests/releases/write-folder.js
  */

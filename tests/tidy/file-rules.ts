@@ -17,6 +17,7 @@ const entryPoints: readonly string[] = [
   'tests/browser/foreign-page.ts',
   'tests/browser/page.ts',
   'tests/prerequisites.ts',
+  'tests/releases/write-fixture.ts',
   'tests/releases/write-folder.ts',
 ];
 

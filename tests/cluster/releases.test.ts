@@ -1,0 +1,30 @@
+/** A data directory of an earlier release starts a cluster, and a new member copies all of it. */
+import { execFileSync } from 'node:child_process';
+import { test } from 'node:test';
+import { brokerEntry } from '../../scripts/lib/broker-child.ts';
+import { assertResponses, keyEnvironment, openFixture } from '../releases/fixture.ts';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+
+for (const name of ['942754bc-compacted', '63253c20-member']) {
+  test(`a new member serves the data of ${name} after a failover`, { skip: withoutNats }, async (t) => {
+    const { folder, nodeArgs, reads, writes } = await openFixture(t, name);
+    const env = { ...keyEnvironment, NODE_OPTIONS: nodeArgs.join(' ') };
+    // `lanemq cluster create` inherits these.
+    Object.assign(process.env, env);
+    execFileSync(process.execPath, [brokerEntry, 'migrate', '--data', folder]);
+    const cluster = await BrokerCluster.start({ brokers: 2, shards: 1, dataFolder: folder, env });
+    try {
+      const [first, second] = cluster.brokers;
+      await first.kill();
+      await cluster.owner([second]);
+      // A cluster does not count a short outage toward leases and delays, so their deadlines move.
+      const recorded = JSON.stringify([...reads, ...writes], (field, value) =>
+        ['leaseExpiresAt', 'dueAt', 'deliverAt'].includes(field) ? undefined : value,
+      );
+      await assertResponses(second.url, JSON.parse(recorded));
+    } finally {
+      await cluster.dispose();
+    }
+  });
+}

@@ -1,0 +1,173 @@
+/** Stores some of everything in a broker, and notes the requests that show whether it is still there. */
+import { setTimeout } from 'node:timers/promises';
+import { type Probe, send } from './fixture.ts';
+
+const api = '/api/v1';
+const dayMs = 86_400_000;
+
+export class Workload {
+  readonly reads: Probe[] = [];
+  readonly writes: Probe[] = [];
+  readonly #url: string;
+
+  constructor(url: string) {
+    this.#url = url;
+  }
+
+  /** What every release has. `tag` makes the names unique. */
+  async basics(tag: string, options: object = {}): Promise<void> {
+    await this.#orders(`orders-${tag}`, options);
+    await this.#delayed(`delayed-${tag}`);
+    await this.#configure(`secret-${tag}`, { encryptionEnabled: true, ttl: 86_400, retryDelay: 5 });
+    await this.#push([{ queue: `secret-${tag}`, partition: 'p', payload: { card: 4111 } }]);
+    this.#probeQueue(`secret-${tag}`, ['p']);
+    await this.#push([{ queue: `deleted-${tag}`, payload: 1 }]);
+    await this.#send(`DELETE ${api}/resources/queues/deleted-${tag}`);
+    await this.#send('/graph/v3/databases', { database: tag });
+    await this.#queueV1(tag);
+    await this.#edges(tag);
+  }
+
+  async keysAndTimers(tag: string): Promise<void> {
+    await this.#send(`PUT ${api}/kv/shop/${tag}`, { value: { tag }, forever: true });
+    const timer = { op: 'schedule', queue: tag, timerKey: 'renewal', txn: 'renewal', delayMs: dayMs, payload: 'MQ==' };
+    await this.#send(`${api}/timers`, { operations: [timer] });
+    this.reads.push([`${api}/kv/shop/${tag}`], [`${api}/timers/${tag}`]);
+  }
+
+  /**
+   * Fills segments of 64 KiB with messages that retention removes. Their dedup ids and a dead letter stay. So does a
+   * partition that runs through all segments, of which one in the middle is too full to be compacted.
+   */
+  async garbage(): Promise<void> {
+    const queue = 'expiring';
+    await this.#configure(queue, {});
+    const items = Array.from({ length: 24 }, (_, i) => ({ queue, partition: 'p', transactionId: `e${i}`, payload: 0 }));
+    for (const [i, item] of items.entries()) {
+      await this.#push([{ ...item, payload: 'x'.repeat(i === 0 ? 10 : 16_000) }]);
+      await this.#push([{ queue: 'kept', partition: 'p', payload: i === 12 ? 'y'.repeat(70_000) : i }]);
+    }
+    await this.#send(...ack((await this.#send(pop(queue, 'p', 1))).messages[0], 'dlq'));
+    await setTimeout(1000);
+    await this.#configure(queue, { retentionEnabled: true, retentionSeconds: 1 });
+    this.#probeQueue(queue, ['p']);
+    this.#probeQueue('kept', ['p']);
+    this.writes.push([`${api}/push`, { items }]);
+  }
+
+  async #orders(queue: string, options: object): Promise<void> {
+    const partitions = ['acked', 'leased', 'failed', 'dead', 'paused', 'zürich'];
+    await this.#configure(queue, { retryLimit: 2, leaseTime: 3000, ...options });
+    await this.#send(`${api}/pop/queue/${queue}?consumerGroup=billing&subscriptionMode=all`);
+    const items = partitions.flatMap((partition) =>
+      [0, 1].map((n) => ({ queue, partition, transactionId: `t${n}`, payload: { n }, headers: { source: 'shop' } })),
+    );
+    await this.#push(items);
+    await this.#push(partitions.flatMap((partition) => [2, 3].map((payload) => ({ queue, partition, payload }))));
+    const take = async (partition: string, batch: number) => (await this.#send(pop(queue, partition, batch))).messages;
+    for (const message of await take('acked', 3)) await this.#send(...ack(message, 'completed'));
+    await this.#send(...ack((await take('failed', 1))[0], 'failed'));
+    for (let i = 0; i < 3; i++) await this.#send(...ack((await take('dead', 1))[0], 'dlq'));
+    const [{ partitionId: deadPartition }] = (await this.#send(`${api}/dlq?queue=${queue}`)).messages;
+    await this.#send(`DELETE ${api}/messages/${deadPartition}/t1`);
+    await this.#send(`${api}/resources/queues/${queue}/partitions/paused/pause`, {});
+    for (const group of ['late', 'deleted']) await this.#send(`${api}/pop/queue/${queue}?consumerGroup=${group}`);
+    await this.#send(`DELETE ${api}/consumer-groups/deleted/queues/${queue}`);
+    await this.#push([{ queue, partition: 'acked', payload: 4 }]);
+    const leased = await take('leased', 3);
+    const { partitionId, transactionId } = leased[2];
+    await this.#send(`${api}/traces`, { partitionId, transactionId, data: { step: 'charged' } });
+    this.#probeQueue(queue, partitions);
+    this.reads.push(
+      [`${api}/traces/${partitionId}/${transactionId}`],
+      [`${api}/messages/${partitionId}/${transactionId}`],
+    );
+    this.writes.push(
+      [`${api}/push`, { items }],
+      [pop(queue, 'leased', 9)],
+      ...leased.map((message: Delivered) => ack(message, 'completed')),
+      ...partitions.map((partition): Probe => [pop(queue, partition, 9)]),
+      [`${api}/pop/queue/${queue}/partition/acked?consumerGroup=late&batch=9`],
+    );
+  }
+
+  async #delayed(queue: string): Promise<void> {
+    const ids = ['waiting', 'moved', 'cancelled'];
+    await this.#push(
+      ids.map((transactionId) => ({ queue, partition: 'p', transactionId, payload: 1, delayMs: dayMs })),
+    );
+    const due = `${api}/due/queues/${queue}/partitions/p`;
+    await this.#send(`${due}/moved`, { delayMs: 2 * dayMs });
+    await this.#send(`DELETE ${due}/cancelled`);
+    const [{ id }] = (await this.#send(`${api}/due?queue=${queue}`)).messages;
+    this.#probeQueue(queue, ['p']);
+    this.reads.push([`${api}/due?queue=${queue}`]);
+    this.writes.push([pop(queue, 'p', 9)], [`DELETE ${api}/due/${id}`]);
+  }
+
+  async #queueV1(namespace: string): Promise<void> {
+    const queues = `/queue/v1/namespaces/${namespace}/queues`;
+    await this.#send(queues, { queue: 'jobs', storage: 'datastore://a/jobs', partitions: 1, dedupWindowMs: dayMs });
+    const messages = [1, 2, 2, 3].map((seq, n) => ({ key: 'k', seq, value: { n }, dedupId: `d${n}` }));
+    await this.#send(`${queues}/jobs/messages`, { messages });
+    await this.#send(`DELETE ${queues}/jobs/partitions/0/messages?offset=1`);
+    this.reads.push([`${queues}/jobs`], [`${queues}/jobs/partitions/0/poll`]);
+    this.writes.push([`${queues}/jobs/messages`, { messages }]);
+  }
+
+  async #edges(database: string): Promise<void> {
+    const tables = `/graph/v3/databases/${database}/tables`;
+    const schema = {
+      type: 'IMMUTABLE_EDGE',
+      source: { type: 'LONG' },
+      target: { type: 'STRING' },
+      properties: [{ name: 'seq', type: 'LONG', nullable: false }],
+      direction: 'OUT',
+      indexes: [{ index: 'by_seq', fields: [{ field: 'seq', order: 'ASC' }] }],
+    };
+    for (const table of ['log', 'deleted']) await this.#send(tables, { table, storage: 'datastore://a/log', schema });
+    await this.#send('/graph/v3/databases', { database: 'deleted' });
+    for (const path of [`${tables}/deleted`, '/graph/v3/databases/deleted']) {
+      await this.#send(`PUT ${path}`, { active: false });
+      await this.#send(`DELETE ${path}`);
+    }
+    const edges = [1, 2, 3].map((seq) => ({ version: 1, source: 1, target: `m${seq}`, properties: { seq } }));
+    await this.#send(`${tables}/log/edges`, { mutations: edges.map((edge) => ({ type: 'INSERT', edge })) });
+    const scan = `${tables}/log/edges/scan/by_seq?start=1&direction=OUT`;
+    await this.#send(`DELETE ${scan}&limit=1`);
+    this.reads.push(['/graph/v3/databases'], [tables], [scan]);
+  }
+
+  #probeQueue(queue: string, partitions: readonly string[]): void {
+    this.reads.push(
+      [`${api}/resources/queues/${queue}`],
+      [`${api}/fetch`, { entries: partitions.map((partition) => ({ queue, partition })) }],
+      [`${api}/messages?queue=${queue}`],
+      [`${api}/dlq?queue=${queue}`],
+    );
+    this.writes.push([`${api}/configure`, { queue, options: {} }]);
+  }
+
+  #configure(queue: string, options: object) {
+    return this.#send(`${api}/configure`, { queue, options });
+  }
+
+  #push(items: readonly object[]) {
+    return this.#send(`${api}/push`, { items });
+  }
+
+  #send(...probe: Probe) {
+    return send(this.#url, ...probe);
+  }
+}
+
+type Delivered = Record<'transactionId' | 'partitionId' | 'leaseId', string>;
+
+function pop(queue: string, partition: string, batch: number): string {
+  return `${api}/pop/queue/${queue}/partition/${partition}?consumerGroup=billing&subscriptionMode=all&batch=${batch}`;
+}
+
+function ack({ transactionId, partitionId, leaseId }: Delivered, status: string): Probe {
+  const error = status === 'completed' ? {} : { error: 'card declined' };
+  return [`${api}/ack`, { transactionId, partitionId, leaseId, consumerGroup: 'billing', status, ...error }];
+}
