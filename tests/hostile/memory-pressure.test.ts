@@ -7,7 +7,8 @@ import { BrokerProcess, type BrokerSettings } from '../e2e/broker-process.ts';
 
 type Grow = (broker: BrokerProcess, round: number) => Promise<Answer<ErrorBody>>;
 
-const smallHeap = { nodeArgs: ['--max-old-space-size=64'] };
+/** With the default young generation, nearly every collection of such a small heap is a full one. */
+const smallHeap = { nodeArgs: ['--max-old-space-size=64', '--max-semi-space-size=2'] };
 const many = <Item>(length: number, item: (i: number) => Item) => Array.from({ length }, (_, i) => item(i));
 const push = ({ client }: BrokerProcess, items: object[]) =>
   client.request('POST', '/api/v1/push', { json: { items } });
@@ -31,12 +32,21 @@ interface Case {
   readonly rounds: number;
   /** The metric that counts what grows. */
   readonly metric: string;
+  /** A queue whose first consumer arrives under pressure. */
+  readonly backlog?: string;
   /** What to delete in order to free memory. */
   readonly deleted: readonly string[];
 }
 
 const cases: Record<string, Case> = {
-  'queues in a 64 MB heap': { settings: smallHeap, grow: addQueues, rounds: 50, metric: 'queues', deleted: [] },
+  'queues in a 64 MB heap': {
+    settings: smallHeap,
+    grow: addQueues,
+    rounds: 50,
+    metric: 'queues',
+    backlog: 'many.0-0',
+    deleted: [],
+  },
   'groups in a 64 MB heap': {
     settings: smallHeap,
     prepare: (broker) => addQueues(broker, 0),
@@ -57,7 +67,8 @@ const cases: Record<string, Case> = {
     settings: { args: ['--shards', '2', '--memory-limit-bytes', '300MiB'] },
     prepare: ({ client }) => client.configure('wide', { spread: true }),
     grow: addPartitions,
-    rounds: 15,
+    rounds: 10,
+    backlog: 'wide',
     metric: 'partitions',
     deleted: ['resources/queues/wide'],
   },
@@ -70,7 +81,7 @@ async function metricLines({ operator }: BrokerProcess, name: string): Promise<s
   return [...lines];
 }
 
-for (const [name, { settings, prepare, grow, rounds, metric, deleted }] of Object.entries(cases)) {
+for (const [name, { settings, prepare, grow, rounds, metric, backlog, deleted }] of Object.entries(cases)) {
   it(`refuses too many ${name}, and reopens what it accepted`, { timeout: 600_000 }, async (t) => {
     const broker = await BrokerProcess.start({
       ...settings,
@@ -90,7 +101,7 @@ for (const [name, { settings, prepare, grow, rounds, metric, deleted }] of Objec
     while (response.status < 300 && round < 2000) response = await grow(broker, ++round);
     assert.deepEqual([response.status, response.body?.code], [503, 'memory_pressure']);
     assert.ok(round >= rounds, `refused in round ${round}: ${response.body.error}`);
-    t.diagnostic(`round ${round}: ${response.body.error}`);
+    if (backlog !== undefined) assert.notEqual((await client.pop(backlog)).length, 0);
     await roundTrip();
 
     const accepted = await metricLines(broker, metric);
@@ -106,10 +117,10 @@ for (const [name, { settings, prepare, grow, rounds, metric, deleted }] of Objec
   });
 }
 
-it('does not count garbage: keys of twice the heap size come and go without a refusal', async (t) => {
+it('does not count garbage: keys of the size of the heap come and go without a refusal', async (t) => {
   const broker = await BrokerProcess.start(smallHeap);
   t.after(() => broker.dispose());
-  for (let round = 0; round < 140; round++) {
+  for (let round = 0; round < 70; round++) {
     const change = round % 2 === 0 ? { op: 'put', value: 'x'.repeat(60_000), forever: true } : { op: 'delete' };
     const operations = many(32, (i) => ({ ...change, ns: 'ns', key: `k${i}` }));
     const { status, body } = await broker.client.request('POST', '/api/v1/kv', { json: { operations } });

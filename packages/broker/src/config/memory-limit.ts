@@ -37,7 +37,7 @@ export function stateLimitBytes(config: BrokerConfig): number {
   const { admissionBytes, answerBytes, ephemeralBytes, tailBytes, coldBytes, shards } = config;
   const limit = config.memoryLimitBytes || detectMemoryLimit();
   const buffers = 2 * admissionBytes + answerBytes + shards * (ephemeralBytes + tailBytes + coldBytes);
-  const runtime = (64 + 48 * shards) * miB;
+  const runtime = (112 + 48 * shards) * miB;
   return Math.max(limit / 8, limit - runtime - Math.min(buffers, limit / 3));
 }
 

@@ -322,6 +322,7 @@ function register(
     queues: queue === undefined ? 1 : 0,
     groups: existing === undefined ? 1 : 0,
     positions: (queue?.slotCount ?? 0) - (existing?.positions ?? 0),
+    isFirstGroup: queue?.registrations === 0,
   });
   return tooMany ?? subscribe(context, queue ?? ensureQueue(context, name), command, true);
 }

@@ -23,7 +23,10 @@ const countQuotas = [
 ] as const;
 
 /** What a command adds to the use of its tenant. */
-export type Added = { readonly [Kind in (typeof countQuotas)[number]['kind']]?: number };
+export type Added = { readonly [Kind in (typeof countQuotas)[number]['kind']]?: number } & {
+  /** The positions are those of a queue's first group, whose memory was counted with the partitions. */
+  readonly isFirstGroup?: boolean;
+};
 
 /** Refuses a command that makes a queue in a shard that is to have only parts of spread queues of its tenant. */
 const queueElsewhere: Refusal = {
@@ -51,7 +54,7 @@ export function tooManyRefusal(tenants: Tenants, number: number, added: Added, i
   const { queues = 0, groups = 0, partitions = 0, positions = 0 } = added;
   // With names of the greatest length.
   const heapBytes = queues * 4096 + groups * 2560;
-  const tableBytes = partitions * 512 + positions * 74;
+  const tableBytes = partitions * 800 + (added.isFirstGroup ? 0 : positions * 74);
   return heapBytes + tableBytes > 0 ? tenants.memory.admit(heapBytes, tableBytes, queues + partitions === 0) : null;
 }
 

@@ -90,10 +90,13 @@ export class MemoryGuard implements MemoryGate {
     const nowUs = this.#shard.elapsedUs();
     const isOver = this.#ratio(heapBytes, tableBytes) > levels.full;
     const hasGrown = this.#liveHeap - last.heapBytes > budget * collectionStep;
+    // Other shards cannot collect this heap, and would refuse because of its garbage.
+    const unverifiedBytes = copies.heap * (this.#liveHeap - Math.max(last.heapBytes, idleHeapBytes));
+    const crowdsOthers = unverifiedBytes > (memory.stateLimitBytes - this.#stateBytes) / 2;
     const isSuspect = isOver || this.detail !== '' || usedHeap > this.#heapBudget;
     const hasShrunk = this.detail !== '' && size.heapItems < last.heapItems;
     const isDue = nowUs - last.atUs >= last.tookUs * collectionSpacing[hasShrunk ? 'afterDeletion' : 'otherwise'];
-    if ((isOver && hasGrown) || (isSuspect && isDue)) {
+    if (((isOver || crowdsOthers) && hasGrown) || (isSuspect && isDue)) {
       memory.collectGarbage();
       this.#report(memory.heapBytes(), size);
       const atUs = this.#shard.elapsedUs();

@@ -17,13 +17,14 @@ export function stateSize(store: Store): StateSize {
   const { partitions, deadLetters, due, timers, edges, tenants, queues, subscriptions, kv } = store.state;
   let tableBytes =
     partitions.count * rowBytes.partition +
-    partitions.liveNameBytes +
+    // All names are in one array, which is copied when it grows.
+    partitions.liveNameBytes * 1.5 +
     deadLetters.count * rowBytes.deadLetter +
     deadLetters.textBytes +
     (due.waiting + due.cancelled) * rowBytes.delayed +
     timers.bytes;
-  // This includes the positions that registered groups have yet to take, which cannot be refused later.
-  for (const { positions } of tenants.all()) tableBytes += positions * rowBytes.position;
+  // Positions count in advance, for registered groups and for the first group of a queue: a backlog must stay consumable.
+  for (const tenant of tenants.all()) tableBytes += Math.max(tenant.positions, tenant.partitions) * rowBytes.position;
   for (const { rowCount } of edges.tables.values()) tableBytes += rowCount * rowBytes.edge;
   return {
     tableBytes,
