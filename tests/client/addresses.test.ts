@@ -41,7 +41,7 @@ test('requests about one queue, partition and group go to one address, others sp
   await withServers([stored, stored, stored], {}, async (client, servers) => {
     for (let i = 0; i < 5; i++) await client.queue('q').partition('p').group('g').wait(false).pop();
     assert.equal(counts(servers).filter((count) => count > 0).length, 1);
-    for (let i = 0; i < 60; i++) await client.queue('q').partition(`p${i}`).push(1);
+    for (let i = 0; i < 100; i++) await client.queue('q').partition(`p${i}`).push(1);
     assert.ok(
       counts(servers).every((count) => count >= 5),
       String(counts(servers)),
@@ -187,7 +187,8 @@ test('with one of two brokers killed, work goes on at the other', async () => {
 test('a logger gets text, or objects when it asks for them; one that lacks a method is refused', async () => {
   const entries: unknown[] = [];
   const logger = { info: () => {}, warn: (entry: unknown) => entries.push(entry), error: () => {} };
-  const options = { url: 'http://127.0.0.1:9', retryAttempts: 1, logger };
+  await using server = await ScriptedServer.start((_seen, response) => response.destroy());
+  const options = { url: server.url, retryAttempts: 1, logger };
   assert.deepEqual(await new Queen(options).queue('q').wait(false).pop(), []);
   assert.deepEqual(await new Queen({ ...options, structuredLogs: true }).queue('q').wait(false).pop(), []);
   assert.match(String(entries[0]), /^lanemq: a pop of q failed: no answer/);

@@ -196,7 +196,7 @@ test('a close and a flush send what was pushed before them, also when nobody awa
 });
 
 test('pushes to many partitions share requests, and each partition keeps its order', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const client = new LaneClient(broker.url);
   const lanes = oneTwoThree(500).map((n) => `lane-${n}`);
   const queue = client.queue<number>('many').buffer({ messageCount: 100, timeMillis: 60_000 });
@@ -215,7 +215,7 @@ test('pushes to many partitions share requests, and each partition keeps its ord
 });
 
 test('a message that the broker refuses does not take the others of its request with it', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled({ env: { LANEMQ_MAX_BODY_BYTES: '65536' } });
   const client = new LaneClient({ url: broker.url, logger: null });
   const queue = client.queue<number | string>('refused').buffer({ messageCount: 50, timeMillis: 60_000 });
   const refused: unknown[] = [];
@@ -227,7 +227,7 @@ test('a message that the broker refuses does not take the others of its request 
     await queue.push(n, { partition }).onError(note);
   }
   // All these messages together are too large for one request.
-  for (let n = 0; n < 5; n++) await queue.push('y'.repeat(15 * 1024 * 1024), { partition: 'large' }).onError(note);
+  for (let n = 0; n < 5; n++) await queue.push('y'.repeat(15 * 1024), { partition: 'large' }).onError(note);
   await queue.flushBuffer();
   assert.deepEqual(refused, [
     [[30], 'name_too_long'],

@@ -107,11 +107,11 @@ test('a waiting pop is answered by a push that comes later', async () => {
 test('a lease can be extended while it lives, and an unknown one reports that it is not', async () => {
   const queue = freshQueue();
   await queue.push({ n: 1 });
-  const [message] = await queue.leaseSeconds(5).pop();
-  const extended = await client.renew(message, 30);
+  const [message] = await queue.leaseSeconds(300).pop();
+  const extended = await client.renew(message, 3600);
   assert.equal(extended.success, true);
   assert.equal(extended.renewed, 1);
-  assert.ok(Date.parse(extended.newExpiresAt ?? '') > Date.now() + 20_000);
+  assert.ok(Date.parse(extended.newExpiresAt ?? '') > Date.now() + 300_000);
   const [unknown] = await client.renew(['01900000-0000-7000-8000-000000000000']);
   assert.equal(unknown.success, false);
   assert.equal(unknown.newExpiresAt, null);

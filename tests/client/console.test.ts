@@ -1,15 +1,16 @@
 /**
  * Warnings and hints that the client prints to the console without being asked. Each program is written as by somebody who
- * has only read the README, and runs in its own node process.
+ * has only read the README.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { type AddressInfo, createServer } from 'node:net';
-import { after, before, test } from 'node:test';
-import { LaneClient } from '@lanemq/client';
+import { after, before, mock, test } from 'node:test';
+import { format } from 'node:util';
+import { LaneClient, Queen } from '@lanemq/client';
 import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
-import { eventually } from '../e2e/clock.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
+import { VirtualTime } from './virtual-time.ts';
 
 let broker: BrokerProcess;
 let client: LaneClient;
@@ -24,8 +25,24 @@ after(async () => {
   await broker.dispose();
 });
 
-/** Runs a program and resolves with the lines of its standard error. `client` is defined, and closed at the end. */
+/** Runs a program and resolves with its console output. `client` is defined, and closed at the end. */
 async function heard(program: string, url: string | readonly string[] = broker.url): Promise<string[]> {
+  const lines: string[] = [];
+  for (const level of ['warn', 'error'] as const)
+    mock.method(console, level, (...parts: unknown[]) => lines.push(format(...parts)));
+  try {
+    using time = program.includes(virtualTime) ? new VirtualTime() : null;
+    await using client = new LaneClient(url);
+    const scope = { LaneClient, Queen, url, client, time, mock };
+    await new Function(...Object.keys(scope), `return (async () => { ${program} })()`)(...Object.values(scope));
+  } finally {
+    mock.reset();
+  }
+  return lines;
+}
+
+/** Like `heard`, in a process of its own. Resolves with the lines of its standard error. */
+async function heardFromProcess(program: string, url = broker.url): Promise<string[]> {
   const text = `
     import { LaneClient, Queen } from '@lanemq/client';
     const url = ${JSON.stringify(url)};
@@ -43,6 +60,9 @@ async function heard(program: string, url: string | readonly string[] = broker.u
   await new Promise((resolve) => child.once('close', resolve));
   return said.split('\n').filter((line) => line !== '');
 }
+
+/** Stops the SDK's clock in a program, until `time` advances it. */
+const virtualTime = `'use virtual time';`;
 
 /** A port of this machine on which nobody listens. */
 async function closedPort(): Promise<number> {
@@ -65,7 +85,7 @@ test('a handler that throws, and the dead letter in the end', async () => {
   const program = (more: string) => `
     const consumer = client.queue('said-orders').group('billing').subscriptionMode('all').limit(2).each();
     await consumer.consume(() => { throw new Error('card declined'); }${more});`;
-  assertLines(await heard(program('')), [
+  assertLines(await heardFromProcess(program('')), [
     begins,
     /^lanemq: the handler of group billing of said-orders threw on customer-42 #0, attempt 1: card declined\. The message comes again, and its lane waits for it$/,
     /^lanemq: the handler of group billing of said-orders threw on customer-42 #0, attempt 2: card declined\. The message has no retries left and is a dead letter now; its lane goes on\. See client\.queue\('said-orders'\)\.dlq\('billing'\)\.get\(\)$/,
@@ -76,21 +96,14 @@ test('a handler that throws after a freeze, when another worker has finished its
   const queue = client.queue('said-frozen');
   await queue.partition('customer-42').push({ order: 9137 });
   const program = `
-    const consumer = client.queue('said-frozen').group('g').subscriptionMode('all').leaseSeconds(1).limit(1).each();
-    setTimeout(() => process.exit(), 8000).unref();
-    await consumer.idleMillis(1000).consume(() => {
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000);
+    ${virtualTime}
+    const queue = client.queue('said-frozen').group('g').subscriptionMode('all');
+    await queue.leaseSeconds(1).limit(1).each().consume(async () => {
+      await client.ack(await queue.pop());
+      time.elapsedMs += 4000;
       throw new Error('too late');
     });`;
-  const lines = heard(program);
-  const isTaken = async () => (await client.admin.getQueueDepth('said-frozen', 'g')).processing === 1;
-  await eventually(isTaken, 10_000, 'the program has the message');
-  await queue
-    .group('g')
-    .each()
-    .limit(1)
-    .consume(() => {});
-  const text = (await lines).join('\n');
+  const text = (await heard(program)).join('\n');
   assert.match(text, /too late\. Its lease had ended: another worker may have the message, or have finished it$/m);
   assert.doesNotMatch(text, /comes again when/);
 });
@@ -146,41 +159,24 @@ test('a pop and a consumer by labels of a group that begins behind messages', as
   ]);
 });
 
-/** Makes the program's clock run so many times faster: at 100, a minute of the client is over in 600 ms. */
-const quickClock = (speed: number): string => `
-  const realTimeout = globalThis.setTimeout;
-  globalThis.setTimeout = (run, millis, ...rest) => {
-    // Node says so itself from version 21 on.
-    if (millis < 0) console.error('a timer of ' + millis + ' ms');
-    return realTimeout(run, millis / ${speed}, ...rest);
-  };
-  const realNow = performance.now.bind(performance);
-  performance.now = () => realNow() * ${speed};`;
-
 test('a handler that runs for very long, after a minute, two and four', async () => {
   await client.queue('said-long').partition('customer-42').push(1);
   const program = `
-    ${quickClock(100)}
-    await client.queue('said-long').limit(1).each().consume(() => new Promise((resolve) => realTimeout(resolve, 3500)));`;
+    ${virtualTime}
+    await client.queue('said-long').leaseSeconds(3600).limit(1).each().consume(() => time.during(time.sleep(300_000), 60_000));`;
   const line =
     /^lanemq: the handler of the consumer of said-long has worked on customer-42 #0 for (\d+) s, and the next messages wait/;
   const lines = await heard(program);
   assertLines(lines, [line, line, line]);
   const seconds = lines.map((said) => Number(line.exec(said)?.[1]));
-  for (const [index, expected] of [60, 120, 240].entries()) {
-    assert.ok(seconds[index] >= expected && seconds[index] < expected + 60, `${seconds}`);
-  }
+  assert.deepEqual(seconds, [60, 120, 240]);
 });
 
 test('a push that no broker answers is sent again for half a minute, says so, and then throws', async () => {
   const program = (name: string) => `
-    ${quickClock(10)}
-    const realFetch = globalThis.fetch;
-    let tries = 0;
-    globalThis.fetch = (...request) => (tries++, realFetch(...request));
-    const beganAtMs = performance.now();
-    await new ${name}(url).queue('q').push(1)
-      .catch((error) => console.error(error.code, tries, performance.now() - beganAtMs));`;
+    ${virtualTime}
+    await time.during(new ${name}(url).queue('q').push(1)
+      .catch((error) => console.error(error.code, time.paths.length, time.elapsedMs)));`;
   const url = `http://127.0.0.1:${await closedPort()}`;
   const [repeated, patient] = await heard(program('LaneClient'), url);
   assert.match(
@@ -217,17 +213,6 @@ test('an ack that comes after the end of its lease', async () => {
     await client.ack(messages);`;
   assertLines(await heard(program), [
     /^lanemq: the ack 'completed' of message \S+ of group __QUEUE_MODE__ was refused: invalid or expired lease\. When a lease ends .*client\.renew/,
-  ]);
-});
-
-test('a lease that its queue does not let be renewed', async () => {
-  await client.queue('said-capped').configure({ maxLeaseSeconds: 2 });
-  await client.queue('said-capped').partition('p').push(1);
-  const program = `
-    const consumer = client.queue('said-capped').limit(1).each();
-    await consumer.consume((_message, { signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)));`;
-  assertLines(await heard(program), [
-    /^lanemq: the consumer of said-capped, p #0: the lease is lost: it has expired, and its queue limits leases \(maxLeaseSeconds\)\./,
   ]);
 });
 
@@ -314,8 +299,10 @@ test('what a handler threw is told with its causes, on the console and in the de
 test('addresses that are different brokers, and not the addresses of one', async () => {
   const other = await BrokerProcess.start();
   const program = `
-    for (let i = 0; i < 20; i++) await client.queue('said-addresses').partition('p' + i).push(i);
-    await new Promise((resolve) => setTimeout(resolve, 300));`;
+    ${virtualTime}
+    mock.method(AbortSignal, 'timeout', () => new AbortController().signal);
+    for (let i = 0; i < 40; i++) await client.queue('said-addresses').partition('p' + i).push(i);
+    await time.quiet();`;
   assertLines(await heard(program, [broker.url, other.url]), [/^lanemq: http\S+, http\S+ are different brokers/]);
   assertLines(await heard(program, [broker.url, broker.url.replace('127.0.0.1', 'localhost')]), []);
   await other.dispose();
@@ -324,7 +311,7 @@ test('addresses that are different brokers, and not the addresses of one', async
 test('buffered messages that are lost with the process', async () => {
   const push = `await client.queue('said-buffer').buffer().push(1);`;
   const lost = /^lanemq: 1 buffered messages of said-buffer had no answer from the broker before the end/;
-  assertLines(await heard(`${push} process.exit(0);`), [lost]);
+  assertLines(await heardFromProcess(`${push} process.exit(0);`), [lost]);
   // Buffered messages are sent when the program ends by itself or closes its client.
   assertLines(await heard(push), []);
   await client
@@ -334,17 +321,15 @@ test('buffered messages that are lost with the process', async () => {
 });
 
 test('a broker out of reach, once, and that it answers again', async (t) => {
-  let isAway = true;
-  const server = await ScriptedServer.start((seen, response) => {
-    if (isAway) response.destroy();
+  const server = await ScriptedServer.start((seen, response, number) => {
+    if (number <= 4) response.destroy();
     else if (seen.path.startsWith('/api/v1/pop')) response.writeHead(204).end();
     else answer(response, 200, {});
   });
   t.after(() => server[Symbol.asyncDispose]());
-  setTimeout(() => {
-    isAway = false;
-  }, 4000);
-  const program = `await new LaneClient({ url, retryAttempts: 1 }).queue('q').idleMillis(5000).consume(() => {});`;
+  const program = `
+    ${virtualTime}
+    await time.during(new LaneClient({ url, retryAttempts: 1 }).queue('q').idleMillis(6000).consume(() => {}));`;
   assertLines(await heard(program, server.url), [
     /^lanemq: the consumer of q gets no answer from the broker and keeps asking: [^/?]*$/,
     /^lanemq: the consumer of q is answered again$/,
@@ -389,7 +374,7 @@ test('lines of a kind that would flood the console are counted; a logger gets al
   await client.queue('said-flood').configure({ retryDelay: 0, retryLimit: 100 });
   await client.queue('said-flood').push(1);
   const consume = `.queue('said-flood').limit(20).each().consume(() => { throw new Error('no'); });`;
-  const lines = await heard(`await client${consume}`);
+  const lines = await heardFromProcess(`performance.now = () => 0; await client${consume}`);
   assert.equal(lines.length, 5, lines.join('\n'));
   assert.match(lines[4], /more of this kind are only counted/);
   const logger = `{ info() {}, error() {}, warn: (entry) => console.error(entry.event, entry.error) }`;

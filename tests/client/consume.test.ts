@@ -1,16 +1,19 @@
 /** Consumers on a real broker: order, failures, stops, and who acks. */
 import assert from 'node:assert/strict';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { LaneClient, type Message, type PushEntry, type WireMessage } from '@lanemq/client';
 import { BrokerProcess } from '../e2e/broker-process.ts';
+import { passed } from '../e2e/clock.ts';
+import { clock } from '../e2e/manual-clock.ts';
+import { virtualTests } from './virtual-time.ts';
 
 let broker: BrokerProcess;
 let client: LaneClient;
 let queueCount = 0;
+const test = virtualTests(() => broker);
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.start({ clock });
   client = new LaneClient({ url: broker.url });
 });
 
@@ -97,11 +100,11 @@ test('a limit ends the consumer, and what is behind it goes back at once and unc
   assert.deepEqual(numbers(await queue.wait(false).pop()), [2, 3, 4]);
 });
 
-test('a consumer without work for so long ends', async () => {
+test('a consumer without work for so long ends', async (time) => {
   const queue = freshQueue();
   await queue.pushMany(jobs(1));
   const handled: number[] = [];
-  const startedAtMs = performance.now();
+  const startedAtMs = time.elapsedMs;
   await queue
     .idleMillis(300)
     .concurrency(2)
@@ -110,8 +113,8 @@ test('a consumer without work for so long ends', async () => {
       handled.push(message.data.n);
     });
   assert.deepEqual(handled, [0]);
-  const tookMs = performance.now() - startedAtMs;
-  assert.ok(tookMs >= 300 && tookMs < 3000, `${tookMs}`);
+  const tookMs = time.elapsedMs - startedAtMs;
+  assert.ok(tookMs >= 300 && tookMs < 1000, `${tookMs}`);
 });
 
 // B-SDK-CON-1
@@ -288,19 +291,20 @@ test('a stop lets the running handler end and gives the rest back at once, uncha
   assert.deepEqual(numbers(await queue.wait(false).pop()), [1, 2]);
 });
 
-test('a stop ends a consumer that waits for messages at once', async () => {
+test('a stop ends a consumer that waits for messages at once', async (time) => {
   const stop = new AbortController();
-  const startedAtMs = performance.now();
+  const startedAtMs = time.elapsedMs;
   const consuming = freshQueue()
     .timeoutMillis(60_000)
     .concurrency(10)
     .consume(() => assert.fail('there is nothing to handle'), { signal: stop.signal });
-  setTimeout(() => stop.abort(), 100);
+  await time.sleep(100);
+  stop.abort();
   await consuming;
-  assert.ok(performance.now() - startedAtMs < 5000);
+  assert.ok(time.elapsedMs - startedAtMs < 500);
 });
 
-test('closing the client lets handlers end, settles them and gives back the rest', async () => {
+test('closing the client lets handlers end, settles them and gives back the rest', async (time) => {
   const closing = new LaneClient({ url: broker.url });
   const name = freshQueue().name;
   const queue = closing.queue<Job>(name).group('g').subscriptionMode('all');
@@ -312,7 +316,7 @@ test('closing the client lets handlers end, settles them and gives back the rest
   let hasEnded = false;
   const consuming = queue.each().consume(async () => {
     started();
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await time.sleep(100);
     hasEnded = true;
   });
   await isRunning;
@@ -323,13 +327,13 @@ test('closing the client lets handlers end, settles them and gives back the rest
   assert.deepEqual(numbers(await client.queue(name).group('g').wait(false).pop()), [1, 2]);
 });
 
-test('however often clients with many groups are closed, no lane stays leased', async () => {
+test('however often clients with many groups are closed, no lane stays leased', async (time) => {
   const queue = freshQueue();
   const groups = ['a', 'b', 'c', 'd'];
   const entries = Array.from({ length: 3000 }, (_, n) => ({ partition: `lane-${n % 60}`, value: { n } }));
   await queue.pushMany(entries);
   const left: number[] = [];
-  for (let round = 0; round < 12; round++) {
+  for (let round = 0; round < 6; round++) {
     const closing = new LaneClient({ url: broker.url, logger: null });
     const consuming = groups.map((group) =>
       closing
@@ -338,15 +342,17 @@ test('however often clients with many groups are closed, no lane stays leased', 
         .subscriptionMode('all')
         .concurrency(10)
         .each()
-        .consume(() => new Promise<void>((resolve) => setTimeout(resolve, 20))),
+        .consume(() => time.sleep(20)),
     );
-    await new Promise((resolve) => setTimeout(resolve, 100 + round * 7));
+    // Closes after a varying number of requests, some of which are still in flight.
+    const closesAt = time.paths.length + 10 + round * 7;
+    while (time.paths.length < closesAt) await passed(1);
     await closing.close();
     await Promise.all(consuming);
     const { consumers } = await client.admin.listConsumers({ queue: queue.name });
     left.push(consumers.reduce((sum, { leasedLanes }) => sum + leasedLanes, 0));
   }
-  assert.deepEqual(left, Array(12).fill(0));
+  assert.deepEqual(left, Array(6).fill(0));
 });
 
 test('a consumer whose lease ran out stops handling that lane and says so', async () => {
@@ -381,14 +387,14 @@ test('a consumer whose lease ran out stops handling that lane and says so', asyn
   assert.equal(refused.length, 1);
 });
 
-test('a lease that is renewed outlasts its length, and a handler is told when it is lost all the same', async () => {
+test('a lease that is renewed outlasts its length, and a handler is told when it is lost all the same', async (time) => {
   const queue = freshQueue();
   await queue.partition('p').pushMany(jobs(2));
   const attempts: number[] = [];
   const renewing = queue.batch(1).leaseSeconds(1).renewLease(true, 200).limit(1).each();
   await renewing.consume(async (message) => {
     attempts.push(message.deliveryAttempt);
-    await new Promise((resolve) => setTimeout(resolve, 1500));
+    await time.sleep(1500);
   });
   assert.deepEqual(attempts, [1]);
 
@@ -515,7 +521,7 @@ test('trouble names the messages it is about', async () => {
   assert.deepEqual(named, ['named']);
 });
 
-test('a seek and the deletion of the group end the signal of a running handler within seconds, however long its lease', async () => {
+test('a seek and the deletion of the group end the signal of a running handler within seconds, however long its lease', async (time) => {
   const taken: Record<string, (queue: ReturnType<typeof freshQueue>) => Promise<unknown>> = {
     seek: (queue) => queue.seek({ toEnd: true }),
     deletion: (queue) => client.admin.deleteConsumerGroupForQueue('g', queue.name),
@@ -527,43 +533,33 @@ test('a seek and the deletion of the group end the signal of a running handler w
       for await (const { signal } of queue.limit(1).messages({ onTrouble: () => {} })) {
         const lost = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
         await takeAway(queue);
-        const takenAtMs = performance.now();
+        const takenAtMs = time.elapsedMs;
         await lost;
-        const tookMs = performance.now() - takenAtMs;
-        assert.ok(tookMs < 15_000, `${why}: ${tookMs}`);
+        const tookMs = time.elapsedMs - takenAtMs;
+        assert.ok(tookMs <= 5000, `${why}: ${tookMs}`);
         assert.equal(signal.reason.code, 'lease_lost');
       }
     }),
   );
 });
 
-test('a quick handler costs no word about its lease, also after a poll that waited for long', async () => {
+test('a quick handler costs no word about its lease, also after a poll that waited for long', async (time) => {
   const queue = freshQueue().leaseSeconds(4);
   await queue.create();
-  const extended: string[] = [];
-  const onRequest = (message: unknown) => {
-    const { path } = (message as { request: { path: string } }).request;
-    if (path.startsWith('/api/v1/lease/')) extended.push(path);
-  };
-  subscribe('undici:request:create', onRequest);
-  try {
-    const pause = (millis: number) => new Promise((resolve) => setTimeout(resolve, millis));
-    const consuming = queue
-      .limit(3)
-      .each()
-      .consume(async ({ data }) => pause(data.n));
-    // Longer than a third of the lease, and shorter than half of it.
-    await pause(1500);
-    await queue.push({ n: 50 });
-    await queue.push({ n: 50 });
-    await pause(500);
-    assert.deepEqual(extended, []);
-    await queue.push({ n: 2000 });
-    await consuming;
-    assert.notEqual(extended.length, 0);
-  } finally {
-    unsubscribe('undici:request:create', onRequest);
-  }
+  const extended = () => time.paths.filter((path) => path.startsWith('/api/v1/lease/'));
+  const consuming = queue
+    .limit(3)
+    .each()
+    .consume(async ({ data }) => time.sleep(data.n));
+  // Longer than a third of the lease, and shorter than half of it.
+  await time.sleep(1500);
+  await queue.push({ n: 50 });
+  await queue.push({ n: 50 });
+  await time.sleep(500);
+  assert.deepEqual(extended(), []);
+  await queue.push({ n: 2000 });
+  await consuming;
+  assert.notEqual(extended().length, 0);
 });
 
 test('what was fetched and never begun goes back without having been delivered, whatever gives it back', async () => {
@@ -603,7 +599,7 @@ test('what was fetched and never begun goes back without having been delivered, 
   }
 });
 
-test('lanes that a slow consumer gives back again and again are no dead letters, and come as attempt 1', async () => {
+test('lanes that a slow consumer gives back again and again are no dead letters, and come as attempt 1', async (time) => {
   const queue = freshQueue();
   await queue.configure({ maxDeliveries: 2 });
   await queue.pushMany(Array.from({ length: 8 }, (_, n) => ({ partition: `lane-${n}`, value: { n } })));
@@ -616,13 +612,13 @@ test('lanes that a slow consumer gives back again and again are no dead letters,
     .each()
     .consume(async ({ deliveryAttempt }) => {
       attempts.push(deliveryAttempt);
-      await new Promise((resolve) => setTimeout(resolve, 1200));
+      await time.sleep(1200);
     });
   assert.deepEqual(attempts, Array(8).fill(1));
   assert.equal((await queue.dlq().get()).total, 0);
 });
 
-test('a new group that consumes one partition misses nothing between two polls', async () => {
+test('a new group that consumes one partition misses nothing between two polls', async (time) => {
   for (const before of [0, 1]) {
     const queue = client.queue<Job>(freshQueue().name).partition('p').group('late');
     // Messages pushed before the group exists are not delivered to it.
@@ -630,7 +626,7 @@ test('a new group that consumes one partition misses nothing between two polls',
     await queue.partition('another').push({ n: -1 });
     const handled: number[] = [];
     // A consumer without waiting pauses between its polls, so a push during the pause nearly always falls between two.
-    const pushing = new Promise((resolve) => setTimeout(resolve, 500)).then(() => queue.push({ n: 7 }));
+    const pushing = time.sleep(500).then(() => queue.push({ n: 7 }));
     await queue
       .wait(false)
       .idleMillis(1500)

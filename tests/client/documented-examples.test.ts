@@ -11,7 +11,7 @@ import { documentedExamples, membersWithoutExample, programOf } from './document
 
 const run = promisify(execFile);
 
-test('every example compiles under the rules of the tree, and runs', { timeout: 300_000 }, async () => {
+test('every example compiles under the rules of the tree, and runs', async () => {
   const examples = documentedExamples(join(repositoryRoot, 'packages/client/src'));
   assert.ok(examples.length > 10, `only ${examples.length} examples were found`);
   // The folder is inside the tree, so that the packages are found from there.
@@ -40,7 +40,6 @@ test('every example compiles under the rules of the tree, and runs', { timeout: 
     assert.equal(compiled.stdout, '');
     const { stdout } = await run(process.execPath, [join(folder, 'examples.js')], {
       env: { ...process.env, ...operatorVariables, LANEMQ_URL: broker.url },
-      timeout: 240_000,
     });
     assert.deepEqual(
       stdout.trim().split('\n'),

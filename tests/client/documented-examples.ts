@@ -44,7 +44,8 @@ export function membersWithoutExample(folder: string): string[] {
 }
 
 /** Declarations that the examples assume. `client` is connected to the test's broker. */
-const prelude = `import {
+const prelude = `import { subscribe } from 'node:diagnostics_channel';
+import {
   LaneClient, LaneError, newTransactionId, Queen, slidingWindowGate, type StandardSchema, Stream, tokenBucketGate, TransactionError,
 } from '@lanemq/client';
 import { OperatorClient } from '@lanemq/client/operator';
@@ -60,8 +61,8 @@ const console = { log: (...values: readonly unknown[]): void => void values };
 `;
 
 /**
- * A program that runs all examples, each with a new client. The client is closed after a second, which ends consumers
- * like a stop would. The program prints the place of each example that finished.
+ * A program that runs all examples, each with a new client. The client is closed soon after a consumer's first poll,
+ * which ends the consumer. The program prints the place of each example that finished.
  */
 export function programOf(examples: readonly DocumentedExample[]): string {
   const functions = examples.map(({ place, code }, index) => {
@@ -78,13 +79,20 @@ ${body.replaceAll(/^/gm, '    ')}
 }
 `;
   });
-  const runs = examples.map(({ place }, index) => `  [${JSON.stringify(place)}, example${index}],`);
+  const runs = examples.map(
+    ({ place, code }, index) =>
+      `  [${JSON.stringify(place)}, example${index}, ${/\.(consume|messages)\(/.test(code)}],`,
+  );
   return `${prelude}
 ${functions.join('\n')}
-const examples: readonly [string, (client: LaneClient, lane: string) => Promise<void>][] = [
+const examples: readonly [string, (client: LaneClient, lane: string) => Promise<void>, boolean][] = [
 ${runs.join('\n')}
 ];
-for (const [place, run] of examples) {
+let onPoll = (): void => {};
+subscribe('undici:request:create', (event) => {
+  if (/tellLease|poll/.test((event as { request: { path: string } }).request.path)) onPoll();
+});
+for (const [place, run, consumes] of examples) {
   const client = new LaneClient(url);
   const entries = Array.from({ length: 3 }, (_, orderId) => ({ value: { orderId } }));
   // Something for every group, in a lane that no example before has under lease.
@@ -92,12 +100,11 @@ for (const [place, run] of examples) {
     await client.queue('orders').group(group).subscriptionMode('all').wait(false).pop();
   }
   for (const lane of ['customer-42', place]) await client.queue<Order>('orders').partition(lane).pushMany(entries);
-  const timer = setTimeout(() => void client.close(), 1000);
+  onPoll = () => void (consumes && setTimeout(() => void client.close(), 50));
   await run(client, place).catch((error: unknown) => {
     // The test's broker has no cluster whose brokers could change places.
     if (!(error instanceof LaneError && error.message.startsWith('this broker runs alone'))) throw error;
   });
-  clearTimeout(timer);
   await client.close();
   process.stdout.write(\`\${place}\\n\`);
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { EPHEMERAL_QUEUE_NOT_FOUND, EPHEMERAL_UNSUPPORTED, LaneClient, LaneError, Queen } from '@lanemq/client';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { eventually } from '../e2e/clock.ts';
+import { until } from '../e2e/clock.ts';
 import { Relay } from './relay.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
 
@@ -130,7 +130,7 @@ describe('a program with ephemeral queues', () => {
   before(async () => {
     broker = await BrokerProcess.start();
     relay = await Relay.start(() => broker.client.port);
-    client = new LaneClient({ url: relay.url, logger: null });
+    client = new LaneClient({ url: relay.url, logger: null, retryAttempts: 30, retryDelayMillis: 50 });
   });
   after(async () => {
     await client.close();
@@ -153,9 +153,7 @@ describe('a program with ephemeral queues', () => {
     await assert.rejects(client.ephemeral.depth('none'), ({ code }: LaneError) => code === EPHEMERAL_QUEUE_NOT_FOUND);
   });
 
-  it('follows a queue over cut connections and a killed broker, and hears what is missing', {
-    timeout: 120_000,
-  }, async () => {
+  it('follows a queue over cut connections and a killed broker, and hears what is missing', async () => {
     const heard: unknown[] = [];
     const stop = new AbortController();
     const following = (async () => {
@@ -165,8 +163,8 @@ describe('a program with ephemeral queues', () => {
     })();
     const followers = async () =>
       (await client.ephemeral.queues()).queues.find(({ queue }) => queue === 'news')?.followers;
-    const hears = (count: number) => eventually(async () => heard.length === count, 30_000, `${count} are heard`);
-    await eventually(async () => (await followers()) === 1, 30_000, 'it follows');
+    const hears = (count: number) => until(async () => heard.length === count, `${count} are heard`);
+    await until(async () => (await followers()) === 1, 'it follows');
     await client.ephemeral.push('news', 1);
     await hears(1);
     relay.cut();
@@ -178,10 +176,10 @@ describe('a program with ephemeral queues', () => {
     assert.deepEqual(heard, [1, 2, 'restarted', 3]);
     stop.abort();
     await following;
-    await eventually(async () => (await followers()) === 0, 30_000, 'it has gone');
+    await until(async () => (await followers()) === 0, 'it has gone');
   });
 
-  it('follows a lane on disk, and misses nothing', { timeout: 120_000 }, async () => {
+  it('follows a lane on disk, and misses nothing', async () => {
     const lane = client.queue<number>('orders').partition('customer-42');
     await lane.push(0);
     const heard: number[] = [];

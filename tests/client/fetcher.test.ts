@@ -1,5 +1,6 @@
 /** How a consumer fetches for its slots and keeps its leases, in virtual time. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { after, afterEach, before, beforeEach, test } from 'node:test';
 import { LaneClient, type Message, type QueueBuilder } from '@lanemq/client';
 import { freshName } from '../e2e/broker-client.ts';
@@ -200,4 +201,23 @@ test('a worker that is cut off knows by its own clock when its lease ends, and b
   await time.advance(8000);
   assert.equal(signals.length, 1);
   await time.during(cutOff.close());
+});
+
+test('the log names maxLeaseSeconds when it ends a lease', async () => {
+  await queue.configure({ maxLeaseSeconds: 2 });
+  await fill(1);
+  const lines: unknown[] = [];
+  const note = (line: unknown) => lines.push(line);
+  await using logging = new LaneClient({ url: broker.url, logger: { info: note, warn: note, error: note } });
+  await time.during(
+    logging
+      .queue(queue.name)
+      .limit(1)
+      .each()
+      .consume((_message, { signal }) => once(signal, 'abort')),
+  );
+  assert.match(
+    lines.join('\n'),
+    /^lanemq: the consumer of \S+, p0 #0: the lease is lost: it has expired, and its queue limits leases \(maxLeaseSeconds\)\..*$/,
+  );
 });

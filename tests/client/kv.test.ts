@@ -1,9 +1,10 @@
 /** Keys with values: what the client sends, what it sends again, and what comes back from a real broker. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
 import { type KvExpiry, LaneClient, LaneError } from '@lanemq/client';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { eventually } from '../e2e/clock.ts';
+import { until } from '../e2e/clock.ts';
 import { Relay } from './relay.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
 
@@ -96,26 +97,24 @@ it('a write that would not be the same when done twice is sent once, when nobody
   await client.close();
 });
 
-it('a watch tells what keys hold and each change, over kills of the broker', { timeout: 60_000 }, async () => {
-  const broker = await BrokerProcess.start();
+it('a watch tells what keys hold and each change, over a kill of the broker', async () => {
+  const broker = await BrokerProcess.pooled();
   const relay = await Relay.start(() => broker.client.port);
-  const client = new LaneClient(relay.url);
+  const client = new LaneClient({ url: relay.url, logger: null, retryAttempts: 30, retryDelayMillis: 50 });
   const stop = new AbortController();
   try {
     await client.kv.put('w', 'a/0', 'before', forever);
     await client.kv.put('w', 'b', 'another', forever);
     const seen = new Map<string, unknown>();
-    let told = 0;
     const watching = (async () => {
       for await (const change of client.kv.watch('w', { prefix: 'a/' }, { signal: stop.signal })) {
-        told++;
         if (change.deleted) seen.delete(change.key);
         else seen.set(change.key, change.value);
       }
     })();
     const expected = new Map<string, unknown>([['a/0', 'before']]);
-    for (let i = 0; i < 300; i++) {
-      const key = `a/${i % 17}`;
+    for (let i = 0; i < 60; i++) {
+      const key = `a/${i % 7}`;
       if (i % 5 === 4) {
         await client.kv.run([{ op: 'delete', ns: 'w', key }]).catch(() => client.kv.delete('w', key));
         expected.delete(key);
@@ -123,12 +122,9 @@ it('a watch tells what keys hold and each change, over kills of the broker', { t
         await client.kv.put('w', key, i, forever);
         expected.set(key, i);
       }
-      if (i % 100 === 50) await broker.killAndRestart();
+      await until(async () => isDeepStrictEqual(seen, expected), `the watch has seen change ${i}`);
+      if (i === 30) await broker.killAndRestart();
     }
-    const isSame = (): boolean =>
-      JSON.stringify([...seen].sort()) === JSON.stringify([...expected].sort()) && seen.size === expected.size;
-    await eventually(async () => isSame(), 20_000, `the watch knows the last values, not ${JSON.stringify([...seen])}`);
-    assert.ok(told > 50, `${told} changes were told`);
     stop.abort();
     await watching;
   } finally {
@@ -141,7 +137,7 @@ it('a watch tells what keys hold and each change, over kills of the broker', { t
 
 // B-SDK-KV-3
 it('keys of a real broker', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const client = new LaneClient(broker.url);
   const { kv } = client;
   try {

@@ -12,11 +12,12 @@ const tell = (note: LockNote) => new Promise((resolve) => process.send?.(note, r
 if (handler === 'own') process.once('SIGTERM', () => {});
 
 const client = new LaneClient(url);
-await client.lock(name, { ttl: '5s' }).run(async () => {
+await client.lock(name, { ttl: '1h' }).run(async ({ signal }) => {
   await tell('begun');
-  await passed(1000);
+  await passed(600_000, null, { signal }).catch(() => {});
+  await passed(100);
   await tell('ended');
 });
-await passed(300);
+await passed(50);
 await tell('after');
 process.disconnect();

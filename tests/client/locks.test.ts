@@ -3,15 +3,16 @@ import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { after, before, describe, it, test } from 'node:test';
 import { LaneClient, LaneError, type LockLossReason, Queen, TransactionError } from '@lanemq/client';
 import type { LockOperationBody } from '@lanemq/protocol';
 import { freshName } from '../e2e/broker-client.ts';
 import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
-import { eventually, passed, timed } from '../e2e/clock.ts';
+import { clock } from '../e2e/manual-clock.ts';
 import type { LockNote } from './lock-worker.ts';
 import { Relay } from './relay.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
+import { VirtualTime, virtualTests } from './virtual-time.ts';
 
 const lockWorkerMain = join(repositoryRoot, 'dist/tests/client/lock-worker.js');
 const ttl = { ttl: '30s' } as const;
@@ -82,21 +83,20 @@ it('a waiting acquire asks again and again where the broker does not wait, until
   await using server = await ScriptedServer.start((_seen, response) => answer(response, 200, { results: [held] }));
   await using client = new Queen(server.url);
   const lock = client.lock('a', { ...ttl, retryMinMs: 20, retryMaxMs: 50 });
-  assert.equal(await lock.acquire({ wait: '500ms' }), false);
+  using time = new VirtualTime();
+  assert.equal(await time.during(lock.acquire({ wait: '500ms' })), false);
   const tries = server.seen.length;
   assert.ok(tries >= 3 && tries <= 50, `${tries} tries`);
-  const { result } = await timed(
-    assert.rejects(lock.acquire({ wait: '1h', signal: AbortSignal.timeout(100) }), hasCode('aborted')),
-  );
-  assert.equal(result, undefined);
+  await assert.rejects(lock.acquire({ wait: '1h', signal: AbortSignal.timeout(100) }), hasCode('aborted'));
 });
 
 // B-SDK-LCK-2
 describe('a lock', () => {
+  const it = virtualTests(() => broker);
   let broker: BrokerProcess;
   let client: LaneClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.start({ clock });
     client = new LaneClient(broker.url);
   });
   after(async () => {
@@ -104,14 +104,16 @@ describe('a lock', () => {
     await broker.dispose();
   });
 
-  it('knows whether it is held, with which token, and until when', async () => {
+  test('knows whether it is held, with which token, and until when', async () => {
     const name = freshName('lock');
     const lock = client.lock(name, ttl);
     assert.deepEqual([lock.held, lock.token, lock.slot, lock.validUntil], [false, null, null, 0]);
     assert.match(lock.owner, /^.+:\d+:[0-9a-f]{12}$/);
-    const sentAt = Date.now();
+    const sentAt = performance.timeOrigin + performance.now();
     assert.equal(await lock.acquire(), true);
-    assert.ok(lock.held && lock.slot === 0 && Math.abs(lock.validUntil - sentAt - 30_000) < 1000);
+    const heldFrom = lock.validUntil - 30_000;
+    assert.deepEqual([lock.held, lock.slot], [true, 0]);
+    assert.ok(heldFrom >= sentAt - 1 && heldFrom <= performance.timeOrigin + performance.now());
     const { token } = lock;
     assert.equal(await client.lock(name, ttl).acquire(), false);
     assert.equal(await lock.renew(), true);
@@ -122,24 +124,24 @@ describe('a lock', () => {
     assert.equal((await client.locks.get(name)).held, false);
   });
 
-  it('is renewed for as long as it is held', async () => {
+  it('is renewed for as long as it is held', async (time) => {
     const name = freshName('lock');
     await using lock = client.lock(name, { ttl: '1s' });
     await lock.acquire();
-    await passed(2500);
+    await time.sleep(2500);
     assert.equal(lock.held, true);
     assert.equal(await client.lock(name, ttl).acquire(), false);
   });
 
   // B-LCK-6
-  it('is held by one at a time, whoever runs something with it, on one handle or on several', async () => {
+  it('is held by one at a time, whoever runs something with it, on one handle or on several', async (time) => {
     const name = freshName('lock');
     const shared = client.lock(name, ttl);
     let running = 0;
     const work = async (lock: typeof shared) => {
       running++;
       assert.deepEqual([running, lock.held, await client.lock(name, ttl).acquire()], [1, true, false]);
-      await passed(50);
+      await time.sleep(50);
       running--;
       return lock.token ?? 0;
     };
@@ -155,7 +157,7 @@ describe('a lock', () => {
     assert.equal((await client.locks.get(name)).held, false);
   });
 
-  it('that somebody has taken away is lost: the signal fires, and the reason is told once', async () => {
+  it('that somebody has taken away is lost: the signal fires, and the reason is told once', async (time) => {
     const name = freshName('lock');
     const reasons: LockLossReason[] = [];
     const lock = client.lock(name, { ttl: '3s' }).onLost((reason) => reasons.push(reason));
@@ -163,12 +165,12 @@ describe('a lock', () => {
     const { signal } = lock;
     await client.kv.delete('queen-locks', `${name}#0`);
     await client.locks.acquire(name, ttl);
-    await eventually(async () => signal.aborted, 5000, 'the lock is lost');
+    await time.until(async () => signal.aborted, 'the lock is lost');
     assert.ok(hasCode('lease_lost')(signal.reason));
     assert.deepEqual([lock.held, reasons], [false, ['renew']]);
   });
 
-  it('is lost when its time ends while the broker cannot be reached', async () => {
+  it('is lost when its time ends while the broker cannot be reached', async (time) => {
     const relay = await Relay.start(() => broker.client.port);
     const cutOff = new LaneClient({ url: relay.url, logger: null });
     try {
@@ -176,7 +178,7 @@ describe('a lock', () => {
       const lock = cutOff.lock(freshName('lock'), { ttl: '2s' }).onLost((reason) => reasons.push(reason));
       await lock.acquire();
       await relay.close();
-      await eventually(async () => lock.signal.aborted, 4000, 'the lock is lost');
+      await time.until(async () => lock.signal.aborted, 'the lock is lost');
       assert.deepEqual(reasons, ['expired']);
     } finally {
       await cutOff.close();
@@ -210,7 +212,7 @@ describe('a lock', () => {
     assert.equal((await client.locks.get(name)).held, false);
   });
 
-  it('stays with a running function when its client closes: the signal fires, and the next one waits for the end', async () => {
+  it('stays with a running function when its client closes: the signal fires, and the next one waits for the end', async (time) => {
     const name = freshName('lock');
     const closing = new LaneClient(broker.url);
     let working = 0;
@@ -222,9 +224,9 @@ describe('a lock', () => {
     const first = closing.lock(name, ttl).run(async (lock) => {
       most.push(++working);
       begin();
-      await eventually(async () => lock.signal.aborted, 5000, 'the function is asked to hurry');
+      await time.until(async () => lock.signal.aborted, 'the function is asked to hurry');
       assert.ok(hasCode('closed')(lock.signal.reason));
-      await passed(500);
+      await time.sleep(500);
       working--;
       return lock.held;
     });
@@ -237,7 +239,7 @@ describe('a lock', () => {
     assert.deepEqual(most, [1, 1]);
   });
 
-  it('that ends a handler because the client closes does not fail its message', async () => {
+  it('that ends a handler because the client closes does not fail its message', async (time) => {
     const name = freshName('lock');
     const closing = new LaneClient(broker.url);
     const queue = closing.queue<number>(name);
@@ -254,20 +256,20 @@ describe('a lock', () => {
           await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
         }),
       );
-    await eventually(async () => hasBegun, 5000, 'the handler has the lock');
+    await time.until(async () => hasBegun, 'the handler has the lock');
     await closing.close();
     await consumer;
     assert.equal((await client.admin.listDeadLetters({ queue: name })).total, 0);
     assert.equal((await client.queue<number>(name).group('g').wait(false).pop())[0]?.data, 1);
   });
 
-  it('is not waited for any longer when the client closes', async () => {
+  it('is not waited for any longer when the client closes', async (time) => {
     const name = freshName('lock');
     await using holder = client.lock(name, ttl);
     await holder.acquire();
     const closing = new LaneClient(broker.url);
     const waiting = closing.lock(name, ttl).run(() => assert.fail('the client is closed'), { wait: '1h' });
-    await Promise.all([assert.rejects(waiting, hasCode('closed')), passed(200).then(() => closing.close())]);
+    await Promise.all([assert.rejects(waiting, hasCode('closed')), time.sleep(200).then(() => closing.close())]);
     await assert.rejects(
       closing.lock(name, ttl).run(() => {}),
       hasCode('closed'),
@@ -275,7 +277,7 @@ describe('a lock', () => {
   });
 
   for (const handler of ['none', 'own']) {
-    it(`is kept until its function has ended when SIGTERM comes, signal handler of the program: ${handler}`, async () => {
+    test(`is kept until its function has ended when SIGTERM comes, signal handler of the program: ${handler}`, async () => {
       const name = freshName('lock');
       const worker = fork(lockWorkerMain, [broker.url, name, handler], { execArgv: [] });
       const notes: LockNote[] = [];
@@ -291,9 +293,8 @@ describe('a lock', () => {
     });
   }
 
-  it('is waited for in the order of the asking, longer than one request lasts', async () => {
+  it('is waited for in the order of the asking, longer than one request lasts', async (time) => {
     const name = freshName('lock');
-    // It is renewed, also when this process has no processor for a while.
     const first = client.lock(name, { ttl: '10s' });
     await first.acquire();
     const served: number[] = [];
@@ -301,13 +302,9 @@ describe('a lock', () => {
     for (let n = 0; n < 5; n++) {
       // Each request waits for a third of a second at most.
       waits.push(client.lock(name, { ttl: '1s' }).run(() => served.push(n), { wait: '60s' }));
-      const isWaiting = async (): Promise<boolean> => {
-        const { parkedLocks } = await broker.client.metrics();
-        return Number(parkedLocks) > n;
-      };
-      await eventually(isWaiting, 10_000, 'the request has arrived');
+      await time.sleep(10);
     }
-    await passed(1500);
+    await time.sleep(1500);
     await first.release();
     await Promise.all(waits);
     assert.deepEqual(served, [0, 1, 2, 3, 4]);

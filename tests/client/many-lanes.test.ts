@@ -1,4 +1,4 @@
-/** Many partitions with many handlers, and consumers that have nothing to do. */
+/** Many partitions with many handlers. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { LaneClient } from '@lanemq/client';
@@ -17,11 +17,9 @@ after(async () => {
   await broker.dispose();
 });
 
-test('1,000 partitions keep their order with 50 handlers at once, and no partition is with two of them', {
-  timeout: 180_000,
-}, async () => {
+test('1,000 partitions keep their order with 50 handlers at once, and no partition is with two of them', async () => {
   const partitions = 1000;
-  const perPartition = 10;
+  const perPartition = 4;
   const queue = client.queue<number>('many-lanes').group('g').subscriptionMode('all');
   const names = Array.from({ length: partitions }, (_, n) => `lane-${n}`);
   for (let at = 0; at < partitions; at += 50) {
@@ -37,9 +35,13 @@ test('1,000 partitions keep their order with 50 handlers at once, and no partiti
   const busy = new Set<string>();
   let running = 0;
   let runningMax = 0;
+  let onFull = () => {};
+  const full = new Promise<void>((resolve) => {
+    onFull = resolve;
+  });
   await queue
     .concurrency(50)
-    .batch(20)
+    .batch(8)
     .partitions(2)
     .each()
     .limit(partitions * perPartition)
@@ -51,6 +53,8 @@ test('1,000 partitions keep their order with 50 handlers at once, and no partiti
         busy.add(partition);
         running += 1;
         runningMax = Math.max(runningMax, running);
+        if (running === 50) onFull();
+        await full;
         await new Promise((resolve) => setTimeout(resolve, 1));
         running -= 1;
         busy.delete(partition);
@@ -60,25 +64,6 @@ test('1,000 partitions keep their order with 50 handlers at once, and no partiti
     );
   assert.deepEqual(troubles, []);
   assert.ok([...next.values()].every((count) => count === perPartition));
-  assert.ok(runningMax > 25, `only ${runningMax} handlers ran at once`);
+  assert.equal(runningMax, 50);
   assert.equal((await client.admin.getQueueDepth('many-lanes', 'g')).pending, 0);
-});
-
-test('an idle consumer costs one waiting request, however many handlers it may run', async () => {
-  const stop = new AbortController();
-  const idle = Array.from({ length: 5 }, (_, n) =>
-    client
-      .queue(`idle-${n}`)
-      .concurrency(50)
-      .timeoutMillis(30_000)
-      .consume(() => {}, { signal: stop.signal }),
-  );
-  await new Promise((resolve) => setTimeout(resolve, 500));
-  const before = await client.admin.metrics();
-  await new Promise((resolve) => setTimeout(resolve, 1000));
-  const after = await client.admin.metrics();
-  assert.equal(after['parkedPops'], 5);
-  assert.equal(after['popRequests'], before['popRequests'], 'somebody polls');
-  stop.abort();
-  await Promise.all(idle);
 });

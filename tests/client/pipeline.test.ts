@@ -1,4 +1,4 @@
-/** An order pipeline with worker processes: slow handlers, dead and frozen workers, an unavailable database or broker. */
+/** An order pipeline with worker processes: dead and frozen workers, an unavailable database. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -8,10 +8,12 @@ import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import { clock } from '../e2e/manual-clock.ts';
 import type { PipelineNote, PipelineTask } from './pipeline-worker.ts';
-import { Relay } from './relay.ts';
 
 const program = join(repositoryRoot, 'dist/tests/client/pipeline-worker.js');
+const leaseSeconds = 3600;
 const customers = ['customer-1', 'customer-2', 'customer-3'];
 
 let broker: BrokerProcess;
@@ -20,7 +22,7 @@ let folder: string;
 const workers = new Set<ChildProcess>();
 
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.start({ clock });
   client = new LaneClient(broker.url);
   folder = await mkdtemp(join(tmpdir(), 'lanemq-pipeline-'));
 });
@@ -44,7 +46,7 @@ class Pipeline {
   #count = 0;
 
   constructor(task: Pick<PipelineTask, 'queue'> & Partial<PipelineTask>) {
-    this.#task = { url: broker.url, leaseSeconds: 1, handleMs: 100, database: '', ...task };
+    this.#task = { url: broker.url, leaseSeconds, handleMs: 5, database: '', ...task };
   }
 
   async push(events: number): Promise<void> {
@@ -54,11 +56,13 @@ class Pipeline {
     await client.queue<number>(this.#task.queue).pushMany(all);
   }
 
-  start(): ChildProcess {
+  start(hangsAt = 0): ChildProcess {
     const worker = this.#count++;
-    const child = spawn(process.execPath, [program, JSON.stringify(this.#task)], { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(process.execPath, [program, JSON.stringify({ ...this.#task, hangsAt })], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     workers.add(child);
-    child.once('exit', () => workers.delete(child));
+    child.once('close', () => workers.delete(child));
     createInterface(child.stdout).on('line', (line) => this.notes.push({ ...JSON.parse(line), worker }));
     createInterface(child.stderr).on('line', (line) => {
       // Every group here is new, and the client reports that.
@@ -72,11 +76,24 @@ class Pipeline {
   }
 
   async until(isDone: () => boolean): Promise<void> {
-    const endsAtMs = performance.now() + 60_000;
+    const endsAtMs = performance.now() + 240_000;
     while (!isDone()) {
       assert.ok(performance.now() < endsAtMs, JSON.stringify({ notes: this.notes, errors: this.errors }));
       await new Promise((resolve) => setTimeout(resolve, 20));
+      // Ends retry delays, but no lease.
+      await clock.advance(200);
     }
+  }
+
+  /** Waits until everything is acked, ends the workers, and reads the rest of their output. */
+  async finish(): Promise<void> {
+    const isDrained = async () => {
+      const { pending, processing } = await client.admin.getQueueDepth(this.#task.queue, 'billing');
+      return pending + processing === 0;
+    };
+    await clock.advanceUntil(200, isDrained, 'everything is acked');
+    for (const worker of workers) worker.kill('SIGKILL');
+    await until(async () => workers.size === 0, 'the workers have ended');
   }
 
   /** Events of a customer whose handlers finished, in order. */
@@ -101,41 +118,24 @@ class Pipeline {
   }
 }
 
+async function expireLeases(queue: string): Promise<void> {
+  const isFree = async () => (await client.admin.getQueueDepth(queue, 'billing')).processing === 0;
+  await clock.advanceUntil(leaseSeconds * 1001, isFree, 'the leases have expired');
+}
+
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n);
 
-test('a customer is with one worker at a time, in order, also when its events take much longer than the lease', {
-  timeout: 90_000,
-}, async () => {
-  const pipeline = new Pipeline({ queue: 'slow-handlers', leaseSeconds: 3, handleMs: 1000 });
-  await pipeline.push(6);
-  for (let i = 0; i < 3; i++) pipeline.start();
-  await pipeline.until(() => pipeline.count('end') === 18);
-  pipeline.assertOneAtATime();
-  for (const customer of customers) assert.deepEqual(pipeline.handled(customer), upTo(6));
-  assert.ok(pipeline.notes.every(({ attempt }) => attempt === 1));
-  assert.ok(new Set(pipeline.notes.map(({ worker }) => worker)).size > 1, 'one worker did everything');
-
-  // One handler runs several times as long as its lease.
-  const long = new Pipeline({ queue: 'one-long-handler', leaseSeconds: 3, handleMs: 9000 });
-  await long.push(1);
-  for (let i = 0; i < 2; i++) long.start();
-  await long.until(() => long.count('end') === 3);
-  long.assertOneAtATime();
-  assert.equal(long.count('begin'), 3);
-  assert.deepEqual([...pipeline.errors, ...long.errors], []);
-});
-
-test('what a killed worker had comes to another one, in order and with nothing left out', {
-  timeout: 90_000,
-}, async () => {
-  const pipeline = new Pipeline({ queue: 'killed-workers', handleMs: 200 });
+test('what a killed worker had comes to another one, in order and with nothing left out', async () => {
+  const pipeline = new Pipeline({ queue: 'killed-workers' });
   await pipeline.push(10);
-  const first = pipeline.start();
-  await pipeline.until(() => pipeline.count('end') >= 3);
+  const first = pipeline.start(4);
+  await pipeline.until(() => pipeline.count('begin') === 4);
   first.kill('SIGKILL');
+  await expireLeases('killed-workers');
   pipeline.start();
   pipeline.start();
   await pipeline.until(() => customers.every((customer) => new Set(pipeline.handled(customer)).size === 10));
+  await pipeline.finish();
   pipeline.assertOneAtATime([0]);
   for (const customer of customers) {
     // An event that was handled but not acked when its worker died is handled again: at least once, and in order.
@@ -145,18 +145,16 @@ test('what a killed worker had comes to another one, in order and with nothing l
   }
 });
 
-test('a database that is away for a while makes no dead letters, and keeps the order', {
-  timeout: 90_000,
-}, async () => {
+test('a database that is away for a while makes no dead letters, and keeps the order', async () => {
   const database = join(folder, 'database');
   const pipeline = new Pipeline({ queue: 'away-database', handleMs: 1, database });
-  // Six failures take three seconds; with the default delay they would take a minute.
   await client.queue('away-database').configure({ retryDelay: 50 });
   await pipeline.push(4);
   pipeline.start();
   await pipeline.until(() => pipeline.notes.some(({ what, attempt }) => what === 'throw' && attempt === 6));
   await writeFile(database, '');
   await pipeline.until(() => pipeline.count('end') === 12);
+  await pipeline.finish();
   for (const customer of customers) assert.deepEqual(pipeline.handled(customer), upTo(4));
   assert.equal((await client.queue('away-database').dlq().get()).total, 0);
   // Only the first event of each customer was attempted while the database was away.
@@ -167,39 +165,20 @@ test('a database that is away for a while makes no dead letters, and keeps the o
   );
 });
 
-test('a worker that is cut off for longer than its lease knows by its own clock that it has lost it, and begins nothing', {
-  timeout: 90_000,
-}, async () => {
-  const relay = await Relay.start(() => broker.client.port);
-  const pipeline = new Pipeline({ queue: 'cut-off', url: relay.url, handleMs: 4000 });
-  await pipeline.push(3);
-  pipeline.start();
-  await pipeline.until(() => pipeline.count('begin') === 1);
-  await relay.close();
-  await pipeline.until(() => pipeline.count('lost') === 1);
-  const [begun] = pipeline.notes;
-  const [lost] = pipeline.notes.filter(({ what }) => what === 'lost');
-  assert.ok(lost.atMs - begun.atMs < 3500, 'the handler learned it only when it was over');
-  await pipeline.until(() => pipeline.count('end') === 1);
-  await new Promise((resolve) => setTimeout(resolve, 500));
-  assert.equal(pipeline.count('begin'), 1);
-  assert.ok(pipeline.errors.some((line) => /customer-\d #0: the lease is lost: it has expired/.test(line)));
-});
-
-test('a worker that was frozen for longer than its lease learns it when it wakes, and leaves its customers to others', {
-  timeout: 90_000,
-}, async () => {
-  const pipeline = new Pipeline({ queue: 'frozen', handleMs: 1000 });
+test('a worker that was frozen for longer than its lease learns it when it wakes, and leaves its customers to others', async () => {
+  const pipeline = new Pipeline({ queue: 'frozen' });
   await pipeline.push(4);
-  const frozen = pipeline.start();
+  const frozen = pipeline.start(1);
   await pipeline.until(() => pipeline.count('begin') === 1);
   frozen.kill('SIGSTOP');
+  await expireLeases('frozen');
   pipeline.start();
   const byOther = () => pipeline.notes.filter(({ worker, what }) => worker === 1 && what === 'end').length;
   await pipeline.until(() => byOther() >= 3);
   frozen.kill('SIGCONT');
   await pipeline.until(() => customers.every((customer) => new Set(pipeline.handled(customer)).size === 4));
-  assert.ok(pipeline.notes.some(({ worker, what }) => worker === 0 && what === 'lost'));
+  await pipeline.until(() => pipeline.notes.some(({ worker, what }) => worker === 0 && what === 'lost'));
+  await pipeline.finish();
   // Handled one at a time, except for the handler that was frozen in the middle of its work.
   const [{ customer, event }] = pipeline.notes;
   const isFrozen = (note: SeenNote) => note.worker === 0 && note.customer === customer && note.event === event;

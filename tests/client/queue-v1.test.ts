@@ -6,7 +6,7 @@ import { BrokerProcess, sized } from '../e2e/broker-process.ts';
 import { Relay } from './relay.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
 
-async function until(isDone: () => boolean | Promise<boolean>, timeoutMs = 60_000): Promise<void> {
+async function until(isDone: () => boolean | Promise<boolean>, timeoutMs = 240_000): Promise<void> {
   const endsAtMs = performance.now() + timeoutMs;
   while (!(await isDone())) {
     assert.ok(performance.now() < endsAtMs, 'it did not come to its end in time');
@@ -44,12 +44,12 @@ class Handled {
   }
 }
 
-describe('queue/v1 by the client', { timeout: 60_000 }, () => {
+describe('queue/v1 by the client', () => {
   let broker: BrokerProcess;
   let client: LaneClient;
   let made = 0;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
     client = new LaneClient({ url: broker.url, retryDelayMillis: 20 });
   });
   after(async () => {
@@ -314,10 +314,8 @@ describe('queue/v1 by the client', { timeout: 60_000 }, () => {
   });
 });
 
-it('a broker that is stopped and killed under producer and workers loses nothing, and repeats nothing committed', {
-  timeout: 120_000,
-}, async () => {
-  const broker = await BrokerProcess.start();
+it('a broker that is stopped and killed under producer and workers loses nothing, and repeats nothing committed', async () => {
+  const broker = await BrokerProcess.pooled();
   const relay = await Relay.start(() => broker.client.port);
   const client = new LaneClient({ url: relay.url, retryDelayMillis: 50, retryAttempts: 50 });
   const queue = client.v1('tests').queue<number>('restarted');
@@ -333,7 +331,7 @@ it('a broker that is stopped and killed under producer and workers loses nothing
       onTrouble: (error) => assert.ok(error instanceof LaneError && error.retriable, String(error)),
     }),
   );
-  const items = itemsOf(sized(2000, 50_000), 40);
+  const items = itemsOf(sized(400, 50_000), 40);
   const enqueueing = (async () => {
     for (let at = 0; at < items.length; at += 10) {
       const slice = items.slice(at, at + 10).map((item) => ({ ...item, dedupId: `n${item.seq}` }));

@@ -9,6 +9,8 @@ export interface StoppedWorkerTask {
   /** True: the handler ends when its signal fires. */
   readonly heedsSignal?: boolean;
   readonly closeTimeoutMillis?: number;
+  /** A timer of this length fires at once. */
+  readonly skippedMs?: number;
   /** Time that the program needs after its consumer. */
   readonly cleanupMs?: number;
   /** True: something keeps the process running. */
@@ -18,6 +20,10 @@ export interface StoppedWorkerTask {
 const task: StoppedWorkerTask = JSON.parse(process.argv[2] ?? 'null');
 const say = (text: string) => process.stdout.write(`${text}\n`);
 const { url, closeTimeoutMillis = 25_000 } = task;
+const realTimeout = setTimeout;
+Object.assign(globalThis, {
+  setTimeout: (run: () => void, ms: number, ...rest: []) => realTimeout(run, ms === task.skippedMs ? 1 : ms, ...rest),
+});
 if (task.neverEnds) setInterval(() => {}, 1000);
 
 await new LaneClient({ url, closeTimeoutMillis })

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
+import { clock } from '../e2e/manual-clock.ts';
 import type { StoppedWorkerTask } from './stopped-worker.ts';
 
 const workerMain = join(repositoryRoot, 'dist/tests/client/stopped-worker.js');
@@ -13,7 +14,7 @@ const workerMain = join(repositoryRoot, 'dist/tests/client/stopped-worker.js');
 let broker: BrokerProcess;
 let client: LaneClient;
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.start({ clock });
   client = new LaneClient(broker.url);
 });
 after(async () => {
@@ -39,9 +40,9 @@ async function stopWorker(task: Omit<StoppedWorkerTask, 'url'>) {
   return { code, signal, said: output.trim().split('\n'), log };
 }
 
-describe('a worker that gets SIGTERM', { concurrency: 4, timeout: 60_000 }, () => {
+describe('a worker that gets SIGTERM', { concurrency: 4 }, () => {
   it('finishes what comes after its consumer, and then ends by the signal', async () => {
-    const { signal, said, log } = await stopWorker({ queue: 'cleanup', handleMs: 300, cleanupMs: 1000 });
+    const { signal, said, log } = await stopWorker({ queue: 'cleanup', handleMs: 300, cleanupMs: 100 });
     assert.deepEqual(said, ['begun', 'handled', 'consumed', 'cleaned up']);
     assert.equal(signal, 'SIGTERM');
     assert.doesNotMatch(log, /cut off|ends the process/);
@@ -55,7 +56,13 @@ describe('a worker that gets SIGTERM', { concurrency: 4, timeout: 60_000 }, () =
   });
 
   it('returns the message of a handler that heeds its signal', async () => {
-    const task = { queue: 'heeded', handleMs: 60_000, heedsSignal: true, closeTimeoutMillis: 2000 };
+    const task = {
+      queue: 'heeded',
+      handleMs: 600_000,
+      heedsSignal: true,
+      closeTimeoutMillis: 500_000,
+      skippedMs: 400_000,
+    };
     const { said, log } = await stopWorker(task);
     assert.deepEqual(said, ['begun', 'signal: closed', 'consumed', 'cleaned up']);
     assert.doesNotMatch(log, /cut off|ends the process/);
@@ -64,7 +71,7 @@ describe('a worker that gets SIGTERM', { concurrency: 4, timeout: 60_000 }, () =
   });
 
   it('names the message of a handler that is cut off, and keeps its lease until it has ended', async () => {
-    const { signal, said, log } = await stopWorker({ queue: 'cut', handleMs: 60_000, closeTimeoutMillis: 1000 });
+    const { signal, said, log } = await stopWorker({ queue: 'cut', handleMs: 600_000, closeTimeoutMillis: 1000 });
     assert.deepEqual(said, ['begun', 'signal: closed']);
     assert.equal(signal, 'SIGTERM');
     const [, seconds] = /handler of group g of cut is cut off at a #0: .* comes again in (\d+) s/.exec(log) ?? [];

@@ -12,8 +12,10 @@ import {
 } from '@lanemq/client';
 import { freshName } from '../e2e/broker-client.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { eventually, passed } from '../e2e/clock.ts';
+import { until } from '../e2e/clock.ts';
+import { clock } from '../e2e/manual-clock.ts';
 import { Relay } from './relay.ts';
+import { type VirtualTime, virtualTests } from './virtual-time.ts';
 
 interface Sale {
   readonly shop: string;
@@ -136,11 +138,15 @@ describe('a chain', () => {
   });
 });
 
-describe('a stream', { concurrency: 4 }, () => {
+const numbers = (count: number, partition: string) =>
+  Array.from({ length: count }, (_, n) => ({ partition, value: { n } }));
+
+describe('a stream', () => {
+  const it = virtualTests(() => broker);
   let broker: BrokerProcess;
   let client: LaneClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.start({ clock });
     client = new LaneClient({ urls: [broker.url], logger: null });
   });
   after(async () => {
@@ -150,7 +156,7 @@ describe('a stream', { concurrency: 4 }, () => {
 
   const source = <T>(name: string) => client.queue<T>(name).subscriptionMode('all');
   /** Payloads of a queue once it has `count` of them, and none come after. */
-  const results = async <T>(name: string, count: number): Promise<readonly T[]> => {
+  const results = async <T>(time: VirtualTime, name: string, count: number): Promise<readonly T[]> => {
     const found: T[] = [];
     const read = async (): Promise<boolean> => {
       const messages = await source<T>(name).group('test').batch(1000).partitions(64).wait(false).pop();
@@ -158,15 +164,13 @@ describe('a stream', { concurrency: 4 }, () => {
       found.push(...messages.map(({ data }) => data));
       return found.length >= count;
     };
-    await eventually(read, 20_000, `${name} has ${count} messages`);
-    await passed(300);
+    await time.until(read, `${name} has ${count} messages`);
+    await time.sleep(300);
     await read();
     return found;
   };
-  const numbers = (count: number, partition: string) =>
-    Array.from({ length: count }, (_, n) => ({ partition, value: { n } }));
 
-  it('folds each window of each calendar second, in the order of the messages', async () => {
+  it('folds each window of each calendar second, in the order of the messages', async (time) => {
     const name = freshName('cron');
     const times = [0, 999, 1000, 500, 61_000].map((ms) => Date.UTC(2026, 0, 5) + ms);
     await source<{ at: number }>(name).pushMany(times.map((at) => ({ value: { at } })));
@@ -179,7 +183,7 @@ describe('a stream', { concurrency: 4 }, () => {
         .run({ queryId: `${name}-${every}` });
     const runs = await Promise.all([windows('second'), windows('minute'), windows('week')]);
     const values = async (every: string, count: number) =>
-      (await results<{ value: string }>(`${name}-${every}`, count)).map(({ value }) => value);
+      (await results<{ value: string }>(time, `${name}-${every}`, count)).map(({ value }) => value);
     assert.deepEqual(await values('second', 3), [
       '2026-01-05T00:00:00: 0 999 500',
       '2026-01-05T00:00:01: 1000',
@@ -191,7 +195,7 @@ describe('a stream', { concurrency: 4 }, () => {
     for (const run of runs) await run.stop();
   });
 
-  it('counts late events, and gives them a result of their own if it is told to', async () => {
+  it('counts late events, and gives them a result of their own if it is told to', async (time) => {
     const name = freshName('late');
     const day = Date.UTC(2026, 0, 1);
     await source<number>(name).pushMany([0, 5000, 100, 20_000].map((ms) => ({ value: day + ms })));
@@ -202,7 +206,7 @@ describe('a stream', { concurrency: 4 }, () => {
         .map(({ count }, { windowStart }) => ({ from: windowStart - day, count }))
         .to(client.queue(`${name}-${onLate}`))
         .run({ queryId: `${name}-${onLate}` });
-      const seen = await results<{ from: number; count: number }>(`${name}-${onLate}`, onLate === 'drop' ? 3 : 4);
+      const seen = await results<{ from: number; count: number }>(time, `${name}-${onLate}`, onLate === 'drop' ? 3 : 4);
       await started.stop();
       assert.equal(started.metrics().lateEventsTotal, onLate === 'drop' ? 1 : 0);
       return seen.map(({ from, count }) => `${from}: ${count}`);
@@ -211,7 +215,7 @@ describe('a stream', { concurrency: 4 }, () => {
     assert.deepEqual((await run('include')).sort(), ['0: 1', '0: 1', '20000: 1', '5000: 1']);
   });
 
-  it('takes over windows of quiet lanes that another program has opened', async () => {
+  it('takes over windows of quiet lanes that another program has opened', async (time) => {
     const name = freshName('quiet');
     await source(name).pushMany([...numbers(3, 'a'), ...numbers(2, 'b')]);
     const start = () =>
@@ -222,11 +226,11 @@ describe('a stream', { concurrency: 4 }, () => {
         .to(client.queue(`${name}-out`))
         .run({ queryId: name });
     const first = await start();
-    await eventually(async () => first.metrics().messagesTotal === 5, 20_000, 'all are read');
+    await time.until(async () => first.metrics().messagesTotal === 5, 'all are read');
     await first.stop();
     const second = await start();
     assert.deepEqual(
-      [...(await results<{ key: string }>(`${name}-out`, 2))].sort((a, b) => (a.key < b.key ? -1 : 1)),
+      [...(await results<{ key: string }>(time, `${name}-out`, 2))].sort((a, b) => (a.key < b.key ? -1 : 1)),
       [
         { key: 'a', partition: 'a', hasId: true, count: 3 },
         { key: 'b', partition: 'b', hasId: true, count: 2 },
@@ -235,7 +239,7 @@ describe('a stream', { concurrency: 4 }, () => {
     await second.stop();
   });
 
-  it('gives one result for a key in many lanes, however many programs run', async () => {
+  it('gives one result for a key in many lanes, however many programs run', async (time) => {
     const name = freshName('shared');
     const run = () =>
       Stream.from(source<{ n: number }>(name))
@@ -248,7 +252,7 @@ describe('a stream', { concurrency: 4 }, () => {
     const runs = await Promise.all([run(), run(), run()]);
     const lanes = Array.from({ length: 20 }, (_, lane) => numbers(100, `lane-${lane}`)).flat();
     await source(name).pushMany(lanes);
-    const seen = await results<{ key: string; count: number; sum: number; avg: number }>(`${name}-out`, 2);
+    const seen = await results<{ key: string; count: number; sum: number; avg: number }>(time, `${name}-out`, 2);
     for (const run of runs) await run.stop();
     const sumOf = (key: string, field: 'count' | 'sum') =>
       seen.filter((row) => row.key === key).reduce((sum, row) => sum + row[field], 0);
@@ -262,7 +266,7 @@ describe('a stream', { concurrency: 4 }, () => {
     );
   });
 
-  it('is computed again under another name, or from the beginning once it was deleted; a running one is not moved', async () => {
+  it('is computed again under another name, or from the beginning once it was deleted; a running one is not moved', async (time) => {
     const name = freshName('again');
     const start = (queryId: string) =>
       Stream.from(source<{ n: number }>(name))
@@ -281,8 +285,8 @@ describe('a stream', { concurrency: 4 }, () => {
         for (const { data } of messages) sum += data.count;
         return sum >= expected;
       };
-      await eventually(read, 20_000, `${expected} messages are counted`);
-      await passed(1000);
+      await time.until(read, `${expected} messages are counted`);
+      await time.sleep(1000);
       await read();
       return sum;
     };
@@ -293,7 +297,7 @@ describe('a stream', { concurrency: 4 }, () => {
 
     // Some messages are in an open window, and would count twice.
     await source(name).pushMany(lanes);
-    await eventually(async () => running.metrics().messagesTotal === 1200, 20_000, 'all are read');
+    await time.until(async () => running.metrics().messagesTotal === 1200, 'all are read');
     const group = client.queue(name).group(`streams.${name}`);
     await assert.rejects(
       group.seek({ toBeginning: true }),
@@ -306,7 +310,7 @@ describe('a stream', { concurrency: 4 }, () => {
     await other.stop();
 
     await source(name).pushMany(lanes);
-    await eventually(async () => running.metrics().messagesTotal === 1800, 20_000, 'all are read');
+    await time.until(async () => running.metrics().messagesTotal === 1800, 'all are read');
     await running.stop();
     // On a slow machine some windows have ended before.
     await total(0);
@@ -318,7 +322,7 @@ describe('a stream', { concurrency: 4 }, () => {
     assert.equal(running.metrics().lateEventsTotal + again.metrics().lateEventsTotal, 0);
   });
 
-  it('passes over a message that its function cannot take, and loses nothing of it or of others', async () => {
+  it('passes over a message that its function cannot take, and loses nothing of it or of others', async (time) => {
     const name = freshName('poison');
     await source(name).configure({ retryLimit: 1, retryDelay: 100 });
     await source(name).pushMany([...numbers(5, 'bad'), ...numbers(5, 'good')]);
@@ -333,7 +337,7 @@ describe('a stream', { concurrency: 4 }, () => {
       .map((seen, { key }) => `${key}: ${seen.join(' ')}`)
       .to(client.queue(`${name}-out`))
       .run({ queryId: name, onError: (error) => errors.push(error) });
-    const seen = (await results<{ value: string }>(`${name}-out`, 2)).map(({ value }) => value).sort();
+    const seen = (await results<{ value: string }>(time, `${name}-out`, 2)).map(({ value }) => value).sort();
     assert.deepEqual(seen, ['bad: 0 1 3 4', 'good: 0 1 2 3 4']);
     const { messages } = await client.queue<{ n: number }>(name).dlq().get();
     assert.deepEqual(
@@ -344,7 +348,7 @@ describe('a stream', { concurrency: 4 }, () => {
     await run.stop();
   });
 
-  it('finds the message whose result the broker cannot store, and stores all others once', async () => {
+  it('finds the message whose result the broker cannot store, and stores all others once', async (time) => {
     const name = freshName('refused');
     await source(name).configure({ retryLimit: 0 });
     await source(name).pushMany([...numbers(20, 'a'), ...numbers(20, 'b'), ...numbers(20, 'c')]);
@@ -353,7 +357,7 @@ describe('a stream', { concurrency: 4 }, () => {
       // No partition has a name of this length.
       .to(client.queue(`${name}-out`), { partition: ({ text }) => (text === 'b13' ? text.repeat(200) : 'all') })
       .run({ queryId: name, onError: () => {} });
-    const seen = (await results<{ text: string }>(`${name}-out`, 59)).map(({ text }) => text);
+    const seen = (await results<{ text: string }>(time, `${name}-out`, 59)).map(({ text }) => text);
     assert.equal(new Set(seen).size, 59);
     assert.equal(seen.length, 59);
     const { messages } = await client.queue<{ n: number }>(name).dlq().get();
@@ -364,7 +368,7 @@ describe('a stream', { concurrency: 4 }, () => {
     await run.stop();
   });
 
-  it('closes all other quiet windows when the function for one of them throws', async () => {
+  it('closes all other quiet windows when the function for one of them throws', async (time) => {
     const name = freshName('throws');
     await source(name).pushMany([...numbers(1, 'a'), ...numbers(2, 'b'), ...numbers(3, 'c')]);
     const errors: unknown[] = [];
@@ -377,13 +381,13 @@ describe('a stream', { concurrency: 4 }, () => {
       })
       .to(client.queue(`${name}-out`))
       .run({ queryId: name, onError: (error, { phase }) => errors.push(`${phase}: ${(error as Error).message}`) });
-    const seen = await results<{ key: string; count: number }>(`${name}-out`, 2);
+    const seen = await results<{ key: string; count: number }>(time, `${name}-out`, 2);
     assert.deepEqual(seen.map(({ key, count }) => `${key} ${count}`).sort(), ['a 1', 'c 3']);
     assert.deepEqual(errors, ['flush: not this one']);
     await run.stop();
   });
 
-  it('holds back what a gate refuses, in order, and lets other lanes go on', async () => {
+  it('holds back what a gate refuses, in order, and lets other lanes go on', async (time) => {
     const name = freshName('gate');
     await source(name).pushMany([...numbers(6, 'slow'), ...numbers(6, 'quick')]);
     let refusals = 0;
@@ -398,7 +402,7 @@ describe('a stream', { concurrency: 4 }, () => {
       .map(({ partition, n, copy }) => ({ text: `${partition} ${n}${copy}` }))
       .to(client.queue(`${name}-out`))
       .run({ queryId: name });
-    const seen = (await results<{ text: string }>(`${name}-out`, 24)).map(({ text }) => text);
+    const seen = (await results<{ text: string }>(time, `${name}-out`, 24)).map(({ text }) => text);
     for (const lane of ['slow', 'quick']) {
       const expected = Array.from({ length: 12 }, (_, n) => `${lane} ${Math.floor(n / 2)}${n % 2}`);
       assert.deepEqual(
@@ -411,7 +415,7 @@ describe('a stream', { concurrency: 4 }, () => {
     assert.deepEqual([gateAllowsTotal, gateDenialsTotal], [24, 3]);
   });
 
-  it('joins what comes in time, in whichever order, and tells of what found nothing', async () => {
+  it('joins what comes in time, in whichever order, and tells of what found nothing', async (time) => {
     const name = freshName('join');
     const [left, right] = [`${name}-left`, `${name}-right`];
     const push = (queue: string, ...ids: number[]) =>
@@ -424,15 +428,15 @@ describe('a stream', { concurrency: 4 }, () => {
       .to(client.queue(`${name}-out`))
       .run({ queryId: name });
     await push(left, 3);
-    await passed(2500);
+    await time.sleep(2500);
     // Too late for the first one.
     await push(right, 1);
-    const seen = await results<{ a: number | null; b: number | null }>(`${name}-out`, 5);
+    const seen = await results<{ a: number | null; b: number | null }>(time, `${name}-out`, 5);
     assert.deepEqual(seen.map(({ a, b }) => `${a} ${b}`).sort(), ['1 null', '2 2', '3 3', '3 3', 'null 1']);
     await run.stop();
   });
 
-  it('reads a single lane without a gap, also for programs written for queen-mq', async () => {
+  it('reads a single lane without a gap, also for programs written for queen-mq', async (time) => {
     const name = freshName('lane');
     const queen = new Queen(broker.url);
     const lane = queen.queue(name).partition('p');
@@ -441,12 +445,12 @@ describe('a stream', { concurrency: 4 }, () => {
       .filter(({ data }) => Number((data as { n: number }).n) >= 0)
       .to(queen.queue(`${name}-out`))
       .run({ queryId: name, url: broker.url, maxWaitMillis: 50 });
-    await passed(500);
+    await time.sleep(500);
     for (let n = 0; n < 30; n++) {
       await lane.push([{ data: { n } }]);
-      await passed(20);
+      await time.sleep(20);
     }
-    const seen = await results<{ n: number }>(`${name}-out`, 30);
+    const seen = await results<{ n: number }>(time, `${name}-out`, 30);
     assert.deepEqual(
       seen.map(({ n }) => n),
       Array.from({ length: 30 }, (_, n) => n),
@@ -455,45 +459,7 @@ describe('a stream', { concurrency: 4 }, () => {
     await queen.close();
   });
 
-  it('goes on when a broker comes back that was away for longer than its calls are tried', async () => {
-    const name = freshName('away');
-    const own = await BrokerProcess.start();
-    const relay = await Relay.start(() => own.client.port);
-    const impatient = new LaneClient({ urls: [relay.url], retryAttempts: 1, logger: null });
-    try {
-      const queue = impatient.queue<{ n: number }>(name).subscriptionMode('all').leaseSeconds(1);
-      await queue.pushMany(numbers(10, 'a'));
-      const errors: unknown[] = [];
-      const run = await Stream.from(queue)
-        .keyBy(({ data }) => data.n % 2)
-        .windowTumbling({ seconds: 1, idleFlushMs: 300 })
-        .aggregate({ count: () => 1 })
-        .to(impatient.queue<{ count: number }>(`${name}-out`))
-        .run({ queryId: name, onError: (error) => errors.push(error) });
-      await own.kill();
-      await eventually(async () => errors.length > 0, 20_000, 'the stream notices');
-      await passed(1000);
-      await own.launch();
-      await impatient.queue<{ n: number }>(name).pushMany(numbers(10, 'b'));
-      let counted = 0;
-      const count = async (): Promise<boolean> => {
-        const counts = impatient.queue<{ count: number }>(`${name}-out`).group('test').subscriptionMode('all');
-        const messages = await counts.batch(100).partitions(64).wait(false).pop();
-        await impatient.ack(messages);
-        for (const { data } of messages) counted += data.count;
-        return counted >= 20;
-      };
-      await eventually(count, 60_000, 'all messages are counted');
-      assert.equal(counted, 20);
-      await run.stop();
-    } finally {
-      await impatient.close();
-      await relay.close();
-      await own.dispose();
-    }
-  });
-
-  it('says what to do when its steps have changed, and leaves its messages to the new ones', async () => {
+  it('says what to do when its steps have changed, and leaves its messages to the new ones', async (time) => {
     const name = freshName('changed');
     const start = (seconds: number, reset = false) =>
       Stream.from(source(name))
@@ -509,8 +475,45 @@ describe('a stream', { concurrency: 4 }, () => {
     });
     const next = await start(2, true);
     await source(name).pushMany(numbers(50, 'p'));
-    await eventually(async () => next.metrics().messagesTotal === 50, 90_000, 'the new program has all messages');
+    await time.until(async () => next.metrics().messagesTotal === 50, 'the new program has all messages');
     await next.stop();
     await old.stop();
   });
+});
+
+it('a stream goes on when a broker comes back that was away for longer than its calls are tried', async () => {
+  const name = freshName('away');
+  const own = await BrokerProcess.start();
+  const relay = await Relay.start(() => own.client.port);
+  const impatient = new LaneClient({ urls: [relay.url], retryAttempts: 1, logger: null });
+  try {
+    const queue = impatient.queue<{ n: number }>(name).subscriptionMode('all').leaseSeconds(1);
+    await queue.pushMany(numbers(10, 'a'));
+    const errors: unknown[] = [];
+    const run = await Stream.from(queue)
+      .keyBy(({ data }) => data.n % 2)
+      .windowTumbling({ seconds: 1, idleFlushMs: 300 })
+      .aggregate({ count: () => 1 })
+      .to(impatient.queue<{ count: number }>(`${name}-out`))
+      .run({ queryId: name, onError: (error) => errors.push(error) });
+    await own.kill();
+    await until(async () => errors.length > 0, 'the stream notices');
+    await own.launch();
+    await impatient.queue<{ n: number }>(name).pushMany(numbers(10, 'b'));
+    let counted = 0;
+    const count = async (): Promise<boolean> => {
+      const counts = impatient.queue<{ count: number }>(`${name}-out`).group('test').subscriptionMode('all');
+      const messages = await counts.batch(100).partitions(64).wait(false).pop();
+      await impatient.ack(messages);
+      for (const { data } of messages) counted += data.count;
+      return counted >= 20;
+    };
+    await until(count, 'all messages are counted');
+    assert.equal(counted, 20);
+    await run.stop();
+  } finally {
+    await impatient.close();
+    await relay.close();
+    await own.dispose();
+  }
 });

@@ -3,6 +3,7 @@
  * request is answered or parked, so results do not depend on the machine's speed. Other code keeps real time.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { test } from 'node:test';
 import { setTimeout as realSleep, setImmediate as turn } from 'node:timers/promises';
 import type { TenantRow } from '@lanemq/protocol';
 import type { BrokerProcess } from '../e2e/broker-process.ts';
@@ -17,7 +18,7 @@ class Timer {
 }
 
 const real = { setTimeout, clearTimeout, now: performance.now.bind(performance), dateNow: Date.now };
-const hangMs = 120_000;
+const hangMs = 240_000;
 
 function isCalledBySdk(callee: (...parts: never[]) => unknown): boolean {
   const { prepareStackTrace, stackTraceLimit } = Error;
@@ -30,26 +31,32 @@ function isCalledBySdk(callee: (...parts: never[]) => unknown): boolean {
   return isSdk;
 }
 
+/** Shortly before its timeout, a long poll takes no more messages and no longer counts as parked. */
+function isClosingPoll(path: string, ageMs: number): boolean {
+  const timeoutMs = Number(/wait=true&timeout=(\d+)/.exec(path)?.[1]);
+  return ageMs < timeoutMs && ageMs >= timeoutMs - Math.min(100, timeoutMs / 4);
+}
+
 export class VirtualTime {
   /** Paths of the requests sent so far. */
   readonly paths: string[] = [];
   elapsedMs = 0;
   readonly #broker: BrokerProcess | undefined;
   readonly #timers = new Set<Timer>();
-  readonly #open = new Set<Request>();
+  /** Requests in flight, and when each was sent. */
+  readonly #open = new Map<Request, number>();
   #events = 0;
   readonly #onRequest = (message: unknown, channel: string | symbol) => {
     const { request } = message as { request: Request };
     this.#events += 1;
     if (channel !== 'undici:request:create') this.#open.delete(request);
-    else if (this.#open.add(request)) this.paths.push(request.path);
+    else if (this.#open.set(request, this.elapsedMs)) this.paths.push(request.path);
   };
 
   /** @param broker started with a manual clock */
   constructor(broker?: BrokerProcess) {
     this.#broker = broker;
-    const frozen = (read: () => number) => {
-      const originMs = Math.ceil(read());
+    const frozen = (read: () => number, originMs = Math.ceil(read())) => {
       const now = (): number => (isCalledBySdk(now) ? originMs + this.elapsedMs : read());
       return now;
     };
@@ -59,7 +66,7 @@ export class VirtualTime {
       timer instanceof Timer ? this.#timers.delete(timer) : real.clearTimeout(timer);
     Object.assign(globalThis, { setTimeout: set, clearTimeout: clear });
     performance.now = frozen(real.now);
-    Date.now = frozen(real.dateNow);
+    Date.now = frozen(real.dateNow, broker?.clock.nowMs());
     for (const event of ['create', 'trailers', 'error']) subscribe(`undici:request:${event}`, this.#onRequest);
   }
 
@@ -72,6 +79,13 @@ export class VirtualTime {
 
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.#add(resolve, ms));
+  }
+
+  /** Polls in virtual time, which something else has to advance. */
+  async until(look: () => Promise<boolean>, what: string): Promise<void> {
+    for (const endMs = this.elapsedMs + 60_000; !(await look()); await this.sleep(200)) {
+      if (this.elapsedMs > endMs) throw new Error(`not within a virtual minute: ${what}`);
+    }
   }
 
   advance(ms: number): Promise<void> {
@@ -102,14 +116,15 @@ export class VirtualTime {
       const events = this.#events;
       // The SDK takes a few turns from a response to its next request.
       for (let n = 0; n < 8; n++) await turn();
-      const isParked = this.#open.size === 0 || (await this.#parked()) === this.#open.size;
+      const open = [...this.#open].filter(([{ path }, atMs]) => !isClosingPoll(path, this.elapsedMs - atMs));
+      const mayPark = open.every(([{ path }]) => /wait=true|\/locks$/.test(path));
+      const isParked = open.length === 0 || (mayPark && (await this.#parked()) === open.length);
       if (isParked && events === this.#events) return;
     }
-    throw new Error(`no response to ${[...this.#open].map(({ path }) => path)}`);
+    throw new Error(`no response to ${[...this.#open.keys()].map(({ path }) => path)}`);
   }
 
   async #parked(): Promise<number | undefined> {
-    if (![...this.#open].every(({ path }) => /wait=true|\/locks$/.test(path))) return undefined;
     return (await this.#broker?.client.request<TenantRow>('GET', '/api/v1/resources/tenant'))?.body.use?.parkedPolls;
   }
 
@@ -119,4 +134,14 @@ export class VirtualTime {
     this.#timers.add(timer);
     return timer;
   }
+}
+
+/** Declares tests during which virtual time advances whenever they wait. They must run one at a time. */
+export function virtualTests(brokerOf: () => BrokerProcess) {
+  return (name: string, body: (time: VirtualTime) => Promise<void>): void => {
+    void test(name, async () => {
+      using time = new VirtualTime(brokerOf());
+      await time.during(body(time));
+    });
+  };
 }
