@@ -1,0 +1,102 @@
+/** The SDK and the broker each work with the other from the latest release, which is built here from the git history. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import type { LaneClient } from '@lanemq/client';
+import { until } from '../e2e/clock.ts';
+import { checkout, environment, run } from './sandbox.ts';
+
+const releaseCommit = '63253c20';
+const release = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
+
+before(async () => {
+  const paths = ['package.json', 'package-lock.json', 'tsconfig.base.json', 'packages'];
+  await run(checkout, ['git', 'archive', '-o', join(release, 'source.tar'), releaseCommit, ...paths]);
+  await run(release, ['tar', '-xf', 'source.tar']);
+  await run(release, ['npm', 'ci', '--ignore-scripts', '--include=dev']);
+  await run(release, [join(release, 'node_modules/.bin/tsc'), '-b', '--noCheck', 'packages/broker/src/cli']);
+});
+after(() => rm(release, { recursive: true, force: true }));
+
+const upTo = (count: number) => Array.from({ length: count }, (_, n) => n);
+
+async function exercise(client: LaneClient): Promise<void> {
+  const orders = client.queue<number>('orders').group('billing').subscriptionMode('all');
+  const receipts = client.queue<number>('receipts');
+  await orders.configure({ retryLimit: 0 });
+  for (const round of upTo(3)) {
+    const results = await Promise.all(upTo(100).map((n) => orders.partition(`p${n}`).push(round)));
+    assert.deepEqual(
+      results.map(({ status, offset }) => [status, offset]),
+      Array(100).fill(['queued', round]),
+    );
+  }
+  const seen = new Map<string, number[]>();
+  await orders
+    .concurrency(100)
+    .limit(300)
+    .each()
+    .consume(async (message) => {
+      seen.set(message.partition, [...(seen.get(message.partition) ?? []), message.data]);
+      if (message.partition === 'p1' && message.data === 2) throw new Error('declined');
+      if (message.partition === 'p2') await client.transaction().ack(message).push(receipts, message.data).commit();
+    });
+  assert.deepEqual([...seen.values()], Array(100).fill(upTo(3)));
+  assert.deepEqual(
+    (await orders.dlq().get()).messages.map(({ errorMessage }) => errorMessage),
+    ['declined'],
+  );
+  const { pending, processing } = await client.admin.getQueueDepth('orders', 'billing');
+  assert.deepEqual([pending, processing], [0, 0]);
+
+  await receipts.pushMany(
+    upTo(20)
+      .slice(3)
+      .map((value) => ({ value })),
+  );
+  const messages = await receipts.batch(20).pop();
+  assert.deepEqual(
+    messages.map(({ data }) => data),
+    upTo(20),
+  );
+  assert.equal((await client.renew(messages[0])).success, true);
+  assert.equal((await client.ack(messages)).success, true);
+
+  await Promise.all(upTo(20).map((n) => client.kv.put('shop', `k${n}`, n, { forever: true })));
+  const found = await Promise.all(upTo(20).map((n) => client.kv.get('shop', `k${n}`)));
+  assert.deepEqual(
+    found.map(({ value }) => value),
+    upTo(20),
+  );
+  assert.deepEqual(await client.lock('export', { ttl: '1h' }).run(() => 7), { acquired: true, value: 7 });
+}
+
+for (const [name, sdkRoot, brokerRoot] of [
+  ['this SDK works with the released broker', checkout, release],
+  ['the released SDK works with this broker', release, checkout],
+]) {
+  test(name, async (t) => {
+    const main = join(brokerRoot, 'packages/broker/dist/src/cli/main.js');
+    const cwd = await mkdtemp(join(release, 'broker-'));
+    const broker = spawn(process.execPath, [main, 'serve', '--port', '0'], { cwd, env: environment });
+    const closed = once(broker, 'close');
+    t.after(() => broker.kill('SIGKILL') && closed);
+    let output = '';
+    for (const stream of [broker.stdout, broker.stderr]) {
+      stream.on('data', (chunk) => {
+        output += chunk;
+      });
+    }
+    const url = () => /http:\/\/127\.0\.0\.1:\d+(?=\D)/.exec(output)?.[0];
+    await until(async () => url() !== undefined || broker.exitCode !== null, 'the broker listens');
+    assert.ok(url(), output);
+    const sdk = await import(pathToFileURL(join(sdkRoot, 'packages/client/dist/mod.js')).href);
+    await using client: LaneClient = new sdk.LaneClient({ url: url(), logger: null });
+    await exercise(client);
+  });
+}
