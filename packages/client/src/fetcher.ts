@@ -99,7 +99,8 @@ export class Fetcher<T> {
     // An explicit batch size also bounds what the application wants leased at a time.
     const prefetches = mayPrefetch && this.choosesWidth && this.choosesBatch;
     const prefetch = prefetches ? this.sizer.prefetch(Math.floor(settings.concurrency)) : 0;
-    for (;;) {
+    // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
+    while (this.polls.size < Math.floor(settings.concurrency)) {
       const room = Math.min(free + prefetch, allowed) - this.#expected;
       const isMain = !this.#hasMainPoll && free > 0;
       if (room <= 0 || (!isMain && this.#credits === 0)) return;
