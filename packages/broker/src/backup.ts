@@ -142,7 +142,7 @@ async function requireBackup(location: string, watcher: CopyWatcher): Promise<Ba
   return manifest;
 }
 
-function isInside(path: string, folder: string): boolean {
+export function isInside(path: string, folder: string): boolean {
   const way = relative(folder, path);
   return way === '' || !(way === '..' || way.startsWith(`..${sep}`));
 }
@@ -164,7 +164,11 @@ const contentNames = [segmentFolder, snapshotFolder, shardsFolder, manifestName]
 const dataFolders = [segmentFolder, snapshotFolder] as const;
 
 /** Lets `fill` write into `copy` and moves the result to `location`, which must be empty or not exist. All or nothing. */
-async function fillFolder<Result>(location: string, fill: (copy: NodeDisk) => Promise<Result>): Promise<Result> {
+export async function fillFolder<Result>(
+  location: string,
+  fill: (copy: NodeDisk) => Promise<Result>,
+  names: readonly string[] = contentNames,
+): Promise<Result> {
   const target = new NodeDisk(location);
   const copy = new NodeDisk(join(location, unfinishedName));
   const isNew = await requireEmpty(location);
@@ -175,7 +179,7 @@ async function fillFolder<Result>(location: string, fill: (copy: NodeDisk) => Pr
   try {
     const result = await fill(copy);
     const made = await readdir(copy.location);
-    for (const name of contentNames) {
+    for (const name of names) {
       if (!made.includes(name)) continue;
       await rename(join(copy.location, name), join(location, name));
       moved.push(name);

@@ -107,7 +107,8 @@ async function continueLog(
   log(`reading the log in ${disk.location} from end to end`);
   const replay = await StateReplay.over(disk, plain);
   const { lastSequence, damage } = await verifyLog(disk, plain, (...entry) => replay.visit(...entry));
-  if (damage.length > 0) throw new NoFolder(`the log in ${disk.location} is damaged: ${damage[0].reason}`);
+  if (damage.length > 0)
+    throw new NoFolder(`the log in ${disk.location} is damaged: ${damage[0].reason}; see \`lanemq repair\``);
   if (lastSequence === 0) throw new NoFolder(`${disk.location} holds no log: without --data a new cluster begins`);
   if (replay.state.spreadQueues.size > 0)
     throw new NoFolder(

@@ -143,7 +143,7 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       const { from, to } = reason;
       const [messages, them] = from === to ? [`message ${from} is`, 'it'] : [`messages ${from} to ${to} are`, 'them'];
       return sentence(
-        `${messages} damaged on disk, and ${who} does not pass over what cannot be read: move it to offset ${to + 1} to go on without ${them}, or restore a backup`,
+        `${messages} damaged on disk, and ${who} does not pass over what cannot be read: move it to offset ${to + 1} to go on without ${them}, run \`lanemq repair\`, or restore a backup`,
       );
     }
     case 'due':

@@ -1,6 +1,7 @@
 /** A line in the table of commands. Help, completion and docs/reference/cli.md are made from it. */
 
 import type { Environment } from '../config/mod.ts';
+import type { RepairReport } from '../repair.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import type { BackUp, RestoreBackup } from './backup.ts';
 import type { CreateCluster } from './cluster.ts';
@@ -17,6 +18,7 @@ export interface Tools {
   readonly verifyFolder: VerifyFolder;
   /** Resolves false when the directory needs no migration. */
   readonly migrateFolder: (folder: string, log: (level: string, text: string) => void) => Promise<boolean>;
+  readonly repairFolder: (folder: string, target: string | undefined) => Promise<RepairReport>;
   readonly backUp: BackUp;
   readonly restoreBackup: RestoreBackup;
   readonly tokens: TokenTools;

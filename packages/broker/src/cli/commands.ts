@@ -26,6 +26,7 @@ import { timers } from './commands/timers.ts';
 import { top } from './commands/top.ts';
 import { migrateCommand } from './migrate.ts';
 import { inspect, inspectFlags, verify, verifyFlags } from './offline.ts';
+import { repairCommand } from './repair.ts';
 import { serve } from './serve.ts';
 import { token, tokenHelp, tokenOperands } from './token.ts';
 
@@ -97,6 +98,7 @@ export const commands: readonly Command[] = [
     flags: verifyFlags,
     run: ({ args, terminal, tools }) => verify(args, terminal, tools.verifyFolder),
   },
+  repairCommand,
   migrateCommand,
   {
     name: 'backup',

@@ -85,6 +85,8 @@ const code = await run(process.argv.slice(2), environment, terminal, {
   verifyFolder: async (folder) => (await server()).verifyDataFolder(await requireDataFolder(folder)),
   migrateFolder: async (folder, log) =>
     (await import('../migration/migrate.ts')).migrateDataFolder(await actAsOwner(folder), log),
+  repairFolder: async (folder, target) =>
+    (await import('../repair.ts')).repairDataFolder(await actAsOwner(folder), target),
   backUp: async (order, watcher) => {
     await requireDataFolder(order.dataFolder);
     return (await backups()).backUp(order, watcher);

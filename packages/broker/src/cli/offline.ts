@@ -141,6 +141,7 @@ export async function verify(
     for (const line of wrong) terminal.err([...heading, line].join(': '));
     found += wrong.length;
   }
+  if (found > 0) terminal.out('`lanemq repair --data FOLDER` shows what can be salvaged');
   terminal.out(found === 0 ? 'nothing is wrong' : `problems found: ${found}`);
   return found === 0 ? exitCode.done : exitCode.failed;
 }

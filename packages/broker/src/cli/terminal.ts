@@ -38,7 +38,7 @@ const adviceByCode: Readonly<Record<string, string>> = {
   EDATALOCKED: 'Stop the other broker, or choose another --data.',
   EBACKUPSERVED: 'Make a data folder of the backup: lanemq restore --from BACKUP --data NEW_FOLDER.',
   ELOGDAMAGE:
-    'Nothing was changed. `lanemq verify --data FOLDER` lists all damage; `lanemq restore` makes a folder of a backup.',
+    'Nothing was changed. `lanemq verify --data FOLDER` lists all damage; `lanemq repair --data FOLDER` shows what can be salvaged; `lanemq restore` makes a folder of a backup.',
   EMFILE: 'This process may open too few files: `ulimit -Hn` shows and raises the limit.',
   ETOKENKEY: 'Remove the file and start again: all tokens then have to be made anew.',
   ENOSPC: 'The disk is full: make room on it, or name another one.',
