@@ -61,7 +61,7 @@ function assertFields<Shape extends object>(rows: readonly Shape[], fields: Fiel
 
 let broker: BrokerProcess;
 before(async () => {
-  broker = await BrokerProcess.start();
+  broker = await BrokerProcess.pooled();
 });
 after(() => broker.dispose());
 

@@ -72,6 +72,14 @@ interface Launched {
 const running = new Set<ChildProcess>();
 /** Host processes whose broker has stopped, with their clocks. */
 const idleHosts = new Map<ChildProcess, ManualClock | undefined>();
+// Waits for the end of idle hosts, so that their CPU time is accounted to the test.
+process.on('beforeExit', () => {
+  for (const host of idleHosts.keys()) {
+    host.ref();
+    host.kill('SIGKILL');
+  }
+  idleHosts.clear();
+});
 process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });

@@ -1,15 +1,21 @@
 /** `lanemq` as scripts use it: JSON lines, exit codes, and never a question. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient, Stream } from '@lanemq/client';
+import type { Tools } from '../../packages/broker/src/cli/command.ts';
+import type * as cli from '../../packages/broker/src/cli/run.ts';
+import { brokerModule } from './broker-module.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
-import { eventually } from './clock.ts';
-import { operatorVariables } from './tested-shards.ts';
+import { passed, until } from './clock.ts';
+import { operatorVariables, testedShards } from './tested-shards.ts';
 import { isOverTls } from './transport.ts';
 
 /** Commands for callers of the default tenant. */
@@ -23,13 +29,36 @@ interface Ended {
   readonly rows: () => Record<string, unknown>[];
 }
 
+const { run: runCommand } = await brokerModule<typeof cli>('cli/run.js');
+
+type Output = Omit<Ended, 'rows'>;
+
+async function asProcess(args: readonly string[], env: NodeJS.ProcessEnv, input: string): Promise<Output> {
+  const child = spawn(process.execPath, [brokerMain, ...args], { env });
+  child.stdin.on('error', () => undefined);
+  child.stdin.end(input);
+  const [[code], out, err] = await Promise.all([once(child, 'close'), text(child.stdout), text(child.stderr)]);
+  return { code, out, err };
+}
+
+async function inProcess(args: readonly string[], env: NodeJS.ProcessEnv): Promise<Output> {
+  const printed = { out: '', err: '' };
+  const writeTo = (stream: 'out' | 'err') => (line: string) => {
+    printed[stream] += `${line}\n`;
+  };
+  const terminal = { out: writeTo('out'), err: writeTo('err'), columns: null, ask: null, lines: Readable.from([]) };
+  // Commands that talk to a broker use none of the other tools.
+  const code = await runCommand(args, env, terminal, { version: '0.0.0' } as Tools);
+  return { code, ...printed };
+}
+
 // The commands trust the authorities of the system, which do not know the one of the tests.
 describe('the command line', { skip: isOverTls }, () => {
   let broker: BrokerProcess;
   let home: string;
 
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
     home = await mkdtemp(join(tmpdir(), 'lanemq-home-'));
   });
   after(async () => {
@@ -37,18 +66,16 @@ describe('the command line', { skip: isOverTls }, () => {
     await rm(home, { recursive: true });
   });
 
-  /** Runs a command to its end, without a terminal. */
+  /** Runs a command without a terminal: as a process if it has input, variables or a tenant of its own, else in this one. */
   async function lanemq(args: readonly string[], input = '', variables: Record<string, string> = {}): Promise<Ended> {
     const sender = operated.includes(args[0]) ? operatorVariables : {};
     const own = { LANEMQ_URL: broker.url, LANEMQ_TOKEN: '', XDG_CONFIG_HOME: home };
     const env = { ...process.env, ...sender, ...own, ...variables };
-    const child = spawn(process.execPath, [brokerMain, ...args], { env });
-    child.stdin.on('error', () => undefined);
-    child.stdin.end(input);
-    const code = new Promise<number | null>((resolve) => child.once('close', resolve));
-    const [out, err] = await Promise.all([text(child.stdout), text(child.stderr)]);
+    const needsProcess =
+      input !== '' || Object.keys(variables).length > 0 || (testedShards > 1 && operated.includes(args[0]));
+    const { code, out, err } = await (needsProcess ? asProcess(args, env, input) : inProcess(args, env));
     const rows = () => out.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]));
-    return { code: await code, out, err, rows };
+    return { code, out, err, rows };
   }
 
   async function done(line: string, input = ''): Promise<Record<string, unknown>[]> {
@@ -80,7 +107,10 @@ describe('the command line', { skip: isOverTls }, () => {
     const following = done('tail news --limit 2').finally(() => {
       isOver = true;
     });
-    for (let pushed = 0; !isOver; pushed++) await done(`push news lane-${pushed % 2} ${pushed}`);
+    for (let pushed = 0; !isOver; pushed++) {
+      await done(`push news lane-${pushed % 2} ${pushed}`);
+      await passed(50);
+    }
     assert.equal((await following).length, 2);
     assert.deepEqual(await done('groups news'), []);
   });
@@ -148,7 +178,7 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.deepEqual(await done('redrive refunds --error poison --dry-run'), [{ dryRun: true, matched: 1 }]);
     const [redrive] = await done('redrive refunds --error poison');
     const isDone = async () => (await done(`redrive --id ${redrive?.['id']}`))[0]?.['state'] === 'done';
-    await eventually(isDone, 10_000, 'the redrive is done');
+    await until(isDone, 'the redrive is done');
     assert.deepEqual(await done('dead refunds'), []);
   });
 
@@ -193,7 +223,7 @@ describe('the command line', { skip: isOverTls }, () => {
     const scrape = async () =>
       (await (await fetch(`${broker.url}/metrics/prometheus`)).text()).replaceAll(',shard="0"', '');
     const has = (text: string) => text.includes('lanemq_group_workers{queue="watched",group="nightly"} 1');
-    await eventually(async () => has(await scrape()), 20_000, 'the worker is counted');
+    await until(async () => has(await scrape()), 'the worker is counted');
     const text = await scrape();
     assert.match(text, /^lanemq_queue_pushed_total\{queue="watched"\} 1$/m);
     assert.match(text, /^lanemq_group_lanes\{queue="watched",group="nightly",state="leased"\} 1$/m);
@@ -317,6 +347,7 @@ describe('the command line', { skip: isOverTls }, () => {
 
   it('lists streams with how far they have come, and deletes one with its state', async () => {
     await using client = new LaneClient({ urls: [broker.url], logger: null });
+    const startedMs = Date.now();
     const sums = Stream.from(client.queue('summed').subscriptionMode('all'));
     const run = await sums
       .windowTumbling({ seconds: 1 })
@@ -324,11 +355,11 @@ describe('the command line', { skip: isOverTls }, () => {
       .foreach(() => {})
       .run({ queryId: 'sums' });
     await client.queue('summed').push(1);
-    await eventually(async () => run.metrics().messagesTotal === 1, 20_000, 'the message is counted');
+    await until(async () => run.metrics().messagesTotal === 1, 'the message is counted');
     await run.stop();
     const [{ name, source_queue, through }] = await done('streams');
     assert.deepEqual([name, source_queue], ['sums', 'summed']);
-    assert.ok(Date.now() - Date.parse(String(through)) < 20_000, String(through));
+    assert.ok(Date.parse(String(through)) > startedMs - 20_000, String(through));
     assert.equal((await lanemq(['streams', '--delete', 'sums'])).code, 2);
     assert.equal((await done('streams --delete sums --yes'))[0]?.['deleted'], true);
     assert.deepEqual(await done('streams'), []);
@@ -370,8 +401,13 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.match(refused.err, /12345678901234567890 would lose digits/);
   });
 
-  it('ends with 3 when nobody answers', async () => {
-    const closed = await lanemq(['queues'], '', { LANEMQ_URL: 'http://127.0.0.1:9' });
+  it('ends with 3 when nobody answers', async (t) => {
+    const server = createServer((socket) => socket.once('data', () => socket.destroy())).listen(0, '127.0.0.1');
+    t.after(() => server.close());
+    await once(server, 'listening');
+    const closed = await lanemq(['queues'], '', {
+      LANEMQ_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    });
     assert.equal(closed.code, 3);
     assert.match(closed.err, /^lanemq queues: /);
   });
@@ -381,8 +417,8 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.deepEqual(await completed('lanemq wh'), ['whoami', 'why']);
     assert.deepEqual(await completed('lanemq why --ch'), ['--check']);
     // The broker has 200 ms, which a busy machine may exceed.
-    await eventually(async () => (await completed('lanemq why ord'))[0] === 'orders', 30_000, 'queues');
-    await eventually(async () => (await completed('lanemq why orders cust'))[0] === 'customer-42', 30_000, 'lanes');
-    await eventually(async () => (await completed('lanemq why orders a --group b'))[0] === 'billing', 30_000, 'groups');
+    await until(async () => (await completed('lanemq why ord'))[0] === 'orders', 'queues');
+    await until(async () => (await completed('lanemq why orders cust'))[0] === 'customer-42', 'lanes');
+    await until(async () => (await completed('lanemq why orders a --group b'))[0] === 'billing', 'groups');
   });
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { type ErrorBody, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
+import { clock } from './manual-clock.ts';
 
 interface BrowsedMessage {
   readonly id: string;
@@ -102,10 +103,10 @@ interface TraceList {
 
 const encoded = encodeURIComponent;
 
-describe('browsing', { concurrency: 8 }, () => {
+describe('browsing', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -180,9 +181,9 @@ describe('browsing', { concurrency: 8 }, () => {
     assert.deepEqual(await ids({ ns: space, task: 'send' }), ['x']);
     assert.deepEqual(await ids({ namespace: space, to: '2020-01-01T00:00:00Z', from: '2019-01-01' }), []);
     assert.deepEqual(await ids({ namespace: space, from: '2019-01-01' }), ['x', 'y']);
-    const future = new Date(Date.now() + 3_600_000).toISOString();
+    const future = new Date(clock.nowMs() + 3_600_000).toISOString();
     assert.deepEqual(
-      await ids({ namespace: space, from: future, to: new Date(Date.now() + 7_200_000).toISOString() }),
+      await ids({ namespace: space, from: future, to: new Date(clock.nowMs() + 7_200_000).toISOString() }),
       [],
     );
   });
@@ -630,7 +631,7 @@ describe('browsing', { concurrency: 8 }, () => {
 describe('browsing after a restart', () => {
   // Contract 13.4, checklist 40
   it('traces survive a kill and a clean stop, and are shown again', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     try {
       for (let i = 0; i < 3; i++) {
         const answer = await broker.client.request('POST', '/api/v1/traces', {
@@ -653,7 +654,7 @@ describe('browsing after a restart', () => {
   // B-PSH-10; contract 13.2
   it('shows messages of an encrypted queue in the clear, and says so when the key is gone', async () => {
     const key = '00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff';
-    const broker = await BrokerProcess.start({ env: { LANEMQ_ENCRYPTION_KEY: key } });
+    const broker = await BrokerProcess.pooled({ clock, env: { LANEMQ_ENCRYPTION_KEY: key } });
     try {
       const { client } = broker;
       await client.configure('secret', { encryptionEnabled: true });
@@ -664,7 +665,7 @@ describe('browsing after a restart', () => {
         [['hush', true, true]],
       );
       await broker.stop();
-      const keyless = await BrokerProcess.start({ dataFolder: broker.dataFolder });
+      const keyless = await BrokerProcess.pooled({ clock, dataFolder: broker.dataFolder });
       try {
         for (const path of ['/api/v1/messages?queue=secret', '/api/v1/resources/queues/secret/partitions/p/peek']) {
           const answer = await keyless.client.request<

@@ -13,7 +13,7 @@ const nameBytesLeft = 411;
 describe('HTTP conventions', { concurrency: 8 }, () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
   });
   after(() => broker.dispose());
 
@@ -86,7 +86,7 @@ describe('HTTP conventions', { concurrency: 8 }, () => {
   // Contract 2: JS sends a JSON content type on every request; auth and tenancy are off
   it('tolerates a JSON content type, a token and a tenant header on requests that need none', async () => {
     const queue = freshName('q');
-    const plain = await BrokerProcess.start({ env: { LANEMQ_TRUST_TENANT_HEADER: 'false' } });
+    const plain = await BrokerProcess.pooled({ env: { LANEMQ_TRUST_TENANT_HEADER: 'false' } });
     await plain.client.pushAll(queue, 'p', ['a']);
     const answer = await plain.client.request<PopBody>('GET', `/api/v1/pop/queue/${queue}`, {
       headers: {

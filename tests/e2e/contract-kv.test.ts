@@ -4,7 +4,9 @@ import { after, before, describe, it } from 'node:test';
 import type { KvChanges, KvNamespaces } from '@lanemq/protocol';
 import { type Answer, freshName } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { isOpenAfter, passed } from './clock.ts';
+import { until } from './clock.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 interface Row {
   readonly key: string;
@@ -73,11 +75,11 @@ function said({ index, op, key, updatedAt, expiresAt, ...facts }: Result): objec
   return facts;
 }
 
-describe('keys', { concurrency: 4 }, () => {
+describe('keys', () => {
   let broker: BrokerProcess;
   let keys: Keys;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
     keys = new Keys(broker);
   });
   after(() => broker.dispose());
@@ -158,7 +160,7 @@ describe('keys', { concurrency: 4 }, () => {
   it('are gone after their time, whether or not anything has looked', async () => {
     const ns = freshName('ns');
     const { version } = await keys.one({ op: 'put', ns, key: 'a', value: 1, ttlSeconds: 1 });
-    await passed(1100);
+    await clock.advance(1100);
     assert.equal((await keys.one({ op: 'get', ns, key: 'a' })).found, false);
     const stale = await keys.one({ op: 'put', ns, key: 'a', value: 2, expect: version, ...forever });
     assert.equal(stale.reason, 'absent');
@@ -284,7 +286,7 @@ describe('keys', { concurrency: 4 }, () => {
     };
     const { rows, ...end } = await list({ limit: 1 });
     assert.deepEqual([rows[0].key, end], ['a', { truncated: true, nextAfter: 'a', bytes: 2 }]);
-    await passed(1100);
+    await clock.advance(1100);
     assert.deepEqual(
       (await list({})).rows.map(({ key, expired }) => [key, expired]),
       [['b', false]],
@@ -300,11 +302,11 @@ describe('keys', { concurrency: 4 }, () => {
     const waiting = watch(next);
     const other = watch(next, { key: 'ab', prefix: undefined, waitMs: 300 });
     await keys.one({ op: 'put', ns, key: 'b', value: 0, ...forever });
-    assert.ok(await isOpenAfter(waiting, 100));
+    await assertParked(broker, waiting, 2);
     const { version } = await keys.one({ op: 'put', ns, key: 'a', value: 1, ...forever });
     const { status, body } = await waiting;
     assert.deepEqual([status, body.changes.map((change) => change.version), body.next], [200, [version], version]);
-    assert.deepEqual((await other).body.changes, []);
+    assert.deepEqual((await endsAfter(broker, 300, other)).body.changes, []);
     await keys.run(
       { op: 'put', ns, key: 'ac', value: 1, ...forever },
       { op: 'put', ns, key: 'a', value: 2, ...forever },
@@ -370,7 +372,7 @@ describe('keys', { concurrency: 4 }, () => {
 
 describe('keys over kills', () => {
   it('lose no increment that was answered, and count none twice', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     try {
       const keys = new Keys(broker);
       const ns = freshName('ns');
@@ -389,7 +391,7 @@ describe('keys over kills', () => {
           }
         };
         const workers = Array.from({ length: 8 }, () => count().catch(() => undefined));
-        await passed(300);
+        await until(async () => answered >= 100, 'increments are acknowledged');
         await broker.killAndRestart();
         await Promise.all(workers);
         const { value, version = 0 } = await keys.one({ op: 'get', ns, key: 'n' });

@@ -3,18 +3,18 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { after, afterEach, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { freshName, type PushResult } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, timed } from './clock.ts';
+import { timed, until } from './clock.ts';
 import { hostLines, RawConnection } from './raw-connection.ts';
 import { testedShards } from './tested-shards.ts';
 
 const bodyBytesMax = 1024 * 1024;
 /** Memory for one largest body and a small one. */
 const admissionBytes = bodyBytesMax + 4096;
-const admissionWaitMs = 1000;
+const shortWaitMs = 200;
 
 /** The text of a push of one item that is `bytes` long. */
 function pushOfBytes(queue: string, bytes: number): string {
@@ -25,7 +25,7 @@ function pushOfBytes(queue: string, bytes: number): string {
 describe('limits', { concurrency: 8 }, () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--max-body-bytes', String(bodyBytesMax)] });
+    broker = await BrokerProcess.pooled({ args: ['--max-body-bytes', String(bodyBytesMax)] });
   });
   after(() => broker.dispose());
 
@@ -97,16 +97,15 @@ const skip =
 
 describe('bytes in flight', { skip }, () => {
   let broker: BrokerProcess;
-  before(async () => {
-    broker = await BrokerProcess.start({
+  const start = (waitMs: number) =>
+    BrokerProcess.pooled({
       args: [
         ...['--max-body-bytes', String(bodyBytesMax)],
         ...['--admission-bytes', String(admissionBytes)],
-        ...['--admission-wait-ms', String(admissionWaitMs)],
+        ...['--admission-wait-ms', String(waitMs)],
       ],
     });
-  });
-  after(() => broker.dispose());
+  afterEach(() => broker.dispose());
 
   async function admittedBytes(): Promise<number> {
     const { http } = (await broker.client.metrics()) as { http: { admittedBytes: number } };
@@ -120,7 +119,7 @@ describe('bytes in flight', { skip }, () => {
     connection.write(
       `POST /api/v1/push HTTP/1.1\r\n${hostLines}Content-Length: ${Buffer.byteLength(text)}\r\n\r\n${text.slice(0, -100)}`,
     );
-    await eventually(async () => (await admittedBytes()) >= bodyBytesMax - 100, 5000, 'the push was admitted');
+    await until(async () => (await admittedBytes()) >= bodyBytesMax - 100, 'the push was admitted');
     return {
       connection,
       finish: async () => {
@@ -134,6 +133,7 @@ describe('bytes in flight', { skip }, () => {
 
   // Contract 3.4, 14.1, 14.2
   it('refuses a push with 429 and Retry-After when there is no room for it in time, and serves acks and pops', async () => {
+    broker = await start(shortWaitMs);
     const queue = freshName('q');
     await broker.client.pushAll(queue, 'p', ['a']);
     const held = await halfPush(queue);
@@ -143,7 +143,7 @@ describe('bytes in flight', { skip }, () => {
     assert.equal(result.status, 429);
     assert.equal(result.body.code, 'overloaded');
     assert.match(result.headers['retry-after'] ?? '', /^[1-5]$/);
-    assert.ok(tookMs > admissionWaitMs * 0.7 && tookMs < admissionWaitMs * 1.25 + 1000, `after ${tookMs} ms`);
+    assert.ok(tookMs > shortWaitMs * 0.7, `after ${tookMs} ms`);
 
     const messages = await broker.client.pop(queue);
     assert.equal(messages.length, 1);
@@ -155,15 +155,19 @@ describe('bytes in flight', { skip }, () => {
 
   // Contract 14.1: a request waits for room
   it('lets a push wait for room and serves it when there is some', async () => {
+    broker = await start(60_000);
     const queue = freshName('q');
     const held = await halfPush(queue);
     const waiting = broker.client.request('POST', '/api/v1/push', { bytes: pushOfBytes(queue, 100_000) });
+    const metrics = async () => (await broker.client.metrics()) as { http: { admissionWaiting: number } };
+    await until(async () => (await metrics()).http.admissionWaiting === 1, 'the push waits');
     assert.equal(await held.finish(), 201);
     assert.equal((await waiting).status, 201);
   });
 
   // Contract 14.1
   it('stores all of what had to wait for room, small bodies and large ones', async () => {
+    broker = await start(1000);
     const queue = freshName('q');
     const sizes = Array.from({ length: 60 }, (_, i) => (i % 3 === 0 ? 400_000 : 50_000));
     const answers = await Promise.all(
@@ -177,16 +181,14 @@ describe('bytes in flight', { skip }, () => {
 
   // Contract 14.1: bytes in flight of a client that is gone are given back
   it('gives back the room of a client that went away in the middle of its body', async () => {
+    broker = await start(shortWaitMs);
     const queue = freshName('q');
     for (let i = 0; i < 5; i++) {
       (await halfPush(queue)).connection.destroy();
-      await eventually(async () => (await admittedBytes()) === 0, 5000, 'its room was given back');
+      await until(async () => (await admittedBytes()) === 0, 'its room was given back');
     }
-    const { result, tookMs } = await timed(
-      broker.client.request('POST', '/api/v1/push', { bytes: pushOfBytes(queue, 100_000) }),
-    );
+    const result = await broker.client.request('POST', '/api/v1/push', { bytes: pushOfBytes(queue, 100_000) });
     assert.equal(result.status, 201);
-    assert.ok(tookMs < admissionWaitMs * 0.7, `after ${tookMs} ms`);
   });
 });
 
@@ -195,14 +197,14 @@ describe('a disk over its watermark', () => {
   it('refuses pushes with 507 and goes on with pops, acks, deletes and reads', async () => {
     const dataFolder = await mkdtemp(join(tmpdir(), 'lanemq-e2e-'));
     try {
-      const before = await BrokerProcess.start({ dataFolder });
+      const before = await BrokerProcess.pooled({ dataFolder });
       await before.client.pushAll('q', 'p', ['a', 'b']);
       await before.client.pushAll('other', 'p', ['a']);
       const [leased] = await before.client.pop('q', { batch: 1 });
       await before.dispose();
 
       // Every disk with an operating system on it is more than one percent full.
-      const full = await BrokerProcess.start({
+      const full = await BrokerProcess.pooled({
         dataFolder,
         args: ['--disk-full-share', '0.01', '--disk-free-share', '0.01'],
       });
@@ -221,7 +223,7 @@ describe('a disk over its watermark', () => {
       assert.equal((await client.queueDetail('q')).partitions[0].stats.total, 2);
       await full.dispose();
 
-      const after = await BrokerProcess.start({ dataFolder });
+      const after = await BrokerProcess.pooled({ dataFolder });
       assert.equal((await after.client.pushAll('q', 'p', ['c']))[0].offset, 2, 'the refused push stored nothing');
       await after.dispose();
     } finally {

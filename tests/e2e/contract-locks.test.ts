@@ -16,7 +16,8 @@ import type {
 } from '@lanemq/protocol';
 import { type Answer, freshName } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, passed, timed } from './clock.ts';
+import { endsAfter, untilParked } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 class LockCalls {
   readonly broker: BrokerProcess;
@@ -56,14 +57,7 @@ class LockCalls {
 
   /** Resolves when so many acquires wait. */
   waiting(count: number): Promise<void> {
-    return eventually(
-      async () => {
-        const { body } = await this.broker.client.request<{ parkedLocks: number }>('GET', '/metrics');
-        return body.parkedLocks === count;
-      },
-      10_000,
-      `${count} acquires wait`,
-    );
+    return untilParked(this.broker, count);
   }
 }
 
@@ -71,7 +65,7 @@ describe('locks', () => {
   let broker: BrokerProcess;
   let locks: LockCalls;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
     locks = new LockCalls(broker);
   });
   after(() => broker.dispose());
@@ -112,7 +106,7 @@ describe('locks', () => {
     };
     const first = await locks.take(name, { ttlSeconds: 1 });
     assert.equal((await commit(first.guard, 'a')).success, true);
-    await passed(1100);
+    await clock.advance(1100);
     const second = await locks.take(name);
     assert.ok(second.token > first.token);
     const late = await commit(first.guard, 'b');
@@ -198,8 +192,7 @@ describe('locks', () => {
   it('go to the first who waits as soon as their time is over', async () => {
     const name = freshName('lock');
     await locks.take(name, { ttlSeconds: 1 });
-    const { result, tookMs } = await timed(locks.take(name, { waitMs: 20_000 }));
-    assert.ok(result.acquired && tookMs > 800 && tookMs < 5000, `${tookMs} ms`);
+    assert.ok((await endsAfter(broker, 1000, locks.take(name, { waitMs: 20_000 }))).acquired);
   });
 
   it('go to the first who waits when somebody deletes their key', async () => {
@@ -230,15 +223,14 @@ describe('locks', () => {
   it('are refused when the wait is over; who asks again at once keeps the place', async () => {
     const name = freshName('lock');
     const held = await locks.take(name);
-    const { result, tookMs } = await timed(locks.acquire(name, { owner: 'first', waitMs: 200 }));
-    assert.ok(!result.acquired && tookMs >= 200);
+    assert.equal((await endsAfter(broker, 200, locks.acquire(name, { owner: 'first', waitMs: 200 }))).acquired, false);
     const second = locks.acquire(name, { owner: 'second', waitMs: 2000 });
     await locks.waiting(1);
     const first = locks.take(name, { owner: 'first', waitMs: 20_000 });
     await locks.waiting(2);
     await locks.release(name, held);
     assert.equal((await first).owner, 'first');
-    assert.equal((await second).acquired, false);
+    assert.equal((await endsAfter(broker, 2000, second)).acquired, false);
   });
 
   it('have one place for each owner, whose last request counts', async () => {
@@ -321,7 +313,7 @@ describe('locks', () => {
   });
 
   it('are held over kills, and those who wait are told when the broker stops', async () => {
-    const own = await BrokerProcess.start();
+    const own = await BrokerProcess.pooled({ clock });
     const calls = new LockCalls(own);
     try {
       const held = await calls.take('a', { owner: 'anna' });

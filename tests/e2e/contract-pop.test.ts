@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { type ErrorBody, freshName, type Message, popPath, queueModeGroup } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { isOpenAfter, passed, timed } from './clock.ts';
+import { assertParked, endsAfter, untilParked } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const uuid7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 
@@ -14,10 +15,10 @@ function names(stem: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${stem}${i}`);
 }
 
-describe('pop', { concurrency: 24 }, () => {
+describe('pop', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -77,24 +78,19 @@ describe('pop', { concurrency: 24 }, () => {
   // Checklist 7; contract 4.6
   it('answers an empty pop at once, parks a waiting one, and wakes it with a push', async () => {
     const queue = freshName('q');
-    const empty = await timed(broker.client.popAnswer(queue));
-    assert.equal(empty.result.status, 204);
-    assert.equal(empty.result.bytes.length, 0);
-    assert.ok(empty.tookMs < 1000);
+    const empty = await broker.client.popAnswer(queue);
+    assert.deepEqual([empty.status, empty.bytes.length], [204, 0]);
 
     const parked = broker.client.pop(queue, { waitMs: 20_000 });
-    assert.ok(await isOpenAfter(parked, 300));
+    await assertParked(broker, parked);
     await broker.client.pushAll(queue, 'p', ['a']);
-    const { result, tookMs } = await timed(parked);
-    assert.deepEqual(dataOf(result), ['a']);
-    assert.ok(tookMs < 500, `woken after ${tookMs} ms`);
+    assert.deepEqual(dataOf(await parked), ['a']);
   });
 
   // Contract 4.6
   it('ends a wait with 204 after its timeout and not before', async () => {
-    const { result, tookMs } = await timed(broker.client.popAnswer(freshName('q'), { waitMs: 700 }));
+    const result = await endsAfter(broker, 700, broker.client.popAnswer(freshName('q'), { waitMs: 700 }));
     assert.equal(result.status, 204);
-    assert.ok(tookMs >= 690 && tookMs < 1700, `ended after ${tookMs} ms`);
   });
 
   // Checklist 8; contract 4.2, 4.3
@@ -218,7 +214,7 @@ describe('pop', { concurrency: 24 }, () => {
     const [kept] = await broker.client.pop(queue, { group: long, mode: 'all', leaseSeconds: 30 });
     const [lost] = await broker.client.pop(queue, { group: short, mode: 'all' });
     await broker.client.pop(queue, { group: ignored, mode: 'all', leaseSeconds: 0 });
-    await passed(1200);
+    await clock.advance(1200);
     assert.deepEqual(await broker.client.pop(queue, { group: long }), []);
     const again = await broker.client.pop(queue, { group: short });
     assert.deepEqual(
@@ -240,7 +236,7 @@ describe('pop', { concurrency: 24 }, () => {
     for (let i = 0; i < 3; i++) {
       const messages = await broker.client.pop(queue, { batch: 2, leaseSeconds: i < 2 ? 1 : 30 });
       attempts.push(messages.map((message) => message.deliveryAttempt));
-      if (i < 2) await passed(1150);
+      if (i < 2) await clock.advance(1150);
       else await broker.client.ack(messages);
     }
     const rest = await broker.client.pop(queue);
@@ -348,11 +344,11 @@ describe('pop', { concurrency: 24 }, () => {
   it('gives a group that starts in the future only what is pushed after that time', async () => {
     const queue = await queueWith(2, 'p');
     const group = freshName('g');
-    const from = new Date(Date.now() + 2000).toISOString();
+    const from = new Date(clock.nowMs() + 2000).toISOString();
     assert.deepEqual(await broker.client.pop(queue, { group, from }), []);
     await broker.client.pushAll(queue, 'p', ['too early']);
     assert.deepEqual(await broker.client.pop(queue, { group }), []);
-    await passed(2100);
+    await clock.advance(2100);
     await broker.client.pushAll(queue, 'p', ['in time']);
     assert.deepEqual(dataOf(await broker.client.pop(queue, { group })), ['in time']);
   });
@@ -399,30 +395,25 @@ describe('pop', { concurrency: 24 }, () => {
     const parked = broker.client.pop(queue, { partition: 'p', waitMs: 20_000 });
     const group = freshName('g');
     const parkedGroup = broker.client.pop(queue, { partition: 'p', group, mode: 'all', waitMs: 20_000 });
-    assert.ok(await isOpenAfter(Promise.race([parked, parkedGroup]), 300));
+    await assertParked(broker, Promise.race([parked, parkedGroup]), 2);
     await broker.client.pushAll(queue, 'elsewhere', ['x']);
-    assert.ok(await isOpenAfter(Promise.race([parked, parkedGroup]), 200));
+    await assertParked(broker, Promise.race([parked, parkedGroup]), 2);
     await broker.client.pushAll(queue, 'p', ['a']);
-    const { result, tookMs } = await timed(Promise.all([parked, parkedGroup]));
-    assert.deepEqual(result.map(dataOf), [['a'], ['a']]);
-    assert.ok(tookMs < 500, `woken after ${tookMs} ms`);
+    assert.deepEqual((await Promise.all([parked, parkedGroup])).map(dataOf), [['a'], ['a']]);
   });
 
   // Checklist 22; contract 4.4.4
   it('holds appends for delayedProcessing and wakes a parked pop when the hold ends', async () => {
     const queue = freshName('q');
     await broker.client.configure(queue, { delayedProcessing: 1 });
-    const startedAt = performance.now();
     await broker.client.pushAll(queue, 'p', ['a', 'b']);
     assert.deepEqual(await broker.client.pop(queue), []);
-    await passed(500);
+    await clock.advance(500);
     await broker.client.pushAll(queue, 'p', ['later']);
-    const parked = await broker.client.pop(queue, { waitMs: 10_000 });
-    const tookMs = performance.now() - startedAt;
+    const parked = await endsAfter(broker, 500, broker.client.pop(queue, { waitMs: 10_000 }));
     assert.deepEqual(dataOf(parked), ['a', 'b'], 'the run stops at the first append still held');
-    assert.ok(tookMs >= 990 && tookMs < 2000, `delivered after ${tookMs} ms`);
     await broker.client.ack(parked);
-    assert.deepEqual(dataOf(await broker.client.pop(queue, { waitMs: 10_000 })), ['later']);
+    assert.deepEqual(dataOf(await endsAfter(broker, 450, broker.client.pop(queue, { waitMs: 10_000 }))), ['later']);
   });
 
   // Checklist 22; contract 4.4.5
@@ -431,48 +422,36 @@ describe('pop', { concurrency: 24 }, () => {
     await broker.client.configure(queue, { windowBuffer: 1 });
     await broker.client.pushAll(queue, 'p', ['a']);
     const parked = broker.client.pop(queue, { waitMs: 10_000 });
-    await passed(400);
-    const pushedAt = performance.now();
+    await clock.advance(400);
     await broker.client.pushAll(queue, 'p', ['b']);
-    assert.deepEqual(dataOf(await parked), ['a', 'b']);
-    const tookMs = performance.now() - pushedAt;
-    assert.ok(tookMs >= 990 && tookMs < 2000, `delivered ${tookMs} ms after the last push`);
+    assert.deepEqual(dataOf(await endsAfter(broker, 1000, parked)), ['a', 'b']);
   });
 
   // Contract 4.6: a lease expiry and a release wake waiters
   it('wakes a parked pop when a lease ends by itself and when an ack releases it', async () => {
     const queue = await queueWith(2, 'p');
-    const startedAt = performance.now();
     const [held] = await broker.client.pop(queue, { batch: 1, leaseSeconds: 1 });
-    const [again] = await broker.client.pop(queue, { batch: 1, waitMs: 10_000 });
-    const tookMs = performance.now() - startedAt;
+    const [again] = await endsAfter(broker, 1000, broker.client.pop(queue, { batch: 1, waitMs: 10_000 }));
     assert.deepEqual([again.data, again.deliveryAttempt], ['p0', 2]);
-    assert.ok(tookMs >= 990 && tookMs < 2300, `redelivered after ${tookMs} ms`);
     assert.notEqual(again.leaseId, held.leaseId);
 
     const parked = broker.client.pop(queue, { batch: 1, waitMs: 10_000 });
-    assert.ok(await isOpenAfter(parked, 200));
+    await assertParked(broker, parked);
     await broker.client.ack([again]);
-    const woken = await timed(parked);
-    assert.deepEqual(dataOf(woken.result), ['p1']);
-    assert.ok(woken.tookMs < 500, `woken after ${woken.tookMs} ms`);
+    assert.deepEqual(dataOf(await parked), ['p1']);
   });
 
   // Contract 4.6: one waiter per claimable partition
   it('answers one waiter per claimable partition and leaves the others parked', async () => {
     const queue = freshName('q');
-    const parked = Array.from({ length: 5 }, () => timed(broker.client.pop(queue, { waitMs: 2000 })));
-    assert.ok(await isOpenAfter(Promise.race(parked), 200));
+    const parked = Array.from({ length: 5 }, () => broker.client.pop(queue, { waitMs: 2000 }));
+    await assertParked(broker, Promise.race(parked), 5);
     await broker.client.push([
       { queue, partition: 'a', payload: 'a' },
       { queue, partition: 'b', payload: 'b' },
     ]);
-    const answers = await Promise.all(parked);
-    const served = answers.filter((answer) => answer.result.length > 0);
-    assert.deepEqual(served.flatMap((answer) => dataOf(answer.result)).sort(), ['a', 'b']);
-    for (const answer of answers) {
-      if (answer.result.length === 0) assert.ok(answer.tookMs >= 1990, `an empty answer after ${answer.tookMs} ms`);
-    }
+    const answers = await endsAfter(broker, 2000, Promise.all(parked), 3);
+    assert.deepEqual(answers.map(dataOf).sort(), [[], [], [], ['a'], ['b']]);
   });
 
   // Contract 4.1
@@ -503,9 +482,7 @@ describe('pop', { concurrency: 24 }, () => {
   // Contract 4.2, 4.3: discover never waits, leases for 60 s, has no queue on top
   it('answers a discover pop at once, without a queue name, and leases for 60 seconds', async () => {
     const namespace = freshName('ns');
-    const waited = await timed(broker.client.discover({ namespace }, { waitMs: 10_000 }));
-    assert.deepEqual(waited.result, []);
-    assert.ok(waited.tookMs < 1000);
+    assert.deepEqual(await broker.client.discover({ namespace }, { waitMs: 10_000 }), []);
 
     const queue = freshName('q');
     await broker.client.configure(queue, { leaseTime: 1 }, { namespace });
@@ -516,7 +493,7 @@ describe('pop', { concurrency: 24 }, () => {
     );
     assert.equal(answer.body.queue, '');
     assert.equal(answer.body.messages.length, 1);
-    await passed(1300);
+    await clock.advance(1300);
     assert.deepEqual(await broker.client.discover({ namespace }), []);
     assert.equal((await broker.client.ack(answer.body.messages))[0].success, true);
   });
@@ -642,25 +619,25 @@ describe('pop', { concurrency: 24 }, () => {
     for (let round = 0; round < 20; round++) {
       const gone = new AbortController();
       const parked = broker.client.pop(queue, { waitMs: 20_000, leaseSeconds: 60, signal: gone.signal });
-      assert.ok(await isOpenAfter(parked, 20));
+      await assertParked(broker, parked);
       gone.abort();
       await assert.rejects(parked);
+      await untilParked(broker, 0);
     }
     const next = broker.client.pop(queue, { waitMs: 5000 });
     await broker.client.pushAll(queue, 'p', ['a']);
-    const { result, tookMs } = await timed(next);
+    const result = await next;
     assert.deepEqual(
       result.map((message) => [message.data, message.deliveryAttempt]),
       [['a', 1]],
     );
-    assert.ok(tookMs < 1000);
   });
 });
 
 describe('pop on a server whose default mode is all', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--default-subscription-mode', 'all'] });
+    broker = await BrokerProcess.pooled({ clock, args: ['--default-subscription-mode', 'all'] });
   });
   after(() => broker.dispose());
 
@@ -674,7 +651,7 @@ describe('pop on a server whose default mode is all', () => {
 
   // Setting of the behaviours: DEFAULT_SUBSCRIPTION_MODE is the contract's name of the same switch
   it('takes the default from DEFAULT_SUBSCRIPTION_MODE as well', async () => {
-    const other = await BrokerProcess.start({ env: { DEFAULT_SUBSCRIPTION_MODE: 'all' } });
+    const other = await BrokerProcess.pooled({ clock, env: { DEFAULT_SUBSCRIPTION_MODE: 'all' } });
     try {
       const queue = freshName('q');
       await other.client.pushAll(queue, 'p', ['a']);

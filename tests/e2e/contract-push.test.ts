@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { freshName, type PushResult } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
 const uuid7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 
-describe('push', { concurrency: 16 }, () => {
+describe('push', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -70,7 +70,7 @@ describe('push', { concurrency: 16 }, () => {
   });
 
   it('delivers headers beside the payload, also after a crash, and no such field without them', async () => {
-    const crashing = await BrokerProcess.start();
+    const crashing = await BrokerProcess.pooled({ clock });
     const headers = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', 'x-ü': '"' };
     const items = [
       { queue: 'q', payload: 1, headers, delayMs: 1 },
@@ -78,6 +78,7 @@ describe('push', { concurrency: 16 }, () => {
     ];
     await crashing.client.request('POST', '/api/v1/push', { json: { items } });
     await crashing.killAndRestart();
+    await clock.advance(100);
     const messages = await crashing.client.pop('q', { waitMs: 5000 });
     assert.deepEqual(
       messages.map((message) => (message as { headers?: unknown }).headers),
@@ -180,9 +181,9 @@ describe('push', { concurrency: 16 }, () => {
     await broker.client.configure(queue, { dedupWindowSeconds: 2 });
     const item = { queue, partition: 'p', transactionId: 't', payload: 1 };
     const statuses = [(await broker.client.push([item]))[0].status];
-    await passed(700);
+    await clock.advance(700);
     statuses.push((await broker.client.push([item]))[0].status);
-    await passed(1600);
+    await clock.advance(1600);
     statuses.push((await broker.client.push([item]))[0].status);
     assert.deepEqual(statuses, ['queued', 'duplicate', 'queued']);
   });

@@ -38,7 +38,7 @@ const defaultOptions = {
 describe('queues', { concurrency: 16 }, () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
   });
   after(() => broker.dispose());
 

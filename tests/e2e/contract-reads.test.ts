@@ -7,6 +7,8 @@ import { randomBytes } from 'node:crypto';
 import { after, before, describe, it } from 'node:test';
 import { type ErrorBody, freshName } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
+import { endsAfter, untilParked } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 import { postText, RawConnection } from './raw-connection.ts';
 
 interface FetchedRecord {
@@ -54,10 +56,10 @@ const unknown = 'UNKNOWN_TOPIC_OR_PARTITION';
 const uuid = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 const isoMicros = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$/;
 
-describe('reads by offset', { concurrency: 8 }, () => {
+describe('reads by offset', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -306,7 +308,7 @@ describe('reads by offset', { concurrency: 8 }, () => {
       const queue = freshName('q');
       await broker.client.configure(queue);
       const waiting = fetchOne({ queue, partition: 'new', offset: 0 }, { maxWaitMs: 30_000 });
-      await parked(broker, 1);
+      await untilParked(broker);
       await push(queue, 'other', 1);
       await push(queue, 'new', 'woken');
       assert.equal((await waiting).records[0].payload, 'woken');
@@ -324,7 +326,7 @@ describe('reads by offset', { concurrency: 8 }, () => {
       }).finally(() => {
         answered = true;
       });
-      await parked(broker, 1);
+      await untilParked(broker);
       for (let i = 0; i < 9; i++) {
         await push(queue, i % 2 === 0 ? 'a' : 'b', 'x'.repeat(8));
         assert.equal(answered, false, `${(i + 1) * 10} bytes are not 100`);
@@ -338,14 +340,14 @@ describe('reads by offset', { concurrency: 8 }, () => {
     it('answers what there is when the time is over, and at once with minBytes 0', async () => {
       const queue = freshName('q');
       await push(queue, 'a', 'x');
-      const startedAt = performance.now();
-      const { records } = await fetchOne({ queue, partition: 'a', offset: 0 }, { maxWaitMs: 300, minBytes: 1000 });
+      const { records } = await endsAfter(
+        broker,
+        300,
+        fetchOne({ queue, partition: 'a', offset: 0 }, { maxWaitMs: 300, minBytes: 1000 }),
+      );
       assert.equal(records.length, 1);
-      assert.ok(performance.now() - startedAt >= 250);
-      const atOnce = performance.now();
       await fetchOne({ queue, partition: 'a', offset: 1 }, { maxWaitMs: 30_000, minBytes: 0 });
       await fetchOne({ queue, partition: 'a', offset: 1 }, { minBytes: 10 });
-      assert.ok(performance.now() - atOnce < 5000);
     });
 
     // Contract 8.1, rule 9
@@ -359,7 +361,7 @@ describe('reads by offset', { concurrency: 8 }, () => {
       const answer = await fetchAll({ entries, maxWaitMs: 30_000 });
       assert.equal(answer[1].error, 'OFFSET_OUT_OF_RANGE');
       const waiting = fetchOne({ queue, partition: 'a', offset: 1 }, { maxWaitMs: 30_000 });
-      await parked(broker, 1);
+      await untilParked(broker);
       await broker.client.deleteQueue(queue);
       assert.equal((await waiting).error, unknown);
     });
@@ -370,9 +372,9 @@ describe('reads by offset', { concurrency: 8 }, () => {
       const body = JSON.stringify({ entries: [{ queue, partition: 'a', offset: 0 }], maxWaitMs: 30_000 });
       const connection = await RawConnection.open(broker.client.port);
       connection.write(postText('/api/v1/fetch', body));
-      await parked(broker, 1);
+      await untilParked(broker);
       connection.destroy();
-      await parked(broker, 0);
+      await untilParked(broker, 0);
     });
   });
 
@@ -557,7 +559,7 @@ describe('reads by offset', { concurrency: 8 }, () => {
 describe('reads of encrypted queues', () => {
   it('answers payloads in clear, and refuses clearly when the broker has no key any more', async () => {
     const key = randomBytes(32).toString('hex');
-    const broker = await BrokerProcess.start({ env: { LANEMQ_ENCRYPTION_KEY: key } });
+    const broker = await BrokerProcess.pooled({ clock, env: { LANEMQ_ENCRYPTION_KEY: key } });
     try {
       await broker.client.configure('secret', { encryptionEnabled: true });
       await broker.client.push([{ queue: 'secret', partition: 'a', payload: { clear: 'text' } }]);
@@ -565,7 +567,7 @@ describe('reads of encrypted queues', () => {
       const { body } = await broker.client.request<{ entries: FetchedEntry[] }>('POST', '/api/v1/fetch', { json });
       assert.deepEqual(body.entries[0].records[0].payload, { clear: 'text' });
       await broker.stop();
-      const keyless = await BrokerProcess.start({ dataFolder: broker.dataFolder });
+      const keyless = await BrokerProcess.pooled({ clock, dataFolder: broker.dataFolder });
       try {
         const answer = await keyless.client.request<ErrorBody>('POST', '/api/v1/fetch', { json });
         assert.equal(answer.status, 500);
@@ -581,11 +583,11 @@ describe('reads of encrypted queues', () => {
 
 describe('reads and the end of a broker', () => {
   it('ends parked fetches when it stops', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     await broker.client.configure('q');
     const json = { entries: [{ queue: 'q', partition: 'a', offset: 0 }], maxWaitMs: 30_000 };
     const waiting = broker.client.request<{ entries: FetchedEntry[] }>('POST', '/api/v1/fetch', { json });
-    await parked(broker, 1);
+    await untilParked(broker);
     await broker.stop();
     const { status, body } = await waiting;
     assert.equal(status, 200);
@@ -593,16 +595,3 @@ describe('reads and the end of a broker', () => {
     await broker.dispose();
   });
 });
-
-/** Waits until `count` fetches are waiting. */
-async function parked(broker: BrokerProcess, count: number): Promise<void> {
-  const deadline = performance.now() + 10_000;
-  for (;;) {
-    const { body } = await broker.client.request<{ engine?: Record<string, number> }>('GET', '/metrics');
-    const parkedFetches = JSON.stringify(body).match(/"parkedFetches":(\d+)/)?.[1];
-    if (parkedFetches === undefined ? false : count === 0 ? parkedFetches === '0' : Number(parkedFetches) >= count)
-      return;
-    assert.ok(performance.now() < deadline, `parkedFetches is ${parkedFetches}, not ${count}`);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}

@@ -10,7 +10,8 @@ import type {
 } from '@lanemq/protocol';
 import { ackOf, freshName, type Message, type PushItem } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const path = '/api/v1/transaction';
 const mib = 1024 * 1024;
@@ -25,10 +26,10 @@ function pushOf(...items: readonly PushItem[]): object {
   return { type: 'push', items };
 }
 
-describe('transaction', { concurrency: 32 }, () => {
+describe('transaction', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({ env: { LANEMQ_ENCRYPTION_KEY: '5d'.repeat(32) } });
+    broker = await BrokerProcess.pooled({ clock, env: { LANEMQ_ENCRYPTION_KEY: '5d'.repeat(32) } });
   });
   after(() => broker.dispose());
 
@@ -127,13 +128,14 @@ describe('transaction', { concurrency: 32 }, () => {
     const [[live], [over]] = await Promise.all([leased(1), leased(1, 1)]);
     const queue = freshName('out');
     const waiting = broker.client.pop(queue, { partition: 'p', group: 'w', mode: 'all', waitMs: 3000 });
-    await passed(1500);
+    await assertParked(broker, waiting);
+    await clock.advance(1500);
     const push = pushOf({ queue, partition: 'p', transactionId: 't', payload: 1 });
     const refused = await rolledBack({ operations: [settle(live), settle(over), push] });
     assert.equal(refused.reason, 'rejected_ack');
     assert.equal(refused.failedIndex, 1);
     assert.match(refused.error, /^QTXN .*invalid or expired lease/);
-    assert.deepEqual(await waiting, []);
+    assert.deepEqual(await endsAfter(broker, 1500, waiting), []);
     assert.equal(await broker.client.queueExists(queue), false);
     const still = await broker.client.extend(live.leaseId, 30);
     assert.equal(still.renewed, 1);
@@ -146,7 +148,7 @@ describe('transaction', { concurrency: 32 }, () => {
     const [message] = await leased(1);
     const queue = freshName('out');
     const waiting = broker.client.pop(queue, { partition: 'p', group: 'w', mode: 'all', waitMs: 30_000 });
-    await passed(300);
+    await assertParked(broker, waiting);
     await commit({ operations: [settle(message), pushOf({ queue, partition: 'p', payload: 'x' })] });
     assert.equal((await waiting)[0].data, 'x');
   });
@@ -180,7 +182,7 @@ describe('transaction', { concurrency: 32 }, () => {
     const refused = await rolledBack({ operations: [settle(message), other, push] });
     assert.deepEqual([refused.reason, refused.failedIndex], ['rejected_ack', 1]);
     assert.equal(await broker.client.queueExists(queue), false);
-    await passed(1100);
+    await clock.advance(1100);
     const detail = await broker.client.request<{ queue: string }>(
       'GET',
       `/api/v1/messages/${message.partitionId}/${message.transactionId}`,
@@ -314,7 +316,7 @@ describe('transaction', { concurrency: 32 }, () => {
       'GET',
       `/api/v1/messages/${late.partitionId}/${late.transactionId}`,
     );
-    await passed(1100);
+    await clock.advance(1100);
     const [taken] = await broker.client.pop(body.queue, { group: 'g' });
     await commit({ operations: [settle(taken, 'dlq')] });
     const refused = await rolledBack({ operations: [settle(late)], kv });
@@ -545,7 +547,7 @@ describe('transaction', { concurrency: 32 }, () => {
 
 // Contract 7.2: metadata
 it('metadata is stored with a position, and shown until the group moves on', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled({ clock });
   try {
     const queue = freshName('q');
     await broker.client.push([1, 2].map((payload) => ({ queue, partition: 'p', payload })));

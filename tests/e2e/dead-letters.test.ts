@@ -4,7 +4,9 @@ import { after, before, describe, it } from 'node:test';
 import { LaneClient, Queen } from '@lanemq/client';
 import { type DeadLetter, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { eventually } from './clock.ts';
+import { until } from './clock.ts';
+import { endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 interface ReplayBody {
   readonly success: boolean;
@@ -39,10 +41,10 @@ interface Redrive {
   readonly lastError: string | null;
 }
 
-describe('dead letters', { concurrency: 16 }, () => {
+describe('dead letters', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({ env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
+    broker = await BrokerProcess.pooled({ clock, env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
   });
   after(() => broker.dispose());
 
@@ -105,14 +107,14 @@ describe('dead letters', { concurrency: 16 }, () => {
 
   async function ended(id: string): Promise<Redrive> {
     let last: Redrive | undefined;
-    await eventually(
+    await clock.advanceUntil(
+      1000,
       async () => {
         const answer = await broker.client.request<{ redrive: Redrive }>('GET', `/api/v1/dlq/redrive/${id}`);
         assert.equal(answer.status, 200);
         last = answer.body.redrive;
         return last.state !== 'running';
       },
-      30_000,
       'the redrive ends',
     );
     return last as Redrive;
@@ -287,7 +289,7 @@ describe('dead letters', { concurrency: 16 }, () => {
     // New messages wait, because a group has one lease per partition. After the lease, the dead letter comes again first.
     await broker.client.push([{ queue, partition: 'p', payload: 'new' }]);
     assert.deepEqual(await broker.client.pop(queue, { group }), []);
-    const [second] = await broker.client.pop(queue, { group, waitMs: 10_000 });
+    const [second] = await endsAfter(broker, 4000, broker.client.pop(queue, { group, waitMs: 10_000 }));
     assert.deepEqual([second.data, second.deliveryAttempt], ['a', 2]);
     assert.equal((await broker.client.ackOne(first)).error, 'invalid or expired lease');
     assert.deepEqual(
@@ -331,6 +333,10 @@ describe('dead letters', { concurrency: 16 }, () => {
       seen.push([message.data, message.deliveryAttempt, message.redriven]);
       const { dlq } = await broker.client.ackOne(message, 'failed', 'still');
       assert.equal(dlq, i === 1);
+      if (!dlq) {
+        assert.deepEqual(await broker.client.pop(queue, { group, retryPolicy: 'backoff' }), []);
+        await clock.advance(350);
+      }
     }
     const [fresh] = await pop();
     seen.push([fresh.data, fresh.deliveryAttempt, fresh.redriven]);
@@ -535,7 +541,7 @@ describe('dead letters', { concurrency: 16 }, () => {
 
   // S-018, as far as there is no retention: the row shows all there is, after a restart too
   it('keeps rows, replays and purges over a kill and a stop', async () => {
-    const mine = await BrokerProcess.start();
+    const mine = await BrokerProcess.pooled({ clock });
     try {
       await mine.client.push(['a', 'b', 'c'].map((payload) => ({ queue: 'q', partition: 'p', payload })));
       const messages = await mine.client.pop('q');
@@ -560,7 +566,7 @@ describe('dead letters', { concurrency: 16 }, () => {
 
   // S-018: the letter outlives its record, and so does its way back
   it('gives back what retention removed meanwhile, over a kill and a stop, until the group is deleted', async () => {
-    const mine = await BrokerProcess.start();
+    const mine = await BrokerProcess.pooled({ clock });
     const { client } = mine;
     try {
       const payload = 'x'.repeat(1000);
@@ -571,13 +577,13 @@ describe('dead letters', { concurrency: 16 }, () => {
       await client.ack(messages, 'dlq');
       await client.configure('q', { retentionEnabled: true, retentionSeconds: 1 });
       const isGone = async () => (await client.queueRow('q'))?.messages.total === 0;
-      await eventually(isGone, 20_000, 'retention removes the records');
+      await clock.advanceUntil(5000, isGone, 'retention removes the records');
       const answer = await client.request<{ redrive: Redrive }>('POST', '/api/v1/dlq/redrive', {
         json: { queue: 'q' },
       });
       assert.equal(answer.status, 202);
       const isEmpty = async () => (await client.deadLetters({ queue: 'q' })).total === 0;
-      await eventually(isEmpty, 5000, 'all are given back');
+      await clock.advanceUntil(100, isEmpty, 'all are given back');
       await mine.killAndRestart();
       const [first] = await client.pop('q', { group: 'g' });
       assert.deepEqual([first.transactionId, first.data, first.redriven], ['t0', `${payload}0`, true]);
@@ -604,13 +610,13 @@ describe('dead letters', { concurrency: 16 }, () => {
 
   it('refuses to replay an encrypted payload without the key, and keeps the row', async () => {
     const key = { LANEMQ_ENCRYPTION_KEY: 'cd'.repeat(32) };
-    const mine = await BrokerProcess.start({ env: key });
+    const mine = await BrokerProcess.pooled({ clock, env: key });
     await mine.client.configure('q', { encryptionEnabled: true });
     await mine.client.push([{ queue: 'q', payload: 'secret' }]);
     await mine.client.ackOne((await mine.client.pop('q'))[0], 'dlq');
     const [row] = (await mine.client.deadLetters({ queue: 'q' })).messages;
     await mine.stop();
-    const keyless = await BrokerProcess.start({ dataFolder: mine.dataFolder });
+    const keyless = await BrokerProcess.pooled({ clock, dataFolder: mine.dataFolder });
     try {
       const answer = await keyless.client.request<ReplayBody>('POST', `/api/v1/dlq/${row.id}/replay`, {
         json: { queue: 'plain' },
@@ -666,10 +672,13 @@ describe('dead letters', { concurrency: 16 }, () => {
     const few = await ended((await redrive({ queue, max: 7 })).body.redrive.id);
     assert.deepEqual([few.state, few.moved], ['done', 7]);
     const slowly = (await redrive({ queue, perSecond: 2 })).body.redrive;
-    await eventually(async () => (await rowsOf(queue)).length < 33, 5000, 'it has begun');
+    await until(async () => (await rowsOf(queue)).length < 33, 'it has begun');
+    await clock.advance(550);
+    await until(async () => (await rowsOf(queue)).length < 32, 'the second one follows');
     const cancelled = await broker.client.request<{ redrive: Redrive }>('DELETE', `/api/v1/dlq/redrive/${slowly.id}`);
     assert.equal(cancelled.body.redrive.state, 'cancelled');
-    assert.ok((await rowsOf(queue)).length >= 28);
+    await clock.advance(5000);
+    assert.equal((await rowsOf(queue)).length, 31);
     const list = await broker.client.request<{ redrives: Redrive[] }>('GET', '/api/v1/dlq/redrive');
     assert.ok(list.body.redrives.some(({ id }) => id === slowly.id));
     assert.equal((await broker.client.request('GET', '/api/v1/dlq/redrive/none')).status, 404);
@@ -692,7 +701,15 @@ describe('dead letters', { concurrency: 16 }, () => {
     await broker.client.configure(full, { maxSize: 2 });
     await file(queue, 'p', [0, 1, 2]);
     const { id } = (await redrive({ queue, destination: { queue: full } })).body.redrive;
-    await eventually(async () => (await rowsOf(queue)).length === 1, 5000, 'two are moved');
+    await clock.advanceUntil(
+      100,
+      async () => {
+        const { body } = await broker.client.request<{ redrive: Redrive }>('GET', `/api/v1/dlq/redrive/${id}`);
+        return /maxSize/.test(body.redrive.lastError ?? '');
+      },
+      'the destination is full',
+    );
+    assert.equal((await rowsOf(queue)).length, 1);
     for (const message of await broker.client.pop(full)) await broker.client.ackOne(message);
     const job = await ended(id);
     assert.deepEqual([job.state, job.moved], ['done', 3]);

@@ -3,16 +3,17 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { freshName, type Message } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { isOpenAfter, passed, timed } from './clock.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const deliveredOf = (messages: readonly Message[]): unknown[] =>
   messages.map((message) => [message.data, message.deliveryAttempt]);
 const dataOf = (messages: readonly Message[]): unknown[] => messages.map((message) => message.data);
 
-describe('limits of delivery', { concurrency: 16 }, () => {
+describe('limits of delivery', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -23,12 +24,13 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     const [first] = await broker.client.pop(queue, { leaseSeconds: 1 });
     const { expiresAt, success } = await broker.client.extend(first.leaseId, 600);
     assert.equal(success, true);
-    assert.ok(Date.parse(expiresAt ?? '') < Date.now() + 2000);
-    const { result, tookMs } = await timed(broker.client.pop(queue, { waitMs: 10_000, leaseSeconds: 600 }));
+    assert.ok(Date.parse(expiresAt ?? '') < clock.nowMs() + 2050);
+    const result = await endsAfter(broker, 2000, broker.client.pop(queue, { waitMs: 10_000, leaseSeconds: 600 }));
     assert.deepEqual(deliveredOf(result), [['m1', 2]]);
-    assert.ok(tookMs > 1000 && tookMs < 5000, `${tookMs} ms`);
     assert.equal((await broker.client.ackOne(first)).success, false);
-    assert.deepEqual(deliveredOf(await broker.client.pop(queue, { waitMs: 10_000 })), [['m1', 3]]);
+    assert.deepEqual(deliveredOf(await endsAfter(broker, 2000, broker.client.pop(queue, { waitMs: 10_000 }))), [
+      ['m1', 3],
+    ]);
   });
 
   // S-015
@@ -39,8 +41,11 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     for (let attempt = 1; attempt <= 3; attempt++) {
       const messages = await broker.client.pop(queue, { batch: 1, leaseSeconds: 1, waitMs: 10_000 });
       assert.deepEqual(deliveredOf(messages), [['m1', attempt]]);
+      if (attempt < 3) await clock.advance(1100);
     }
-    assert.deepEqual(deliveredOf(await broker.client.pop(queue, { waitMs: 10_000 })), [['m2', 1]]);
+    assert.deepEqual(deliveredOf(await endsAfter(broker, 1000, broker.client.pop(queue, { waitMs: 10_000 }))), [
+      ['m2', 1],
+    ]);
     const { messages } = await broker.client.deadLetters({ queue });
     assert.deepEqual(dataOf(messages as unknown as Message[]), ['m1']);
     assert.match(messages[0].errorMessage, /delivered 3 times .*maxDeliveries 3.*lease ended/);
@@ -58,11 +63,11 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     const done: unknown[] = [];
     for (let pops = 0; done.length < 5; pops++) {
       assert.ok(pops < 30, 'it comes to an end');
+      await clock.advance(1100);
       const messages = await broker.client.pop(queue, { batch: 10, leaseSeconds: 1, waitMs: 10_000 });
       if (messages.some(({ data }) => data === 'm2')) continue;
-      // On a slow machine a lease may have ended before its ack: then the message comes again.
-      const results = await broker.client.ack(messages, 'completed');
-      done.push(...dataOf(messages.filter((_, index) => results[index].success)));
+      await broker.client.ack(messages, 'completed');
+      done.push(...dataOf(messages));
     }
     assert.deepEqual(done, ['m0', 'm1', 'm3', 'm4', 'm5']);
     const { messages } = await broker.client.deadLetters({ queue });
@@ -76,12 +81,12 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     await broker.client.push(lanes.map((partition) => ({ queue, partition, payload: partition })));
     const done: unknown[] = [];
     while ((await broker.client.deadLetters({ queue })).total === 0) {
-      const options = { batch: 10, partitions: 8, leaseSeconds: 1, waitMs: 2000 };
+      await clock.advance(1100);
+      const options = { batch: 10, partitions: 8, leaseSeconds: 1 };
       const messages = await broker.client.pop(queue, options);
       if (messages.length === 0 || messages.some(({ data }) => data === 'm2')) continue;
-      // On a slow machine a lease may have ended before its ack: then the message comes again.
-      const results = await broker.client.ack(messages, 'completed');
-      done.push(...dataOf(messages.filter((_, index) => results[index].success)));
+      await broker.client.ack(messages, 'completed');
+      done.push(...dataOf(messages));
     }
     assert.deepEqual(done.sort(), ['m0', 'm1', 'm3']);
   });
@@ -105,7 +110,7 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     assert.equal(looked.length, 3);
     await broker.client.ack(await broker.client.pop(queue));
     assert.deepEqual(await counts(), [0, 0, 3]);
-    await passed(1500);
+    await clock.advance(1500);
     assert.equal(await pushed(), 201);
   });
 
@@ -160,7 +165,7 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     // A nack in the middle has no effect on the record before it.
     await broker.client.ack([rest[1]], 'failed', 'not mine');
     await broker.client.pop(queue, { leaseSeconds: 1 });
-    await passed(1100);
+    await clock.advance(1100);
     assert.deepEqual(deliveredOf(await broker.client.pop(queue)), [['m3', 1]]);
     assert.match((await broker.client.deadLetters({ queue })).messages[0].errorMessage, /lease ended/);
   });
@@ -192,12 +197,12 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     // Another group has separate limits.
     assert.equal((await broker.client.pop(queue, { group: 'g', mode: 'all', partitions: 10, batch: 10 })).length, 2);
     const pinned = broker.client.pop(queue, { partition: 'p4', waitMs: 10_000 });
-    assert.equal(await isOpenAfter(pinned, 200), true);
+    await assertParked(broker, pinned);
     const anywhere = broker.client.pop(queue, { waitMs: 10_000 });
-    assert.equal(await isOpenAfter(anywhere, 200), true);
+    await assertParked(broker, anywhere, 2);
     await broker.client.ackOne(held[0]);
     assert.deepEqual(dataOf(await pinned), ['p4']);
-    assert.equal(await isOpenAfter(anywhere, 200), true);
+    await assertParked(broker, anywhere);
     await broker.client.ackOne(held[1]);
     assert.deepEqual(dataOf(await anywhere), ['p3']);
     // A pop with commit on delivery holds no lease, so the limit does not apply.
@@ -206,7 +211,7 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     // Without the limit everything is delivered, also to waiting pops.
     await broker.client.push(['p6', 'p7', 'p8'].map((partition) => ({ queue, partition, payload: partition })));
     const waiting = [1, 2, 3].map(() => broker.client.pop(queue, { waitMs: 10_000 }));
-    assert.equal(await isOpenAfter(Promise.race(waiting), 200), true);
+    await assertParked(broker, Promise.race(waiting), 3);
     await broker.client.configure(queue, { maxLeasedPartitions: 0 });
     assert.deepEqual((await Promise.all(waiting)).flatMap(dataOf).sort(), ['p6', 'p7', 'p8']);
   });
@@ -216,9 +221,12 @@ describe('limits of delivery', { concurrency: 16 }, () => {
     await broker.client.configure(queue, { maxLeasedPartitions: 1 });
     await broker.client.push(['p1', 'p2'].map((partition) => ({ queue, partition, payload: partition })));
     await broker.client.pop(queue, { leaseSeconds: 1 });
-    assert.deepEqual(dataOf(await broker.client.pop(queue, { partition: 'p2', waitMs: 10_000 })), ['p2']);
+    assert.deepEqual(
+      dataOf(await endsAfter(broker, 1000, broker.client.pop(queue, { partition: 'p2', waitMs: 10_000 }))),
+      ['p2'],
+    );
     const waiting = broker.client.pop(queue, { waitMs: 10_000 });
-    assert.equal(await isOpenAfter(waiting, 200), true);
+    await assertParked(broker, waiting);
     await broker.client.deleteQueue(queue);
     assert.deepEqual(await waiting, []);
   });
@@ -234,23 +242,27 @@ describe('limits of delivery', { concurrency: 16 }, () => {
         Array.from({ length: 40 }, (_, i) => `${partition}-${i}`),
       );
     }
-    const startMs = performance.now();
+    const startMs = clock.nowMs();
     const got: Message[] = [];
     const order: string[] = [];
     while (got.length < 60) {
-      const messages = await broker.client.pop(queue, { batch: 100, waitMs: 10_000 });
+      const popping = broker.client.pop(queue, { batch: 100, waitMs: 10_000 });
+      if (got.length > 0) {
+        await assertParked(broker, popping);
+        await clock.advance(110);
+      }
+      const messages = await popping;
       assert.ok(messages.length > 0 && messages.length <= 5, `${messages.length} at once`);
       got.push(...messages);
       order.push(messages[0].partition);
       await broker.client.ack(messages, 'completed');
-      const seconds = (performance.now() - startMs) / 1000;
+      const seconds = (clock.nowMs() - startMs) / 1000;
       assert.ok(got.length <= 50 * seconds + 6, `${got.length} after ${seconds} s`);
     }
-    const seconds = (performance.now() - startMs) / 1000;
-    assert.ok(seconds < 4, `60 took ${seconds} s`);
+    const seconds = (clock.nowMs() - startMs) / 1000;
+    assert.ok(seconds < 1.5, `60 took ${seconds} s`);
     assert.deepEqual(order.slice(0, 6), [...partitions, ...partitions]);
     const committed = await broker.client.pop(queue, { group: 'g', mode: 'all', batch: 100, autoAck: true });
     assert.equal(committed.length, 5);
-    await passed(100);
   });
 });

@@ -11,7 +11,8 @@ import {
   type PushResult,
 } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { eventually, isOpenAfter, passed } from './clock.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 type DueItem = PushItem & { readonly delayMs?: unknown; readonly dueAt?: unknown };
 type DueResult = PushResult & { readonly dueAt?: string };
@@ -87,12 +88,12 @@ class DueClient {
   }
 }
 
-describe('due messages', { concurrency: 8 }, () => {
+describe('due messages', () => {
   let broker: BrokerProcess;
   let due: DueClient;
 
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
     due = new DueClient(broker);
   });
   after(() => broker.dispose());
@@ -104,14 +105,14 @@ describe('due messages', { concurrency: 8 }, () => {
     const second = await due.one(queue, 'p', 'm2', { delayMs: 1500 });
     assert.equal(second.offset, 1);
     assert.equal(second.status, 'queued');
-    assert.ok(Date.parse(String(second.dueAt)) > Date.now());
+    assert.ok(Date.parse(String(second.dueAt)) > clock.nowMs());
     await due.one(queue, 'p', 'm3');
     await due.one(queue, 'other', 'free');
     assert.deepEqual(await due.names(queue, { partition: 'p' }), ['m1']);
     assert.deepEqual(await due.names(queue), ['free']);
     assert.deepEqual(await due.names(queue), []);
-    assert.deepEqual(await due.names(queue, { waitMs: 10_000 }), ['m2', 'm3']);
-    assert.ok(Date.now() >= Date.parse(String(second.dueAt)));
+    assert.deepEqual(await endsAfter(broker, 1500, due.names(queue, { waitMs: 10_000 })), ['m2', 'm3']);
+    assert.ok(clock.nowMs() >= Date.parse(String(second.dueAt)));
   });
 
   it('of one push end its run where the first of them has to wait', async () => {
@@ -126,7 +127,7 @@ describe('due messages', { concurrency: 8 }, () => {
       })),
     );
     assert.deepEqual(await due.names(queue), ['a', 'b']);
-    assert.deepEqual(await due.names(queue, { waitMs: 10_000 }), ['c', 'd']);
+    assert.deepEqual(await endsAfter(broker, 1000, due.names(queue, { waitMs: 10_000 })), ['c', 'd']);
   });
 
   // S-051
@@ -135,10 +136,11 @@ describe('due messages', { concurrency: 8 }, () => {
     await broker.client.configure(queue, { leaseTime: 1 });
     const pushed = await due.one(queue, 'p', 'late', { delayMs: 3000 });
     const pops = Array.from({ length: 8 }, () => broker.client.pop(queue, { waitMs: 4500, leaseSeconds: 30 }));
-    const messages = (await Promise.all(pops)).flat();
-    assert.equal(messages.length, 1);
+    const [first] = await endsAfter(broker, 3000, Promise.race(pops), 8);
+    const messages = (await endsAfter(broker, 1450, Promise.all(pops), 7)).flat();
+    assert.deepEqual(messages, [first]);
     assert.equal(messages[0].deliveryAttempt, 1);
-    assert.ok(Date.now() >= Date.parse(String(pushed.dueAt)));
+    assert.ok(clock.nowMs() >= Date.parse(String(pushed.dueAt)));
   });
 
   // S-054
@@ -153,7 +155,7 @@ describe('due messages', { concurrency: 8 }, () => {
           ],
         },
       });
-    const past = [{ dueAt: Date.now() - day }, { delayMs: 0 }, { dueAt: 0 }, { dueAt: '1969-01-01T00:00:00Z' }];
+    const past = [{ dueAt: clock.nowMs() - day }, { delayMs: 0 }, { dueAt: 0 }, { dueAt: '1969-01-01T00:00:00Z' }];
     for (const when of past) {
       const { status, body } = await send(when);
       assert.equal(status, 201);
@@ -161,7 +163,7 @@ describe('due messages', { concurrency: 8 }, () => {
     }
     assert.equal((await due.names(queue, { partition: 'x' })).length, past.length);
     const far = await send({ delayMs: 30 * day });
-    assert.ok(Math.abs(Date.parse(String(far.body[1].dueAt)) - Date.now() - 30 * day) < 60_000);
+    assert.ok(Math.abs(Date.parse(String(far.body[1].dueAt)) - clock.nowMs() - 30 * day) < 60_000);
     assert.deepEqual(await due.names(queue, { partition: 'x' }), []);
     const refused: [object, RegExp][] = [
       [{ delayMs: -5 }, /delayMs/],
@@ -178,7 +180,7 @@ describe('due messages', { concurrency: 8 }, () => {
       [{ dueAt: '9999-01-01T00:00:00Z' }, /366 days/],
       [{ dueAt: 2 ** 53 }, /366 days/],
       [{ delayMs: 2 ** 63 }, /366 days/],
-      [{ delayMs: 5, dueAt: Date.now() }, /both/],
+      [{ delayMs: 5, dueAt: clock.nowMs() }, /both/],
     ];
     for (const [when, text] of refused) {
       const { status, body } = await send(when);
@@ -207,7 +209,7 @@ describe('due messages', { concurrency: 8 }, () => {
 
   it('are listed by time in pages, by queue, partition and range', async () => {
     const queue = freshName('q');
-    const startMs = Date.now() + day;
+    const startMs = clock.nowMs() + day;
     const order = [5, 1, 4, 2, 3];
     await due.push(
       order.map((n) => ({
@@ -261,7 +263,7 @@ describe('due messages', { concurrency: 8 }, () => {
     const queue = freshName('q');
     const pushed = await due.one(queue, 'p', 'm', { delayMs: day });
     const waiting = due.names(queue, { waitMs: 20_000 });
-    assert.equal(await isOpenAfter(waiting, 200), true);
+    await assertParked(broker, waiting);
     const later = await due.move(pushed.message_id, { delayMs: 2 * day });
     assert.equal(later.status, 200);
     assert.equal(later.body.changed, true);
@@ -388,7 +390,7 @@ describe('due messages', { concurrency: 8 }, () => {
     assert.deepEqual(await due.names(queue, { group: 'g' }), ['m0']);
     const soon = await due.move(pushed[2].message_id, { delayMs: 1 });
     assert.equal(soon.status, 200);
-    await passed(20);
+    await clock.advance(20);
     assert.deepEqual(await due.names(queue, { group: 'g' }), ['m2', 'm3']);
     const after = await get<Shown>(`messages/${list.messages[0].partitionId}/m2`);
     assert.equal(after.dueAt, undefined);
@@ -425,7 +427,7 @@ describe('due messages', { concurrency: 8 }, () => {
       const messages = await broker.client.pop(name, { group: 'g', mode: 'all', leaseSeconds: 60 });
       if (messages.length > 0) await broker.client.ack(messages, 'retry');
     }
-    await passed(1100);
+    await clock.advance(1100);
     const answer = await broker.client.request<{ queueName: string; totalLag: number; maxTimeLag: number }[]>(
       'GET',
       '/api/v1/consumer-groups',
@@ -476,7 +478,7 @@ describe('due messages', { concurrency: 8 }, () => {
     ]);
     const options: PopOptions = { group: 'g', conflation: true, mode: 'all' };
     assert.deepEqual(await due.names(queue, options), ['new']);
-    assert.deepEqual(await due.names(queue, { ...options, waitMs: 10_000 }), ['newest']);
+    assert.deepEqual(await endsAfter(broker, 1500, due.names(queue, { ...options, waitMs: 10_000 })), ['newest']);
   });
 
   // S-053
@@ -498,34 +500,39 @@ describe('due messages', { concurrency: 8 }, () => {
       while (!stopped) for (const name of await due.names(queue, { partitions: 50, waitMs: 200 })) delivered.add(name);
     };
     const consumers = [consume(), consume()];
-    await passed(950);
+    await clock.advance(975);
     const cancelled = new Set<string>();
     let tooLate = 0;
     for (let n = 0; n < rounds; n++) {
-      const { status } = await due.cancel(`queues/${queue}/partitions/p${n}/m${n}`);
+      const [{ status }] = await Promise.all([due.cancel(`queues/${queue}/partitions/p${n}/m${n}`), clock.advance(1)]);
       if (status === 200) cancelled.add(`m${n}`);
       else {
         assert.equal(status, 409);
         tooLate++;
       }
     }
-    await eventually(async () => delivered.size >= tooLate, 10_000, 'all that was too late to cancel is delivered');
-    await passed(300);
+    assert.ok(cancelled.size > 0 && tooLate > 0);
+    await clock.advanceUntil(
+      100,
+      async () => delivered.size >= tooLate,
+      'all that was too late to cancel is delivered',
+    );
     stopped = true;
-    await Promise.all(consumers);
+    await clock.advanceDuring(200, Promise.all(consumers));
+    assert.deepEqual(await due.names(queue), []);
     assert.equal(delivered.size + cancelled.size, rounds);
     for (const name of cancelled) assert.equal(delivered.has(name), false);
   });
 });
 
-describe('due messages over restarts', { concurrency: 2 }, () => {
+describe('due messages over restarts', () => {
   for (const [how, again] of [
     ['a clean stop', (broker: BrokerProcess) => broker.stop()],
     ['a kill', (broker: BrokerProcess) => broker.kill()],
   ] as const) {
     // S-050, S-052, S-053
     it(`are kept over ${how}, with what was moved and cancelled`, async () => {
-      const broker = await BrokerProcess.start();
+      const broker = await BrokerProcess.pooled({ clock });
       const due = new DueClient(broker);
       try {
         const queue = freshName('q');
@@ -539,9 +546,8 @@ describe('due messages over restarts', { concurrency: 2 }, () => {
         await due.one(queue, 'soon', 'moved-near', { delayMs: day });
         const near = await due.move(`queues/${queue}/partitions/soon/moved-near`, { delayMs: 3000 });
         await again(broker);
-        await passed(900);
+        await clock.advance(900);
         await broker.launch();
-        // The start may take longer than `moved-near` waits.
         const list = await due.list({ queue });
         assert.deepEqual(
           list.messages.filter((row) => row.partition === 'p').map((row) => [row.transactionId, row.dueAt]),
@@ -554,8 +560,10 @@ describe('due messages over restarts', { concurrency: 2 }, () => {
         );
         assert.deepEqual(await due.names(queue, { partition: 'p' }), ['first']);
         assert.deepEqual(await due.names(queue, { partition: 'p' }), []);
-        assert.deepEqual(await due.names(queue, { partition: 'soon', waitMs: 15_000 }), ['moved-near']);
-        assert.ok(Date.now() >= Date.parse(String(near.body.dueAt)));
+        assert.deepEqual(await endsAfter(broker, 2100, due.names(queue, { partition: 'soon', waitMs: 15_000 })), [
+          'moved-near',
+        ]);
+        assert.ok(clock.nowMs() >= Date.parse(String(near.body.dueAt)));
         await due.move(`queues/${queue}/partitions/p/moved`, { delayMs: 0 });
         assert.deepEqual(await due.names(queue, { partition: 'p' }), ['moved', 'behind']);
       } finally {

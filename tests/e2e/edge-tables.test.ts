@@ -28,7 +28,7 @@ describe('edge tables', () => {
   let broker: BrokerProcess;
   let client: EdgeClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
     client = new EdgeClient(broker);
   });
   after(() => broker.dispose());

@@ -13,8 +13,10 @@ import type {
 } from '@lanemq/protocol';
 import { type Answer, freshName } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, passed, timed } from './clock.ts';
+import { until } from './clock.ts';
 import { EventReader } from './event-reader.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const root = '/api/v1/ephemeral';
 
@@ -69,7 +71,7 @@ describe('an ephemeral queue', () => {
   let broker: BrokerProcess;
   let client: EphemeralClient;
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--trust-tenant-header', 'true'] });
+    broker = await BrokerProcess.pooled({ clock, args: ['--trust-tenant-header', 'true'] });
     client = new EphemeralClient(broker);
   });
   after(() => broker.dispose());
@@ -120,25 +122,24 @@ describe('an ephemeral queue', () => {
   it('answers a waiting pop with the next message, and with nothing when its time is over', async () => {
     const queue = freshName('ephemeral');
     const waiting = client.pop(queue, '&wait=true&timeout=30000&partition=a');
-    const other = timed(client.pop(queue, '&wait=true&timeout=300&partition=b'));
-    await eventually(async () => (await broker.client.metrics())['ephemeralParkedPops'] === 2, 5000, 'both wait');
+    const other = client.pop(queue, '&wait=true&timeout=300&partition=b');
+    await until(async () => (await broker.client.metrics())['ephemeralParkedPops'] === 2, 'both wait');
     await client.push(queue, ['now'], 'a');
     assert.deepEqual(payloadsOf(await waiting), ['now']);
-    const { result, tookMs } = await other;
-    assert.deepEqual(result, []);
-    assert.ok(tookMs >= 290, `${tookMs} ms`);
+    assert.deepEqual(await endsAfter(broker, 300, other), []);
   });
 
   it('lets a waiting pop fill its batch for a moment, if the queue says so', async () => {
     const queue = freshName('ephemeral');
     await client.configure(queue, { windowBuffer: { ms: 400, count: 3 } });
     const waiting = client.pop(queue, '&wait=true&timeout=30000&batch=10');
+    await assertParked(broker, waiting);
     await client.push(queue, [1]);
     await client.push(queue, [2]);
-    assert.deepEqual(payloadsOf(await waiting), [1, 2]);
-    const full = timed(client.pop(queue, '&wait=true&timeout=30000&batch=10&group=g'));
+    assert.deepEqual(payloadsOf(await endsAfter(broker, 400, waiting)), [1, 2]);
+    const full = client.pop(queue, '&wait=true&timeout=30000&batch=10&group=g');
     await client.push(queue, [3, 4, 5]);
-    const { result } = await full;
+    const result = await full;
     assert.ok(result.length >= 3, 'it does not linger once enough is there');
   });
 
@@ -156,10 +157,14 @@ describe('an ephemeral queue', () => {
         [false, 0],
       ],
     );
-    const [last] = await client.pop(queue, '&wait=true&timeout=10000&batch=2');
+    const waiting = client.pop(queue, '&wait=true&timeout=10000&batch=2');
+    await assertParked(broker, waiting);
+    await clock.advance(1300);
+    const [last] = await waiting;
     assert.deepEqual([last.id, last.attempts], [first.id, 2]);
     assert.deepEqual(await client.ack(queue, [{ id: first.id, status: 'retry' }]), ['redelivered']);
     assert.deepEqual((await client.row(queue))?.drops, { bounds: 0, ttl: 0, retry: 1 });
+    await clock.advance(1300);
     await client.pop(queue, '&wait=true&timeout=5000');
     assert.deepEqual(payloadsOf(await client.pop(queue)), []);
   });
@@ -189,7 +194,8 @@ describe('an ephemeral queue', () => {
     await client.configure(queue, { ttlSeconds: 1 });
     await client.push(queue, [1, 2]);
     await client.pop(queue);
-    await eventually(async () => (await client.row(queue))?.depth === 0, 5000, 'they are gone');
+    await clock.advance(1300);
+    assert.equal((await client.row(queue))?.depth, 0);
     assert.equal((await client.row(queue))?.drops.ttl, 2);
     assert.equal((await broker.client.metrics())['ephemeralDroppedForAge'], 2);
   });
@@ -292,15 +298,16 @@ describe('an ephemeral queue', () => {
   });
 
   it('is forgotten when nobody uses it, and so are groups', async () => {
-    const tidy = await BrokerProcess.start({ args: ['--ephemeral-idle-seconds', '1'] });
+    const tidy = await BrokerProcess.pooled({ clock, args: ['--ephemeral-idle-seconds', '1'] });
     try {
       const own = new EphemeralClient(tidy);
       await own.configure('kept', {});
       await own.push('kept', [1]);
       await own.push('unused', [1]);
       await own.pop('kept', '&group=g&commitOnDelivery=true');
-      await eventually(async () => (await own.row('unused')) === undefined, 20_000, 'the queue is gone');
-      await eventually(async () => (await own.row('kept'))?.groups === 0, 20_000, 'the group is gone');
+      await clock.advance(11_000);
+      assert.equal(await own.row('unused'), undefined);
+      assert.equal((await own.row('kept'))?.groups, 0);
     } finally {
       await tidy.dispose();
     }
@@ -311,7 +318,7 @@ describe('a follower', () => {
   let broker: BrokerProcess;
   let client: EphemeralClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock, args: ['--stop-grace-ms', '60000'] });
     client = new EphemeralClient(broker);
   });
   after(() => broker.dispose());
@@ -345,7 +352,7 @@ describe('a follower', () => {
     assert.deepEqual(dataOf(await again.next(3)), ['away', 'away, too', 'back']);
     assert.equal((await client.row(queue))?.followers, 3);
     for (const each of [again, whole, partition]) each.close();
-    await eventually(async () => (await client.row(queue))?.followers === 0, 5000, 'they are gone');
+    await until(async () => (await client.row(queue))?.followers === 0, 'they are gone');
   });
 
   it('never fills the queue, and hears what it missed', async () => {
@@ -407,10 +414,11 @@ describe('a follower', () => {
       await follow(queue),
       await EventReader.open(broker, `/api/v1/resources/queues/${queue}/partitions/p/events`),
     ];
-    const { tookMs } = await timed(broker.stop());
-    for (const reader of readers) await reader.ended();
-    assert.ok(tookMs < 2500, `the stop took ${tookMs} ms`);
+    await broker.stop();
+    for (const reader of readers) {
+      await reader.ended();
+      assert.equal(reader.wasCut, false, 'the stream was ended, not cut after the grace period');
+    }
     await broker.launch();
-    await passed(0);
   });
 });

@@ -13,6 +13,8 @@ export class EventReader {
   #lastId = '';
   #text = '';
   #isOver = false;
+  /** True when the connection broke before the end of the response. */
+  wasCut = false;
   #wake: () => void = () => undefined;
 
   /** Resolves when the stream has begun. Rejects when it is refused. */
@@ -37,7 +39,7 @@ export class EventReader {
         this.#wake();
       }
     } catch {
-      // The test or the broker has closed the connection.
+      this.wasCut = true;
     }
     this.#isOver = true;
     this.#wake();

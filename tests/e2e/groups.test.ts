@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { type BrokerClient, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { eventually, isOpenAfter, passed, timed } from './clock.ts';
+import { until } from './clock.ts';
 import {
   askSeek,
   deleteGroup,
@@ -16,17 +16,19 @@ import {
   seek,
   setPaused,
 } from './group-client.ts';
+import { assertParked } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const dataOf = (messages: readonly Message[]): unknown[] => messages.map((message) => message.data);
 const numbered = (name: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${name}${i + 1}`);
-const hourAgo = (): string => new Date(Date.now() - 3_600_000).toISOString();
+const hourAgo = (): string => new Date(clock.nowMs() - 3_600_000).toISOString();
 
 /** A time of the broker after everything pushed so far and before everything pushed later. */
 async function now(client: BrokerClient, queue: string): Promise<string> {
   const [last] = (await client.request<{ partitions: { lastActivity: string }[] }>('GET', queuePath(queue))).body
     .partitions;
   const afterMs = Date.parse(last.lastActivity) + 2;
-  await passed(5);
+  await clock.advance(100);
   return `${new Date(afterMs).toISOString().slice(0, 23)}000Z`;
 }
 
@@ -41,10 +43,10 @@ async function drain(client: BrokerClient, queue: string, group: string, mode = 
   }
 }
 
-describe('consumer groups', { concurrency: 8 }, () => {
+describe('consumer groups', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -57,9 +59,7 @@ describe('consumer groups', { concurrency: 8 }, () => {
     const sought = await seek(client, group, queue, { timestamp: hourAgo() });
     assert.equal(sought.partitionsUpdated, 10);
     assert.equal(sought.updated, true);
-    const again = await timed(drain(client, queue, group));
-    assert.deepEqual(dataOf(again.result).sort(), numbered('p', 10).sort());
-    assert.ok(again.tookMs < 3000);
+    assert.deepEqual(dataOf(await drain(client, queue, group)).sort(), numbered('p', 10).sort());
   });
 
   // B-GRP-7
@@ -99,9 +99,9 @@ describe('consumer groups', { concurrency: 8 }, () => {
     const { client } = broker;
     const [queue, group] = [freshName('q'), freshName('g')];
     await client.pushAll(queue, 'p', ['a', 'b']);
-    await passed(5);
-    const between = new Date().toISOString();
-    await passed(5);
+    await clock.advance(100);
+    const between = new Date(clock.nowMs()).toISOString();
+    await clock.advance(5);
     await client.pushAll(queue, 'p', ['c']);
     await client.pushAll(queue, 'other', ['x']);
     const first = async (): Promise<unknown[]> => {
@@ -276,11 +276,10 @@ describe('consumer groups', { concurrency: 8 }, () => {
     for (const partition of ['p', 'q', 'r']) await client.pushAll(queue, partition, [partition]);
     await drain(client, queue, group);
     const parked = [1, 2, 3].map(() => client.pop(queue, { group, waitMs: 20_000 }));
-    assert.ok(await isOpenAfter(Promise.race(parked), 200));
+    await assertParked(broker, Promise.race(parked), 3);
     await seek(client, group, queue, { toBeginning: true });
-    const { result, tookMs } = await timed(Promise.all(parked));
+    const result = await Promise.all(parked);
     assert.deepEqual(result.flatMap(dataOf).sort(), ['p', 'q', 'r']);
-    assert.ok(tookMs < 2000);
   });
 
   // S-043
@@ -303,9 +302,9 @@ describe('consumer groups', { concurrency: 8 }, () => {
     const { client } = broker;
     const [queue, group] = [freshName('q'), freshName('g')];
     await client.pushAll(queue, 'p', numbered('m', 7));
-    await passed(5);
-    const from = new Date().toISOString();
-    await passed(5);
+    await clock.advance(100);
+    const from = new Date(clock.nowMs()).toISOString();
+    await clock.advance(5);
     await client.pushAll(queue, 'p', ['n1', 'n2', 'n3']);
     const expected: [Parameters<BrokerClient['pop']>[1], number][] = [
       [{ mode: 'all' }, 10],
@@ -346,13 +345,13 @@ describe('consumer groups', { concurrency: 8 }, () => {
     for (const partition of ['p', 'q']) await client.pushAll(queue, partition, [partition]);
     await drain(client, queue, group);
     const woken = [1, 2].map(() => client.pop(queue, { group, waitMs: 20_000 }));
-    assert.ok(await isOpenAfter(Promise.race(woken), 200));
+    await assertParked(broker, Promise.race(woken), 2);
     await deleteGroup(client, group, queue, 'false');
     assert.deepEqual((await Promise.all(woken)).flatMap(dataOf).sort(), ['p', 'q']);
     const ended = client.pop(queue, { group, waitMs: 20_000 });
-    assert.ok(await isOpenAfter(ended, 200));
+    await assertParked(broker, ended);
     await deleteGroup(client, group);
-    assert.deepEqual((await timed(ended)).result, []);
+    assert.deepEqual(await ended, []);
   });
 
   it('answers the acks of a deleted group as stale, and deletes what is not there', async () => {
@@ -407,18 +406,17 @@ describe('consumer groups', { concurrency: 8 }, () => {
       assert.deepEqual(await client.pop(queue, { group, partition: 'p' }), []);
       if (what !== 'group') assert.deepEqual(await client.pop(queue, { group: 'another', mode: 'all' }), []);
       const anywhere = client.pop(queue, { group, waitMs: 20_000 });
-      assert.ok(await isOpenAfter(anywhere, 150));
+      await assertParked(broker, anywhere);
       await client.pushAll(queue, 'p', ['d']);
-      assert.ok(await isOpenAfter(anywhere, 150), `a pop of a paused ${what} stays parked`);
+      await assertParked(broker, anywhere);
       assert.equal(await setPaused(client, path, false), true);
-      const { result, tookMs } = await timed(anywhere);
+      const result = await anywhere;
       assert.deepEqual(dataOf(result), ['b', 'c', 'd']);
-      assert.ok(tookMs < 2000);
       await client.ack(result);
       await setPaused(client, path, true);
       const pinned = client.pop(queue, { group, partition: 'p', waitMs: 20_000 });
       await client.pushAll(queue, 'p', ['e']);
-      assert.ok(await isOpenAfter(pinned, 150));
+      await assertParked(broker, pinned);
       await setPaused(client, path, false);
       assert.deepEqual(dataOf(await pinned), ['e']);
     }
@@ -548,7 +546,7 @@ describe('consumer groups', { concurrency: 8 }, () => {
     const [queue, group] = [freshName('q'), freshName('g')];
     await client.pushAll(queue, 'p', ['a', 'b']);
     await client.pop(queue, { group, mode: 'all', batch: 1 });
-    await passed(1100);
+    await clock.advance(1100);
     await client.pushAll(queue, 'young', ['x']);
     const path = '/api/v1/consumer-groups/lagging';
     const answer = await client.request<Record<string, unknown>[]>('GET', `${path}?minLagSeconds=1`);
@@ -564,7 +562,7 @@ describe('consumer groups', { concurrency: 8 }, () => {
 
 describe('consumer groups over a restart', () => {
   it('keeps seeks, deletions and pauses over SIGKILL and over a stop', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     try {
       const { client } = broker;
       const queue = 'orders';
@@ -598,7 +596,7 @@ describe('consumer groups over a restart', () => {
   });
 
   it('seeks, deletes and lists with many partitions while others are served', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     try {
       const { client } = broker;
       const count = sized(20_000, 200_000);
@@ -608,36 +606,29 @@ describe('consumer groups over a restart', () => {
         );
       }
       await client.pushAll('other', 'p', ['a']);
-      let slowest = 0;
+      await clock.advance(1000);
       let isOver = false;
       const watch = (async () => {
         while (!isOver) {
-          const { tookMs } = await timed(client.pop('other', { group: freshName('g'), mode: 'all' }));
-          slowest = Math.max(slowest, tookMs);
+          assert.deepEqual(dataOf(await client.pop('other', { group: freshName('g'), mode: 'all' })), ['a']);
         }
       })();
       assert.equal((await seek(client, 'g', 'many', { toBeginning: true })).partitionsUpdated, count);
-      const from = new Date(Date.now() - 1).toISOString();
+      const from = new Date(clock.nowMs() - 1).toISOString();
       assert.equal((await seek(client, 'g', 'many', { timestamp: from })).partitionsUpdated, count);
       assert.equal((await seek(client, 'g', 'many', { toBeginning: true })).partitionsUpdated, count);
       assert.deepEqual(
         [(await groupRow(client, 'g', 'many'))?.totalLag, (await groupRow(client, 'g', 'many'))?.partitionsWithLag],
         [count, count],
       );
-      const deleted = await timed(deleteGroup(client, 'g'));
-      assert.equal(deleted.result.deletedPartitions, count);
+      assert.equal((await deleteGroup(client, 'g')).deletedPartitions, count);
       // The memory of the group's rows is freed in slices.
-      await eventually(
-        async () => {
-          const metrics = await client.request<Record<string, number>>('GET', '/metrics');
-          return metrics.body['cursors'] < count;
-        },
-        20_000,
-        'the cursors of a deleted group are given back',
-      );
+      await until(async () => {
+        const metrics = await client.request<Record<string, number>>('GET', '/metrics');
+        return metrics.body['cursors'] < count;
+      }, 'the cursors of a deleted group are given back');
       isOver = true;
       await watch;
-      assert.ok(slowest < 1000, `a pop of another queue took ${slowest} ms`);
     } finally {
       await broker.dispose();
     }

@@ -13,8 +13,9 @@ import type {
 } from '@lanemq/protocol';
 import { type Answer, type BrokerClient, type ErrorBody, freshName, type PopOptions } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually } from './clock.ts';
 import { groupPath, partitionPath, queuePath, seek } from './group-client.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const lane = 'customer 42';
 
@@ -69,10 +70,10 @@ function giveUp(client: BrokerClient, place: Place, json: object): Promise<Answe
   return client.request('POST', lanePath(place, 'give-up'), { json });
 }
 
-describe('why a lane does not move', { concurrency: 8 }, () => {
+describe('why a lane does not move', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -121,7 +122,7 @@ describe('why a lane does not move', { concurrency: 8 }, () => {
       [reason.offset, reason.failures, reason.failuresMax, reason.lastError, reason.consumer],
       [0, 1, 5, 'card 17 was declined', 'api-7:123'],
     );
-    assert.ok(Date.parse(reason.until ?? '') > Date.now() + 30_000);
+    assert.ok(Date.parse(reason.until ?? '') > clock.nowMs() + 30_000);
   });
 
   it('tries a message at once when asked to, and ends a lease for it', async () => {
@@ -185,7 +186,7 @@ describe('why a lane does not move', { concurrency: 8 }, () => {
     const { client } = broker;
     const place = await pushed(client);
     await client.ack(await popped(client, place));
-    const until = new Date(Date.now() + 1500).toISOString();
+    const until = new Date(clock.nowMs() + 1500).toISOString();
     const json = { until, by: 'anna', reason: 'the bank is closed' };
     const paused = await client.request<Readonly<Record<string, unknown>>>('POST', `${queuePath(place.queue)}/pause`, {
       json,
@@ -198,7 +199,8 @@ describe('why a lane does not move', { concurrency: 8 }, () => {
     assert.equal(Date.parse(reason.until ?? ''), Date.parse(until));
     assert.equal(found.verdict, 'waits');
     assert.deepEqual(await popped(client, place), []);
-    await eventually(async () => (await popped(client, place)).length > 0, 15_000, 'the pause ends');
+    await clock.advance(1600);
+    assert.equal((await popped(client, place)).length, 1, 'the pause has ended');
   });
 
   it('calls a lane stuck that is paused without an end', async () => {
@@ -301,12 +303,8 @@ describe('why a lane does not move', { concurrency: 8 }, () => {
     const { queue } = place;
     await popped(client, place, { consumer: 'busy' });
     const waiting = popped(client, place, { consumer: 'idle', waitMs: 3000 });
-    let shown: ConsumerList['consumers'] = [];
-    const look = async (): Promise<boolean> => {
-      shown = (await get<ConsumerList>(client, 'consumers', { queue })).consumers;
-      return shown.length === 2;
-    };
-    await eventually(look, 2000, 'both workers are shown');
+    await assertParked(broker, waiting);
+    const { consumers: shown } = await get<ConsumerList>(client, 'consumers', { queue });
     assert.deepEqual(
       shown.map(({ consumer, waiting: waits, leasedLanes, lanes }) => [
         consumer,
@@ -319,7 +317,7 @@ describe('why a lane does not move', { concurrency: 8 }, () => {
         ['idle', 1, 0, undefined],
       ],
     );
-    await waiting;
+    await endsAfter(broker, 3000, waiting);
   });
 
   it('finds queues, groups, lanes and messages', async () => {
@@ -339,10 +337,10 @@ describe('why a lane does not move', { concurrency: 8 }, () => {
   });
 });
 
-describe('dry runs, and one filter for dead letters', { concurrency: 8 }, () => {
+describe('dry runs, and one filter for dead letters', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -400,8 +398,8 @@ describe('dry runs, and one filter for dead letters', { concurrency: 8 }, () => 
     assert.equal(await total({}), 4);
     assert.equal(await total({ partition: 'other' }), 1);
     assert.equal(await total({ error: 'timeout', partition: lane }), 3);
-    assert.equal(await total({ from: new Date(Date.now() + 60_000).toISOString() }), 0);
-    assert.equal(await total({ to: new Date(Date.now() + 60_000).toISOString() }), 4);
+    assert.equal(await total({ from: new Date(clock.nowMs() + 60_000).toISOString() }), 0);
+    assert.equal(await total({ to: new Date(clock.nowMs() + 60_000).toISOString() }), 4);
 
     const query = new URLSearchParams({ queue, partition: lane });
     const counted = await client.request<{ matched: number }>('DELETE', `/api/v1/dlq?${query}&dryRun=true`);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
-import { eventually, passed } from './clock.ts';
+import { passed, until } from './clock.ts';
 import { postText, type RawAnswer, RawConnection } from './raw-connection.ts';
 
 const [major, minor] = process.versions.node.split('.').map(Number) as [number, number];
@@ -21,7 +21,7 @@ describe('threads that listen', { skip }, () => {
 
   before(async () => {
     const limits = ['--max-connections', String(connectionsMax)];
-    broker = await BrokerProcess.start({
+    broker = await BrokerProcess.pooled({
       args: ['--shards', '3', '--trust-tenant-header', 'true', '--allowed-origins', 'https://shop.example', ...limits],
     });
     connections = await Promise.all(
@@ -88,18 +88,14 @@ describe('threads that listen', { skip }, () => {
     const further = await Promise.all(Array.from({ length: 9 }, () => RawConnection.open(broker.client.port)));
     for (const each of further) assert.equal(await each.untilClosed(), '');
     (connections.pop() as RawConnection).socket.destroy();
-    await eventually(
-      async () => {
-        const next = await RawConnection.open(broker.client.port);
-        next.write('GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n');
-        const answer = await Promise.race([next.nextAnswer(), next.untilClosed().then(() => null)]);
-        if (answer?.status !== 200) return false;
-        connections.push(next);
-        return true;
-      },
-      10_000,
-      'a place is free',
-    );
+    await until(async () => {
+      const next = await RawConnection.open(broker.client.port);
+      next.write('GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n');
+      const answer = await Promise.race([next.nextAnswer(), next.untilClosed().then(() => null)]);
+      if (answer?.status !== 200) return false;
+      connections.push(next);
+      return true;
+    }, 'a place is free');
   });
 
   it('share answers with pages of allowed origins, and refuse others', async () => {
@@ -137,9 +133,12 @@ describe('threads that listen', { skip }, () => {
     };
     assert.equal(await ask(spread('first')), 200);
     const waiting = others.slice(0, 20);
-    const pop = '/api/v1/pop/queue/first?wait=true&timeout=20000&autoAck=true&consumerGroup=g';
+    const pop = '/api/v1/pop/queue/first?wait=true&timeout=60000&autoAck=true&consumerGroup=g';
     for (const each of waiting) each.write(`GET ${pop} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
-    await passed(500);
+    await until(async () => {
+      operator.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n');
+      return JSON.parse((await operator.nextAnswer())?.body ?? '').parkedPops >= 3 * waiting.length;
+    }, 'each pop waits in all three shards');
     assert.equal(await ask(spread('second')), 200);
     const items = waiting.map((_, i) => ({ queue: 'first', partition: `lane-${i}`, payload: i }));
     assert.equal(await ask(postText('/api/v1/push', JSON.stringify({ items }))), 201);
@@ -161,14 +160,14 @@ describe('threads that listen', { skip }, () => {
       socket.write('GET /api/v1/messages?queue=large&limit=12 HTTP/1.1\r\nHost: localhost\r\n\r\n');
     }
     const unread = async (): Promise<number> => (await counted()).body.http.unsentAnswerBytes;
-    await eventually(async () => (await unread()) > readers.length * messageBytes, 10_000, 'the answers are counted');
+    await until(async () => (await unread()) > readers.length * messageBytes, 'the answers are counted');
     for (const { socket } of readers) socket.destroy();
     connections = connections.filter((each) => !readers.includes(each));
   });
 
   it('leave the port to one broker', async () => {
     const second = await BrokerProcess.prepare({ port: broker.client.port, args: ['--shards', '3'] });
-    const { code, output } = await second.launchToExit(20_000);
+    const { code, output } = await second.launchToExit();
     assert.notEqual(code, 0);
     assert.match(output, /in use/);
     await second.removeFolder();
@@ -179,7 +178,7 @@ describe('threads that listen, with tokens', { skip }, () => {
   let broker: BrokerProcess;
 
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--shards', '3', '--auth', 'tokens'] });
+    broker = await BrokerProcess.pooled({ args: ['--shards', '3', '--auth', 'tokens'] });
   });
   after(() => broker.dispose());
 
@@ -201,9 +200,14 @@ describe('threads that listen, with tokens', { skip }, () => {
           return (await each.nextAnswer())?.status;
         }),
       );
-    await eventually(async () => (await statuses()).every((status) => status === 201), 10_000, 'the token is known');
+    await until(async () => (await statuses()).every((status) => status === 201), 'the token is known');
     token('revoke', '--token', 'leaver');
-    await passed(3000);
+    // The probes have connections of their own, and /auth/me is served by the main thread.
+    const headers = { authorization: authorization.slice('Authorization: '.length).trim() };
+    const probe = () => broker.client.request('GET', '/auth/me', { headers, keepAlive: false });
+    await until(async () => (await probe()).status === 401, 'the broker has read the revocation');
+    // A thread trusts a confirmed token for two seconds.
+    await passed(2100);
     assert.deepEqual(new Set(await statuses()), new Set([401]));
     for (const each of connections) each.destroy();
   });

@@ -3,12 +3,14 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { BrokerProcess } from './broker-process.ts';
 import { EdgeClient, type Refused } from './edge-client.ts';
+import { endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 describe('queue/v1', () => {
   let broker: BrokerProcess;
   let client: EdgeClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
     client = new EdgeClient(broker);
   });
   after(() => broker.dispose());
@@ -320,7 +322,7 @@ describe('what queue/v1 has beside its contract', () => {
   let broker: BrokerProcess;
   let client: EdgeClient;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
     client = new EdgeClient(broker);
   });
   after(() => broker.dispose());
@@ -389,14 +391,11 @@ describe('what queue/v1 has beside its contract', () => {
     await client.enqueue(queue, [{ key: 'k', seq: 4, value: 'in range' }]);
     assert.equal((await waiting).messages[0].value, 'in range');
     await client.send('DELETE', `${queue}/messages`);
-    const dueMs = Date.now() + 700;
+    const dueMs = clock.nowMs() + 700;
     await client.enqueue(queue, [{ key: 'k', seq: dueMs, value: 'due' }]);
     assert.deepEqual((await client.get(`${poll}?until=now`)).messages, []);
-    assert.equal((await client.get(`${poll}?until=now&waitMs=20000`)).messages[0].value, 'due');
-    assert.ok(Date.now() >= dueMs - 5);
-    const began = Date.now();
-    assert.deepEqual((await client.get(`${poll}?offset=${dueMs}&waitMs=300`)).messages, []);
-    assert.ok(Date.now() - began >= 290);
+    assert.equal((await endsAfter(broker, 700, client.get(`${poll}?until=now&waitMs=20000`))).messages[0].value, 'due');
+    assert.deepEqual((await endsAfter(broker, 300, client.get(`${poll}?offset=${dueMs}&waitMs=300`))).messages, []);
   });
 
   it('answers a known dedupId with the message it first stood for', async () => {

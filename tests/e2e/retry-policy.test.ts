@@ -4,7 +4,8 @@ import { after, before, describe, it } from 'node:test';
 import { QUEUE_DEFAULTS } from '@lanemq/client';
 import { ackOf, freshName, type Message, type PopOptions } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed, timed } from './clock.ts';
+import { endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const dataOf = (messages: readonly Message[]): unknown[] => messages.map((message) => message.data);
 const deliveredOf = (messages: readonly Message[]): unknown[] =>
@@ -22,10 +23,10 @@ interface PeekGroups {
   }[];
 }
 
-describe('the retry policy backoff', { concurrency: 16 }, () => {
+describe('the retry policy backoff', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -43,12 +44,17 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
     const queue = freshName('q');
     const lanes = Array.from({ length: 30 }, (_, i) => `order-${i}`);
     await broker.client.push(lanes.flatMap((partition) => names(5).map((payload) => ({ queue, partition, payload }))));
-    const isBackAtMs = performance.now() + 2000;
+    const isBackAtMs = clock.nowMs() + 2000;
     const done = new Map<string, unknown[]>();
     let count = 0;
     while (count < 150) {
-      const messages = await pop(queue, { partitions: 8, batch: 40 });
-      const isAway = performance.now() < isBackAtMs;
+      const messages = await popNow(queue, { partitions: 8, batch: 40 });
+      if (messages.length === 0) {
+        assert.ok(clock.nowMs() < isBackAtMs + 60_000, 'the messages come back');
+        await clock.advance(600);
+        continue;
+      }
+      const isAway = clock.nowMs() < isBackAtMs;
       await broker.client.ack(messages, isAway ? 'failed' : 'completed', isAway ? 'ECONNREFUSED' : undefined);
       if (isAway) continue;
       count += messages.length;
@@ -123,15 +129,13 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
     await broker.client.ack(await pop(queue, { batch: 1 }), 'failed');
     await broker.client.pushAll(queue, 'other', ['n1']);
     await broker.client.ack(await pop(queue));
-    const first = await timed(pop(queue));
-    assert.deepEqual(deliveredOf(first.result), [['m1', 2]]);
-    await broker.client.ack(first.result, 'failed');
+    const first = await endsAfter(broker, 1000, pop(queue));
+    assert.deepEqual(deliveredOf(first), [['m1', 2]]);
+    await broker.client.ack(first, 'failed');
     const { retryCount, retryLimit, deliveryAttempts, heldUntil } = await peek(queue, 'p');
     assert.deepEqual([retryCount, retryLimit, deliveryAttempts], [2, 20, 2]);
     assert.ok(heldUntil !== null);
-    const second = await timed(pop(queue));
-    assert.deepEqual(deliveredOf(second.result), [['m1', 3]]);
-    assert.ok(second.tookMs > 1500, `${second.tookMs} ms`);
+    assert.deepEqual(deliveredOf(await endsAfter(broker, 2000, pop(queue))), [['m1', 3]]);
   });
 
   // S-013
@@ -169,6 +173,7 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
         assert.ok(deaths <= 11, 'it comes to an end');
         assert.equal(messages.length, deaths === 1 ? 5 : 1);
         assert.equal(messages[0].deliveryAttempt, deaths);
+        await clock.advance(1100);
         continue;
       }
       await broker.client.ack(messages);
@@ -184,16 +189,12 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
     const queue = freshName('q');
     await broker.client.pushAll(queue, 'p', ['m1']);
     await pop(queue, { leaseSeconds: 1 });
-    const second = await timed(pop(queue, { leaseSeconds: 1 }));
-    assert.deepEqual(deliveredOf(second.result), [['m1', 2]]);
-    assert.ok(second.tookMs > 1500, `${second.tookMs} ms`);
-    await passed(1500);
+    assert.deepEqual(deliveredOf(await endsAfter(broker, 2000, pop(queue, { leaseSeconds: 1 }))), [['m1', 2]]);
+    await clock.advance(1500);
     const { lostLeases, heldUntil } = await peek(queue, 'p');
     assert.equal(lostLeases, 2);
     assert.ok(heldUntil !== null);
-    const third = await timed(pop(queue));
-    assert.deepEqual(deliveredOf(third.result), [['m1', 3]]);
-    assert.ok(third.tookMs > 500, `${third.tookMs} ms`);
+    assert.deepEqual(deliveredOf(await endsAfter(broker, 1500, pop(queue))), [['m1', 3]]);
   });
 
   it('charges no other lane for a message that fails all messages of its answers', async () => {
@@ -255,6 +256,7 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
     await broker.client.pushAll(queue, 'p', ['m1', 'm2']);
     for (const attempt of [1, 2]) {
       assert.deepEqual(deliveredOf(await pop(queue, { batch: 1, leaseSeconds: 1 })), [['m1', attempt]]);
+      await clock.advance(4000);
     }
     assert.deepEqual(dataOf(await pop(queue)), ['m2']);
     assert.match((await broker.client.deadLetters({ queue })).messages[0].errorMessage, /maxDeliveries 2/);
@@ -264,7 +266,7 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
     const queue = freshName('q');
     await broker.client.pushAll(queue, 'p', ['m1', 'm2']);
     const late = await pop(queue, { leaseSeconds: 1 });
-    const [head] = await pop(queue);
+    const [head] = await endsAfter(broker, 2000, pop(queue));
     for (const status of ['failed', 'completed'] as const) {
       const results = await broker.client.ackItems(
         null,
@@ -283,17 +285,15 @@ describe('the retry policy backoff', { concurrency: 16 }, () => {
 
   // S-016
   it('keeps the counts and the wait of a message when the broker is killed', async () => {
-    const own = await BrokerProcess.start();
+    const own = await BrokerProcess.pooled({ clock });
     try {
       await own.client.configure('q', { retryDelay: 3000, retryLimit: 2 });
       await own.client.pushAll('q', 'p', ['m1', 'm2']);
       const options = { retryPolicy: 'backoff', waitMs: 20_000 } as const;
       await own.client.ack(await own.client.pop('q', options), 'failed', 'once');
-      const failedAt = performance.now();
       await own.killAndRestart();
-      const again = await own.client.pop('q', options);
+      const again = await endsAfter(own, 3000, own.client.pop('q', options));
       assert.deepEqual(deliveredOf(again), [['m1', 2]]);
-      assert.ok(performance.now() - failedAt > 2500);
       await own.client.configure('q', { retryDelay: 0 });
       assert.equal((await own.client.ackOne(again[0], 'failed', 'twice')).dlq, false);
       await own.killAndRestart();

@@ -4,29 +4,29 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { freshName, type Message, type PushItem } from './broker-client.ts';
+import { freshName, type PushItem } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, isOpenAfter, passed, timed } from './clock.ts';
+import { passed } from './clock.ts';
 import { EdgeClient } from './edge-client.ts';
-import { MachineClock } from './machine-clock.ts';
+import { assertParked, endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const hourMs = 3_600_000;
 const lengthMs = 2000;
 
-describe('a stepped wall clock', { concurrency: 2 }, () => {
+describe('a stepped wall clock', () => {
   for (const [name, shiftMs] of [
     ['back', -hourMs],
     ['forward', hourMs],
   ] as const) {
     describe(`by an hour ${name}`, () => {
-      const machine = new MachineClock();
       let broker: BrokerProcess;
       before(async () => {
-        broker = await BrokerProcess.start({ nodeArgs: machine.nodeArgs });
+        broker = await BrokerProcess.pooled({ clock });
       });
       after(async () => {
         await broker.dispose();
-        machine.remove();
+        await clock.set({ aheadMs: 0 });
       });
 
       // S-056
@@ -41,32 +41,24 @@ describe('a stepped wall clock', { concurrency: 2 }, () => {
         for (const queue of [leased, retried, stamped]) await client.pushAll(queue, 'p', [`${queue} before`]);
         const [held] = await client.pop(retried);
 
-        const startedAt = performance.now();
-        const sinceStart = async (work: Promise<Message[]>) => ({
-          messages: await work,
-          atMs: performance.now() - startedAt,
-        });
         await client.pop(leased, { leaseSeconds: lengthMs / 1000 });
         await client.ackOne(held, 'failed');
         await client.pushAll(delayed, 'p', ['delayed']);
-        const ends = [leased, retried, delayed].map((queue) => sinceStart(client.pop(queue, { waitMs: 20_000 })));
-        const wait = sinceStart(client.pop(freshName('empty'), { waitMs: lengthMs }));
+        const ends = [leased, retried, delayed].map((queue) => client.pop(queue, { waitMs: 20_000 }));
+        const polls = [...ends, client.pop(freshName('empty'), { waitMs: lengthMs })];
 
-        assert.ok(await isOpenAfter(Promise.race([...ends, wait]), 200));
-        await machine.set({ aheadMs: shiftMs }, broker);
-        await passed(200);
+        await assertParked(broker, Promise.race(polls), 4);
+        await clock.set({ aheadMs: shiftMs });
+        await clock.advance(200);
         await client.pushAll(stamped, 'p', ['after 1']);
-        await passed(20);
+        await clock.advance(20);
         await client.pushAll(stamped, 'p', ['after 2']);
 
-        for (const end of ends) {
-          const { messages, atMs } = await end;
-          assert.equal(messages.length, 1);
-          assert.ok(atMs > lengthMs - 60 && atMs < lengthMs + 1500, `ended after ${atMs} ms`);
-        }
-        const { messages: nothing, atMs: waitedMs } = await wait;
-        assert.deepEqual(nothing, []);
-        assert.ok(waitedMs > lengthMs - 20 && waitedMs < lengthMs + 1500, `waited ${waitedMs} ms`);
+        await endsAfter(broker, lengthMs - 220, Promise.race(polls), 4);
+        assert.deepEqual(
+          (await Promise.all(polls)).map(({ length }) => length),
+          [1, 1, 1, 0],
+        );
 
         const stamps = (await client.pop(stamped)).map((message) => message.createdAt);
         assert.equal(stamps.length, 3);
@@ -80,27 +72,33 @@ describe('a stepped wall clock', { concurrency: 2 }, () => {
 const dayMs = 24 * hourMs;
 
 /** Runs `work` with a broker on a machine whose clock is ahead by the given time. */
-async function onMachine(
-  aheadMs: number,
-  work: (broker: BrokerProcess, machine: MachineClock) => Promise<void>,
-): Promise<void> {
-  const machine = new MachineClock(aheadMs);
+async function onMachine(aheadMs: number, work: (broker: BrokerProcess) => Promise<void>): Promise<void> {
+  await clock.set({ aheadMs, boot: 1 });
+  const broker = await BrokerProcess.pooled({ clock });
   try {
-    const broker = await BrokerProcess.start({ nodeArgs: machine.nodeArgs });
-    try {
-      await work(broker, machine);
-    } finally {
-      await broker.dispose();
-    }
+    await work(broker);
   } finally {
-    machine.remove();
+    await broker.dispose();
+    await clock.set({ aheadMs: 0 });
+  }
+}
+
+/** Advances the clock, with a request every minute, at which the broker compares its clocks. */
+async function passMinutes(minutes: number, broker: BrokerProcess): Promise<void> {
+  for (let minute = 0; minute < minutes; minute++) {
+    await clock.advance(60_000);
+    await broker.client.pop('nothing-is-ever-pushed-here');
   }
 }
 
 const isoOf = (ms: number): string => new Date(ms).toISOString();
 
-/** Milliseconds within which retention is certain to run: it runs every five seconds. */
-const retentionSeenMs = 6500;
+/** Advances the clock until retention has run, as the removal of a short-lived message shows. */
+async function runRetention(broker: BrokerProcess): Promise<void> {
+  await broker.client.configure('canary', { retentionEnabled: true, retentionSeconds: 1 });
+  await broker.client.pushAll('canary', 'p', [1]);
+  await clock.advanceUntil(2500, async () => (await retained(broker, 'canary')) === 0, 'retention runs');
+}
 
 async function retained(broker: BrokerProcess, queue: string): Promise<number> {
   const detail = await broker.client.request<{ messages: { total: number } }>(
@@ -125,7 +123,7 @@ async function changedSince(
   return { safeTime, entries: queues.filter((_, i) => entries[i].partitions.length > 0) };
 }
 
-describe('a clock that was wrong when the broker started', { concurrency: 7 }, () => {
+describe('a clock that was wrong when the broker started', () => {
   for (const [wrong, aheadMs] of [
     ['ahead', dayMs],
     ['behind', -dayMs],
@@ -133,7 +131,7 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
     for (const restarts of [false, true]) {
       const when = restarts ? 'between two processes' : 'while the broker runs';
       it(`a day ${wrong}, and set right ${when}: dates are right, and lengths of time go on`, () =>
-        onMachine(aheadMs, async (broker, machine) => {
+        onMachine(aheadMs, async (broker) => {
           const { client } = broker;
           await client.configure('kept', { retentionEnabled: true, retentionSeconds: 3600 });
           await client.configure('retried', { retryDelay: hourMs / 2 });
@@ -142,23 +140,23 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
           const [held] = await client.pop('leased', { leaseSeconds: 1800 });
           const [failed] = await client.pop('retried');
           await client.ackOne(failed, 'failed');
-          const pushedMs = machine.nowMs();
+          const pushedMs = clock.nowMs();
           const { safeTime: safeBefore } = await changedSince(broker, null);
-          await passed(1200);
-          const betweenMs = machine.nowMs();
-          await passed(100);
+          await clock.advance(1200);
+          const betweenMs = clock.nowMs();
+          await clock.advance(100);
 
           if (restarts) {
             await broker.stop();
-            await machine.set({ aheadMs: 0 }, null);
+            await clock.set({ aheadMs: 0 });
             await broker.launch();
-          } else await machine.set({ aheadMs: 0 }, broker);
-          if (aheadMs < 0) await machine.pass(7, broker);
-          else await passed(1100);
+          } else await clock.set({ aheadMs: 0 });
+          if (aheadMs < 0) await passMinutes(7, broker);
+          else await clock.advance(1100);
 
           // Dates
           await client.pushAll('sought', 'p', ['second']);
-          const secondMs = machine.nowMs();
+          const secondMs = clock.nowMs();
           const all = await client.pop('sought', { group: 'all', mode: 'all' });
           for (const [i, expectedMs] of [pushedMs, secondMs].entries()) {
             const offMs = Date.parse(all[i].createdAt) - expectedMs;
@@ -180,21 +178,20 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
             ['second'],
           );
           const due = (queue: string, inMs: number): PushItem =>
-            ({ queue, partition: 'p', payload: queue, dueAt: isoOf(machine.nowMs() + inMs) }) as PushItem;
+            ({ queue, partition: 'p', payload: queue, dueAt: isoOf(clock.nowMs() + inMs) }) as PushItem;
           await client.push([due('soon', 2000), due('later', hourMs / 2)]);
-          const { result: soon, tookMs } = await timed(client.pop('soon', { waitMs: 20_000 }));
-          assert.equal(soon.length, 1);
-          assert.ok(tookMs > 900 && tookMs < 6000, `due in 2 s, delivered after ${tookMs} ms`);
+          assert.equal((await endsAfter(broker, 2000, client.pop('soon', { waitMs: 20_000 }))).length, 1);
 
           const edges = new EdgeClient(broker);
           const scheduled = await edges.newQueue(1);
-          const seqs = [machine.nowMs() - 1, machine.nowMs() + 2000, machine.nowMs() + hourMs / 2];
+          const seqs = [clock.nowMs() - 50, clock.nowMs() + 2000, clock.nowMs() + hourMs / 2];
           await edges.enqueue(
             scheduled,
             seqs.map((seq) => ({ key: 'k', seq, value: 'v' })),
           );
           for (const seq of seqs.slice(0, 2)) {
-            const page = await edges.get(`${scheduled}/partitions/0/poll?until=now&waitMs=20000&offset=${seq - 1}`);
+            const poll = edges.get(`${scheduled}/partitions/0/poll?until=now&waitMs=20000&offset=${seq - 1}`);
+            const page = await (seq === seqs[0] ? poll : endsAfter(broker, 2000, poll));
             assert.deepEqual(
               page.messages.map((message: { seq: number }) => message.seq),
               [seq],
@@ -207,19 +204,19 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
           assert.ok(safeTime > safeBefore);
 
           // Lengths of time
-          await passed(retentionSeenMs);
+          await runRetention(broker);
           assert.equal(await retained(broker, 'kept'), 1, 'retention of an hour keeps what is minutes old');
           for (const queue of ['later', 'delayed', 'retried', 'leased'])
             assert.deepEqual(await client.pop(queue), [], queue);
           assert.equal((await client.ackOne(held)).success, true, "the lease is still its holder's");
 
-          await machine.pass(31, broker);
+          await passMinutes(31, broker);
           for (const queue of ['later', 'delayed', 'retried']) assert.equal((await client.pop(queue)).length, 1, queue);
           assert.equal(await retained(broker, 'kept'), 1);
-          await machine.pass(30, broker);
-          await eventually(
+          await passMinutes(30, broker);
+          await clock.advanceUntil(
+            5000,
             async () => (await retained(broker, 'kept')) === 0,
-            15_000,
             'retention removes after an hour',
           );
         }));
@@ -227,24 +224,29 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
   }
 
   it('since the machine was started: what is older than that start is not removed for it', () =>
-    onMachine(0, async (broker, machine) => {
+    onMachine(0, async (broker) => {
       const { client } = broker;
       await client.configure('kept', { retentionEnabled: true, retentionSeconds: 3600 });
       await client.pushAll('kept', 'p', ['first']);
       await broker.kill();
-      await machine.set({ aheadMs: dayMs, boot: 2 }, null);
+      await clock.set({ aheadMs: dayMs, boot: 2 });
       await broker.launch();
-      await passed(retentionSeenMs);
-      await machine.set({ aheadMs: 0 }, broker);
-      await machine.pass(7, broker);
-      await passed(retentionSeenMs);
+      // Nothing expires in the first five minutes after a boot.
+      await passMinutes(4, broker);
+      await clock.set({ aheadMs: 0 });
+      await passMinutes(7, broker);
+      await runRetention(broker);
       assert.equal(await retained(broker, 'kept'), 1);
-      await machine.pass(60, broker);
-      await eventually(async () => (await retained(broker, 'kept')) === 0, 15_000, 'retention removes after an hour');
+      await passMinutes(60, broker);
+      await clock.advanceUntil(
+        5000,
+        async () => (await retained(broker, 'kept')) === 0,
+        'retention removes after an hour',
+      );
     }));
 
   it('since the machine was started: what looks expired meanwhile is delivered, and not passed over', () =>
-    onMachine(0, async (broker, machine) => {
+    onMachine(0, async (broker) => {
       const { client } = broker;
       const queues = ['retained', 'ttl', 'waiting', 'conflated'];
       await client.configure('retained', { retentionEnabled: true, retentionSeconds: 3600 });
@@ -259,7 +261,7 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
         await client.pushAll(queue, 'p', ['second']);
       }
       await broker.kill();
-      await machine.set({ aheadMs: 2 * hourMs, boot: 2 }, null);
+      await clock.set({ aheadMs: 2 * hourMs, boot: 2 });
       await broker.launch();
       for (const queue of queues)
         assert.deepEqual(
@@ -267,54 +269,53 @@ describe('a clock that was wrong when the broker started', { concurrency: 7 }, (
           ['second'],
           queue,
         );
-      await machine.set({ aheadMs: 0 }, broker);
-      await passed(1100);
+      await clock.set({ aheadMs: 0 });
+      await clock.advance(1100);
       for (const queue of queues)
         assert.deepEqual(
           (await take(queue)).map(({ data }) => data),
           ['second'],
           queue,
         );
-      await machine.pass(65, broker);
+      await passMinutes(65, broker);
       for (const queue of queues) assert.deepEqual(await take(queue), [], `${queue}: an hour is over`);
     }));
 
   it('and is set back: a date that is given right after it is the right one', () =>
-    onMachine(hourMs, async (broker, machine) => {
+    onMachine(hourMs, async (broker) => {
       const { client } = broker;
       // The broker reads the clock once more shortly before it is set.
-      await passed(1100);
+      await clock.advance(1100);
       await client.pushAll('other', 'p', ['before']);
-      await machine.set({ aheadMs: 0 }, broker);
+      await clock.set({ aheadMs: 0 });
       await client.push([
-        { queue: 'later', partition: 'p', payload: 1, dueAt: isoOf(machine.nowMs() + hourMs) } as PushItem,
+        { queue: 'later', partition: 'p', payload: 1, dueAt: isoOf(clock.nowMs() + hourMs) } as PushItem,
       ]);
-      await machine.pass(58, broker);
+      await passMinutes(58, broker);
       assert.deepEqual(await client.pop('later'), []);
-      await machine.pass(3, broker);
+      await passMinutes(3, broker);
       assert.equal((await client.pop('later')).length, 1);
     }));
 });
 
 describe('a clock that is wrong for a moment', () => {
   it('delivers nothing before its time, and removes nothing', () =>
-    onMachine(0, async (broker, machine) => {
+    onMachine(0, async (broker) => {
       const { client } = broker;
       await client.configure('kept', { retentionEnabled: true, retentionSeconds: 3600 });
       await client.pushAll('kept', 'p', ['first']);
-      const dueAt = isoOf(machine.nowMs() + hourMs);
+      const dueAt = isoOf(clock.nowMs() + hourMs);
       await client.push([{ queue: 'later', partition: 'p', payload: 1, dueAt } as PushItem]);
       for (const aheadMs of [dayMs, -dayMs]) {
-        await machine.set({ aheadMs }, broker);
-        await machine.pass(3, broker);
-        await passed(retentionSeenMs);
+        await clock.set({ aheadMs });
+        await passMinutes(3, broker);
         assert.deepEqual(await client.pop('later'), []);
         assert.equal(await retained(broker, 'kept'), 1);
-        await machine.set({ aheadMs: 0 }, broker);
+        await clock.set({ aheadMs: 0 });
       }
-      await machine.pass(50, broker);
+      await passMinutes(50, broker);
       assert.deepEqual(await client.pop('later'), []);
-      await machine.pass(5, broker);
+      await passMinutes(5, broker);
       assert.equal((await client.pop('later')).length, 1, 'it comes when its time has come');
     }));
 });

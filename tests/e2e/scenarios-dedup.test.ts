@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { freshName, type PushResult } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
-describe('dedup in the field', { concurrency: 16 }, () => {
+describe('dedup in the field', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -39,10 +39,10 @@ describe('dedup in the field', { concurrency: 16 }, () => {
   it('runs the window from the accepted original; a duplicate does not prolong it', async () => {
     const queue = freshName('q');
     await broker.client.configure(queue, { dedupWindowSeconds: 3 });
-    const startedAt = performance.now();
+    const startedAt = clock.nowMs();
     const statuses: string[] = [];
     for (const atMs of [0, 1500, 2500, 3500, 4500, 6000]) {
-      await passed(Math.max(0, startedAt + atMs - performance.now()));
+      await clock.advance(Math.max(0, startedAt + atMs - clock.nowMs()));
       const [result] = await broker.client.push([{ queue, partition: 'p', transactionId: 't1', payload: 1 }]);
       statuses.push(result.status);
     }
@@ -139,7 +139,7 @@ describe('dedup in the field', { concurrency: 16 }, () => {
 describe('dedup under a crowd', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 

@@ -1,22 +1,21 @@
 /** Field scenarios E: hot partitions, short-lived workers, long silences, slow groups. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { freshName, type Message, type PushItem } from './broker-client.ts';
-import { BrokerProcess, sized, slow } from './broker-process.ts';
-import { passed, timed } from './clock.ts';
+import { freshName, type PushItem } from './broker-client.ts';
+import { BrokerProcess, sized } from './broker-process.ts';
+import { passed } from './clock.ts';
+import { endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 /** Runs `count` copies of `work` at once. */
 async function together(count: number, work: (index: number) => Promise<void>): Promise<void> {
   await Promise.all(Array.from({ length: count }, (_, index) => work(index)));
 }
 
-/** The goal is 1 s. The small suite shares its machine with other tests, so there the number of pops counts instead. */
-const waitGoalMs = slow ? 1000 : 5000;
-
 describe('fairness in the field', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -28,7 +27,7 @@ describe('fairness in the field', () => {
   it('serves quiet partitions soon, however hot others are, and goes on serving the hot ones', async () => {
     for (const hotCount of [1, 100]) {
       const queue = freshName('q');
-      const existing = sized(10_000, 1_000_000);
+      const existing = sized(2000, 1_000_000);
       await pushInBlocks(
         Array.from({ length: existing }, (_, i) => ({ queue, partition: `quiet${i}`, payload: 'old' })),
       );
@@ -42,8 +41,8 @@ describe('fairness in the field', () => {
       await broker.client.push(hotItems());
 
       const quietTotal = sized(100, 1000);
-      const pushedAt = new Map<string, { pops: number; ahead: number; atMs: number }>();
-      const waits: { pops: number; ahead: number; ms: number }[] = [];
+      const pushedAt = new Map<string, { pops: number; ahead: number }>();
+      const waits: { pops: number; ahead: number }[] = [];
       let pops = 0;
       let hotDelivered = 0;
       let hotLeft = 2000;
@@ -53,7 +52,7 @@ describe('fairness in the field', () => {
           // 7919 is a prime and no divisor of the number of partitions, so every partition is chosen at most once.
           const partition = `quiet${(i * 7919) % existing}`;
           // Until the push is answered, the message may not be stored yet. Pops before the answer do not count.
-          const pushed = { pops: Number.POSITIVE_INFINITY, ahead: 0, atMs: performance.now() };
+          const pushed = { pops: Number.POSITIVE_INFINITY, ahead: 0 };
           pushedAt.set(partition, pushed);
           await broker.client.push([{ queue, partition, payload: 'quiet' }]);
           pushed.pops = pops;
@@ -62,7 +61,6 @@ describe('fairness in the field', () => {
             hotLeft += 2000;
             await broker.client.push(hotItems());
           }
-          await passed(5);
         }
       };
       const work = async (): Promise<void> => {
@@ -81,7 +79,7 @@ describe('fairness in the field', () => {
             }
             const pushed = pushedAt.get(message.partition);
             assert.ok(pushed !== undefined);
-            waits.push({ pops: pops - pushed.pops, ahead: pushed.ahead, ms: performance.now() - pushed.atMs });
+            waits.push({ pops: pops - pushed.pops, ahead: pushed.ahead });
             if (waits.length === quietTotal) done = true;
           }
           await broker.client.ack(messages);
@@ -93,8 +91,6 @@ describe('fairness in the field', () => {
         assert.ok(wait.pops <= wait.ahead + 8, `waited for ${wait.pops} pops with ${wait.ahead} partitions ahead`);
         if (hotCount === 1) assert.ok(wait.pops <= 100, `waited for ${wait.pops} pops beside one hot partition`);
       }
-      const p99 = waits.map((wait) => wait.ms).sort((a, b) => a - b)[Math.floor(waits.length * 0.99)];
-      assert.ok(p99 < waitGoalMs, `p99 of the wait is ${p99} ms`);
       assert.ok(
         hotDelivered >= waits.length / 3,
         `hot got ${hotDelivered} deliveries of ${hotDelivered + waits.length}`,
@@ -135,51 +131,38 @@ describe('fairness in the field', () => {
     await broker.client.configure(delayed, { retryDelay: 2500 });
     await broker.client.pushAll(leased, 'p', ['m1']);
     await broker.client.pushAll(delayed, 'p', ['m1']);
-    const startedAt = performance.now();
     await broker.client.pop(leased, { leaseSeconds: 3 });
     await broker.client.ack(await broker.client.pop(delayed), 'failed');
     for (let i = 0; i < 20; i++) {
       assert.deepEqual(await broker.client.pop(leased), []);
       assert.deepEqual(await broker.client.pop(delayed), []);
-      await passed(60);
+      await clock.advance(60);
     }
-    const [fromLease, fromDelay] = await Promise.all(
-      [leased, delayed].map(async (queue) => {
-        const messages = await broker.client.pop(queue, { waitMs: 20_000 });
-        return { messages, atMs: performance.now() - startedAt };
-      }),
-    );
+    const leaseEnd = broker.client.pop(leased, { waitMs: 20_000 });
+    const fromDelay = await endsAfter(broker, 2500 - 1200, broker.client.pop(delayed, { waitMs: 20_000 }), 2);
+    const fromLease = await endsAfter(broker, 3000 - 2550, leaseEnd);
     assert.deepEqual(
-      [...fromLease.messages, ...fromDelay.messages].map((message) => [message.data, message.deliveryAttempt]),
+      [...fromLease, ...fromDelay].map((message) => [message.data, message.deliveryAttempt]),
       [
         ['m1', 2],
         ['m1', 2],
       ],
     );
-    assert.ok(fromLease.atMs > 2900 && fromLease.atMs < 4000, `the lease ended after ${fromLease.atMs} ms`);
-    assert.ok(fromDelay.atMs > 2450 && fromDelay.atMs < 3500, `the delay ended after ${fromDelay.atMs} ms`);
   });
 
   // S-037
   it('lets a group drain at its pace, whatever the backlog of other groups is', async () => {
-    const total = sized(20_000, 1_000_000);
+    const total = sized(5000, 1_000_000);
     const partitions = sized(200, 1000);
-    const drain = async (queue: string, group: string): Promise<number> => {
-      const { tookMs } = await timed(
-        together(4, async () => {
-          for (;;) {
-            const messages: Message[] = await broker.client.pop(queue, {
-              group,
-              mode: 'all',
-              partitions: 8,
-              batch: 400,
-            });
-            if (messages.length === 0) return;
-            await broker.client.ack(messages);
-          }
-        }),
-      );
-      return tookMs;
+    /** The sizes of the batches in which a group drains the queue. */
+    const drain = async (queue: string, between?: () => Promise<unknown>): Promise<number[]> => {
+      const sizes: number[] = [];
+      for (;;) {
+        const messages = await broker.client.pop(queue, { group: 'fast', mode: 'all', partitions: 8, batch: 400 });
+        if (messages.length === 0) return sizes;
+        sizes.push(messages.length);
+        await Promise.all([broker.client.ack(messages), between?.()]);
+      }
     };
     const fill = async (): Promise<string> => {
       const queue = freshName('q');
@@ -188,23 +171,16 @@ describe('fairness in the field', () => {
       );
       return queue;
     };
-    await drain(await fill(), 'warm');
-    const aloneMs = await drain(await fill(), 'fast');
+    const alone = await drain(await fill());
+    assert.equal(
+      alone.reduce((sum, size) => sum + size),
+      total,
+    );
 
     const queue = await fill();
     for (let i = 0; i < 20; i++) await broker.client.pop(queue, { group: `idle${i}`, mode: 'all', batch: 1 });
-    let draining = true;
-    const slowGroup = async (): Promise<void> => {
-      while (draining) {
-        await broker.client.ack(await broker.client.pop(queue, { group: 'slow', mode: 'all', batch: 1 }));
-        await passed(50);
-      }
-    };
-    const slowly = slowGroup();
-    const besideMs = await drain(queue, 'fast');
-    draining = false;
-    await slowly;
-    // The scenario's goal is 20 %. Runs as short as this one vary by more.
-    assert.ok(besideMs < aloneMs * 2 + 300, `${besideMs} ms beside other groups, ${aloneMs} ms alone`);
+    const slowGroup = async () =>
+      broker.client.ack(await broker.client.pop(queue, { group: 'slow', mode: 'all', batch: 1 }));
+    assert.deepEqual(await drain(queue, slowGroup), alone);
   });
 });

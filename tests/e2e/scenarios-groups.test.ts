@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { ackOf, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { passed, until } from './clock.ts';
 
 const dataOf = (messages: readonly Message[]): unknown[] => messages.map((message) => message.data);
 
-describe('groups in the field', { concurrency: 8 }, () => {
+describe('groups in the field', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
   });
   after(() => broker.dispose());
 
@@ -28,25 +28,31 @@ describe('groups in the field', { concurrency: 8 }, () => {
       }
     };
     const producers = ['a', 'b', 'c'].map(produce);
-    await passed(300);
+    await until(async () => started.size >= 60, 'messages flow');
     const group = freshName('g');
     const first = await broker.client.pop(queue, { group, mode: 'new' });
     const bornAt = performance.now();
     const got: Message[] = [...first];
     if (first.length > 0) await broker.client.ack(first);
+    let isDone = false;
     const consume = async (): Promise<void> => {
       for (;;) {
-        const messages = await broker.client.pop(queue, { group, partitions: 3, waitMs: 400 });
-        if (messages.length === 0) return;
+        const wasDone = isDone;
+        const messages = await broker.client.pop(queue, { group, partitions: 3, waitMs: 50 });
+        if (messages.length === 0 && wasDone) return;
+        if (messages.length === 0) continue;
         got.push(...messages);
         await broker.client.ack(messages);
       }
     };
     const consumers = [consume(), consume()];
-    await passed(500);
+    const hasTail = (name: string) => got.filter(({ partition }) => partition === name).length >= 20;
+    await until(async () => ['a', 'b', 'c'].every(hasTail), 'the group follows every partition');
     stopped = true;
-    await Promise.all([...producers, ...consumers]);
-    await consume();
+    await Promise.all(producers);
+    isDone = true;
+    await Promise.all(consumers);
+    got.push(...(await broker.client.pop(queue, { group, partitions: 3, batch: 1000 })));
 
     const names = new Set(dataOf(got));
     for (const [name, atMs] of started) {
@@ -148,7 +154,7 @@ describe('groups over a crash', () => {
   // S-038
   // S-039
   it('keeps the registration of a group from its first empty answer on, and gives it partitions born later', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled();
     try {
       const queue = freshName('q');
       await broker.client.pushAll(queue, 'old', ['o1', 'o2']);
@@ -167,7 +173,7 @@ describe('groups over a crash', () => {
 
   // S-039
   it('gives a new group the first messages of a partition born after it', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled();
     try {
       for (const restart of [false, true]) {
         const queue = freshName('q');

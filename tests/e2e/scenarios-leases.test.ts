@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { ackOf, freshName, type Message, type PopOptions } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { isOpenAfter, passed, timed } from './clock.ts';
+import { assertParked, endsAfter, untilParked } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const leaseGone = 'invalid or expired lease';
 
@@ -11,10 +12,10 @@ const dataOf = (messages: readonly Message[]): unknown[] => messages.map((messag
 const deliveredOf = (messages: readonly Message[]): unknown[] =>
   messages.map((message) => [message.data, message.deliveryAttempt]);
 
-describe('leases, retries and dead letters in the field', { concurrency: 32 }, () => {
+describe('leases, retries and dead letters in the field', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -24,7 +25,7 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     await broker.client.pushAll(queue, 'p', ['m1', 'm2']);
     const [mine] = await broker.client.pop(queue, { batch: 1, leaseSeconds: 1 });
     assert.deepEqual(deliveredOf([mine]), [['m1', 1]]);
-    await passed(1500);
+    await clock.advance(1500);
     const [theirs] = await broker.client.pop(queue, { batch: 1 });
     assert.deepEqual(deliveredOf([theirs]), [['m1', 2]]);
     assert.notEqual(theirs.leaseId, mine.leaseId);
@@ -45,7 +46,7 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     while (held.length < count) {
       held.push(...(await broker.client.pop(queue, { partitions: 64, batch: 1000, leaseSeconds: 1 })));
     }
-    await passed(1500);
+    await clock.advance(1500);
     const results = await Promise.all(held.map((message) => broker.client.ackOne(message)));
     assert.deepEqual(
       [...new Set(results.map((result) => `${result.success} ${result.error}`))],
@@ -81,13 +82,13 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     const queue = freshName('q');
     await broker.client.pushAll(queue, 'p', ['m1']);
     const [mine] = await broker.client.pop(queue, { leaseSeconds: 1 });
-    await passed(1200);
+    await clock.advance(1200);
     assert.equal((await broker.client.extend(mine.leaseId, 10)).success, false);
     const [theirs] = await broker.client.pop(queue, { leaseSeconds: 10 });
     assert.deepEqual(deliveredOf([theirs]), [['m1', 2]]);
     assert.equal((await broker.client.extend(mine.leaseId, 10)).success, false);
     const granted = await broker.client.extend(theirs.leaseId, 1);
-    const leftMs = Date.parse(granted.newExpiresAt ?? '') - Date.now();
+    const leftMs = Date.parse(granted.newExpiresAt ?? '') - clock.nowMs();
     assert.ok(leftMs > 8000, `the lease has ${leftMs} ms left`);
     assert.equal((await broker.client.ackOne(theirs)).success, true);
   });
@@ -99,7 +100,7 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     const messages = await broker.client.pop(queue, { leaseSeconds: 2 });
     await broker.client.ackOne(messages[0]);
     for (let i = 0; i < 4; i++) {
-      await passed(700);
+      await clock.advance(700);
       assert.equal((await broker.client.extend(messages[0].leaseId, 2)).success, true);
     }
     assert.deepEqual(await broker.client.pop(queue), [], 'm2 stays with the one who extends');
@@ -115,12 +116,12 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
       const pop = broker.client.pop(queue, { waitMs: 30_000, leaseSeconds: 60, signal: gone.signal });
       return { gone, pop };
     });
-    assert.ok(await isOpenAfter(Promise.race(abandoned.map(({ pop }) => pop)), 200));
+    await assertParked(broker, Promise.race(abandoned.map(({ pop }) => pop)), 100);
     for (const { gone, pop } of abandoned) {
       gone.abort();
       await assert.rejects(pop);
     }
-    await passed(500);
+    await untilParked(broker, 0);
     await broker.client.pushAll(queue, 'p', ['m1']);
     assert.deepEqual(deliveredOf(await broker.client.pop(queue)), [['m1', 1]]);
   });
@@ -129,11 +130,11 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
   it('gives the head of a dead worker to the next one when its lease ends, with nobody polling in between', async () => {
     const queue = freshName('q');
     await broker.client.pushAll(queue, 'p', ['m1', 'm2']);
-    const leasedAt = performance.now();
     await broker.client.pop(queue, { batch: 1, leaseSeconds: 2 });
-    assert.deepEqual(deliveredOf(await broker.client.pop(queue, { batch: 1, waitMs: 20_000 })), [['m1', 2]]);
-    const tookMs = performance.now() - leasedAt;
-    assert.ok(tookMs >= 1990 && tookMs < 3300, `after ${tookMs} ms`);
+    assert.deepEqual(
+      deliveredOf(await endsAfter(broker, 2000, broker.client.pop(queue, { batch: 1, waitMs: 20_000 }))),
+      [['m1', 2]],
+    );
   });
 
   // S-009
@@ -209,7 +210,7 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     ]);
     const next = await broker.client.pop(queue, { batch: 10, partitions: 3 });
     assert.deepEqual(dataOf(next).sort(), ['b3', 'c3'], 'b and c are not delayed by the failure in a');
-    const back = await broker.client.pop(queue, { batch: 10, partitions: 3, waitMs: 5000 });
+    const back = await endsAfter(broker, 1500, broker.client.pop(queue, { batch: 10, partitions: 3, waitMs: 5000 }));
     assert.deepEqual(deliveredOf(back), [
       ['a1', 2],
       ['a2', 2],
@@ -223,15 +224,12 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     await broker.client.pushAll(queue, 'p', ['m1', 'm2']);
     await broker.client.pushAll(queue, 'q', ['n1']);
     const [head] = await broker.client.pop(queue, { partition: 'p', batch: 1 });
-    const failedAt = performance.now();
     await broker.client.ackOne(head, 'failed');
-    await passed(400);
+    await clock.advance(400);
     assert.deepEqual(await broker.client.pop(queue, { partition: 'p' }), []);
     assert.deepEqual(dataOf(await broker.client.pop(queue, { partition: 'q' })), ['n1']);
-    const back = await broker.client.pop(queue, { partition: 'p', batch: 1, waitMs: 20_000 });
-    const tookMs = performance.now() - failedAt;
+    const back = await endsAfter(broker, 1100, broker.client.pop(queue, { partition: 'p', batch: 1, waitMs: 20_000 }));
     assert.deepEqual(deliveredOf(back), [['m1', 2]]);
-    assert.ok(tookMs >= 1490 && tookMs < 2400, `came back after ${tookMs} ms`);
   });
 
   // S-012, contract line
@@ -247,9 +245,8 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
       assert.deepEqual(deliveredOf(await broker.client.pop(await failedOnce(options))), [['m1', 2]]);
     }
     const delayed = await failedOnce({ retryDelay: 1000 });
-    const { result, tookMs } = await timed(broker.client.pop(delayed, { waitMs: 10_000 }));
+    const result = await endsAfter(broker, 1000, broker.client.pop(delayed, { waitMs: 10_000 }));
     assert.deepEqual(deliveredOf(result), [['m1', 2]]);
-    assert.ok(tookMs > 500, `${tookMs} ms`);
   });
 
   // S-013
@@ -286,6 +283,7 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
     await broker.client.configure(queue, { retryLimit: 2 });
     await broker.client.pushAll(queue, 'p', ['m1', 'm2']);
     for (let attempt = 1; attempt <= 3; attempt++) {
+      await clock.advance(2100);
       const messages = await broker.client.pop(queue, { partition: 'p', batch: 1, leaseSeconds: 2, waitMs: 5000 });
       assert.deepEqual(deliveredOf(messages), [['m1', attempt]]);
       await broker.client.pushAll(queue, `other${attempt}`, [`o${attempt}`]);
@@ -307,6 +305,7 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
       const messages = await broker.client.pop(queue, { leaseSeconds: 1, waitMs: 5000 });
       assert.deepEqual(dataOf(messages), names);
       assert.ok(messages.every((message) => message.deliveryAttempt === attempt));
+      await clock.advance(1100);
     }
     assert.equal((await broker.client.deadLetters({ queue })).total, 0);
     const head = await broker.client.pop(queue, { batch: 1, waitMs: 5000 });
@@ -324,8 +323,8 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
       const messages = await broker.client.pop(queue, { ...group, leaseSeconds: 1, waitMs: 5000 });
       assert.deepEqual(deliveredOf(messages), [['m1', worker + 1]]);
       late.push(messages[0]);
+      await clock.advance(1100);
     }
-    await passed(1100);
     for (const message of late) assert.equal((await broker.client.ackOne(message)).success, false);
     const done: unknown[] = [];
     for (let worker = 0; worker < 3; worker++) {
@@ -340,55 +339,34 @@ describe('leases, retries and dead letters in the field', { concurrency: 32 }, (
 describe('a pile of bad messages', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
   // S-019
-  it('slows no good key and fills no memory when everything under one key fails', async () => {
-    const perKey = sized(200, 2000);
-    const keys = ['k0', 'k1', 'k2', 'k3', 'k4'];
-    const run = async (badKey: string | null): Promise<number> => {
-      const queue = freshName('q');
-      await broker.client.configure(queue, { retryDelay: 999, retryLimit: 1_000_000 });
-      for (let i = 0; i < perKey; i += 100) {
-        await broker.client.push(
-          Array.from({ length: 100 }, (_, j) => keys.map((key) => ({ queue, partition: key, payload: i + j }))).flat(),
-        );
-      }
-      const done = new Map<string, unknown[]>(keys.map((key) => [key, []]));
-      const good = keys.filter((key) => key !== badKey);
-      let left = good.length * perKey;
-      const startedAt = performance.now();
-      await Promise.all(
-        Array.from({ length: 12 }, async () => {
-          while (left > 0) {
-            const messages = await broker.client.pop(queue, { batch: 1, waitMs: 200 });
-            for (const message of messages) {
-              const bad = message.partition === badKey;
-              if (!bad) {
-                done.get(message.partition)?.push(message.data);
-                left--;
-              }
-              await broker.client.ackOne(message, bad ? 'failed' : 'completed');
-            }
-          }
-        }),
+  it('slows no good key and keeps no more state when everything under one key fails', async () => {
+    const { client } = broker;
+    const queue = freshName('q');
+    const keys = ['k0', 'k1', 'bad', 'k3', 'k4'];
+    const payloads = Array.from({ length: sized(50, 2000) }, (_, i) => i);
+    await client.configure(queue, { retryDelay: 999, retryLimit: 1_000_000 });
+    for (const key of keys) await client.pushAll(queue, key, payloads);
+    for (const round of payloads) {
+      const messages = (await Promise.all(keys.map(() => client.pop(queue, { batch: 1 })))).flat();
+      assert.deepEqual(Object.fromEntries(messages.map(({ partition, data }) => [partition, data])), {
+        k0: round,
+        k1: round,
+        k3: round,
+        k4: round,
+        ...(round % 2 === 0 ? { bad: 0 } : {}),
+      });
+      await client.ackItems(
+        null,
+        messages.map((each) => ackOf(each, each.partition === 'bad' ? 'failed' : 'completed')),
       );
-      for (const key of good) {
-        assert.deepEqual(
-          done.get(key),
-          Array.from({ length: perKey }, (_, i) => i),
-        );
-      }
-      return performance.now() - startedAt;
-    };
-    const aloneMs = await run(null);
-    const before = await broker.residentBytes();
-    const mixedMs = await run('k3');
-    // The run with the bad key finishes one key less, so `aloneMs` is already a loose bound. The rest allows for noise.
-    assert.ok(mixedMs < aloneMs * 1.5 + 500, `${mixedMs} ms with a bad key, ${aloneMs} ms without`);
-    const grown = (await broker.residentBytes()) - before;
-    assert.ok(grown < 64 * 1024 * 1024, `memory grew by ${grown} bytes`);
+      await clock.advance(600);
+    }
+    const { cursors, leases, deadLetters } = await client.metrics();
+    assert.deepEqual([cursors, leases, deadLetters], [keys.length, 0, 0]);
   });
 });

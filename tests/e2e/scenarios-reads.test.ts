@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { freshName } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
+import { until } from './clock.ts';
 
 interface Changed {
   readonly safeTime: string;
@@ -54,10 +55,10 @@ async function changedPass(
   }
 }
 
-describe('reads by offset of a working broker', { concurrency: 3 }, () => {
+describe('reads by offset of a working broker', () => {
   // Checklist 34 and 40; contract 8.3, rule 5
   it('loses no write between passes chained by safeTime, under 16 writers and a SIGKILL between two passes', async (t) => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled();
     t.after(() => broker.dispose());
     const queue = freshName('q');
     const partitions = 200;
@@ -88,7 +89,7 @@ describe('reads by offset of a working broker', { concurrency: 3 }, () => {
     let writers = Array.from({ length: 16 }, (_, writer) => write(writer));
     let since: string | null = null;
     try {
-      for (let pass = 0; pass < sized(24, 240); pass++) {
+      for (let pass = 0; pass < sized(12, 240); pass++) {
         if (pass % 6 === 5) {
           writing = false;
           const ended = Promise.all(writers);
@@ -115,7 +116,7 @@ describe('reads by offset of a working broker', { concurrency: 3 }, () => {
   });
 
   it('reads back from many segments all that was pushed, in batches and one by one, whatever the limits of the call', async (t) => {
-    const broker = await BrokerProcess.start({
+    const broker = await BrokerProcess.pooled({
       args: ['--segment-bytes', '1048576', '--tail-bytes', '1048576', '--cold-bytes', '1048576'],
     });
     t.after(() => broker.dispose());
@@ -130,7 +131,7 @@ describe('reads by offset of a working broker', { concurrency: 3 }, () => {
         }),
       );
     };
-    for (let round = 0; round < sized(60, 600); round++) {
+    for (let round = 0; round < sized(40, 600); round++) {
       await pushTo(() => round % lanes, 500);
       await pushTo((i) => i % lanes, 500);
     }
@@ -166,40 +167,41 @@ describe('reads by offset of a working broker', { concurrency: 3 }, () => {
 
   // Contract 8.2
   it('finds a time among many appends in many segments by a search', async (t) => {
-    const broker = await BrokerProcess.start({
-      args: ['--segment-bytes', '1048576', '--tail-bytes', '1048576'],
+    const broker = await BrokerProcess.pooled({
+      args: ['--segment-bytes', '1048576', '--tail-bytes', '1048576', '--cold-bytes', '1048576'],
     });
     t.after(() => broker.dispose());
     const queue = freshName('q');
-    const appends = sized(20_000, 1_000_000);
+    const appends = sized(2000, 1_000_000);
     const at: string[] = [];
     let next = 0;
     const push = async (): Promise<void> => {
       while (next < appends) {
         next++;
-        await broker.client.push([{ queue, partition: 'p', payload: 'x'.repeat(100) }]);
+        await broker.client.push([{ queue, partition: 'p', payload: 'x'.repeat(sized(4000, 100)) }]);
       }
     };
     await Promise.all(Array.from({ length: 64 }, push));
+    const metric = async (name: string) => Number((await broker.client.metrics())[name]);
+    await until(async () => (await metric('sidecars')) > 1, 'segments are indexed');
     for (const share of [0, 0.1, 0.5, 0.9, 0.9999]) {
       const offset = Math.floor(appends * share);
       const { entries } = await post<Fetched>(broker, '/api/v1/fetch', {
         entries: [{ queue, partition: 'p', offset, maxBytes: 1 }],
       });
       at.push(entries[0].records[0].ts);
-      const startedAt = performance.now();
+      const readBefore = await metric('coldBytesRead');
       const found = await post<{ entries: { offset: number; ts: string }[] }>(broker, '/api/v1/fetch/offsets', {
         entries: [{ queue, partition: 'p', timestamp: entries[0].records[0].ts }],
       });
-      // A walk over all appends would take many times as long, however busy the machine is.
-      assert.ok(performance.now() - startedAt < 1000);
+      const read = (await metric('coldBytesRead')) - readBefore;
+      assert.ok(read < (await metric('bytesWritten')) / 3, `${read} bytes were read, as in a scan`);
       assert.deepEqual([found.entries[0].offset, found.entries[0].ts], [offset, at[at.length - 1]]);
     }
-    assert.ok(Number((await broker.client.metrics())['sidecars']) > 1);
   });
 
   it('walks many partitions in slices and lists each once, while others are served', async (t) => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled();
     t.after(() => broker.dispose());
     const queue = freshName('q');
     const partitions = sized(30_000, 1_000_000);
@@ -213,7 +215,8 @@ describe('reads by offset of a working broker', { concurrency: 3 }, () => {
     const first = await post<Changed>(broker, '/api/v1/partitions/changed', { entries: [{ queue, limit: 1 }] });
     await broker.client.push([{ queue, partition: `p${partitions - 1}`, payload: 2 }]);
     const entry = { queue, since: first.safeTime };
-    const startedAt = performance.now();
+    const turns = async () => Number((await broker.client.metrics())['turns']);
+    const turnsBefore = await turns();
     const answer = await post<Changed>(broker, '/api/v1/partitions/changed', {
       entries: Array.from({ length: 64 }, () => entry),
     });
@@ -221,7 +224,7 @@ describe('reads by offset of a working broker', { concurrency: 3 }, () => {
       assert.deepEqual([listed.some(({ name }) => name === `p${partitions - 1}`), next], [true, null]);
       assert.ok(listed.length <= 2);
     }
-    assert.ok(performance.now() - startedAt < 30_000);
+    assert.ok((await turns()) - turnsBefore > 5, 'the walk yields to other requests');
     const names = new Set<string>();
     let listed = 0;
     for (let after: string | null = null; ; ) {

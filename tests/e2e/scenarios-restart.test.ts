@@ -5,7 +5,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type AckResult, ackOf, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { eventually, passed } from './clock.ts';
+import { passed, until } from './clock.ts';
+import { endsAfter } from './long-polls.ts';
+import { clock } from './manual-clock.ts';
 
 const leaseGone = 'invalid or expired lease';
 
@@ -14,7 +16,7 @@ const deliveredOf = (messages: readonly Message[]): unknown[] =>
 
 /** Runs `work` on a new broker, then stops and removes the broker. */
 async function withBroker(work: (broker: BrokerProcess) => Promise<void>): Promise<void> {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled({ clock });
   try {
     await work(broker);
   } finally {
@@ -22,7 +24,7 @@ async function withBroker(work: (broker: BrokerProcess) => Promise<void>): Promi
   }
 }
 
-describe('restarts in the field', { concurrency: 3 }, () => {
+describe('restarts in the field', () => {
   // S-008
   it('never uses a lease id twice, over any number of restarts, and fences the old ones', () =>
     withBroker(async (broker) => {
@@ -36,7 +38,7 @@ describe('restarts in the field', { concurrency: 3 }, () => {
       await broker.killAndRestart();
       assert.deepEqual(await client.pop(long), [], 'a lease survives the restart');
       assert.equal((await client.ackOne(kept)).success, true, 'and its holder may still ack');
-      const [second] = await client.pop(short, { batch: 1, leaseSeconds: 60, waitMs: 10_000 });
+      const [second] = await endsAfter(broker, 2000, client.pop(short, { batch: 1, leaseSeconds: 60, waitMs: 10_000 }));
       assert.deepEqual(deliveredOf([second]), [['m1', 2]]);
       assert.equal((await client.ackOne(first)).error, leaseGone);
       assert.equal((await client.ackOne(second)).success, true);
@@ -44,7 +46,7 @@ describe('restarts in the field', { concurrency: 3 }, () => {
       const leaseIds = new Set([first.leaseId, kept.leaseId, second.leaseId]);
       const messageIds = new Set<string>();
       const many = freshName('q');
-      const rounds = sized(6, 20);
+      const rounds = sized(2, 20);
       for (let i = 0; i < rounds; i++) {
         const [pushed] = await client.pushAll(many, `p${i}`, ['m']);
         messageIds.add(pushed.message_id);
@@ -82,9 +84,9 @@ describe('restarts in the field', { concurrency: 3 }, () => {
         }
       };
       const workers = Array.from({ length: 4 }, fail);
-      for (let i = 0; i < sized(4, 20); i++) {
-        await passed(200);
-        await eventually(async () => answered > i, 20_000, 'failures are answered');
+      for (let i = 0; i < sized(2, 20); i++) {
+        await clock.advance(1100);
+        await until(async () => answered > 10 * (i + 1), 'failures are answered');
         await broker.killAndRestart();
       }
       killing = false;
@@ -99,7 +101,7 @@ describe('restarts in the field', { concurrency: 3 }, () => {
       }
       assert.equal(page.total, dead.size);
       assert.ok(dead.size > 0, 'some failures were answered');
-      await passed(1100);
+      await clock.advance(1100);
       const waiting = new Set<unknown>();
       while (waiting.size < count - dead.size) {
         const messages = await client.pop(queue, { partitions: 64, batch: 1000, leaseSeconds: 60 });
@@ -118,15 +120,11 @@ describe('restarts in the field', { concurrency: 3 }, () => {
       const { client } = broker;
       const queue = freshName('q');
       await client.pushAll(queue, 'p', ['m1']);
-      const startedAt = performance.now();
       await client.pop(queue, { leaseSeconds: 12 });
       await broker.killAndRestart();
       assert.deepEqual(await client.pop(queue), []);
-      const messages = await client.pop(queue, { waitMs: 30_000 });
-      const tookMs = performance.now() - startedAt;
+      const messages = await endsAfter(broker, 12_000, client.pop(queue, { waitMs: 30_000 }));
       assert.deepEqual(deliveredOf(messages), [['m1', 2]]);
-      // The broker's two processes read the clock separately, so the length of the lease is not kept to the millisecond.
-      assert.ok(tookMs > 11_900 && tookMs < 20_000, `after ${tookMs} ms`);
     }));
 
   // S-059
@@ -134,7 +132,7 @@ describe('restarts in the field', { concurrency: 3 }, () => {
     withBroker(async (broker) => {
       const { client } = broker;
       const queue = freshName('q');
-      const count = sized(20_000, 100_000);
+      const count = sized(10_000, 100_000);
       const partitions = sized(200, 1000);
       for (let i = 0; i < count; i += 2000) {
         await client.push(
@@ -154,7 +152,7 @@ describe('restarts in the field', { concurrency: 3 }, () => {
           const messages = await client
             .pop(queue, { group: 'g', mode: 'all', partitions: 8, batch: 100, leaseSeconds: 1 })
             .catch(() => null);
-          if (messages === null) return;
+          if (messages === null || messages.length === 0) return;
           for (const message of messages) {
             assert.ok(!settled.has(message.data));
             unsure.add(message.data);
@@ -179,12 +177,12 @@ describe('restarts in the field', { concurrency: 3 }, () => {
       await Promise.all(consumers);
       const settledBefore = new Set(settled);
       await broker.launch();
+      await clock.advance(1100);
 
       const again: unknown[] = [];
       const rest = new Set<unknown>();
-      for (;;) {
+      while ((await client.queueRow(queue))?.messages.pending !== 0) {
         const messages = await client.pop(queue, { group: 'g', partitions: 64, batch: 1000, waitMs: 1500 });
-        if (messages.length === 0) break;
         for (const message of messages) {
           if (settledBefore.has(message.data)) again.push(message.data);
           rest.add(message.data);

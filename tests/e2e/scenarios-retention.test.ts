@@ -3,28 +3,20 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { type BrokerClient, freshName } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
-/** Milliseconds within which expired messages must be gone. Retention runs about every five seconds. */
-const removedWithinMs = 20_000;
-
-/** Waits until the queue holds `total` messages. */
-async function holds(client: BrokerClient, queue: string, total: number): Promise<void> {
-  const endsAt = performance.now() + removedWithinMs;
-  for (;;) {
-    const { messages } = (await client.queueRow(queue)) ?? {};
-    if (messages?.total === total) return;
-    assert.ok(performance.now() < endsAt, `${queue} holds ${messages?.total}, not ${total}`);
-    await passed(200);
-  }
+/** Advances the clock from one retention pass to the next until the queue holds `total` messages. */
+function holds(client: BrokerClient, queue: string, total: number): Promise<void> {
+  const look = async () => (await client.queueRow(queue))?.messages.total === total;
+  return clock.advanceUntil(5000, look, `${queue} holds ${total} messages`);
 }
 
 const aged = { retentionEnabled: true, retentionSeconds: 2 };
 
-describe('retention in the field', { concurrency: 16 }, () => {
+describe('retention in the field', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -47,14 +39,15 @@ describe('retention in the field', { concurrency: 16 }, () => {
   // S-045
   it('lets a group that fell behind go on with the oldest kept message, counts the loss, and shows no lag for it', async () => {
     const queue = freshName('q');
-    await broker.client.configure(queue, { retentionEnabled: true, retentionSeconds: 8 });
+    await broker.client.configure(queue, { retentionEnabled: true, retentionSeconds: 8000 });
     await broker.client.pushAll(queue, 'p', [0]);
     const [first] = await broker.client.pop(queue, { group: 'slow', mode: 'all' });
     await broker.client.ack([first]);
     const missedBefore = Number((await broker.client.metrics())['missedRecords']);
     for (let n = 1; n < 5; n++) await broker.client.pushAll(queue, 'p', [n]);
-    await passed(6000);
+    await clock.advance(7_900_000);
     for (let n = 5; n < 8; n++) await broker.client.pushAll(queue, 'p', [n]);
+    await clock.advance(100_000);
     await holds(broker.client, queue, 3);
     assert.equal((await broker.client.queueRow(queue))?.messages.pending, 3);
     assert.equal(Number((await broker.client.metrics())['missedRecords']) - missedBefore >= 4, true);
@@ -92,7 +85,7 @@ describe('retention in the field', { concurrency: 16 }, () => {
     const queue = freshName('q');
     await broker.client.configure(queue, aged);
     const year = 365 * 86_400_000;
-    const payloads = [Date.now() + year, Date.now() - year].map((ms) => ({
+    const payloads = [clock.nowMs() + year, clock.nowMs() - year].map((ms) => ({
       createdAt: new Date(ms).toISOString(),
       timestamp: ms,
     }));
@@ -103,7 +96,7 @@ describe('retention in the field', { concurrency: 16 }, () => {
 
   // S-018
   it('leaves dead letters readable, also after a restart', async () => {
-    const own = await BrokerProcess.start();
+    const own = await BrokerProcess.pooled({ clock });
     try {
       const queue = freshName('q');
       await own.client.configure(queue, aged);

@@ -11,7 +11,7 @@ import { LaneClient } from '@lanemq/client';
 import type { Health, TenantPage, TenantRow } from '@lanemq/protocol';
 import type { Answer, Message, PopBody } from './broker-client.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
-import { eventually } from './clock.ts';
+import { until } from './clock.ts';
 import { RawConnection } from './raw-connection.ts';
 
 const run = promisify(execFile);
@@ -30,7 +30,7 @@ class Sharded {
       args: [...args, '--shards', String(shards)],
       ...(dataFolder === undefined ? {} : { dataFolder }),
     };
-    return new Sharded(await BrokerProcess.start(settings));
+    return new Sharded(await BrokerProcess.pooled(settings));
   }
 
   // biome-ignore lint/suspicious/noExplicitAny: the tests look at fields of many answers
@@ -103,18 +103,18 @@ describe('a broker with several shards', () => {
       await three.push(3);
       await three.broker.dispose();
       const fewer = await BrokerProcess.prepare({ args: [...args, '--shards', '2'], dataFolder: folder });
-      const { code, output } = await fewer.launchToExit(20_000);
+      const { code, output } = await fewer.launchToExit();
       assert.equal(code, 1);
       assert.match(output, /the data folder has 3 shards, .*--shards 3 or more/);
       // Nor when the folders of the others are lost.
       await rename(join(folder, 'shards'), join(folder, 'all'));
       const alone = await BrokerProcess.prepare({ args, dataFolder: folder });
-      assert.match((await alone.launchToExit(20_000)).output, /the data folder has 3 shards, .*--shards 3 or more/);
+      assert.match((await alone.launchToExit()).output, /the data folder has 3 shards, .*--shards 3 or more/);
       await rename(join(folder, 'all'), join(folder, 'shards'));
       // A shard that is lost must not come back empty.
       await rename(join(folder, 'shards/2'), join(folder, 'elsewhere'));
       const lost = await BrokerProcess.prepare({ args: [...args, '--shards', '3'], dataFolder: folder });
-      assert.match((await lost.launchToExit(20_000)).output, /shards\/2 holds no log, and 1 tenants are in there/);
+      assert.match((await lost.launchToExit()).output, /shards\/2 holds no log, and 1 tenants are in there/);
     } finally {
       await rm(folder, { recursive: true, force: true });
     }
@@ -131,7 +131,7 @@ describe('a broker with several shards', () => {
     };
     assert.equal((await listed())?.use.queues, 4000);
     const deletion = sharded.send(0, 'DELETE', '/api/v1/resources/tenant', { tenant: nameOf(1) }).catch(() => null);
-    await eventually(async () => ((await listed())?.use.queues ?? 0) === 0, 10_000, 'the deletion has begun');
+    await until(async () => ((await listed())?.use.queues ?? 0) === 0, 'the deletion has begun');
     await broker.kill();
     await deletion;
     await broker.launch();
@@ -184,7 +184,7 @@ describe('a broker with several shards', () => {
       await rename(old, data);
       await rm(join(data, 'shards'), { recursive: true });
       await rename(join(later, 'shards'), join(data, 'shards'));
-      const { output } = await sharded.broker.launchToExit(20_000);
+      const { output } = await sharded.broker.launchToExit();
       assert.match(output, /the log of the first shard is older than that of shard \d, and does not know its tenant/);
       await rename(join(data, 'shards'), join(later, 'shards'));
       await rm(data, { recursive: true });
@@ -232,10 +232,9 @@ describe('a broker with several shards', () => {
     for (const tenant of [0, 1, 2]) await sharded.push(tenant);
     const own = join(broker.dataFolder, 'shards/2');
     await rename(own, `${own}-away`);
-    await eventually(
+    await until(
       async () =>
         (await sharded.send(1, 'POST', '/api/v1/push', { items: [{ queue: 'orders', payload: 0 }] })).status === 503,
-      20_000,
       'its pushes are refused',
     );
     for (const tenant of [0, 2]) await sharded.push(tenant);
@@ -244,7 +243,7 @@ describe('a broker with several shards', () => {
     const text = (await sharded.send(0, 'GET', '/metrics/prometheus')).bytes.toString();
     assert.match(text, /^lanemq_shard_healthy\{shard="1"\} 1\nlanemq_shard_healthy\{shard="2"\} 0$/m);
     await rename(`${own}-away`, own);
-    await eventually(async () => (await health()).body.status === 'healthy', 20_000, 'the shard is back');
+    await until(async () => (await health()).body.status === 'healthy', 'the shard is back');
     await sharded.push(1, 'again');
     const got = await sharded.read(1, 'g');
     assert.deepEqual([got[0], got.at(-1)], [1, 'again']);
@@ -253,7 +252,7 @@ describe('a broker with several shards', () => {
 
   it('says what is damaged in a shard that goes on', async () => {
     const small = ['--segment-bytes', '64KiB', '--snapshot-log-bytes', '64KiB'];
-    const broker = await BrokerProcess.start({ args: [...args, '--shards', '3', ...small] });
+    const broker = await BrokerProcess.pooled({ args: [...args, '--shards', '3', ...small] });
     const sharded = new Sharded(broker);
     for (let n = 0; n < 10; n++) await sharded.push(1, 'x'.repeat(20_000));
     await broker.killAndRestart();
@@ -277,9 +276,8 @@ describe('a broker with several shards', () => {
     await sharded.read(1, 'g');
     const pop = '/api/v1/pop/queue/orders?consumerGroup=g&wait=true&timeout=60000';
     const waits = async (count: number): Promise<void> =>
-      eventually(
+      until(
         async () => (await sharded.send<{ parkedPops: number }>(0, 'GET', '/metrics')).body.parkedPops === count,
-        10_000,
         `${count} pops wait`,
       );
     const gone = new AbortController();
@@ -298,17 +296,18 @@ describe('a broker with several shards', () => {
 
   it('ends with the exit code of a broken state when a thread does', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'lanemq-shards-'));
-    const source = `import { isMainThread, workerData } from 'node:worker_threads';
-      if (!isMainThread && workerData?.identity) setTimeout(() => { throw new Error('planted'); }, 1500);`;
+    const source = `import { BroadcastChannel, isMainThread, workerData } from 'node:worker_threads';
+       const channel = new BroadcastChannel('fault');
+       if (isMainThread) process.on('SIGUSR2', () => channel.postMessage(null));
+       else if (workerData?.identity) channel.onmessage = () => { throw new Error('planted'); };`;
     const module = `data:text/javascript,${encodeURIComponent(source)}`;
-    const broken = await BrokerProcess.prepare({
+    const broken = await BrokerProcess.start({
       args: ['--shards', '2'],
       dataFolder: folder,
       nodeArgs: ['--import', module],
     });
-    const { code, output } = await broken.launchToExit(20_000);
-    assert.equal(code, 70, output);
-    assert.match(output, /shard 1 has failed: Error: planted/);
+    assert.equal((await broken.signal('SIGUSR2')).code, 70, broken.output);
+    assert.match(broken.output, /shard 1 has failed: Error: planted/);
     await rm(folder, { recursive: true, force: true });
   });
 
@@ -366,7 +365,7 @@ describe('a broker with several shards', () => {
   });
 
   it('says what a token allows, and notes refused requests in the audit log of their tenant, wherever it is', async () => {
-    const broker = await BrokerProcess.start({ args: ['--shards', '2', '--auth', 'tokens'] });
+    const broker = await BrokerProcess.pooled({ args: ['--shards', '2', '--auth', 'tokens'] });
     const clientFor = async (role: string, tenant: string): Promise<LaneClient> => {
       const words = ['token', 'create', '--data', broker.dataFolder, '--role', role, '--tenant', tenant];
       const { stdout } = await run(process.execPath, [brokerMain, ...words]);
@@ -381,7 +380,7 @@ describe('a broker with several shards', () => {
       const reader = await clientFor('read-only', tenant);
       await assert.rejects(reader.queue('orders').delete(), /Insufficient permissions/);
       const refused = async () => (await admin.admin.getAuditLog({ action: 'access.refuse' })).entries;
-      await eventually(async () => (await refused()).length > 0, 10_000, `${tenant} has the note`);
+      await until(async () => (await refused()).length > 0, `${tenant} has the note`);
       const [{ method, path, outcome, effects }] = await refused();
       assert.deepEqual([method, path, outcome], ['DELETE', '/api/v1/resources/queues/orders', 'forbidden']);
       assert.equal(effects['requests'], 1);

@@ -20,7 +20,7 @@ describe('an id of another shard', () => {
   let queue: string;
   let message: Message;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled();
     queue = freshName('q');
     await broker.client.configure(queue, { deadLetterQueue: true, retryLimit: 0 });
     await broker.client.pushAll(queue, 'p', ['a', 'b']);

@@ -8,7 +8,8 @@ import { after, before, describe, it } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { Answer, PopBody } from './broker-client.ts';
 import { BrokerProcess, repositoryRoot } from './broker-process.ts';
-import { eventually } from './clock.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
 /** Tenants of the broker with three shards: the first is in the first shard, the second in the last, the third in the middle. */
 const tenants = [null, '7e7a2700-0000-4000-8000-000000000001', '7e7a2700-0000-4000-8000-000000000002'];
@@ -38,7 +39,12 @@ class World {
   // biome-ignore lint/suspicious/noExplicitAny: the tests look at fields of many answers
   send<Body = any>(method: string, path: string, json?: object, signal?: AbortSignal): Promise<Answer<Body>> {
     const settings = { headers: this.#headers, ...(signal === undefined ? {} : { signal, keepAlive: false }) };
-    return this.#broker.client.request<Body>(method, path, json === undefined ? settings : { ...settings, json });
+    // Shards order their events by time, so each request gets a time of its own.
+    return clock
+      .advance(2)
+      .then(() =>
+        this.#broker.client.request<Body>(method, path, json === undefined ? settings : { ...settings, json }),
+      );
   }
 
   async #done(method: string, path: string, json?: object) {
@@ -100,18 +106,18 @@ class World {
     }
     const { redrive } = await this.#done('POST', '/api/v1/dlq/redrive', { queue: 'orders', error: 'nothing' });
     this.ids = { pids, redrive: redrive.id };
-    await eventually(
-      async () => (await this.#done('GET', `/api/v1/dlq/redrive/${redrive.id}`)).redrive.state === 'done',
-      10_000,
-      'the redrive is done',
-    );
+    await this.finishRedrives();
     const wait = '/api/v1/pop/queue/orders?consumerGroup=waiting&subscriptionMode=new&wait=true&timeout=60000';
     this.send('GET', wait, undefined, this.#gone.signal).catch(() => undefined);
-    await eventually(
-      async () => (await this.#done('GET', '/api/v1/consumers?group=waiting')).total === 1,
-      10_000,
-      'a pop waits',
-    );
+    await until(async () => (await this.#done('GET', '/api/v1/consumers?group=waiting')).total === 1, 'a pop waits');
+  }
+
+  finishRedrives(): Promise<void> {
+    const areDone = async () =>
+      (await this.#done('GET', '/api/v1/dlq/redrive')).redrives.every(
+        ({ state }: { state: string }) => state !== 'running',
+      );
+    return until(areDone, 'the redrives are done');
   }
 
   leave(): void {
@@ -327,8 +333,8 @@ describe('a queue that is spread over three shards answers like one that is not'
   before(async () => {
     const args = ['--trust-tenant-header', 'true'];
     [one, three] = await Promise.all([
-      BrokerProcess.start({ args }),
-      BrokerProcess.start({ args: [...args, '--shards', '3'] }),
+      BrokerProcess.pooled({ clock, args }),
+      BrokerProcess.pooled({ clock, args: [...args, '--shards', '3'] }),
     ]);
   });
   after(() => Promise.all([one.dispose(), three.dispose()]));
@@ -356,6 +362,8 @@ describe('a queue that is spread over three shards answers like one that is not'
       let spread: World;
 
       before(async () => {
+        // Both get their traffic within one minute of the time series.
+        await clock.advance(61_000 - (clock.nowMs() % 60_000));
         [plain, spread] = [new World(one, tenant), new World(three, tenant)];
         await plain.fill({});
         await spread.fill({ spread: true });
@@ -367,7 +375,7 @@ describe('a queue that is spread over three shards answers like one that is not'
       async function compare(key: string, requests: readonly Request[]): Promise<void> {
         const [method, path] = key.split(' ');
         for (const request of requests) {
-          const answers = await Promise.all(
+          const asking = Promise.all(
             [plain, spread].map(async (world) => {
               const asked = typeof request === 'string' ? { path: request } : request(world.ids);
               const target = asked.path.startsWith('/') ? asked.path : `${path}${asked.path}`;
@@ -375,6 +383,8 @@ describe('a queue that is spread over three shards answers like one that is not'
               return { target, status, body };
             }),
           );
+          const answers = await (key === 'POST /api/v1/fetch' ? clock.advanceDuring(10, asking) : asking);
+          if (key === 'POST /api/v1/dlq/redrive') for (const world of [plain, spread]) await world.finishRedrives();
           const [expected, actual] = answers.map(({ status, body }) => ({ status, body: comparable(body) }));
           assert.deepEqual(actual, expected, `${method} ${answers[0].target}`);
         }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { AckResult, Answer, PopBody } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually } from './clock.ts';
+import { until } from './clock.ts';
 import { RawConnection } from './raw-connection.ts';
 
 const settings = { args: ['--shards', '3', '--trust-tenant-header', 'true'] };
@@ -75,9 +75,9 @@ class Client {
 
 describe('a spread queue', () => {
   it('can be made when consumers wait for it already', async () => {
-    const client = new Client(await BrokerProcess.start(settings));
-    const waiting = client.send('GET', `${newest}&wait=true&timeout=20000`);
-    await eventually(async () => (await client.send('GET', '/metrics')).body.parkedPops === 1, 10_000, 'the pop waits');
+    const client = new Client(await BrokerProcess.pooled(settings));
+    const waiting = client.send('GET', `${newest}&wait=true&timeout=60000`);
+    await until(async () => (await client.send('GET', '/metrics')).body.parkedPops === 1, 'the pop waits');
     const made = await client.configure();
     assert.equal(made.status, 200, made.body.error);
     assert.equal((await waiting).status, 204);
@@ -87,7 +87,7 @@ describe('a spread queue', () => {
   });
 
   it('keeps its messages when it is configured twice at the same time', async () => {
-    const client = new Client(await BrokerProcess.start(settings));
+    const client = new Client(await BrokerProcess.pooled(settings));
     const finish = await client.configureSlowly();
     assert.equal((await client.configure()).status, 200);
     assert.equal((await client.push('first')).status, 201);
@@ -97,7 +97,7 @@ describe('a spread queue', () => {
   });
 
   it('is not made for a tenant that is deleted meanwhile', async () => {
-    const broker = await BrokerProcess.start(settings);
+    const broker = await BrokerProcess.pooled(settings);
     const client = new Client(broker, tenant);
     assert.equal((await client.push('old')).status, 201);
     const finish = await client.configureSlowly();
@@ -110,13 +110,13 @@ describe('a spread queue', () => {
   });
 
   it('is gone everywhere when the broker was killed before all shards had deleted it', async () => {
-    const broker = await BrokerProcess.start(settings);
+    const broker = await BrokerProcess.pooled(settings);
     const client = new Client(broker);
     assert.equal((await client.configure()).status, 200);
     assert.equal((await client.push('old')).status, 201);
     const folder = join(broker.dataFolder, 'shards/2');
     await rename(folder, `${folder}-away`);
-    await eventually(async () => (await client.push('lost')).status === 503, 20_000, 'pushes are refused');
+    await until(async () => (await client.push('lost')).status === 503, 'pushes are refused');
     assert.equal((await client.send('DELETE', '/api/v1/resources/queues/events')).status, 200);
     await broker.kill();
     await rename(`${folder}-away`, folder);
@@ -133,7 +133,7 @@ describe('a spread queue', () => {
 
   for (const name of [null, tenant]) {
     it(`is read and deleted while a shard cannot write: ${name ?? 'default tenant'}`, async () => {
-      const broker = await BrokerProcess.start(settings);
+      const broker = await BrokerProcess.pooled(settings);
       const client = new Client(broker, name);
       assert.equal((await client.configure()).status, 200);
       assert.equal((await client.push('old')).status, 201);
@@ -149,14 +149,14 @@ describe('a spread queue', () => {
       assert.ok(healthy.length > 0 && healthy.length < names.length);
       const folder = join(broker.dataFolder, `shards/${broken}`);
       await rename(folder, `${folder}-away`);
-      await eventually(async () => (await client.push('lost')).status === 503, 20_000, 'pushes are refused');
+      await until(async () => (await client.push('lost')).status === 503, 'pushes are refused');
       const read = await client.drain();
       assert.equal(read.status, 503);
       assert.deepEqual([...new Set(read.partitions)], [...healthy].sort());
       assert.equal((await client.send('DELETE', '/api/v1/resources/queues/events')).status, 200);
       assert.equal((await client.push('early')).body.code, 'retry');
       await rename(`${folder}-away`, folder);
-      await eventually(async () => (await client.configure()).status === 200, 20_000, 'the name is free');
+      await until(async () => (await client.configure()).status === 200, 'the name is free');
       assert.equal((await client.push('new')).status, 201);
       assert.deepEqual(await client.drain(), { status: 204, partitions: [...names].sort() });
       await broker.dispose();

@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import type { Activity, ChangedPage, FetchedEntry, Redrive, TenantPage, TenantRow } from '@lanemq/protocol';
 import type { PopBody } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually } from './clock.ts';
+import { until } from './clock.ts';
 
 const lanes = Array.from({ length: 20 }, (_, i) => `lane-${String(i).padStart(2, '0')}`);
 
@@ -23,7 +23,7 @@ describe('a spread queue with twenty lanes', () => {
   }
 
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--shards', '3'] });
+    broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
     await send('POST', '/api/v1/configure', { queue: 'orders', options: { spread: true, deadLetterQueue: true } });
     for (const lane of lanes) await push(lane);
     for (const lane of lanes) await push(lane, { delayMs: 3_600_000 });
@@ -133,14 +133,10 @@ describe('a spread queue with twenty lanes', () => {
       await push(lane);
       await look();
     }
-    await eventually(
-      async () => {
-        await look();
-        return seen.length >= pushed.length;
-      },
-      10_000,
-      'all events are told',
-    );
+    await until(async () => {
+      await look();
+      return seen.length >= pushed.length;
+    }, 'all events are told');
     assert.deepEqual(seen, pushed);
   });
 
@@ -164,11 +160,11 @@ describe('a spread queue with twenty lanes', () => {
         offset: entry.highWatermark,
       }));
       const fetched = send<{ entries: FetchedEntry[] }>('POST', '/api/v1/fetch', { entries, maxWaitMs: 30_000 });
-      await eventually(async () => (await waiting()) > 0, 10_000, 'it waits');
+      await until(async () => (await waiting()) > 0, 'it waits');
       await push(partition);
       const found = (await fetched).entries.filter(({ records }) => records.length > 0);
       assert.deepEqual(found.map(nameOf), [partition]);
-      await eventually(async () => (await waiting()) === 0, 10_000, 'the other shards forget it');
+      await until(async () => (await waiting()) === 0, 'the other shards forget it');
     }
   });
 
@@ -176,7 +172,7 @@ describe('a spread queue with twenty lanes', () => {
     const before = await send('GET', '/api/v1/dlq');
     const { redrive } = await send<{ redrive: Redrive }>('POST', '/api/v1/dlq/redrive', { queue: 'orders', max: 7 });
     const path = `/api/v1/dlq/redrive/${redrive.id}`;
-    await eventually(async () => (await send(`GET`, path)).redrive.state === 'done', 10_000, 'it is done');
+    await until(async () => (await send(`GET`, path)).redrive.state === 'done', 'it is done');
     const { redrives } = await send<{ redrives: Redrive[] }>('GET', '/api/v1/dlq/redrive');
     assert.deepEqual(
       redrives.map(({ id, moved, max }) => ({ id, moved, max })),

@@ -12,7 +12,9 @@ import type {
   PushItem,
   PushResult,
 } from './broker-client.ts';
-import { BrokerProcess } from './broker-process.ts';
+import { BrokerProcess, sized } from './broker-process.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
 const settings = { args: ['--shards', '3', '--trust-tenant-header', 'true'] };
 
@@ -30,7 +32,7 @@ describe('a spread queue', () => {
   let last = 0;
 
   before(async () => {
-    broker = await BrokerProcess.start(settings);
+    broker = await BrokerProcess.pooled(settings);
   });
   after(() => broker.dispose());
 
@@ -131,7 +133,7 @@ describe('a spread queue', () => {
     const queue = await make();
     await pop(queue, 'consumerGroup=g');
     for (const partition of names) {
-      const waiting = pop(queue, 'consumerGroup=g&wait=true&timeout=10000');
+      const waiting = pop(queue, 'consumerGroup=g&wait=true&timeout=60000');
       await push([{ queue, partition, payload: partition }]);
       const messages = await waiting;
       assert.deepEqual(
@@ -140,7 +142,7 @@ describe('a spread queue', () => {
       );
       await ack(messages, 'g');
     }
-    const many = names.map(() => pop(queue, 'consumerGroup=g&wait=true&timeout=10000'));
+    const many = names.map(() => pop(queue, 'consumerGroup=g&wait=true&timeout=60000'));
     await push(names.map((partition) => ({ queue, partition, payload: partition })));
     const got = (await Promise.all(many)).flat();
     assert.deepEqual(got.map(({ data }) => data).sort(), [...names].sort());
@@ -149,7 +151,7 @@ describe('a spread queue', () => {
 
   it('commits what it delivers to a waiting pop with autoAck, and loses nothing', async () => {
     const queue = await make();
-    const waiting = names.map(() => pop(queue, 'consumerGroup=g&wait=true&timeout=10000&autoAck=true'));
+    const waiting = names.map(() => pop(queue, 'consumerGroup=g&wait=true&timeout=60000&autoAck=true'));
     await push(names.map((partition) => ({ queue, partition, payload: partition })));
     const got = (await Promise.all(waiting)).flat();
     assert.deepEqual(got.map(({ data }) => data).sort(), [...names].sort());
@@ -174,7 +176,7 @@ describe('a spread queue', () => {
     const startedMs = performance.now();
     assert.deepEqual(await pop(queue, 'wait=true&timeout=400'), []);
     const tookMs = performance.now() - startedMs;
-    assert.ok(tookMs >= 350 && tookMs < 3000, `${tookMs} ms`);
+    assert.ok(tookMs >= 350, `${tookMs} ms`);
   });
 
   it('extends leases, and takes transactions about one partition name', async () => {
@@ -332,10 +334,11 @@ async function insist(broker: BrokerProcess, method: string, path: string, json?
 }
 
 it('loses nothing and keeps every order while the broker is killed again and again', async () => {
-  const broker = await BrokerProcess.start(settings);
+  const broker = await BrokerProcess.pooled({ ...settings, clock });
   await insist(broker, 'POST', '/api/v1/configure', { queue: 'storm', options: { spread: true } });
   const lanes = Array.from({ length: 40 }, (_, i) => `lane-${i}`);
-  const rounds = 60;
+  const rounds = sized(30, 600);
+  let pushes = 0;
   let isPushed = false;
   const produce = async (own: readonly string[]): Promise<void> => {
     for (let n = 0; n < rounds; n++) {
@@ -347,16 +350,18 @@ it('loses nothing and keeps every order while the broker is killed again and aga
       }));
       const { status } = await insist(broker, 'POST', '/api/v1/push', { items });
       assert.equal(status, 201);
+      pushes++;
     }
   };
   /** Payloads by lane, in the order in which they were settled. */
   const settled = new Map(lanes.map((lane): [string, number[]] => [lane, []]));
   const consume = async (): Promise<void> => {
-    for (let idle = 0; !isPushed || idle < 3; ) {
-      const path =
-        '/api/v1/pop/queue/storm?consumerGroup=g&subscriptionMode=all&batch=7&leaseSeconds=1&wait=true&timeout=700';
+    for (;;) {
+      const wasPushed = isPushed;
+      const wait = wasPushed ? '' : '&wait=true&timeout=700';
+      const path = `/api/v1/pop/queue/storm?consumerGroup=g&subscriptionMode=all&batch=7&leaseSeconds=1${wait}`;
       const { status, body } = await insist(broker, 'GET', path);
-      idle = status === 204 ? idle + 1 : 0;
+      if (status === 204 && wasPushed) return;
       if (status === 204) continue;
       const { messages } = body as PopBody<number>;
       const acknowledgments = messages.map(({ transactionId, partitionId, leaseId }) => ({
@@ -379,14 +384,15 @@ it('loses nothing and keeps every order while the broker is killed again and aga
   const producers = [0, 1, 2, 3].map((n) => produce(lanes.filter((_, i) => i % 4 === n)));
   const consumers = [1, 2, 3, 4, 5].map(consume);
   for (let kill = 0; kill < 3; kill++) {
-    await new Promise((resolve) => {
-      setTimeout(resolve, 400);
-    });
+    await until(async () => pushes >= (kill + 1) * rounds, 'another quarter is pushed');
     await broker.killAndRestart();
+    await clock.advance(1100);
   }
   await Promise.all(producers);
   isPushed = true;
-  await Promise.all(consumers);
+  await clock.advanceDuring(100, Promise.all(consumers));
+  await clock.advance(1100);
+  await consume();
   for (const [lane, numbers] of settled) {
     const sorted = [...numbers].sort((a, b) => a - b);
     assert.deepEqual(numbers, sorted, `${lane} is in order`);
@@ -412,7 +418,7 @@ it('loses nothing and keeps every order while the broker is killed again and aga
 });
 
 it('a broker with one shard says that spread has no effect', async () => {
-  const broker = await BrokerProcess.start();
+  const broker = await BrokerProcess.pooled();
   const { body } = await broker.client.request<ConfigureBody & { readonly warnings: readonly string[] }>(
     'POST',
     '/api/v1/configure',

@@ -11,12 +11,13 @@ import type {
 } from '@lanemq/protocol';
 import { type Answer, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, passed } from './clock.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
 describe('streams', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -180,7 +181,7 @@ describe('streams', () => {
     assert.equal(repeated.alreadyDone, true);
     // The last messages were filtered out: the client names the one before them.
     await done({ ...base, ack: ackOf(messages[3]) });
-    await passed(2100);
+    await clock.advance(2100);
     assert.deepEqual(await left(name, group), []);
     assert.equal((await broker.client.pop(`${name}-out`, { group: 'g', mode: 'all', batch: 9 })).length, 1);
   });
@@ -196,7 +197,7 @@ describe('streams', () => {
     const duplicate = { queue: `${name}-out`, payload: 1, transactionId: 'there' };
     const twice = await cycle({ ...base, ...work, push_items: [duplicate], ack: ackOf(messages[1]) });
     assert.equal(!twice.success && twice.reason, 'duplicate');
-    await passed(1100);
+    await clock.advance(1100);
     const late = await cycle({ ...base, ...work, ack: ackOf(messages[1]) });
     assert.equal(!late.success && late.reason, 'rejected_ack');
     const foreign = await cycle({ ...base, ...work, ack: { ...ackOf(messages[1]), leaseId: base.query_id } });
@@ -341,12 +342,12 @@ describe('streams', () => {
     await broker.client.push(['a', 'b', 'c'].map((partition) => ({ queue, partition, payload: 1 })));
     const held = await broker.client.pop(queue, { group: 'g', mode: 'all', batch: 1, partitions: 1 });
     await broker.client.ack(await broker.client.pop(queue, { group: 'g', batch: 9, partitions: 9 }));
-    const beforeMs = Date.now();
+    const beforeMs = clock.nowMs();
     const progress = async () => (await broker.client.request<GroupProgress>('GET', path)).body;
     const standing = await progress();
     assert.deepEqual(standing.behind, [{ partition: held[0].partition, oldest: held[0].createdAt }]);
     assert.ok(Date.parse(standing.through) >= beforeMs - 1000, standing.through);
     await broker.client.ack(held);
-    await eventually(async () => (await progress()).behind.length === 0, 5000, 'nothing is behind');
+    await until(async () => (await progress()).behind.length === 0, 'nothing is behind');
   });
 });

@@ -4,7 +4,8 @@ import { after, before, describe, it } from 'node:test';
 import type { AuditEntry, AuditPage, TenantPage, TenantRow } from '@lanemq/protocol';
 import type { Answer } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, passed } from './clock.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
 let given = 0;
 
@@ -15,7 +16,8 @@ function newTenant(): string {
 describe('tenants', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start({
+    broker = await BrokerProcess.pooled({
+      clock,
       args: ['--trust-tenant-header', 'true', '--tenant-queues', '5000', '--audit-lines', 'on'],
     });
   });
@@ -86,14 +88,15 @@ describe('tenants', () => {
     const transaction = { operations: [{ type: 'push', items: [{ queue: 'orders', payload: 1 }] }] };
     assert.equal((await send(tenant, 'POST', '/api/v1/transaction', transaction)).status, 429);
     assert.equal((await push(newTenant(), 'orders')).status, 201);
-    await eventually(async () => (await push(tenant, 'orders')).status === 201, 10_000, 'the tenant may push again');
+    await clock.advance(retryAfter * 1000 + 100);
+    assert.equal((await push(tenant, 'orders')).status, 201);
   });
 
   it('have no more waiting requests, bytes and key memory than their quota', async () => {
     const tenant = newTenant();
     await quota(tenant, { maxParkedPolls: 1, maxBytes: 1000, maxKeyBytes: 1000 });
     const first = send(tenant, 'GET', '/api/v1/pop/queue/empty?wait=true&timeout=60000');
-    await eventually(async () => (await own(tenant)).use.parkedPolls === 1, 10_000, 'the pop waits');
+    await until(async () => (await own(tenant)).use.parkedPolls === 1, 'the pop waits');
     for (const [method, path, body] of [
       ['GET', '/api/v1/pop/queue/empty?wait=true&timeout=60000'],
       ['POST', '/api/v1/kv/watch', { ns: 'a', prefix: 'b', after: 0, waitMs: 60_000 }],
@@ -238,18 +241,19 @@ describe('tenants', () => {
     const schedule = (whose: string, ...timers: readonly object[]) => send(whose, 'POST', '/api/v1/timers', timers);
     const fired = async (): Promise<unknown[]> => {
       const found: unknown[] = [];
-      while (found.length < 2) {
-        const path =
-          '/api/v1/pop/queue/reminders?wait=true&timeout=30000&autoAck=true&consumerGroup=g&subscriptionMode=all';
+      await until(async () => {
+        await clock.advance(1000);
+        const path = '/api/v1/pop/queue/reminders?autoAck=true&consumerGroup=g&subscriptionMode=all';
         const { body } = await send(tenant, 'GET', path);
-        found.push(...body.messages.map(({ data }: { data: unknown }) => data));
-      }
+        found.push(...(body?.messages ?? []).map(({ data }: { data: unknown }) => data));
+        return found.length >= 2;
+      }, 'two timers fire');
       return found;
     };
     await quota(tenant, { maxBytes: 10 });
     assert.equal((await push(tenant, 'orders', 1, 'x'.repeat(20))).status, 201);
     assert.equal((await schedule(tenant, timer('second', 300), timer('first', 200))).status, 200);
-    await passed(1000);
+    await clock.advance(1000);
     assert.equal((await send(tenant, 'GET', '/api/v1/timers/reminders?mode=count')).body.count, 2);
     await quota(tenant, { maxBytes: null });
     assert.deepEqual(await fired(), ['first', 'second']);
@@ -257,7 +261,7 @@ describe('tenants', () => {
     await quota(tenant, { maxMessagesPerSecond: 1 });
     await push(tenant, 'orders', 5);
     await schedule(tenant, timer('fourth', 20), timer('third', 10));
-    await passed(500);
+    await clock.advance(500);
     assert.equal((await send(tenant, 'GET', '/api/v1/timers/reminders?mode=count')).body.count, 2);
     assert.deepEqual(await fired(), ['third', 'fourth']);
 
@@ -296,7 +300,7 @@ describe('tenants', () => {
     await send(tenant, 'POST', '/graph/v3/databases', { database: 'ns' });
     await send(tenant, 'POST', '/queue/v1/namespaces/ns/queues', { queue: 'q', storage: 'datastore://ns/q' });
     const deletion = send(null, 'DELETE', '/api/v1/resources/tenant', { tenant }).catch(() => null);
-    await eventually(async () => !(await names()).includes(tenant), 10_000, 'the deletion has begun');
+    await until(async () => !(await names()).includes(tenant), 'the deletion has begun');
     await broker.kill();
     await deletion;
     await broker.launch();
@@ -304,7 +308,7 @@ describe('tenants', () => {
     assert.equal((await push(tenant, 'q1')).status, 201);
     assert.equal((await own(tenant)).use.queues, 1);
     assert.deepEqual((await send(tenant, 'GET', '/graph/v3/databases')).body, []);
-    await eventually(async () => Number((await broker.client.metrics())['queues']) < 100, 10_000, 'the rest goes');
+    await until(async () => Number((await broker.client.metrics())['queues']) < 100, 'the rest goes');
     const again = await send(null, 'DELETE', `/api/v1/resources/tenant?tenantId=${tenant}`);
     assert.deepEqual(again.body, { deleted: true, existed: true, tenant });
     const twice = await send(null, 'DELETE', `/api/v1/resources/tenant?tenantId=${tenant}`);
@@ -339,14 +343,12 @@ describe('tenants', () => {
       ['GET', '/queue/v1/namespaces/ns/queues/q/partitions/0/poll?waitMs=30000'],
     ] as const;
     const answers = waiting.map(([method, path, body]) => send(tenant, method, path, body));
-    await eventually(async () => (await own(tenant)).use.parkedPolls === waiting.length, 10_000, 'all wait');
-    const startedMs = performance.now();
+    await until(async () => (await own(tenant)).use.parkedPolls === waiting.length, 'all wait');
     assert.equal((await send(null, 'DELETE', '/api/v1/resources/tenant', { tenant })).status, 200);
     for (const [i, { status, body }] of (await Promise.all(answers)).entries()) {
       assert.equal(status, 404, `${waiting[i][1]}: ${JSON.stringify(body)}`);
       assert.match(JSON.stringify(body), /the tenant was deleted/);
     }
-    assert.ok(performance.now() - startedMs < 10_000);
   });
 
   it('have an audit log of what was changed or destroyed, which survives a kill', async () => {
@@ -368,7 +370,7 @@ describe('tenants', () => {
     assert.equal(deleted.path, '/api/v1/resources/queues/orders?token=[token]');
     assert.ok(seek.effects['records'] >= 10);
     assert.equal(configured.request, '{"queue":"orders","options":{"leaseTime":9}}');
-    assert.ok(Math.abs(Date.parse(deleted.at) - Date.now()) < 60_000);
+    assert.ok(Math.abs(Date.parse(deleted.at) - clock.nowMs()) < 60_000);
 
     assert.equal((await audit(tenant, '?action=group')).length, 2);
     assert.equal((await audit(tenant, `?from=${deleted.at}`)).length, 1);
@@ -390,7 +392,7 @@ describe('tenants', () => {
 
 describe('a broker that trusts no header', () => {
   it('serves everybody as the default tenant', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     try {
       const headers = { 'x-queen-tenant': 'whoever' };
       const json = { items: [{ queue: 'orders', payload: 1 }] };

@@ -14,8 +14,8 @@ import type {
 } from '@lanemq/protocol';
 import { type Answer, freshName, type Message } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { eventually, passed } from './clock.ts';
-import { MachineClock } from './machine-clock.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
 interface Refused {
   readonly error: string;
@@ -69,6 +69,8 @@ class Timers {
   async run(...operations: readonly object[]): Promise<readonly TimerResult[]> {
     const { status, body } = await this.ask<{ results: readonly TimerResult[] }>('POST', path, { operations });
     assert.equal(status, 200, JSON.stringify(body));
+    // Timers that are due at once fire when the clock has passed the timestamp of this call.
+    await clock.advance(10);
     return body.results;
   }
 
@@ -98,7 +100,7 @@ class Timers {
     const found: Message<unknown>[] = [];
     while (found.length < count) {
       const messages = await this.broker.client.pop<unknown>(queue, { mode: 'all', group: 'g', waitMs: 20_000 });
-      assert.ok(messages.length > 0, `${found.length} of ${count} messages came in 20 s`);
+      assert.ok(messages.length > 0, `${found.length} of ${count} messages came`);
       found.push(...messages);
       await this.broker.client.ack(messages);
     }
@@ -106,11 +108,12 @@ class Timers {
   }
 }
 
-describe('timers', { concurrency: 4 }, () => {
+describe('timers', () => {
   let broker: BrokerProcess;
   let timers: Timers;
   before(async () => {
-    broker = await BrokerProcess.start({
+    broker = await BrokerProcess.pooled({
+      clock,
       env: { LANEMQ_ENCRYPTION_KEY: '00112233445566778899aabbccddeeff'.repeat(2) },
     });
     timers = new Timers(broker);
@@ -131,6 +134,9 @@ describe('timers', { concurrency: 4 }, () => {
         [true, 'scheduled', 'a', 'txn-a'],
       ],
     );
+    await clock.advance(350);
+    assert.equal((await timers.peek(queue, 'a')).found, true);
+    await clock.advance(200);
     const messages = await timers.messages(queue, 2);
     assert.deepEqual(
       messages.map(({ id, transactionId, data, partition }) => [id, transactionId, data, partition]),
@@ -185,7 +191,7 @@ describe('timers', { concurrency: 4 }, () => {
     const again = await timers.one({ op: 'cancel', ...place, txn: 'mine' });
     assert.deepEqual(again, { ok: false, status: 'absent', ...place, txn: 'mine' });
     assert.deepEqual(await timers.cancel(queue, 'a/b%20c'), { ok: false, status: 'absent', ...place });
-    await passed(900);
+    await clock.advance(900);
     assert.equal(await broker.client.queueExists(queue), false);
   });
 
@@ -238,7 +244,7 @@ describe('timers', { concurrency: 4 }, () => {
   it('fire at once when their time has passed, and wake a pop that waits', async () => {
     const queue = freshName('q');
     const waiting = broker.client.pop(queue, { waitMs: 20_000 });
-    const dueAt = new Date(Date.now() - hour).toISOString();
+    const dueAt = new Date(clock.nowMs() - hour).toISOString();
     await timers.run(
       timer(queue, 'a', { delayMs: -5000 }),
       timer(queue, 'b', { dueAt }),
@@ -253,7 +259,7 @@ describe('timers', { concurrency: 4 }, () => {
     const queue = freshName('q');
     await broker.client.push([{ queue, partition: 'Default', transactionId: 'known', payload: 'pushed' }]);
     await timers.one(timer(queue, 'a', { delayMs: 0, txn: 'known' }));
-    await eventually(async () => !(await timers.peek(queue, 'a')).found, 20_000, 'the timer is over');
+    await until(async () => !(await timers.peek(queue, 'a')).found, 'the timer is over');
     const messages = await timers.messages(queue, 1);
     assert.deepEqual([messages.length, messages[0].data], [1, 'pushed']);
   });
@@ -261,7 +267,11 @@ describe('timers', { concurrency: 4 }, () => {
   it('run again and again, each time with a transactionId of its own, until they are cancelled', async () => {
     const queue = freshName('q');
     const { txn } = await timers.one(timer(queue, 'tick', { everyMs: 1000, delayMs: 0 }));
-    const messages = await timers.messages(queue, 3);
+    const messages = await timers.messages(queue, 1);
+    for (let tick = 0; tick < 2; tick++) {
+      await clock.advance(1000);
+      messages.push(...(await timers.messages(queue, 1)));
+    }
     const times = messages.map(({ transactionId }) => Number(transactionId.slice(`${txn}@`.length)));
     assert.deepEqual([times[1] - times[0], times[2] - times[1]], [1000, 1000]);
     const peeked = await timers.peek(queue, 'tick');
@@ -290,6 +300,7 @@ describe('timers', { concurrency: 4 }, () => {
     // What was stored encrypted is delivered in clear, also when the queue is not encrypted any more.
     const [now] = await timers.messages(queue, 1);
     await broker.client.configure(queue, { encryptionEnabled: false });
+    await clock.advance(1000);
     const [later] = await timers.messages(queue, 1);
     assert.deepEqual([now.data, later.data], ['now', 'later']);
   });
@@ -303,7 +314,10 @@ describe('timers', { concurrency: 4 }, () => {
     );
     await timers.messages(other, 1);
     const seen: unknown[] = [];
-    while (seen.length < 4) seen.push(...(await timers.messages(full, 1)).map(({ data }) => data));
+    while (seen.length < 4) {
+      await clock.advance(5000);
+      seen.push(...(await timers.messages(full, 1)).map(({ data }) => data));
+    }
     assert.deepEqual(seen, ['t1', 't2', 't3', 't4']);
   });
 
@@ -341,6 +355,7 @@ describe('timers', { concurrency: 4 }, () => {
         [false, 'absent', 4, 2],
       ],
     );
+    await clock.advance(350);
     const [message] = await timers.messages(queue, 1);
     assert.equal(message.id, results[0].messageId);
   });
@@ -418,6 +433,7 @@ describe('timers', { concurrency: 4 }, () => {
     await timers.run(due[0]);
     const done = await timers.ask<TransactionDone>('POST', '/api/v1/transaction', { timers: [due[1]] });
     assert.equal(done.body.success, true, done.bytes.toString());
+    await clock.advance(10);
     const messages = await timers.messages(queue, 2);
     assert.deepEqual(
       messages.map(({ data }) => data),
@@ -452,7 +468,7 @@ describe('timers', { concurrency: 4 }, () => {
 
 describe('the switches of keys and timers', () => {
   it('hold back what is off, let timers be cancelled, and are kept over a restart', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     const timers = new Timers(broker);
     const set = async (change: object): Promise<FeatureSwitches> => {
       const answer = await broker.operator.request<FeatureSwitches>('POST', '/api/v1/system/kv-timers', {
@@ -487,7 +503,7 @@ describe('the switches of keys and timers', () => {
       for (const body of [{ kv }, { timers: [timer(queue, 'c')] }]) {
         assert.equal((await timers.ask('POST', '/api/v1/transaction', body)).status, 403);
       }
-      await passed(500);
+      await clock.advance(500);
       assert.equal((await timers.peek(queue, 'a')).found, true);
       await set({ timersFire: true });
       await timers.messages(queue, 1);
@@ -499,13 +515,13 @@ describe('the switches of keys and timers', () => {
   });
 });
 
-describe('timers over restarts and steps of the clock', { concurrency: 5 }, () => {
+describe('timers over restarts and steps of the clock', () => {
   for (const [how, again] of [
     ['a clean stop', (broker: BrokerProcess) => broker.stop()],
     ['a kill', (broker: BrokerProcess) => broker.kill()],
   ] as const) {
     it(`are kept over ${how}, and those due meanwhile fire after the start`, async () => {
-      const broker = await BrokerProcess.start();
+      const broker = await BrokerProcess.pooled({ clock });
       const timers = new Timers(broker);
       try {
         const queue = freshName('q');
@@ -517,10 +533,9 @@ describe('timers over restarts and steps of the clock', { concurrency: 5 }, () =
         );
         assert.equal((await timers.cancel(queue, 'cancelled')).status, 'cancelled');
         await again(broker);
-        await passed(2500);
+        await clock.advance(2500);
         await broker.launch();
         const messages: Message<unknown>[] = [];
-        // A slow start leaves time for more ticks, which may all come before the other message.
         while (messages.length < 4 || messages.every(({ partition }) => partition === 'ticks')) {
           messages.push(...(await timers.messages(queue, 1)));
         }
@@ -541,7 +556,7 @@ describe('timers over restarts and steps of the clock', { concurrency: 5 }, () =
   }
 
   it('run for each time that passed while the broker was down, whatever else was due meanwhile', async () => {
-    const broker = await BrokerProcess.start();
+    const broker = await BrokerProcess.pooled({ clock });
     const timers = new Timers(broker);
     try {
       const [queue, other] = [freshName('q'), freshName('q')];
@@ -551,7 +566,7 @@ describe('timers over restarts and steps of the clock', { concurrency: 5 }, () =
         timer(other, 'once', { delayMs: 3500 }),
       );
       await broker.kill();
-      await passed(4500);
+      await clock.advance(4500);
       await broker.launch();
       await timers.messages(queue, 8);
       await timers.messages(other, 1);
@@ -561,22 +576,17 @@ describe('timers over restarts and steps of the clock', { concurrency: 5 }, () =
   });
 
   it('wait for their date when the clock is corrected, and delays do not change', async () => {
-    const clock = new MachineClock();
-    const broker = await BrokerProcess.start({ nodeArgs: clock.nodeArgs });
+    const broker = await BrokerProcess.pooled({ clock });
     const timers = new Timers(broker);
     try {
       const queue = freshName('q');
       const delay = await timers.one(timer(queue, 'delay', { delayMs: 2 * hour }));
       const date = await timers.one(timer(queue, 'date', { dueAt: clock.nowMs() + 2 * hour }));
-      await clock.set({ aheadMs: -hour }, broker);
-      await eventually(
-        async () => {
-          const peeked = await timers.peek(queue, 'delay');
-          return peeked.found && peeked.deliverAt !== delay.deliverAt;
-        },
-        20_000,
-        'the broker follows the clock',
-      );
+      await clock.set({ aheadMs: -hour });
+      await until(async () => {
+        const peeked = await timers.peek(queue, 'delay');
+        return peeked.found && peeked.deliverAt !== delay.deliverAt;
+      }, 'the broker follows the clock');
       const moved = await timers.peek(queue, 'date');
       assert.ok(moved.found && moved.deliverAt === date.deliverAt, JSON.stringify([moved, date]));
       const kept = await timers.peek(queue, 'delay');
@@ -585,14 +595,12 @@ describe('timers over restarts and steps of the clock', { concurrency: 5 }, () =
       assert.ok(Math.abs(byMs + hour) < 1000, `the delay ends ${byMs} ms later by the clock`);
     } finally {
       await broker.dispose();
-      clock.remove();
+      await clock.set({ aheadMs: 0 });
     }
   });
 
-  it('that cannot be encrypted become dead letters after five tries, which can be replayed', {
-    timeout: 120_000,
-  }, async () => {
-    const broker = await BrokerProcess.start();
+  it('that cannot be encrypted become dead letters after five tries, which can be replayed', async () => {
+    const broker = await BrokerProcess.pooled({ clock });
     const timers = new Timers(broker);
     try {
       const queue = freshName('q');
@@ -603,15 +611,16 @@ describe('timers over restarts and steps of the clock', { concurrency: 5 }, () =
       );
       await broker.client.configure(queue, { encryptionEnabled: true });
       assert.equal((await timers.ask('POST', path, [timer(queue, 'c')])).status, 409);
-      await eventually(
-        async () => {
-          const peeked = await timers.peek(queue, 'a');
-          return peeked.found && peeked.attempts >= 1 && peeked.lastError !== null;
-        },
-        30_000,
-        'a try has failed',
+      await clock.advance(2100);
+      await until(async () => {
+        const peeked = await timers.peek(queue, 'a');
+        return peeked.found && peeked.attempts >= 1 && peeked.lastError !== null;
+      }, 'a try has failed');
+      await clock.advanceUntil(
+        5000,
+        async () => (await broker.client.deadLetters({ queue })).total === 2,
+        'dead letters',
       );
-      await eventually(async () => (await broker.client.deadLetters({ queue })).total === 2, 60_000, 'dead letters');
       const { messages } = await broker.client.deadLetters({ queue });
       const [, { consumerGroup, transactionId, id, retryCount }] = messages;
       assert.deepEqual([consumerGroup, transactionId, retryCount], ['__timer__', 'lost', 5]);

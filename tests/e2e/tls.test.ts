@@ -10,7 +10,7 @@ import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { serving } from '../crash/serving.ts';
 import { BrokerProcess, repositoryRoot } from './broker-process.ts';
 import { type IssuedCertificate, TestAuthority } from './certificates.ts';
-import { eventually, passed } from './clock.ts';
+import { passed, until } from './clock.ts';
 
 const authority = new TestAuthority();
 const ca = authority.certificate;
@@ -84,7 +84,7 @@ describe('the certificate of a running broker', () => {
 
       await use(second);
       broker.notify('SIGHUP');
-      await eventually(async () => (await nameShown(broker)) === 'second', 4000, 'the new certificate is shown');
+      await until(async () => (await nameShown(broker)) === 'second', 'the new certificate is shown');
       assert.equal((await early.health()).status, 'healthy', 'the old connection is still open');
 
       const expired = authority.issue('expired', 0);
@@ -97,13 +97,13 @@ describe('the certificate of a running broker', () => {
       for (const [reason, spoil] of broken) {
         await spoil();
         broker.notify('SIGHUP');
-        await eventually(async () => reason.test(broker.output), 4000, `the log says ${reason}`);
+        await until(async () => reason.test(broker.output), `the log says ${reason}`);
         assert.equal(await nameShown(broker), 'second');
         assert.equal((await early.health()).certificate.stale, true);
       }
       await use(second);
       broker.notify('SIGHUP');
-      await eventually(async () => !(await early.health()).certificate.stale, 4000, 'all is well again');
+      await until(async () => !(await early.health()).certificate.stale, 'all is well again');
       early.close();
     });
   });
@@ -122,7 +122,7 @@ describe('the certificate of a running broker', () => {
       assert.equal(await nameShown(broker), 'first');
       await symlink('second', `${data}_tmp`);
       await rename(`${data}_tmp`, data);
-      await eventually(async () => (await nameShown(broker)) === 'second', 20_000, 'the new certificate is shown');
+      await until(async () => (await nameShown(broker)) === 'second', 'the new certificate is shown');
     });
   });
 });
@@ -148,7 +148,7 @@ describe('clients of a broker with TLS', () => {
       assert.equal(await isServed(broker, shown(member)), true);
       assert.equal(await isServed(broker, shown(stranger)), false);
       assert.equal(await isServed(broker, {}), false);
-      await eventually(async () => /a TLS handshake with .* failed/.test(broker.output), 4000, 'the log says why');
+      await until(async () => /a TLS handshake with .* failed/.test(broker.output), 'the log says why');
     });
   });
 
@@ -177,30 +177,26 @@ describe('clients of a broker with TLS', () => {
   });
 
   it('are refused with TLS 1.1, with plain HTTP and when they stay silent, and hold up neither others nor the end', async () => {
-    await serving({ args: [...tlsArgs(first), '--receive-timeout-ms', '2000'] }, async (broker) => {
+    const untilClosed = async (broker: BrokerProcess, text: string): Promise<void> => {
+      const socket = connectTcp(broker.client.port, '127.0.0.1');
+      socket.on('error', () => undefined);
+      socket.write(text);
+      socket.resume();
+      await until(async () => socket.closed, `the broker hangs up after ${JSON.stringify(text)}`);
+    };
+    await serving({ args: [...tlsArgs(first), '--receive-timeout-ms', '1000'] }, (broker) =>
+      untilClosed(broker, '\x16\x03\x01'),
+    );
+    // With an hour's timeout, a broker that waited for any of these clients would hang the test.
+    await serving({ args: [...tlsArgs(first), '--receive-timeout-ms', '3600000'] }, async (broker) => {
       const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
       assert.equal(await isServed(broker, old), false);
       assert.equal(await isServed(broker, { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' }), true);
-      const closedWithin = async (text: string): Promise<number> => {
-        const socket = connectTcp(broker.client.port, '127.0.0.1');
-        const startedAt = performance.now();
-        socket.on('error', () => undefined);
-        socket.write(text);
-        socket.resume();
-        await new Promise((resolve) => socket.once('close', resolve));
-        return performance.now() - startedAt;
-      };
-      assert.ok((await closedWithin('GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n')) < 2000);
-      assert.ok((await closedWithin('\x16\x03\x01')) < 5000, 'half a greeting');
-      assert.equal(await isServed(broker, {}), true);
-    });
-    await serving({ args: tlsArgs(first) }, async (broker) => {
+      await untilClosed(broker, 'GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n');
       const silent = Array.from({ length: 20 }, () => connectTcp(broker.client.port, '127.0.0.1'));
       for (const socket of silent) socket.on('error', () => undefined);
-      await passed(200);
-      const startedAt = performance.now();
+      assert.equal(await isServed(broker, {}), true);
       await broker.stop();
-      assert.ok(performance.now() - startedAt < 10_000, 'handshakes that never end do not keep the broker');
     });
   });
 });
@@ -208,7 +204,7 @@ describe('clients of a broker with TLS', () => {
 describe('files that cannot be used', () => {
   it('end the start with the name of the file', async () => {
     const missing = await BrokerProcess.prepare({ args: tlsArgs({ cert: first.cert, key: '/nowhere.key' }) });
-    const { code, output } = await missing.launchToExit(30_000);
+    const { code, output } = await missing.launchToExit();
     await missing.removeFolder();
     assert.equal(code, 1);
     assert.match(output, /^lanemq serve: \/nowhere\.key cannot be read/m);

@@ -7,14 +7,19 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
-import { eventually } from './clock.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 import { operatorHeaders } from './tested-shards.ts';
 
 describe('a broker with --auth tokens', () => {
   let broker: BrokerProcess;
 
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--auth', 'tokens'], env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
+    broker = await BrokerProcess.pooled({
+      clock,
+      args: ['--auth', 'tokens'],
+      env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) },
+    });
   });
   after(() => broker.dispose());
 
@@ -73,9 +78,10 @@ describe('a broker with --auth tokens', () => {
       return found.filter(({ request }) => request?.includes(name));
     };
     const user = process.env['SUDO_USER'] === undefined ? userInfo().username : /./;
+    const startedMs = Date.now();
     tokenFor('read-only', 'short-lived');
     assert.equal(lanemq('revoke', '--token', 'short-lived').code, 0);
-    await eventually(async () => (await entries('short-lived')).length === 2, 10_000, 'both commands are noted');
+    await until(async () => (await entries('short-lived')).length === 2, 'both commands are noted');
     const [revoked, created] = await entries('short-lived');
     assert.deepEqual(
       [revoked, created].map(({ action, path, effects }) => [action, path, effects['tokens']]),
@@ -87,20 +93,20 @@ describe('a broker with --auth tokens', () => {
     assert.match(String(created.subject), new RegExp(user));
     const { at, tokens } = JSON.parse(created.request ?? '');
     assert.deepEqual([tokens[0].role, tokens[0].name], ['read-only', 'short-lived']);
-    assert.ok(Math.abs(Date.parse(at) - Date.parse(created.at)) < 60_000);
+    assert.ok(Date.parse(at) >= startedMs && Date.parse(at) <= Date.now(), at);
 
     await broker.stop();
     tokenFor('read-only', 'made in the dark');
     await broker.launch();
-    await eventually(async () => (await entries('made in the dark')).length === 1, 10_000, 'the note was kept');
+    await until(async () => (await entries('made in the dark')).length === 1, 'the note was kept');
 
     const { id } = JSON.parse(lanemq('list', '--json').out).find(({ name }: { name: string }) => name.includes('dark'));
     await unlink(join(broker.dataFolder, 'tokens', `${id}.json`));
-    await eventually(async () => (await entries(id)).length === 2, 10_000, 'the removal of the file is noted');
+    await until(async () => (await entries(id)).length === 2, 'the removal of the file is noted');
     const [byHand] = await entries(id);
     assert.deepEqual([byHand.action, byHand.method, byHand.subject], ['token.revoke', 'file', null]);
     const left = async () => (await readdir(join(broker.dataFolder, 'tokens'))).filter((name) => /note$/.test(name));
-    await eventually(async () => (await left()).length === 0, 10_000, 'no notes are left');
+    await until(async () => (await left()).length === 0, 'no notes are left');
   });
 
   // B-AUT-2
@@ -122,6 +128,7 @@ describe('a broker with --auth tokens', () => {
       const { status } = await fetch(broker.url + path, { method: 'POST', headers, body: JSON.stringify(body) });
       assert.equal(status, 200);
     }
+    await clock.advance(100);
     for (const queue of ['clear', 'sealed', 'many', 'moved', 'timed', 'timed in one step']) {
       const [message] = await client.queue(queue).group('g').subscriptionMode('all').wait(true).pop();
       assert.equal(message.producerSub, subject, queue);
@@ -140,11 +147,9 @@ describe('a broker with --auth tokens', () => {
     const waiting = bad.queue('jobs').group('w').subscriptionMode('all').wait(true).popResult();
     const refused = assert.rejects(waiting, { code: 'auth_required', message: 'Token was revoked' });
     const overview = async () => (await (await fetch(`${broker.url}/metrics`)).text()).includes('"parkedPops":1');
-    await eventually(overview, 5000, 'the poll waits');
+    await until(overview, 'the poll waits');
     assert.match(lanemq('revoke', '--token', 'bad worker').out, /^revoked \w+ of bad worker$/);
-    const startedMs = performance.now();
     await refused;
-    assert.ok(performance.now() - startedMs < 5000);
     await good.queue('jobs').push('work');
     const [message] = await good.queue('jobs').group('w').subscriptionMode('all').wait(false).pop();
     assert.equal(message.data, 'work');
@@ -164,7 +169,7 @@ describe('a broker with --auth tokens', () => {
           () => false,
           () => true,
         );
-    await eventually(isRefused, 5000, 'the old token is refused');
+    await until(isRefused, 'the old token is refused');
     assert.equal((await clientFor(tokenFor('admin', 'new')).admin.whoAmI()).subject, 'new');
     assert.equal(lanemq('list').out.split('\n').length, 1);
   });

@@ -4,12 +4,13 @@ import { after, before, describe, it } from 'node:test';
 import { QUEUE_DEFAULTS } from '@lanemq/client';
 import { freshName } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { until } from './clock.ts';
+import { clock } from './manual-clock.ts';
 
-describe('warnings', { concurrency: 4 }, () => {
+describe('warnings', () => {
   let broker: BrokerProcess;
   before(async () => {
-    broker = await BrokerProcess.start();
+    broker = await BrokerProcess.pooled({ clock });
   });
   after(() => broker.dispose());
 
@@ -130,7 +131,7 @@ describe('warnings', { concurrency: 4 }, () => {
     await broker.client.push(partitions.map((partition) => ({ queue, partition, payload: 1 })));
     const taken = { group: 'g', mode: 'all', partitions: 8, leaseSeconds: 1 };
     assert.equal((await broker.client.pop(queue, taken)).length, 8);
-    await passed(1500);
+    await clock.advance(1500);
     const empty = await broker.client.popAnswer(queue, taken);
     assert.equal(empty.status, 204);
     const warning = String(empty.headers['lanemq-warning']);
@@ -140,6 +141,10 @@ describe('warnings', { concurrency: 4 }, () => {
     );
     assert.match(warning, expected);
     assert.match(warning, /6 more messages were given up/);
+    await until(
+      async () => (broker.output.match(/message #0 of partition/g)?.length ?? 0) >= 5,
+      'the log has the warnings',
+    );
     assert.match(broker.output, expected);
     assert.equal(broker.output.match(/warn (?:shard \d: )?message #0 of partition/g)?.length, 5);
   });
