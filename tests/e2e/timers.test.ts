@@ -283,11 +283,17 @@ describe('timers', () => {
     const queue = freshName('q');
     const { deliverAt } = await timers.one(timer(queue, 'a', { cron: '30 3 * * *', timeZone: 'Asia/Kolkata' }));
     assert.match(String(deliverAt), /T22:00:00\.000000Z$/);
+    await timers.cancel(queue, 'a');
+    await clock.advance(1500 - (clock.nowMs() % 1000));
     await timers.one(timer(queue, 'second', { cron: '* * * * * *', missed: 'skip' }));
-    const [first, second] = await timers.messages(queue, 2);
+    const nextRun = async (): Promise<Message<unknown>> => {
+      await clock.advance(1050 - (clock.nowMs() % 1000));
+      return (await timers.messages(queue, 1))[0];
+    };
+    const [first, second] = [await nextRun(), await nextRun()];
     const time = (message: Message<unknown>): number => Number(message.transactionId.split('@')[1]);
     assert.equal(time(first) % 1000, 0);
-    assert.ok(time(second) > time(first));
+    assert.equal(time(second) - time(first), 1000);
     await timers.cancel(queue, 'second');
   });
 
@@ -314,10 +320,14 @@ describe('timers', () => {
     );
     await timers.messages(other, 1);
     const seen: unknown[] = [];
-    while (seen.length < 4) {
-      await clock.advance(5000);
-      seen.push(...(await timers.messages(full, 1)).map(({ data }) => data));
-    }
+    await clock.advanceUntil(
+      1000,
+      async () => {
+        const messages = await broker.client.pop(full, { mode: 'all', group: 'g', autoAck: true });
+        return seen.push(...messages.map(({ data }) => data)) >= 4;
+      },
+      'all timers fire',
+    );
     assert.deepEqual(seen, ['t1', 't2', 't3', 't4']);
   });
 
