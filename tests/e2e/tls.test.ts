@@ -76,7 +76,7 @@ describe('the certificate of a running broker', () => {
       await copyFile(key, used.key);
     };
     await use(first);
-    await serving({ args: tlsArgs(used) }, async (broker) => {
+    await serving({ isPooled: true, args: tlsArgs(used) }, async (broker) => {
       const early = await HealthClient.open(broker);
       const { certificate } = await early.health();
       const daysLeft = (Date.parse(certificate.expiresAt) - Date.now()) / 86_400_000;
@@ -118,7 +118,7 @@ describe('the certificate of a running broker', () => {
     const data = join(volume, '..data');
     await symlink('first', data);
     const args = tlsArgs({ cert: join(data, 'tls.crt'), key: join(data, 'tls.key') });
-    await serving({ args }, async (broker) => {
+    await serving({ isPooled: true, args }, async (broker) => {
       assert.equal(await nameShown(broker), 'first');
       await symlink('second', `${data}_tmp`);
       await rename(`${data}_tmp`, data);
@@ -144,7 +144,7 @@ describe('clients of a broker with TLS', () => {
 
   it('need a certificate of the right authority if one is named, and may then come from everywhere', async () => {
     const args = [...tlsArgs(first), '--tls-client-ca', clients.path, '--host', '0.0.0.0'];
-    await serving({ args }, async (broker) => {
+    await serving({ isPooled: true, args }, async (broker) => {
       assert.equal(await isServed(broker, shown(member)), true);
       assert.equal(await isServed(broker, shown(stranger)), false);
       assert.equal(await isServed(broker, {}), false);
@@ -153,7 +153,7 @@ describe('clients of a broker with TLS', () => {
   });
 
   it('trust an authority that NODE_EXTRA_CA_CERTS names, and say what is wrong without it', async () => {
-    await serving({ args: tlsArgs(first) }, async (broker) => {
+    await serving({ isPooled: true, args: tlsArgs(first) }, async (broker) => {
       const address = `https://127.0.0.1:${broker.client.port}`;
       const program = `import { LaneClient } from '@lanemq/client';
         const client = new LaneClient({ url: '${address}', retryAttempts: 1 });
@@ -169,7 +169,7 @@ describe('clients of a broker with TLS', () => {
 
   it('may come without one if it is optional, but not with a wrong one', async () => {
     const args = [...tlsArgs(first), '--tls-client-ca', clients.path, '--tls-client-certs', 'optional'];
-    await serving({ args }, async (broker) => {
+    await serving({ isPooled: true, args }, async (broker) => {
       assert.equal(await isServed(broker, shown(member)), true);
       assert.equal(await isServed(broker, shown(stranger)), false);
       assert.equal(await isServed(broker, {}), true);
@@ -184,11 +184,11 @@ describe('clients of a broker with TLS', () => {
       socket.resume();
       await until(async () => socket.closed, `the broker hangs up after ${JSON.stringify(text)}`);
     };
-    await serving({ args: [...tlsArgs(first), '--receive-timeout-ms', '1000'] }, (broker) =>
+    await serving({ isPooled: true, args: [...tlsArgs(first), '--receive-timeout-ms', '1000'] }, (broker) =>
       untilClosed(broker, '\x16\x03\x01'),
     );
     // With an hour's timeout, a broker that waited for any of these clients would hang the test.
-    await serving({ args: [...tlsArgs(first), '--receive-timeout-ms', '3600000'] }, async (broker) => {
+    await serving({ isPooled: true, args: [...tlsArgs(first), '--receive-timeout-ms', '3600000'] }, async (broker) => {
       const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
       assert.equal(await isServed(broker, old), false);
       assert.equal(await isServed(broker, { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' }), true);

@@ -6,10 +6,14 @@ import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
+import type * as tokens from '../../packages/broker/src/tokens/issued-tokens.ts';
+import { brokerModule } from './broker-module.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
-import { until } from './clock.ts';
+import { passed, until } from './clock.ts';
 import { clock } from './manual-clock.ts';
 import { operatorHeaders } from './tested-shards.ts';
+
+const { createToken } = await brokerModule<typeof tokens>('tokens/issued-tokens.js');
 
 describe('a broker with --auth tokens', () => {
   let broker: BrokerProcess;
@@ -29,10 +33,8 @@ describe('a broker with --auth tokens', () => {
     return { code: status, out: stdout.trim(), err: stderr };
   }
 
-  function tokenFor(role: string, name: string): string {
-    const { code, out, err } = lanemq('create', '--role', role, '--name', name);
-    assert.equal(code, 0, err);
-    return out;
+  async function tokenFor(role: tokens.TokenOrder['role'], name: string): Promise<string> {
+    return (await createToken(broker.dataFolder, { role, name, tenant: null, days: 30 })).token;
   }
 
   function clientFor(bearerToken: string, headers = {}): LaneClient {
@@ -40,7 +42,7 @@ describe('a broker with --auth tokens', () => {
   }
 
   it('takes a new token at once, and keeps its secrets to their owner and out of its output', async () => {
-    const token = tokenFor('read-only', 'dashboard');
+    const token = lanemq('create', '--role', 'read-only', '--name', 'dashboard').out;
     const me = await clientFor(token).admin.whoAmI();
     assert.deepEqual([me.authentication, me.subject, me.roles], [true, 'dashboard', ['read-only']]);
     assert.deepEqual(me.access, ['public', 'identified', 'read-only']);
@@ -57,7 +59,9 @@ describe('a broker with --auth tokens', () => {
     const { out } = lanemq('create', '--role', 'admin', '--name', 'ann', '--tenant', 'team-a');
     const client = clientFor(out);
     await client.queue('orders').create();
-    await clientFor(tokenFor('admin', 'operator')).queue('orders').create();
+    await clientFor(await tokenFor('admin', 'operator'))
+      .queue('orders')
+      .create();
     const { tenant, use } = await client.admin.getTenant();
     assert.deepEqual([tenant, use.queues], ['team-a', 1]);
     const { entries } = await client.admin.getAuditLog();
@@ -69,7 +73,7 @@ describe('a broker with --auth tokens', () => {
   });
 
   it('notes who made and revoked tokens, also while it was stopped, and changes of the files by hand', async () => {
-    const auditor = tokenFor('admin', 'auditor');
+    const auditor = await tokenFor('admin', 'auditor');
     const entries = async (name: string) => {
       const { entries: found } = await clientFor(auditor, operatorHeaders).admin.getAuditLog({
         action: 'token',
@@ -79,7 +83,7 @@ describe('a broker with --auth tokens', () => {
     };
     const user = process.env['SUDO_USER'] === undefined ? userInfo().username : /./;
     const startedMs = Date.now();
-    tokenFor('read-only', 'short-lived');
+    lanemq('create', '--role', 'read-only', '--name', 'short-lived');
     assert.equal(lanemq('revoke', '--token', 'short-lived').code, 0);
     await until(async () => (await entries('short-lived')).length === 2, 'both commands are noted');
     const [revoked, created] = await entries('short-lived');
@@ -96,7 +100,7 @@ describe('a broker with --auth tokens', () => {
     assert.ok(Date.parse(at) >= startedMs && Date.parse(at) <= Date.now(), at);
 
     await broker.stop();
-    tokenFor('read-only', 'made in the dark');
+    await tokenFor('read-only', 'made in the dark');
     await broker.launch();
     await until(async () => (await entries('made in the dark')).length === 1, 'the note was kept');
 
@@ -111,7 +115,7 @@ describe('a broker with --auth tokens', () => {
 
   // B-AUT-2
   it('stores who pushed a message, and shows it wherever the message is shown', async () => {
-    const client = clientFor(tokenFor('admin', 'the "shop" of Zoë'));
+    const client = clientFor(await tokenFor('admin', 'the "shop" of Zoë'));
     const subject = 'the "shop" of Zoë';
     await client.queue('clear').partition('lane').push(1);
     await client.queue('sealed').config({ encryptionEnabled: true }).create();
@@ -124,7 +128,7 @@ describe('a broker with --auth tokens', () => {
       ['/api/v1/timers', timers],
       ['/api/v1/transaction', { operations: [], timers: [{ ...timers[0], queue: 'timed in one step' }] }],
     ] as const) {
-      const headers = { authorization: `Bearer ${tokenFor('admin', subject)}` };
+      const headers = { authorization: `Bearer ${await tokenFor('admin', subject)}` };
       const { status } = await fetch(broker.url + path, { method: 'POST', headers, body: JSON.stringify(body) });
       assert.equal(status, 200);
     }
@@ -135,14 +139,14 @@ describe('a broker with --auth tokens', () => {
     }
     const { messages } = await client.admin.listMessages({ queue: 'clear' });
     assert.equal(messages[0].producerSub, subject);
-    const headers = { authorization: `Bearer ${tokenFor('read-only', 'reader')}` };
+    const headers = { authorization: `Bearer ${await tokenFor('read-only', 'reader')}` };
     const peeked = await fetch(`${broker.url}/api/v1/resources/queues/clear/partitions/lane/peek`, { headers });
     assert.match(await peeked.text(), /"producerSub":"the \\"shop\\" of Zoë"/);
   });
 
   it('ends the waiting poll of a revoked token with 401, delivers nothing to it, and remembers over a restart', async () => {
-    const good = clientFor(tokenFor('read-write', 'good worker'));
-    const token = tokenFor('read-write', 'bad worker');
+    const good = clientFor(await tokenFor('read-write', 'good worker'));
+    const token = await tokenFor('read-write', 'bad worker');
     const bad = clientFor(token);
     const waiting = bad.queue('jobs').group('w').subscriptionMode('all').wait(true).popResult();
     const refused = assert.rejects(waiting, { code: 'auth_required', message: 'Token was revoked' });
@@ -155,11 +159,11 @@ describe('a broker with --auth tokens', () => {
     assert.equal(message.data, 'work');
     await broker.restart();
     await assert.rejects(clientFor(token).admin.whoAmI(), { code: 'auth_required' });
-    assert.equal((await clientFor(tokenFor('admin', 'x')).admin.whoAmI()).subject, 'x');
+    assert.equal((await clientFor(await tokenFor('admin', 'x')).admin.whoAmI()).subject, 'x');
   });
 
   it('refuses every earlier token after all were revoked, and takes a new one', async () => {
-    const token = tokenFor('admin', 'old');
+    const token = await tokenFor('admin', 'old');
     assert.equal((await clientFor(token).admin.whoAmI()).subject, 'old');
     assert.equal(lanemq('revoke', '--all').code, 0);
     const isRefused = () =>
@@ -170,11 +174,13 @@ describe('a broker with --auth tokens', () => {
           () => true,
         );
     await until(isRefused, 'the old token is refused');
-    assert.equal((await clientFor(tokenFor('admin', 'new')).admin.whoAmI()).subject, 'new');
+    // The broker looks for a new key at most every 100 ms.
+    await passed(110);
+    assert.equal((await clientFor(await tokenFor('admin', 'new')).admin.whoAmI()).subject, 'new');
     assert.equal(lanemq('list').out.split('\n').length, 1);
   });
 
-  it('tells on the command line what a token allows', () => {
+  it('tells on the command line what a token allows', async () => {
     const ask = (LANEMQ_TOKEN: string) => {
       const env = { ...process.env, LANEMQ_TOKEN, LANEMQ_URL: broker.url };
       const { status, stdout, stderr } = spawnSync(process.execPath, [brokerMain, 'whoami', '-o', 'table'], {
@@ -183,7 +189,7 @@ describe('a broker with --auth tokens', () => {
       });
       return { status, text: (stdout + stderr).trim() };
     };
-    assert.match(ask(tokenFor('write-only', 'shop')).text, /^shop: write-only, valid until /);
+    assert.match(ask(await tokenFor('write-only', 'shop')).text, /^shop: write-only, valid until /);
     const nobody =
       'lanemq whoami: Authentication required: give a token in LANEMQ_TOKEN, or store one with `lanemq profile save`';
     assert.deepEqual(ask(''), { status: 4, text: nobody });
