@@ -8,6 +8,7 @@ import { embeddedStart } from './cases/embedded-start.ts';
 import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
 import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
+import { interference } from './cases/interference.ts';
 import { longOperations } from './cases/long-operations.ts';
 import { longPartition } from './cases/long-partition.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
@@ -39,6 +40,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   },
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
+  { ...interference, name: 'interference', summary: 'cost of a message beside long polls, lag and expired data' },
   { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
   { ...coldReplay, name: 'replay', summary: 'reading all messages from disk' },
