@@ -55,7 +55,7 @@ describe('a member is refused', { skip: withoutNats }, () => {
     const path = join(unfit.dataFolder, 'cluster.json');
     const membership = await readFile(path);
     if (!isMarked) await rm(path);
-    const alone = await BrokerProcess.start({ dataFolder: unfit.dataFolder, env: { LANEMQ_SHARDS: '1' } });
+    const alone = await BrokerProcess.pooled({ dataFolder: unfit.dataFolder, env: { LANEMQ_SHARDS: '1' } });
     try {
       return await use(alone);
     } finally {
@@ -110,5 +110,36 @@ describe('a member is refused', { skip: withoutNats }, () => {
     await unfit.restart();
     await cluster.owner([unfit]);
     assert.deepEqual(await read(unfit, 'secret'), acknowledged);
+  });
+
+  it('when it belongs to a lost cluster, whose successor skips its versions', async () => {
+    const put = async (): Promise<number> => {
+      const json = { value: 1, ttlSeconds: 600 };
+      const [{ operator }] = cluster.brokers.filter(({ isRunning }) => isRunning);
+      return (await operator.request<{ version: number }>('PUT', '/api/v1/kv/app/key', { json })).body.version;
+    };
+    if (sound.isRunning) await sound.stop();
+    await cluster.owner([unfit]);
+    const lostVersion = await put();
+    await unfit.stop();
+    await cluster.nats.administer((api) => api.streams.delete('lanemq-0'));
+    await cluster.command(
+      'create',
+      '--replicas',
+      '1',
+      '--cluster',
+      cluster.nats.addresses.join(),
+      '--data',
+      sound.dataFolder,
+    );
+    await sound.launch();
+    await cluster.owner([sound]);
+    assert.ok((await put()) > lostVersion);
+    // Once the new log is trimmed past the place of the old member, that one asks for a copy.
+    const { mark } = JSON.parse(await readFile(join(unfit.dataFolder, 'cluster.json'), 'utf8'));
+    await push(sound, 'filler', 'text', mark.place + 2);
+    await cluster.nats.administer((api) => api.streams.purge('lanemq-0', { seq: mark.place + 2 }));
+    await unfit.launch();
+    await refused(unfit, /belongs to another cluster/);
   });
 });

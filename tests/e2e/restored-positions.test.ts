@@ -38,12 +38,12 @@ describe('after a restore', () => {
 
   async function restore(name: string): Promise<BrokerProcess> {
     await lanemq('restore', '--from', join(root, 'backup'), '--data', join(root, name));
-    return BrokerProcess.start({ dataFolder: join(root, name) });
+    return BrokerProcess.pooled({ dataFolder: join(root, name) });
   }
 
   before(async () => {
     root = await mkdtemp(join(tmpdir(), 'lanemq-restored-'));
-    const original = await BrokerProcess.start({ dataFolder: join(root, 'data') });
+    const original = await BrokerProcess.pooled({ dataFolder: join(root, 'data') });
     await acquire(original);
     await original.client.pushAll('chat', 'p', ['kept']);
     await lanemq('backup', '--data', original.dataFolder, '--to', join(root, 'backup'));
