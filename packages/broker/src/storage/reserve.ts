@@ -11,6 +11,7 @@
  * (`DiskWatermark.roomToCopy`), and every fourth file is for the log alone, which takes the other files first.
  */
 import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../ports/mod.ts';
+import { packTemporaryPath } from './segments/pack-format.ts';
 
 const reserveFolder = 'reserve';
 const unfinishedPath = `${reserveFolder}/new.tmp`;
@@ -20,6 +21,8 @@ const pieceBytes = 65_536;
 const pieceName = /^(\d+)\.(\d+)$/;
 /** Files whose number is divisible by this are for the log alone. */
 const logFileEvery = 4;
+/** Files that the log's thread writes and that can wait: copies of live data, and the metrics history. */
+const deferrablePaths: readonly string[] = [packTemporaryPath, 'series'];
 
 /** A disk whose operations take room from the reserve when there is no other. */
 export class ReservedDisk implements Disk {
@@ -37,6 +40,11 @@ export class ReservedDisk implements Disk {
   }
 
   async open(path: string, mode: 'read' | 'write' | 'create', writes?: WriteMode): Promise<DiskFile> {
+    if (this.#writesLog && deferrablePaths.includes(path)) {
+      const limited = new ReservedDisk(this.#disk, false);
+      limited.onTaken = () => this.onTaken();
+      return limited.open(path, mode, writes);
+    }
     const file = await this.#withRoom(() => this.#disk.open(path, mode, writes));
     return {
       size: () => file.size(),

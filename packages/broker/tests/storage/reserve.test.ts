@@ -51,3 +51,13 @@ test('a reserve that finds no room leaves nothing behind', async () => {
   await assert.rejects(reserved.reserve(fileBytes, 1), { code: 'ENOSPC' });
   assert.deepEqual(disk.paths(), [`reserve/${fileBytes}.0`]);
 });
+
+test('compaction and the metrics history leave the log its share of the reserve', async () => {
+  for (const path of ['segments/pack.tmp', 'series']) {
+    const { reserved } = await filledDisk(8);
+    await reserved.makeFolder('segments');
+    const file = await reserved.open(path, 'create');
+    await assert.rejects(file.write(new Uint8Array(8 * fileBytes), 0), { code: 'ENOSPC' });
+    assert.equal(await reserved.reservedBytes(), 2 * fileBytes, path);
+  }
+});
