@@ -7,7 +7,8 @@ import { createInterface } from 'node:readline';
 import { setFlagsFromString } from 'node:v8';
 import { secretVariables } from '../config/mod.ts';
 import { version } from '../version.ts';
-import { run } from './run.ts';
+import type { Tools } from './command.ts';
+import { serve } from './serve.ts';
 import type { Terminal } from './terminal.ts';
 
 /** Rejects when the folder has no log: a mistyped path must not be reported as an empty log without damage. */
@@ -78,7 +79,7 @@ const server = () => import('../server.ts');
 const backups = () => import('../backup.ts');
 const tokens = () => import('../tokens/mod.ts');
 
-const code = await run(process.argv.slice(2), environment, terminal, {
+const tools: Tools = {
   version,
   startBroker: async (config, log) => (await server()).startBroker(config, log),
   inspectFolder: async (folder) => (await server()).inspectDataFolder(await requireDataFolder(folder)),
@@ -98,6 +99,12 @@ const code = await run(process.argv.slice(2), environment, terminal, {
     list: async (folder) => (await tokens()).listTokens(await actAsOwner(folder)),
     revoke: async (folder, choice) => (await tokens()).revokeTokens(await actAsOwner(folder), choice),
   },
-});
+};
+const args = process.argv.slice(2);
+// A broker needs neither the other commands nor the client that they load.
+const code =
+  args[0] === 'serve' && !args.includes('--help') && !args.includes('-h')
+    ? await serve(args.slice(1), environment, terminal, version, tools.startBroker)
+    : await (await import('./run.ts')).run(args, environment, terminal, tools);
 // All output must be written before the process ends, and open handles must not keep the process alive.
 process.stdout.write('', () => process.stderr.write('', () => process.exit(code)));
