@@ -112,7 +112,7 @@ async function send(
   accept: string,
 ): Promise<Answer<unknown> | null> {
   const request = `${method} ${target} ${bytes?.toString().replace(/([x€ [\]])[x€ [\]]{50,}/g, '$1…') ?? ''}`;
-  const signal = /wait|\/events/i.test(request) ? AbortSignal.timeout(hangUpMs) : undefined;
+  const signal = /wait|watch|\/events/i.test(request) ? AbortSignal.timeout(hangUpMs) : undefined;
   const headers = { accept, ...(bytes?.includes('QPB1') ? { 'content-type': binaryForms.push } : {}) };
   const response = await client
     .request(method, target, { headers, ...(bytes && { bytes }), ...(signal && { signal }) })
