@@ -254,14 +254,7 @@ describe('backups that are not whole', () => {
     await writeFile(join(other, 'letter.txt'), 'dear');
     for (const args of commands(other)) await refuses(/other is not empty \(it holds letter.txt\)/, ...args);
     for (const args of commands(broker.dataFolder)) await refuses(/not empty|lies in the data folder/, ...args);
-    await refuses(
-      /is a backup.*\nMake a data folder of the backup: lanemq restore/,
-      'serve',
-      '--port',
-      '0',
-      '--data',
-      backup,
-    );
+    await refuses(/is a backup.*\nRestore the backup first: lanemq restore/, 'serve', '--port', '0', '--data', backup);
     assert.match(await succeeds('verify', '--data', backup), /nothing is wrong/);
   });
 });

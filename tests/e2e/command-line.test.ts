@@ -196,7 +196,7 @@ describe('the command line', { skip: isOverTls }, () => {
     await done('push scratch a 1');
     const asked = await lanemq(['delete', 'scratch']);
     assert.equal(asked.code, 2);
-    assert.match(asked.err, /deleting scratch removes 1 message in 1 lane .*: add --yes to do it/);
+    assert.match(asked.err, /deleting scratch removes 1 message in 1 lane .*: add --yes to confirm/);
     assert.equal((await done('delete scratch --dry-run'))[0]?.['messages'], 1);
     assert.equal((await lanemq(['delete', 'scratch', '--yes=other'])).code, 2);
     assert.equal((await done('delete scratch --yes'))[0]?.['deleted'], true);
@@ -337,7 +337,7 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.deepEqual(await holders(), ['exports a', 'exports b', 'nightly worker-7']);
     const asked = await lanemq(['locks', '--release', 'nightly']);
     assert.deepEqual([asked.code, asked.out], [2, '']);
-    assert.match(asked.err, /worker-7 has held nightly for .* and is not stopped/);
+    assert.match(asked.err, /worker-7 has held nightly for .* and will not be stopped/);
     assert.equal((await done('locks --release nightly --yes'))[0]?.['released'], true);
     assert.equal((await lanemq(['locks', '--release', 'nightly', '--yes'])).code, 5);
     assert.match((await lanemq(['locks', '--release', 'exports', '--yes'])).err, /has 2 holders: name the --slot/);

@@ -12,19 +12,19 @@ export type BackUp = (order: BackupOrder, watcher: CopyWatcher) => Promise<CopyF
 export type RestoreBackup = (from: string, dataFolder: string, watcher: CopyWatcher) => Promise<CopyFacts>;
 
 export const backupFlags: readonly FlagFacts[] = [
-  { flag: '--data', value: 'folder', required: true, meaning: 'The data folder. A running broker may hold it.' },
-  { flag: '--to', value: 'folder', required: true, meaning: 'Where the backup goes: a new or an empty folder.' },
+  { flag: '--data', value: 'folder', required: true, meaning: 'Data directory. Its broker may be running.' },
+  { flag: '--to', value: 'folder', required: true, meaning: 'Backup destination: a new or empty directory.' },
   {
     flag: '--since',
     value: 'folder',
-    meaning: 'An earlier backup on the same disk: the new one shares its unchanged files.',
+    meaning: 'Earlier backup on the same disk, for an incremental backup that shares unchanged files.',
   },
   { flag: '--allow-stale', meaning: 'Back up a cluster member even if it is not in sync with its cluster.' },
 ];
 
 export const restoreFlags: readonly FlagFacts[] = [
-  { flag: '--from', value: 'folder', required: true, meaning: 'The backup, which stays unchanged.' },
-  { flag: '--data', value: 'folder', required: true, meaning: 'The data folder to make: a new or an empty folder.' },
+  { flag: '--from', value: 'folder', required: true, meaning: 'Backup to restore. It is not modified.' },
+  { flag: '--data', value: 'folder', required: true, meaning: 'Data directory to create: a new or empty directory.' },
 ];
 
 /** Time between two status lines of long work. */
@@ -41,7 +41,7 @@ async function watched(
   void stopSignal(terminal).then((signal) => {
     controller.abort(new BackupError(`stopped by ${signal}; ${target} is unchanged`));
   });
-  let status = 'looking at the files';
+  let status = 'scanning files';
   const timer = setInterval(() => terminal.err(status), statusMs);
   try {
     await work({

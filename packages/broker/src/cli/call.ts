@@ -39,24 +39,28 @@ const brokerFlags: readonly FlagFacts[] = [
   {
     flag: '--url',
     value: 'address',
-    meaning: `The broker; several addresses of a cluster with commas. Default: LANEMQ_URL, the profile, else ${urlDefault}.`,
+    meaning: `Broker URL, comma-separated for a cluster. Default: LANEMQ_URL, the profile, then ${urlDefault}.`,
   },
-  { flag: '--profile', value: 'name', meaning: 'The broker and token of this profile. Default: LANEMQ_PROFILE.' },
+  { flag: '--profile', value: 'name', meaning: 'Profile that supplies the URL and token. Default: LANEMQ_PROFILE.' },
 ];
 
-export const queueOperand: OperandFacts = { name: 'queue', required: true, completes: 'queue', meaning: 'The queue.' };
-export const laneOperand: OperandFacts = { name: 'lane', completes: 'lane', meaning: 'One lane. Default: all.' };
-export const groupFlag: FlagFacts = { flag: '--group', value: 'name', completes: 'group', meaning: 'The group.' };
-export const limitFlag: FlagFacts = { flag: '--limit', value: 'count', meaning: 'Most rows.' };
+export const queueOperand: OperandFacts = { name: 'queue', required: true, completes: 'queue', meaning: 'Queue name.' };
+export const laneOperand: OperandFacts = {
+  name: 'lane',
+  completes: 'lane',
+  meaning: 'Lane (partition). Default: all.',
+};
+export const groupFlag: FlagFacts = { flag: '--group', value: 'name', completes: 'group', meaning: 'Consumer group.' };
+export const limitFlag: FlagFacts = { flag: '--limit', value: 'count', meaning: 'Maximum number of rows.' };
 
 /** Flags of commands that destroy something. */
 export const destroyFlags: readonly FlagFacts[] = [
-  { flag: '--dry-run', meaning: 'Only say how much it would be.' },
+  { flag: '--dry-run', meaning: 'Show the effect without changing anything.' },
   {
     flag: '--yes',
     value: 'name',
     isBareAllowed: true,
-    meaning: 'Do not ask. A protected profile wants the name of the queue.',
+    meaning: 'Skip confirmation. A protected profile requires the queue name as the value.',
   },
 ];
 
@@ -110,7 +114,7 @@ export function clientOf({ url, token }: Target, timeoutMillis?: number): LaneCl
 
 function adviceOn({ status, outcomeUnknown }: LaneError, token: string | undefined): string {
   if (status === 401 && !token) return ': give a token in LANEMQ_TOKEN, or store one with `lanemq profile save`';
-  return outcomeUnknown ? ' (it may have been done all the same)' : '';
+  return outcomeUnknown ? ' (the request may still have been applied)' : '';
 }
 
 /** The exit code for a failed call, by the statuses of the error table. */
@@ -151,13 +155,12 @@ export async function isWanted({ given, printer, target, terminal }: Call, loss:
   if (target.protected && (yes !== undefined || terminal.ask === null)) {
     throw new UsageError(`the profile is protected: ${sentence}. Add --yes=${name} to do it`);
   }
-  if (terminal.ask === null)
-    throw new UsageError(`${sentence}: add --yes to do it, or --dry-run to see how much it is`);
+  if (terminal.ask === null) throw new UsageError(`${sentence}: add --yes to confirm, or --dry-run to preview`);
   terminal.err(plainText(sentence));
   const wanted = isGrave || target.protected ? name : 'yes';
-  const answer = await terminal.ask(`Type ${wanted} to go on: `);
+  const answer = await terminal.ask(`Type ${wanted} to continue: `);
   if (answer.trim() === wanted) return true;
-  throw new UsageError('that was something else: nothing was changed');
+  throw new UsageError('confirmation did not match: nothing was changed');
 }
 
 /** `12 messages`, or `at least 12 messages`. */

@@ -29,23 +29,25 @@ const createFlags: readonly FlagFacts[] = [
     flag: '--data',
     value: 'folder',
     meaning:
-      'Continue the history of this data folder: a broker that ran alone becomes the first of the cluster, or NATS lost its data. No broker may run on it.',
+      'Seed the cluster from this data directory, to convert a standalone broker or recover from NATS data loss. ' +
+      'Stop its broker first.',
   },
   {
     flag: '--replicas',
     value: 'count',
-    meaning: `Servers that keep a copy of the log. Default: ${replicasDefault}; 1 is for trying things out.`,
+    meaning: `Replication factor of the log. Default: ${replicasDefault}; use 1 only for development.`,
   },
   {
     flag: '--shards',
     value: 'count',
     meaning:
-      'Shards of its brokers, see `lanemq serve --shards`. A cluster that exists gets those that it lacks. Default: 1, or as many as the folder of --data has.',
+      'Number of shards; see `lanemq serve --shards`. Adds missing shards to an existing cluster. Default: 1, or ' +
+      'the number in --data.',
   },
   {
     flag: '--monitor',
     value: 'addresses',
-    meaning: 'Monitoring ports such as http://n1:8222: refuses when a server does not sync what it confirms.',
+    meaning: 'NATS monitoring URLs, such as http://n1:8222. Fails if a server does not fsync before it acknowledges.',
   },
 ];
 
@@ -71,14 +73,14 @@ async function create({ args, environment, terminal, tools }: Invocation): Promi
   };
   const { bytesMax, isNew, streams }: CreatedCluster = await tools.createCluster(order, (text) => terminal.err(text));
   if (order.monitors.length === 0)
-    terminal.err('not checked: every server needs `sync_interval: always`, and --monitor looks whether it has it');
+    terminal.err('not checked: every server needs `sync_interval: always`; use --monitor to verify it');
   const kept =
     streams.length === 1
       ? `the stream ${streams[0]} keeps up to ${sizeText(bytesMax)}`
       : `the streams ${streams.join(', ')} keep up to ${sizeText(bytesMax)} each,`;
-  const what = isNew ? 'has begun' : `has ${order.shards} shards now`;
+  const what = isNew ? 'was created' : `has ${order.shards} shards now`;
   terminal.out(`the cluster ${order.name} ${what}: ${kept} on ${order.replicas} servers`);
-  if (!isNew) terminal.err(`start its brokers again, one after the other, with --shards ${order.shards}`);
+  if (!isNew) terminal.err(`restart its brokers one at a time with --shards ${order.shards}`);
   return exitCode.done;
 }
 
@@ -88,12 +90,12 @@ type ShownMember = ClusterMemberRow & { readonly shard?: number };
 const showMembers = callCommand({
   name: 'status',
   topic: 'broker',
-  summary: 'Show the brokers of a cluster, and which of them decides.',
-  details: 'Any of them may be asked. Exit code 1 when none decides, or one cannot be reached.',
+  summary: 'Show the cluster members and the leader.',
+  details: 'Works against any member. Exits with 1 if there is no leader or a member is unreachable.',
   run: async ({ client, printer }) => {
     const { clusterId, leaderId, members, shards, term } = await client.admin.getClusterMembers();
     if (clusterId === null) {
-      printer.result(members[0] ?? {}, 'this broker runs alone');
+      printer.result(members[0] ?? {}, 'this broker is standalone');
       return exitCode.done;
     }
     const all = shards ?? [{ shard: 0, leaderId, members, term }];
@@ -104,7 +106,7 @@ const showMembers = callCommand({
     if (printer.isForPeople) {
       for (const each of all) {
         const what = shards === undefined ? clusterId : `shard ${each.shard} of ${clusterId}`;
-        printer.say(`${each.leaderId ?? 'no broker'} decides for ${what}, as owner number ${each.term}`);
+        printer.say(`${each.leaderId ?? 'no broker'} is the leader of ${what}, term ${each.term}`);
       }
     }
     printer.rows(rows, {
@@ -112,7 +114,7 @@ const showMembers = callCommand({
       NODE: (row) => row.nodeId,
       STATE: (row) => (row.mayLead ? row.state : `${row.state}, removed`),
       APPLIED: (row) => row.appliedIndex,
-      BEHIND: (row) => row.lagEntries,
+      LAG: (row) => row.lagEntries,
       'ON DISK': (row) => row.durableIndex,
       'DISK %': (row) => row.host.disk.usedPct,
       HEARD: (row) => `${row.heartbeatAgeMs} ms ago`,
@@ -127,14 +129,14 @@ const showMembers = callCommand({
 const handOver = callCommand({
   name: 'hand-over',
   topic: 'broker',
-  summary: 'Let another broker decide. Requests wait meanwhile, for some tenths of a second.',
+  summary: 'Transfer leadership. Requests wait for a fraction of a second.',
   flags: [
     {
       flag: '--to',
       value: 'node',
-      meaning: 'The one that is to decide; nothing changes if it does already. Default: whoever comes first.',
+      meaning: 'New leader; no effect if it already leads. Default: the first available member.',
     },
-    { flag: '--shard', value: 'number', meaning: 'The shard that is handed over. Default: 0, the first one.' },
+    { flag: '--shard', value: 'number', meaning: 'Shard to transfer. Default: 0.' },
   ],
   run: async ({ client, given, printer }) => {
     const result = await client.admin.handOver(
@@ -144,7 +146,7 @@ const handOver = callCommand({
     const { from, to, tookMs } = result;
     printer.result(
       result,
-      from === to ? `${to} decides already` : `${to} decides now, ${tookMs} ms after ${from} stopped`,
+      from === to ? `${to} is already the leader` : `${to} is now the leader, ${tookMs} ms after ${from} stopped`,
     );
   },
 });
@@ -152,19 +154,18 @@ const handOver = callCommand({
 const remove = callCommand({
   name: 'remove',
   topic: 'broker',
-  summary: 'Prepare a broker for its stop: it decides no more until it is started again.',
+  summary: 'Drain a broker before stopping it: it cannot lead until it restarts.',
   operands: [{ name: 'node', required: true, meaning: 'Name of the broker, as `lanemq cluster status` shows it.' }],
   run: async ({ client, given, printer }) => {
     const result = await client.admin.removeClusterMember(given.required('node'));
-    printer.result(result, `${result.removed} may be stopped; ${result.leaderId ?? 'no broker'} decides`);
+    printer.result(result, `${result.removed} may be stopped; ${result.leaderId ?? 'no broker'} is the leader`);
   },
 });
 
 const subcommands: readonly Subcommand[] = [
   {
     name: 'create',
-    summary:
-      'Begin a cluster: make the log that its brokers share. Done once, before the first broker starts; later for further shards.',
+    summary: 'Create the shared log of a cluster. Run it before the first broker starts, and again to add shards.',
     details: '',
     operands: [],
     flags: createFlags,

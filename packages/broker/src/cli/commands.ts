@@ -34,10 +34,8 @@ export const commands: readonly Command[] = [
   {
     name: 'serve',
     topic: 'broker',
-    summary: 'Run a broker on a data folder.',
-    details:
-      'An option comes from its flag, else from its variables, else from its default.\n' +
-      'SIGTERM and SIGINT stop the broker cleanly.',
+    summary: 'Run a broker.',
+    details: 'Flags take precedence over environment variables.\nSIGTERM and SIGINT trigger a graceful shutdown.',
     operands: [],
     flags: [],
     optionsHelp,
@@ -83,8 +81,8 @@ export const commands: readonly Command[] = [
   {
     name: 'inspect',
     topic: 'data folder',
-    summary: 'Show what the log of a data folder holds.',
-    details: 'Reads only, also on a damaged log. Exit code 1 when there is damage.',
+    summary: 'Summarize the log in a data directory.',
+    details: 'Read-only; works on a damaged log. Exits with 1 if there is damage.',
     operands: [],
     flags: inspectFlags,
     run: ({ args, terminal, tools }) => inspect(args, terminal, tools.inspectFolder),
@@ -92,8 +90,8 @@ export const commands: readonly Command[] = [
   {
     name: 'verify',
     topic: 'data folder',
-    summary: 'Check a data folder and name what is damaged.',
-    details: 'Reads everything and checks every checksum; writes nothing. Exit code 1 when something is wrong.',
+    summary: 'Check a data directory for corruption.',
+    details: 'Read-only; verifies every checksum. Exits with 1 if it finds a problem.',
     operands: [],
     flags: verifyFlags,
     run: ({ args, terminal, tools }) => verify(args, terminal, tools.verifyFolder),
@@ -103,10 +101,10 @@ export const commands: readonly Command[] = [
   {
     name: 'backup',
     topic: 'data folder',
-    summary: 'Copy a data folder, also while a broker serves it.',
+    summary: 'Back up a data directory, even while its broker is running.',
     details:
-      'Everything that the broker answered before the command began is in the copy. The broker keeps serving meanwhile.\n' +
-      'Exit code 0 means that the copy is complete and on disk; after any other code there is no copy.',
+      'The backup includes every write acknowledged before the command started.\nExit code 0 means the backup is ' +
+      'complete and durable; otherwise no backup is created.',
     operands: [],
     flags: backupFlags,
     run: ({ args, terminal, tools }) => backup(args, terminal, tools.backUp),
@@ -114,10 +112,10 @@ export const commands: readonly Command[] = [
   {
     name: 'restore',
     topic: 'data folder',
-    summary: 'Make a data folder of a backup, and check all of it.',
+    summary: 'Restore a backup to a new data directory and verify it.',
     details:
-      'A broker started on the folder continues where the backup ends: later changes are not in it.\n' +
-      'Nothing is overwritten. Exit code 0 means that the folder is complete and on disk; after any other code there is none.',
+      'Changes made after the backup are not included. Nothing is overwritten.\nExit code 0 means the directory ' +
+      'is complete and durable; otherwise none is created.',
     operands: [],
     flags: restoreFlags,
     run: ({ args, terminal, tools }) => restore(args, terminal, tools.restoreBackup),
@@ -125,8 +123,8 @@ export const commands: readonly Command[] = [
   {
     name: 'token',
     topic: 'data folder',
-    summary: 'Make, list and revoke tokens for a broker that asks for them.',
-    details: 'A broker started with --auth tokens answers only those who send one.',
+    summary: 'Create, list and revoke access tokens.',
+    details: 'A broker started with --auth tokens requires a token.',
     operands: tokenOperands,
     flags: [],
     optionsHelp: tokenHelp,
@@ -135,8 +133,8 @@ export const commands: readonly Command[] = [
   {
     name: 'cluster',
     topic: 'broker',
-    summary: 'Begin a cluster of brokers, and look after it.',
-    details: 'Several brokers over one replicated log: any of them answers, and another takes over when one fails.',
+    summary: 'Create and manage a high-availability cluster.',
+    details: 'Brokers share a replicated log. Any member accepts requests, and failover is automatic.',
     operands: clusterOperands,
     flags: [],
     optionsHelp: clusterHelp,

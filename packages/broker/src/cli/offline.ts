@@ -20,7 +20,7 @@ export type InspectFolder = (folder: string) => Promise<WithShards<LogReport>>;
 export type VerifyFolder = (folder: string) => Promise<WithShards<FolderReport>>;
 
 export const inspectFlags: readonly FlagFacts[] = [
-  { flag: '--data', value: 'folder', required: true, meaning: 'The data folder. A running broker may hold it.' },
+  { flag: '--data', value: 'folder', required: true, meaning: 'Data directory. Its broker may be running.' },
   { flag: '--json', meaning: 'Print one JSON object.' },
 ];
 
@@ -29,7 +29,7 @@ export const verifyFlags: readonly FlagFacts[] = [
     flag: '--data',
     value: 'folder',
     required: true,
-    meaning: 'The data folder, or a backup. No broker should be writing to it.',
+    meaning: 'The data directory, or a backup. No broker should be writing to it.',
   },
 ];
 

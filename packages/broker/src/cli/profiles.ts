@@ -46,7 +46,7 @@ export async function readProfiles(environment: Environment): Promise<ProfileFil
     throw error;
   }
   const file = parsed(text);
-  if (file === null) throw new UsageError(`${path} is no list of profiles: mend it, or remove it and start anew`);
+  if (file === null) throw new UsageError(`${path} is not a valid profiles file: fix or delete it`);
   return file;
 }
 
@@ -87,7 +87,7 @@ export async function targetOf(
   const name = profileFlag ?? (LANEMQ_PROFILE || current);
   const profile = name === null ? undefined : profiles[name];
   if (profile === undefined && (isNamed || LANEMQ_PROFILE)) {
-    throw new UsageError(`there is no profile ${name}: \`lanemq profile\` lists those there are`);
+    throw new UsageError(`there is no profile ${name}: \`lanemq profile\` lists them`);
   }
   const url = urlFlag ?? ((isNamed ? profile?.url : LANEMQ_URL || profile?.url) || urlDefault);
   const addresses = addressesOf(url);

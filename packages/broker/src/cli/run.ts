@@ -8,13 +8,13 @@ import { commands } from './commands.ts';
 import { type ExitCode, exitCode, type Terminal } from './terminal.ts';
 
 const topicTitles: Readonly<Record<Command['topic'], string>> = {
-  broker: 'The broker',
+  broker: 'Broker',
   trouble: 'Trouble',
   messages: 'Messages',
   queues: 'Queues, groups and lanes',
-  keys: 'Keys and locks',
-  'data folder': 'Data folders, without a broker',
-  shell: 'This command line',
+  keys: 'Key-value store and locks',
+  'data folder': 'Data directories (offline)',
+  shell: 'CLI setup',
 };
 
 function overview(): string {

@@ -36,7 +36,7 @@ function logTo(terminal: Terminal, level: LogLevel): (line: LogLine) => void {
 
 function startUpLine(version: string, config: BrokerConfig, broker: RunningBroker): string {
   const facts = [
-    `data folder ${config.dataFolder}`,
+    `data directory ${config.dataFolder}`,
     ...(broker.recovered === undefined ? [] : [broker.recovered]),
     `encryption ${config.encryptionKey === null ? 'off' : 'on'}`,
     `tokens ${config.auth === 'off' ? 'not needed' : 'required'}`,
@@ -55,7 +55,7 @@ export function stopSignal(terminal: Terminal): Promise<string> {
         resolve(signal);
         return;
       }
-      terminal.err(`${signal} again: ending without waiting`);
+      terminal.err(`${signal} again: exiting immediately`);
       process.exit(exitCode.failed);
     };
     process.on('SIGTERM', onSignal);

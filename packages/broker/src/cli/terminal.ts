@@ -31,18 +31,19 @@ export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 
 /** Advice for operators, by the error's code. */
 const adviceByCode: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'Another program listens there: choose another --port, or stop it.',
+  EADDRINUSE: 'The port is in use: choose another --port, or stop the other process.',
   EADDRNOTAVAIL: 'This machine has no such address: check --host.',
   ENOTFOUND: 'This machine has no such address: check --host.',
-  EACCES: 'This user lacks the permission: check the owner of the data folder, or the --port.',
+  EACCES: 'Permission denied: check the owner of the data directory, or the --port.',
   EDATALOCKED: 'Stop the other broker, or choose another --data.',
-  EBACKUPSERVED: 'Make a data folder of the backup: lanemq restore --from BACKUP --data NEW_FOLDER.',
+  EBACKUPSERVED: 'Restore the backup first: lanemq restore --from BACKUP --data NEW_FOLDER.',
   ELOGDAMAGE:
-    'Nothing was changed. `lanemq verify --data FOLDER` lists all damage; `lanemq repair --data FOLDER` shows what can be salvaged; `lanemq restore` makes a folder of a backup.',
-  EMFILE: 'This process may open too few files: `ulimit -Hn` shows and raises the limit.',
-  ETOKENKEY: 'Remove the file and start again: all tokens then have to be made anew.',
-  ENOSPC: 'The disk is full: make room on it, or name another one.',
-  ESIDECARDAMAGE: 'Delete the file: it is built again from its segment at the next start.',
+    'Nothing was changed. `lanemq verify --data FOLDER` lists all damage; `lanemq repair --data FOLDER` shows ' +
+    'what can be salvaged; `lanemq restore` restores a backup.',
+  EMFILE: 'The open file limit is too low: see `ulimit -Hn`.',
+  ETOKENKEY: 'Delete the file and restart, then recreate all tokens.',
+  ENOSPC: 'The disk is full: free some space, or use another disk.',
+  ESIDECARDAMAGE: 'Delete the file: it is rebuilt from its segment at the next start.',
 };
 
 /** Text of a failure for people: message and advice for an operating error, the stack for a bug. */

@@ -23,7 +23,7 @@ const dataFlag: FlagFacts = {
   flag: '--data',
   value: 'folder',
   required: true,
-  meaning: 'The data folder. A running broker may hold it.',
+  meaning: 'Data directory. Its broker may be running.',
 };
 
 const daysDefault = 90;
@@ -33,31 +33,31 @@ const nameLengthMax = 64;
 const subcommands: readonly Subcommand[] = [
   {
     name: 'create',
-    summary: 'Make a token and print it. It is stored nowhere and cannot be shown again.',
+    summary: 'Create a token and print it. It is not stored and cannot be shown again.',
     flags: [
       dataFlag,
-      { flag: '--role', value: 'role', required: true, meaning: `What it allows: ${roles.join(', ')}.` },
-      { flag: '--days', value: 'number', meaning: `How long it is valid: 1 to ${daysMax}, default ${daysDefault}.` },
-      { flag: '--name', value: 'name', meaning: 'Who uses it. Stored with the messages that are pushed with it.' },
-      { flag: '--tenant', value: 'name', meaning: 'Whose data it reaches. Default: the default tenant.' },
+      { flag: '--role', value: 'role', required: true, meaning: `Role: ${roles.join(', ')}.` },
+      { flag: '--days', value: 'number', meaning: `Validity in days: 1 to ${daysMax}, default ${daysDefault}.` },
+      { flag: '--name', value: 'name', meaning: 'Token subject. Stored with the messages pushed with this token.' },
+      { flag: '--tenant', value: 'name', meaning: 'Tenant that the token can access. Default: the default tenant.' },
     ],
     run: create,
   },
   {
     name: 'list',
-    summary: 'List the tokens that were made and not revoked.',
+    summary: 'List tokens that have not been revoked.',
     flags: [dataFlag, { flag: '--json', meaning: 'Print a JSON array.' }],
     run: list,
   },
   {
     name: 'revoke',
-    summary: 'End tokens before their time. A running broker refuses them within two seconds.',
+    summary: 'Revoke tokens. A running broker rejects them within two seconds.',
     flags: [
       dataFlag,
       {
         flag: '--token',
         value: 'id',
-        meaning: 'Id or name of the token, as in the list. A name ends all that have it.',
+        meaning: 'Token ID or name. A name revokes all tokens with that name.',
       },
       { flag: '--all', meaning: 'Revoke all tokens and replace the key that signed them.' },
     ],
@@ -123,7 +123,7 @@ async function create(values: Values, terminal: Terminal, tools: TokenTools): Pr
 async function list(values: Values, terminal: Terminal, tools: TokenTools): Promise<ExitCode> {
   const rows = await tools.list(values.get('--data') ?? '');
   if (values.has('--json')) terminal.out(JSON.stringify(rows));
-  else if (rows.length === 0) terminal.err('there are no tokens: lanemq token create makes one');
+  else if (rows.length === 0) terminal.err('there are no tokens: lanemq token create creates one');
   else {
     for (const row of rows) {
       const tenant = row.tenant === null ? '' : `  tenant ${row.tenant}`;

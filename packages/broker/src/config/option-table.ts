@@ -102,7 +102,7 @@ export const optionTable = {
     default: 6632,
     min: 0,
     max: 65_535,
-    meaning: 'TCP port for HTTP; 0 = any free one, named in the start-up line.',
+    meaning: 'HTTP port; 0 picks a free port, shown in the startup line.',
   },
   host: {
     kind: 'text',
@@ -111,7 +111,8 @@ export const optionTable = {
     alias: 'QUEEN_BIND_ADDR',
     default: '127.0.0.1',
     meaning:
-      'Address to listen on. 0.0.0.0 accepts connections from other machines; the broker then starts only if --auth, --open-access or client certificates say who may come.',
+      'Address to listen on. 0.0.0.0 accepts remote connections, and requires --auth, --open-access or client ' +
+      'certificates.',
   },
   openAccess: {
     kind: 'choice',
@@ -120,7 +121,8 @@ export const optionTable = {
     choices: ['refused', 'allowed'],
     default: 'refused',
     meaning:
-      'Whether the broker may listen on other than loopback addresses although clients need no credentials: everybody who reaches the port can then read, change and delete everything.',
+      'Allow a non-loopback address with authentication off. Anyone who can reach the port can then read, change ' +
+      'and delete all data.',
   },
   allowedHosts: {
     kind: 'list',
@@ -130,7 +132,8 @@ export const optionTable = {
     pattern: /^[\w-]+(?:\.[\w-]+)*$/,
     default: [],
     meaning:
-      'Names by which clients reach the broker, besides localhost and IP addresses; requests for other hosts are refused. Without this option only a broker on a loopback address refuses them.',
+      'Host header values to accept besides localhost and IP addresses. If unset, the header is checked only ' +
+      'when the broker listens on a loopback address.',
   },
   allowedOrigins: {
     kind: 'list',
@@ -139,7 +142,7 @@ export const optionTable = {
     each: 'origins such as https://app.example.com or http://localhost:3000',
     pattern: /^[a-z][a-z\d+.-]*:\/\/[^\s/?#@]+$/i,
     default: [],
-    meaning: 'Origins of foreign web pages that may use the API from a browser (CORS).',
+    meaning: 'Origins allowed to make cross-origin requests from a browser (CORS).',
   },
   dashboard: {
     kind: 'choice',
@@ -147,15 +150,14 @@ export const optionTable = {
     variable: 'LANEMQ_DASHBOARD',
     choices: ['on', 'off'],
     default: 'on',
-    meaning: 'Whether the broker serves the dashboard at / and /ui/. The API is the same without it.',
+    meaning: 'Serve the dashboard at / and /ui/. Does not affect the API.',
   },
   traceUrl: {
     kind: 'text',
     flag: '--trace-url',
     variable: 'LANEMQ_TRACE_URL',
     default: '',
-    meaning:
-      'Where traces are shown, such as https://traces.example.com/trace/{traceId}: the dashboard links the trace of a message.',
+    meaning: 'URL template for trace links in the dashboard, such as https://traces.example.com/trace/{traceId}.',
   },
   tlsCertificate: {
     kind: 'file',
@@ -164,7 +166,8 @@ export const optionTable = {
     alias: 'QUEEN_TLS_CERT',
     default: null,
     meaning:
-      'Certificate in PEM, with its chain: the broker then speaks https only. A new one is taken within seconds, and at once on SIGHUP.',
+      'TLS certificate chain in PEM; the broker then serves HTTPS only. Reloaded within seconds of a change, and ' +
+      'on SIGHUP.',
   },
   tlsKey: {
     kind: 'file',
@@ -172,14 +175,14 @@ export const optionTable = {
     variable: 'LANEMQ_TLS_KEY',
     alias: 'QUEEN_TLS_KEY',
     default: null,
-    meaning: 'Private key of the certificate, in PEM and without a passphrase.',
+    meaning: 'TLS private key in PEM, without a passphrase.',
   },
   tlsClientAuthorities: {
     kind: 'file',
     flag: '--tls-client-ca',
     variable: 'LANEMQ_TLS_CLIENT_CA',
     default: null,
-    meaning: 'Authorities in PEM that sign certificates of clients. Only clients with such a certificate can connect.',
+    meaning: 'CA certificates in PEM for mutual TLS (mTLS). Clients must present a certificate signed by one of them.',
   },
   tlsClientCertificates: {
     kind: 'choice',
@@ -187,14 +190,14 @@ export const optionTable = {
     variable: 'LANEMQ_TLS_CLIENT_CERTS',
     choices: ['required', 'optional'],
     default: 'required',
-    meaning: 'With --tls-client-ca: whether clients without a certificate are refused, or served too (optional).',
+    meaning: 'With --tls-client-ca: whether a client certificate is required or optional.',
   },
   dataFolder: {
     kind: 'text',
     flag: '--data',
     variable: 'LANEMQ_DATA',
     default: './lanemq-data',
-    meaning: 'Folder of the log, its indexes and snapshots. Created when missing; used by one broker at a time.',
+    meaning: 'Data directory for the log, indexes and snapshots. Created if missing; used by one broker at a time.',
   },
   newLog: {
     kind: 'choice',
@@ -203,7 +206,8 @@ export const optionTable = {
     choices: ['allowed', 'refused'],
     default: 'allowed',
     meaning:
-      'Whether a start may begin a new log when the data folder holds none. If refused, the start ends with an error. Choose refused once there is a log: then a volume that is not mounted cannot pass for a new broker.',
+      'Whether to create a log if the data directory has none. Set to refused after the first start, so that an ' +
+      'unmounted volume causes a startup error instead of an empty broker.',
   },
   defaultSubscriptionMode: {
     kind: 'choice',
@@ -212,7 +216,7 @@ export const optionTable = {
     alias: 'DEFAULT_SUBSCRIPTION_MODE',
     choices: ['new', 'all'],
     default: 'new',
-    meaning: 'Where a named group starts when its first pop gives no hint: after the backlog (new) or before it (all).',
+    meaning: 'Default start position of a new consumer group: after the backlog (new) or before it (all).',
   },
   encryptionKey: {
     kind: 'key',
@@ -221,7 +225,7 @@ export const optionTable = {
     alias: 'QUEEN_ENCRYPTION_KEY',
     bytes: 32,
     default: null,
-    meaning: 'Key for queues with encryptionEnabled.',
+    meaning: 'Encryption-at-rest key for queues with encryptionEnabled.',
   },
   auth: {
     kind: 'choice',
@@ -232,7 +236,8 @@ export const optionTable = {
     choices: ['off', 'tokens'],
     default: 'off',
     meaning:
-      'Whether requests need a token: one made by `lanemq token create`, or one of an identity provider that the --jwt options name. If off, everybody who reaches the port may do everything.',
+      'Require a bearer token from `lanemq token create` or from an identity provider (see the --jwt options). ' +
+      'If off, anyone who can reach the port has full access.',
   },
   publicPaths: {
     kind: 'list',
@@ -243,7 +248,8 @@ export const optionTable = {
     pattern: /^\/[^\s?#]*$/,
     default: ['/health', '/metrics', '/metrics/prometheus', '/'],
     meaning:
-      'Paths served without a token; one that ends in a slash opens all paths below, but for / itself. /health is always open. Leave out the metrics to close them: they then need a role that may read.',
+      'Paths served without authentication. A trailing slash matches all subpaths, except for / itself. /health ' +
+      'is always public. Omit the metrics paths to require a read role for them.',
   },
   jwtAlgorithm: {
     kind: 'choice',
@@ -253,7 +259,8 @@ export const optionTable = {
     choices: ['auto', 'HS256', 'HS384', 'HS512', 'RS256', 'RS384', 'RS512', 'EdDSA'],
     default: 'auto',
     meaning:
-      'Signature of the identity provider. auto accepts each of them for which a key is given; RS256 accepts RS384 and RS512, too.',
+      'JWT signature algorithm. auto accepts any algorithm with a configured key; RS256 also accepts RS384 and ' +
+      'RS512.',
   },
   jwtSecret: {
     kind: 'content',
@@ -261,7 +268,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_SECRET',
     alias: 'JWT_SECRET',
     default: '',
-    meaning: 'Secret that the identity provider signs with, for HS256, HS384 and HS512. At least 32 random characters.',
+    meaning: 'Shared JWT secret for HS256, HS384 and HS512. Use at least 32 random characters.',
   },
   jwtPublicKey: {
     kind: 'content',
@@ -277,8 +284,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_JWKS_URL',
     alias: 'JWT_JWKS_URL',
     default: '',
-    meaning:
-      'Address of the set of public keys (JWKS) of the identity provider. While it does not answer, the keys that are known stay in use.',
+    meaning: 'JWKS URL of the identity provider. Cached keys stay in use while it is unreachable.',
   },
   jwtKeySetRefreshSeconds: {
     kind: 'integer',
@@ -289,7 +295,7 @@ export const optionTable = {
     default: 3600,
     min: 5,
     max: 86_400,
-    meaning: 'Time between two looks at the set of keys. A token with an unknown key leads to a look at once.',
+    meaning: 'JWKS refresh interval. A token with an unknown key triggers an immediate refresh.',
   },
   jwtKeySetTimeoutMs: {
     kind: 'integer',
@@ -300,7 +306,7 @@ export const optionTable = {
     default: 5000,
     min: 100,
     max: 60_000,
-    meaning: 'Time in which the address of the set of keys must answer.',
+    meaning: 'Timeout for JWKS requests.',
   },
   jwtIssuer: {
     kind: 'text',
@@ -308,7 +314,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_ISSUER',
     alias: 'JWT_ISSUER',
     default: '',
-    meaning: 'Issuer (iss) that tokens of the identity provider must name.',
+    meaning: 'Required JWT issuer (iss).',
   },
   jwtAudience: {
     kind: 'text',
@@ -316,8 +322,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_AUDIENCE',
     alias: 'JWT_AUDIENCE',
     default: '',
-    meaning:
-      'Audience (aud) that tokens of the identity provider must name. Without it, tokens made for other services are accepted.',
+    meaning: 'Required JWT audience (aud). If unset, tokens issued for other services are accepted.',
   },
   jwtClockSkewSeconds: {
     kind: 'integer',
@@ -328,7 +333,7 @@ export const optionTable = {
     default: 30,
     min: 0,
     max: 3600,
-    meaning: 'How far the clocks of broker and identity provider may differ.',
+    meaning: 'Allowed clock skew between the broker and the identity provider.',
   },
   jwtExpiry: {
     kind: 'choice',
@@ -336,8 +341,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_EXPIRY',
     choices: ['required', 'optional'],
     default: 'required',
-    meaning:
-      'Whether tokens of the identity provider need a time of expiry (exp). One without it is valid until its key is withdrawn.',
+    meaning: 'Whether JWTs must have an expiry (exp). A token without one is valid until its key is removed.',
   },
   jwtRoleClaim: {
     kind: 'text',
@@ -345,7 +349,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_ROLE_CLAIM',
     alias: 'JWT_ROLES_CLAIM',
     default: 'role',
-    meaning: 'Claim that holds a role. A name with dots leads into objects: realm_access.roles.',
+    meaning: 'Claim that holds a role. Use dots for nested claims: realm_access.roles.',
   },
   jwtRolesClaim: {
     kind: 'text',
@@ -368,7 +372,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_ROLE_ADMIN',
     alias: 'JWT_ROLE_ADMIN',
     default: 'admin',
-    meaning: 'What the identity provider calls the role admin.',
+    meaning: 'Claim value that maps to the admin role.',
   },
   jwtRoleReadWrite: {
     kind: 'text',
@@ -376,7 +380,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_ROLE_READ_WRITE',
     alias: 'JWT_ROLE_READ_WRITE',
     default: 'read-write',
-    meaning: 'What it calls the role read-write.',
+    meaning: 'Claim value that maps to the read-write role.',
   },
   jwtRoleReadOnly: {
     kind: 'text',
@@ -384,7 +388,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_ROLE_READ_ONLY',
     alias: 'JWT_ROLE_READ_ONLY',
     default: 'read-only',
-    meaning: 'What it calls the role read-only.',
+    meaning: 'Claim value that maps to the read-only role.',
   },
   jwtRoleWriteOnly: {
     kind: 'text',
@@ -392,7 +396,7 @@ export const optionTable = {
     variable: 'LANEMQ_JWT_ROLE_WRITE_ONLY',
     alias: 'JWT_ROLE_WRITE_ONLY',
     default: 'write-only',
-    meaning: 'What it calls the role write-only.',
+    meaning: 'Claim value that maps to the write-only role.',
   },
   shards: {
     kind: 'integer',
@@ -403,7 +407,8 @@ export const optionTable = {
     min: 1,
     max: 64,
     meaning:
-      'Shards among which named tenants are distributed, each with a thread and a log of its own. A later start may name more, never fewer. Limits of memory hold for each shard. The brokers of a cluster have the same number.',
+      'Number of shards for named tenants, each with its own thread and log. Can be increased on restart, never ' +
+      'decreased. Memory limits apply per shard. Must be equal across a cluster.',
   },
   cluster: {
     kind: 'list',
@@ -413,35 +418,36 @@ export const optionTable = {
     pattern: /^[a-z][a-z\d+.-]*:\/\/[^\s/?#@]+$/i,
     default: [],
     meaning:
-      'Servers of the log that several brokers share: the broker then belongs to a cluster. `lanemq cluster create` begins one.',
+      'NATS servers that hold the shared log; enables cluster mode (high availability). Run `lanemq cluster ' +
+      'create` first.',
   },
   clusterCredentials: {
     kind: 'file',
     flag: '--cluster-credentials',
     variable: 'LANEMQ_CLUSTER_CREDENTIALS',
     default: null,
-    meaning: 'File with the credentials for these servers: a .creds file, the seed of an nkey, or user:password.',
+    meaning: 'NATS credentials file: a .creds file, an nkey seed, or user:password.',
   },
   clusterName: {
     kind: 'text',
     flag: '--cluster-name',
     variable: 'LANEMQ_CLUSTER_NAME',
     default: 'lanemq',
-    meaning: 'Name of the cluster, by which several can share these servers: letters, digits, - and _.',
+    meaning: 'Cluster name, so that several clusters can share NATS servers: letters, digits, - and _.',
   },
   advertise: {
     kind: 'text',
     flag: '--advertise',
     variable: 'LANEMQ_ADVERTISE',
     default: '',
-    meaning: 'Address at which the other brokers of the cluster reach this one, such as http://a.example:6632.',
+    meaning: 'URL at which other cluster members reach this broker, such as http://a.example:6632.',
   },
   clusterToken: {
     kind: 'content',
     flag: '--cluster-token-file',
     variable: 'LANEMQ_CLUSTER_TOKEN',
     default: '',
-    meaning: 'Secret by which the brokers of a cluster know each other, the same for all: 32 characters or more.',
+    meaning: 'Shared secret that authenticates cluster members: at least 32 characters.',
   },
   node: {
     kind: 'text',
@@ -449,7 +455,7 @@ export const optionTable = {
     variable: 'LANEMQ_NODE',
     alias: 'QUEEN_SERVER_ID',
     default: '',
-    meaning: 'Name of this broker among those of the cluster. Without it the name of the machine.',
+    meaning: 'Name of this broker in the cluster. Defaults to the hostname.',
   },
   clusterLeaseMs: {
     kind: 'integer',
@@ -459,7 +465,7 @@ export const optionTable = {
     default: 2500,
     min: 1500,
     max: 60_000,
-    meaning: 'Silence of the broker that decides after which another one takes over. Its own value counts, for all.',
+    meaning: "How long the leader can be silent before failover. The leader's value applies to the whole cluster.",
   },
   clusterHoldMs: {
     kind: 'integer',
@@ -469,7 +475,7 @@ export const optionTable = {
     default: 15_000,
     min: 0,
     max: 60_000,
-    meaning: 'How long a request waits while no broker decides, before it is answered no_leader.',
+    meaning: 'How long a request waits for a leader before it fails with no_leader.',
   },
   clusterCopies: {
     kind: 'integer',
@@ -489,7 +495,7 @@ export const optionTable = {
     default: 4 * giB,
     min: 0,
     max: 64 * 1024 * giB,
-    meaning: 'What the shared log keeps all the same, so that a broker that was away can catch up from it.',
+    meaning: 'Amount of shared log to retain so that a returning broker can catch up.',
   },
   memoryLimitBytes: {
     kind: 'bytes',
@@ -500,7 +506,9 @@ export const optionTable = {
     min: 0,
     max: 64 * 1024 * giB,
     meaning:
-      'Memory that the broker plans with; 0 = the limit of the container or machine. Growth that would not fit is refused with memory_pressure. A low limit also lowers the defaults of --max-body-bytes, --admission-bytes, --answer-bytes, --ephemeral-bytes, --tail-bytes and --cold-bytes.',
+      'Memory budget; 0 = the limit of the container or machine. Growth that would not fit is refused with ' +
+      'memory_pressure. A low limit also lowers the defaults of --max-body-bytes, --admission-bytes, ' +
+      '--answer-bytes, --ephemeral-bytes, --tail-bytes and --cold-bytes.',
   },
   maxBodyBytes: {
     kind: 'bytes',
@@ -511,7 +519,7 @@ export const optionTable = {
     default: limits.bodyBytesMax,
     min: kiB,
     max: limits.appendBytesMax,
-    meaning: 'Largest request body, after decompression.',
+    meaning: 'Maximum request body size, after decompression.',
   },
   admissionBytes: {
     kind: 'bytes',
@@ -522,7 +530,8 @@ export const optionTable = {
     min: 1,
     max: 64 * giB,
     meaning:
-      'Memory for request bodies of pushes, a quarter of it for small ones. Beyond it bodies wait their turn; one at a time may exceed it. With several shards, each thread has an equal part.',
+      'Memory for in-flight push bodies (backpressure), with a quarter reserved for small ones. Further bodies ' +
+      'wait; one at a time may exceed the limit. Divided equally among shards.',
   },
   admissionWaitMs: {
     kind: 'integer',
@@ -543,7 +552,8 @@ export const optionTable = {
     min: miB,
     max: 64 * giB,
     meaning:
-      'Answer bytes that clients have not read yet. Beyond it the slowest readers are cut, and pops answer 503 until there is room.',
+      'Memory for responses that clients have not read yet. Above it, the slowest readers are disconnected and ' +
+      'pops return 503.',
   },
   slowReaderSeconds: {
     kind: 'integer',
@@ -553,7 +563,7 @@ export const optionTable = {
     default: 30,
     min: 1,
     max: 3600,
-    meaning: 'A client must read its answer within this time, plus one second per 256 KiB, or its connection is cut.',
+    meaning: 'Time a client has to read a response, plus one second per 256 KiB, before it is disconnected.',
   },
   requestTimeoutMs: {
     kind: 'integer',
@@ -563,7 +573,8 @@ export const optionTable = {
     default: 30_000,
     min: 100,
     max: 60_000,
-    meaning: 'Time after which a request that is not durable yet is answered outcome_unknown. Pops are exempt.',
+    meaning:
+      'Timeout after which a request that is not yet durable fails with outcome_unknown. Does not apply to pops.',
   },
   receiveTimeoutMs: {
     kind: 'integer',
@@ -573,7 +584,7 @@ export const optionTable = {
     default: 120_000,
     min: 1000,
     max: 3_600_000,
-    meaning: 'Time in which a client must send its whole request. The headers must arrive in a quarter of that time.',
+    meaning: 'Timeout for receiving a whole request. Headers must arrive within a quarter of it.',
   },
   keepAliveMs: {
     kind: 'integer',
@@ -583,7 +594,7 @@ export const optionTable = {
     default: 75_000,
     min: 1000,
     max: 3_600_000,
-    meaning: 'An idle connection is closed after this time.',
+    meaning: 'Keep-alive timeout for idle connections.',
   },
   maxConnections: {
     kind: 'integer',
@@ -594,7 +605,8 @@ export const optionTable = {
     min: 1,
     max: 1_000_000,
     meaning:
-      'Largest number of open connections; further ones are closed at once. Each takes one of the files that the process may open (`ulimit -Hn`), of which the broker keeps 1024 for itself, or half if there are fewer than 2048.',
+      'Maximum open connections; further ones are closed immediately. Each uses a file descriptor (`ulimit ' +
+      '-Hn`). The broker reserves 1024 descriptors, or half if the limit is below 2048.',
   },
   maxHeaderBytes: {
     kind: 'bytes',
@@ -604,7 +616,7 @@ export const optionTable = {
     default: 16 * kiB,
     min: 4 * kiB,
     max: miB,
-    meaning: 'Largest size of the request line and headers of one request; more is answered 431.',
+    meaning: 'Maximum size of the request line and headers; larger requests get 431.',
   },
   maxParkedPops: {
     kind: 'integer',
@@ -614,7 +626,7 @@ export const optionTable = {
     default: limits.parkedPopsMax,
     min: 1,
     max: 10_000_000,
-    meaning: 'Largest number of pops that wait for messages; further ones are refused with retry.',
+    meaning: 'Maximum concurrent long polls; further ones fail with retry.',
   },
   trustTenantHeader: {
     kind: 'choice',
@@ -624,7 +636,8 @@ export const optionTable = {
     choices: ['false', 'true'],
     default: 'false',
     meaning:
-      'Whether the header x-queen-tenant (a UUID) names the tenant of a request. Whoever reaches the port can then act for any tenant: let only a gateway reach it that sets the header itself.',
+      'Trust the x-queen-tenant header (a UUID). Any client can then act as any tenant, so expose the port only ' +
+      'to a gateway that sets the header.',
   },
   maxTenants: {
     kind: 'integer',
@@ -634,7 +647,7 @@ export const optionTable = {
     default: limits.tenantsMaxDefault,
     min: 0,
     max: 1_000_000,
-    meaning: 'Largest number of named tenants; the first request of another one is refused with quota_exceeded.',
+    meaning: 'Maximum number of named tenants; further ones get quota_exceeded.',
   },
   tenantMessagesPerSecond: {
     kind: 'integer',
@@ -645,7 +658,8 @@ export const optionTable = {
     min: 0,
     max: 1_000_000_000,
     meaning:
-      'Messages that each named tenant may store per second, on average; 0 = no limit. Like all of these quotas it does not hold for the default tenant, and POST /api/v1/resources/quota sets another one for a single tenant.',
+      'Rate limit per named tenant, in messages stored per second; 0 = no limit. Quotas do not apply to the ' +
+      'default tenant. Override them per tenant with POST /api/v1/resources/quota.',
   },
   tenantBytes: {
     kind: 'bytes',
@@ -655,7 +669,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 1024 * 1024 * giB,
-    meaning: 'Bytes of messages and edges that each named tenant may store; 0 = no limit.',
+    meaning: 'Maximum bytes of messages and edges per named tenant; 0 = no limit.',
   },
   tenantQueues: {
     kind: 'integer',
@@ -665,7 +679,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Queues and edge tables that each named tenant may have; 0 = no limit.',
+    meaning: 'Maximum queues and edge tables per named tenant; 0 = no limit.',
   },
   tenantPartitions: {
     kind: 'integer',
@@ -675,7 +689,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Partitions that each named tenant may have in all its queues; 0 = no limit.',
+    meaning: 'Maximum partitions per named tenant; 0 = no limit.',
   },
   tenantGroups: {
     kind: 'integer',
@@ -685,7 +699,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Consumer groups that each named tenant may have, counted on each queue that they consume; 0 = no limit.',
+    meaning: 'Maximum consumer groups per named tenant, counted once per queue consumed; 0 = no limit.',
   },
   tenantPositions: {
     kind: 'integer',
@@ -696,7 +710,8 @@ export const optionTable = {
     min: 0,
     max: 100_000_000_000,
     meaning:
-      'Positions that the groups of each named tenant may have: each takes up to 66 bytes of memory, and a group that consumes a queue has one in each of its partitions; 0 = no limit.',
+      'Maximum cursors per named tenant. A group has one per partition of each queue it consumes, using up to 66 ' +
+      'bytes of memory each; 0 = no limit.',
   },
   tenantParkedPolls: {
     kind: 'integer',
@@ -706,7 +721,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Requests of each named tenant that may wait for messages or changes at the same time; 0 = no limit.',
+    meaning: 'Maximum concurrent long polls and watches per named tenant; 0 = no limit.',
   },
   tenantKeyBytes: {
     kind: 'bytes',
@@ -716,7 +731,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 64 * giB,
-    meaning: 'Memory that the keys and values of each named tenant may take; 0 = no limit.',
+    meaning: 'Maximum key-value store memory per named tenant; 0 = no limit.',
   },
   tenantTimers: {
     kind: 'integer',
@@ -726,7 +741,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 100_000_000,
-    meaning: 'Timers of each named tenant that may wait at the same time; 0 = no limit.',
+    meaning: 'Maximum pending timers per named tenant; 0 = no limit.',
   },
   tenantEphemeralBytes: {
     kind: 'bytes',
@@ -737,7 +752,8 @@ export const optionTable = {
     min: 0,
     max: 64 * giB,
     meaning:
-      'Memory that the ephemeral queues of each named tenant may take; 0 = no limit, 1 = only tenants with a quota of their own have any.',
+      'Maximum ephemeral queue memory per named tenant; 0 = no limit, 1 = disabled unless the tenant has its own ' +
+      'quota.',
   },
   tenantEphemeralQueues: {
     kind: 'integer',
@@ -747,7 +763,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: limits.ephemeralQueuesMax,
-    meaning: 'Ephemeral queues that each named tenant may have; 0 = no limit.',
+    meaning: 'Maximum ephemeral queues per named tenant; 0 = no limit.',
   },
   tenantEphemeralMessagesPerSecond: {
     kind: 'integer',
@@ -757,7 +773,7 @@ export const optionTable = {
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Messages that each named tenant may push to ephemeral queues per second, on average; 0 = no limit.',
+    meaning: 'Rate limit per named tenant, in ephemeral messages pushed per second; 0 = no limit.',
   },
   ephemeralBytes: {
     kind: 'bytes',
@@ -780,7 +796,7 @@ export const optionTable = {
     default: 16 * miB,
     min: kiB,
     max: 64 * giB,
-    meaning: 'Payload bytes that one ephemeral queue holds; its option maxBytes can only ask for less.',
+    meaning: "Maximum payload bytes per ephemeral queue; the queue's maxBytes can only lower it.",
   },
   ephemeralQueueLength: {
     kind: 'integer',
@@ -791,7 +807,7 @@ export const optionTable = {
     default: 10_000,
     min: 1,
     max: 10_000_000,
-    meaning: 'Messages that one ephemeral queue holds; its option maxLength can only ask for less.',
+    meaning: "Maximum messages per ephemeral queue; the queue's maxLength can only lower it.",
   },
   ephemeralIdleSeconds: {
     kind: 'integer',
@@ -803,7 +819,8 @@ export const optionTable = {
     min: 0,
     max: 86_400,
     meaning:
-      'An ephemeral queue that was not configured is forgotten when nobody has used it for this long, and so is a group of any ephemeral queue; 0 = never.',
+      'Idle time after which an unconfigured ephemeral queue, or a group of any ephemeral queue, is deleted; 0 = ' +
+      'never.',
   },
   auditLines: {
     kind: 'choice',
@@ -811,8 +828,7 @@ export const optionTable = {
     variable: 'LANEMQ_AUDIT_LINES',
     choices: ['off', 'on'],
     default: 'off',
-    meaning:
-      'Whether each entry of the audit log is written to stderr, too, as `info audit` and a line of JSON, for a collector of logs.',
+    meaning: 'Also write audit log entries to stderr, as `info audit` followed by JSON.',
   },
   stopGraceMs: {
     kind: 'integer',
@@ -822,7 +838,7 @@ export const optionTable = {
     default: 3000,
     min: 0,
     max: 60_000,
-    meaning: 'How long a stopping broker lets clients read their last answers before it cuts the connections.',
+    meaning: 'Grace period at shutdown for clients to read their responses.',
   },
   segmentBytes: {
     kind: 'bytes',
@@ -832,7 +848,7 @@ export const optionTable = {
     default: 64 * miB,
     min: 64 * kiB,
     max: giB,
-    meaning: 'A segment file that has grown to this size is sealed and the next one begun.',
+    meaning: 'Size at which a log segment is sealed and a new one started.',
   },
   tailBytes: {
     kind: 'bytes',
@@ -842,7 +858,7 @@ export const optionTable = {
     default: 32 * miB,
     min: miB,
     max: 64 * giB,
-    meaning: 'Memory for the newest messages: consumers that keep up are served from it without touching the disk.',
+    meaning: 'Cache for the newest messages, which serves caught-up consumers without disk reads.',
   },
   coldBytes: {
     kind: 'bytes',
@@ -852,7 +868,7 @@ export const optionTable = {
     default: 32 * miB,
     min: miB,
     max: 64 * giB,
-    meaning: 'Memory for older messages that were read from disk.',
+    meaning: 'Cache for older messages read from disk.',
   },
   snapshotLogBytes: {
     kind: 'bytes',
@@ -873,8 +889,7 @@ export const optionTable = {
     default: 30,
     min: 0,
     max: 36_500,
-    meaning:
-      'An empty partition that was neither written nor consumed from for this long, and has no dead letters, is deleted; 0 = never.',
+    meaning: 'Idle time after which an empty partition without dead letters is deleted; 0 = never.',
   },
   diskFullShare: {
     kind: 'share',
@@ -883,7 +898,7 @@ export const optionTable = {
     default: 0.85,
     min: 0.01,
     max: 1,
-    meaning: 'Used share of the disk from which pushes are refused with storage_full.',
+    meaning: 'High watermark: fraction of disk space used at which pushes fail with storage_full.',
   },
   diskFreeShare: {
     kind: 'share',
@@ -892,7 +907,7 @@ export const optionTable = {
     default: 0.8,
     min: 0.01,
     max: 1,
-    meaning: 'Used share of the disk below which pushes are accepted again.',
+    meaning: 'Low watermark: fraction of disk space used below which pushes are accepted again.',
   },
   logLevel: {
     kind: 'choice',
@@ -900,7 +915,7 @@ export const optionTable = {
     variable: 'LANEMQ_LOG_LEVEL',
     choices: ['error', 'warn', 'info', 'debug'],
     default: 'info',
-    meaning: 'Lowest level of the lines written to stderr.',
+    meaning: 'Minimum log level. Logs go to stderr.',
   },
 } as const satisfies Record<string, OptionFacts>;
 

@@ -160,7 +160,7 @@ function crossCheck(config: BrokerConfig, errors: string[]): void {
     );
   }
   if ((config.tlsCertificate === null) !== (config.tlsKey === null)) {
-    errors.push(`${optionTable.tlsCertificate.flag} and ${optionTable.tlsKey.flag} need each other`);
+    errors.push(`${optionTable.tlsCertificate.flag} and ${optionTable.tlsKey.flag} must be set together`);
   }
   if (config.tlsClientAuthorities !== null && config.tlsCertificate === null) {
     errors.push(`${optionTable.tlsClientAuthorities.flag} needs ${optionTable.tlsCertificate.flag}`);
@@ -168,7 +168,7 @@ function crossCheck(config: BrokerConfig, errors: string[]): void {
   const needsCertificate = config.tlsClientAuthorities !== null && config.tlsClientCertificates === 'required';
   const { jwtKeySetUrl } = config;
   if (jwtKeySetUrl !== '' && !(/^https?:/i.test(jwtKeySetUrl) && URL.canParse(jwtKeySetUrl))) {
-    errors.push(`${optionTable.jwtKeySetUrl.flag} must be an address that begins with https:// or http://`);
+    errors.push(`${optionTable.jwtKeySetUrl.flag} must be a URL that starts with https:// or http://`);
   } else if (/^https?:\/\/[^/?#]*@/i.test(jwtKeySetUrl)) {
     errors.push(`${optionTable.jwtKeySetUrl.flag} must not contain a user name or password`);
   }
@@ -180,8 +180,8 @@ function crossCheck(config: BrokerConfig, errors: string[]): void {
   checkCluster(config, errors);
   if (!isLoopback(config.host) && !needsCertificate && config.auth === 'off' && config.openAccess === 'refused') {
     errors.push(
-      `${optionTable.host.flag} ${config.host} can let other machines in, and nobody needs credentials: ask for tokens with ` +
-        `${optionTable.auth.flag} tokens, or allow everybody who reaches the port to do everything, with ` +
+      `${optionTable.host.flag} ${config.host} accepts remote connections, but authentication is off: enable it ` +
+        `with ${optionTable.auth.flag} tokens, or give anyone who can reach the port full access with ` +
         `${optionTable.openAccess.flag} allowed`,
     );
   }
@@ -200,11 +200,12 @@ function checkCluster(config: BrokerConfig, errors: string[]): void {
     errors.push(`${advertise.flag} must be an address without a path, such as ${scheme}://a.example:6632`);
   if (config.clusterToken === '')
     errors.push(
-      `${cluster.flag} needs the secret by which the brokers know each other: ${clusterToken.variable}, or a file named by ${clusterToken.flag}`,
+      `${cluster.flag} needs a shared secret: ${clusterToken.variable}, or a file named by ${clusterToken.flag}`,
     );
   else if (config.clusterToken.length < secretLengthMin || !/^[!-~]+$/.test(config.clusterToken))
     errors.push(
-      `the secret of the cluster must have ${secretLengthMin} or more characters, of ASCII and without spaces; \`openssl rand -hex 32\` makes one`,
+      `the cluster secret must have at least ${secretLengthMin} ASCII characters and no spaces; generate one ` +
+        'with `openssl rand -hex 32`',
     );
 }
 
@@ -214,10 +215,10 @@ const secretLengthMin = 32;
 function tokenWarnings({ auth, jwtSecret, jwtPublicKey, jwtKeySetUrl }: BrokerConfig): string[] {
   const isProviderNamed = jwtSecret + jwtPublicKey + jwtKeySetUrl !== '';
   if (auth === 'off') {
-    return isProviderNamed ? ['a key for tokens is given, but nobody needs a token: --auth tokens turns them on'] : [];
+    return isProviderNamed ? ['a JWT key is set, but authentication is off: enable it with --auth tokens'] : [];
   }
   if (jwtSecret === '' || jwtSecret.length >= secretLengthMin) return [];
-  return [`the secret for tokens has fewer than ${secretLengthMin} characters, and may be found by trying`];
+  return [`the JWT secret has fewer than ${secretLengthMin} characters and could be brute-forced`];
 }
 
 /**

@@ -72,7 +72,7 @@ export function boundsText(facts: OptionFacts): string {
     case 'bytes':
       return `a number of bytes from ${bytesText(facts.min)} to ${bytesText(facts.max)}`;
     case 'share':
-      return `a share from ${facts.min} to ${facts.max}`;
+      return `a fraction from ${facts.min} to ${facts.max}`;
     case 'choice':
       return facts.choices.join(' or ');
     case 'list':
@@ -82,9 +82,9 @@ export function boundsText(facts: OptionFacts): string {
     case 'key':
       return `a file of ${facts.bytes * 2} hexadecimal digits`;
     case 'text':
-      return 'a text that is not empty';
+      return 'a non-empty string';
     case 'content':
-      return 'a file that is not empty';
+      return 'a non-empty file';
   }
 }
 
@@ -129,7 +129,7 @@ export function parseValue(facts: OptionFacts, source: string, text: string): Pa
         message: `${source} must hold ${facts.bytes * 2} hexadecimal digits; what was given is ${text.length} characters`,
       };
     case 'content':
-      return text === '' ? { ok: false, message: `${source} must hold a text that is not empty` } : accept(text);
+      return text === '' ? { ok: false, message: `${source} must hold a non-empty string` } : accept(text);
     case 'list': {
       const texts = text.split(',').map((each) => each.trim());
       return texts.every((each) => facts.pattern.test(each)) ? accept(texts) : refuse(source, text, boundsText(facts));

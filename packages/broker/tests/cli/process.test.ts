@@ -60,7 +60,7 @@ describe('the lanemq process', () => {
     const broker = serve();
     const line = await firstLine(broker);
     const url = /listening on (http:\/\/127\.0\.0\.1:\d+) /.exec(line)?.[1];
-    assert.ok(url !== undefined && line.includes(`data folder ${folder}`), line);
+    assert.ok(url !== undefined && line.includes(`data directory ${folder}`), line);
     const pushed = await fetch(`${url}/api/v1/push`, { method: 'POST', body: '{"items":[{"queue":"q","payload":1}]}' });
     assert.equal(pushed.status, 201);
 
@@ -71,7 +71,7 @@ describe('the lanemq process', () => {
     const samePort = lanemq('serve', '--port', new URL(url).port, '--data', other);
     await rm(other, { recursive: true });
     assert.equal(samePort.code, 1);
-    assert.match(samePort.err, /^lanemq serve: listen EADDRINUSE.*\nAnother program listens there.*\n$/);
+    assert.match(samePort.err, /^lanemq serve: listen EADDRINUSE.*\nThe port is in use.*\n$/);
 
     broker.kill('SIGTERM');
     assert.deepEqual(await once(broker, 'exit'), [0, null]);

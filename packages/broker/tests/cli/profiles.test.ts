@@ -51,6 +51,6 @@ describe('profiles', () => {
   it('are refused when there is none of the name, or the file is damaged', async () => {
     await assert.rejects(targetOf(environment, undefined, 'prdo'), /there is no profile prdo/);
     await writeFile(profilePath(environment), '{"profiles":');
-    await assert.rejects(readProfiles(environment), /is no list of profiles/);
+    await assert.rejects(readProfiles(environment), /is not a valid profiles file/);
   });
 });

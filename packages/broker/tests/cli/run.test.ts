@@ -171,7 +171,7 @@ describe('lanemq serve', () => {
     assert.equal(
       result.out,
       'lanemq 1.2.3 listening on http://127.0.0.1:1234 ' +
-        '(data folder /x; 5 partitions; encryption on; tokens not needed; new groups start at all)',
+        '(data directory /x; 5 partitions; encryption on; tokens not needed; new groups start at all)',
     );
     assert.match(result.err, /^\S+Z warn to be seen$/m);
     assert.doesNotMatch(result.err, /not to be seen|0000/);

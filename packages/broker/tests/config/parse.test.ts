@@ -165,10 +165,10 @@ describe('the configuration of a broker', () => {
       const parsed = parseConfig([], environment);
       return parsed.ok ? parsed.warnings.join() : parsed.errors.join();
     };
-    assert.match(warnings({ JWT_SECRET: 'x'.repeat(32) }), /--auth tokens turns them on/);
+    assert.match(warnings({ JWT_SECRET: 'x'.repeat(32) }), /enable it with --auth tokens/);
     assert.match(warnings({ JWT_SECRET: 'x'.repeat(31), JWT_ENABLED: 'true' }), /fewer than 32 characters/);
     assert.equal(warnings({ JWT_SECRET: 'x'.repeat(32), JWT_ENABLED: 'true' }), '');
-    assert.match(warnings({ JWT_JWKS_URL: 'file:///etc/passwd' }), /--jwt-jwks-url must be an address/);
+    assert.match(warnings({ JWT_JWKS_URL: 'file:///etc/passwd' }), /--jwt-jwks-url must be a URL/);
     assert.match(
       warnings({ LANEMQ_TRACE_URL: 'https://traces.example.com/' }),
       /--trace-url must be an address with \{traceId\}/,
@@ -216,7 +216,7 @@ describe('the configuration of a broker', () => {
       ['--tls-key', 'b'],
       ['--tls-client-ca', 'c'],
     ]) {
-      assert.match(refused(args)[0], /need/);
+      assert.match(refused(args)[0], /need|must be set together/);
     }
   });
 

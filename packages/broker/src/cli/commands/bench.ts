@@ -61,14 +61,14 @@ function pushes(queue: QueueBuilder, { messages, lanes, batch, payload }: Load):
 export const bench = callCommand({
   name: 'bench',
   topic: 'broker',
-  summary: 'Measure pushes, and pops with their acks, on a queue of its own, which is deleted at the end.',
-  details: 'Takes disk and processor time of the broker. Times are those of a request, seen from here.',
+  summary: 'Benchmark push, pop and ack on a temporary queue.',
+  details: 'Puts disk and CPU load on the broker. Latencies are per request, measured at the client.',
   flags: [
     { flag: '--messages', value: 'count', meaning: 'Default 20,000.' },
     { flag: '--lanes', value: 'count', meaning: 'Default 1,000.' },
-    { flag: '--parallel', value: 'count', meaning: 'Requests side by side. Default 16.' },
-    { flag: '--batch', value: 'count', meaning: 'Messages of a request. Default 10.' },
-    { flag: '--bytes', value: 'count', meaning: 'Bytes of a payload. Default 200.' },
+    { flag: '--parallel', value: 'count', meaning: 'Concurrent requests. Default 16.' },
+    { flag: '--batch', value: 'count', meaning: 'Messages per request. Default 10.' },
+    { flag: '--bytes', value: 'count', meaning: 'Payload size in bytes. Default 200.' },
   ],
   run: async ({ client, given, printer, target, terminal }) => {
     if (target.protected) throw new UsageError('the profile is protected: bench would put load on that broker');

@@ -32,7 +32,7 @@ compdef _lanemq lanemq`,
 
 const operands: readonly OperandFacts[] = [
   { name: 'shell', required: true, meaning: 'bash, zsh or fish.' },
-  { name: 'line', meaning: 'For the scripts: with `candidates` as the shell, the line to complete.' },
+  { name: 'line', meaning: 'Used by the scripts: the line to complete, with `candidates` as the shell.' },
 ];
 
 /** What is written so far of a command, and the word to complete. */
@@ -93,10 +93,10 @@ export function completionCommand(commands: () => readonly Command[]): Command {
   return {
     name: 'completion',
     topic: 'shell',
-    summary: 'Print the script that completes commands, queues, groups and lanes in a shell.',
+    summary: 'Print a shell completion script for commands, queues, groups and lanes.',
     details:
-      'bash: source <(lanemq completion bash), in ~/.bashrc. zsh: the same, in ~/.zshrc behind compinit.\n' +
-      'fish: lanemq completion fish > ~/.config/fish/completions/lanemq.fish',
+      'bash: source <(lanemq completion bash), in ~/.bashrc. zsh: the same, in ~/.zshrc after compinit.\nfish: ' +
+      'lanemq completion fish > ~/.config/fish/completions/lanemq.fish',
     operands,
     flags: [],
     run: async (invocation) => {

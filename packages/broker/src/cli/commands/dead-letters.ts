@@ -17,8 +17,8 @@ import { UsageError } from '../values.ts';
 
 /** One filter for listing, replaying and deleting. */
 const filterFlags: readonly FlagFacts[] = [
-  { ...groupFlag, meaning: 'Those that this group gave up.' },
-  { flag: '--error', value: 'text', meaning: 'Part of the error text.' },
+  { ...groupFlag, meaning: 'Filter by consumer group.' },
+  { flag: '--error', value: 'text', meaning: 'Filter by a substring of the error.' },
   { flag: '--from', value: 'time', meaning: 'Failed at this time or later: ISO, or 2h for two hours ago.' },
   { flag: '--to', value: 'time', meaning: 'Failed at this time or earlier.' },
 ];
@@ -59,9 +59,9 @@ async function showRows(call: Call): Promise<void> {
 export const dead = callCommand({
   name: 'dead',
   topic: 'trouble',
-  summary: 'List dead letters with their error, newest failure first, or count their causes.',
+  summary: 'List the dead-letter queue (DLQ), newest first, or count its errors.',
   operands: [queueOperand, laneOperand],
-  flags: [{ flag: '--causes', meaning: 'The most frequent errors of the queue.' }, ...filterFlags, limitFlag],
+  flags: [{ flag: '--causes', meaning: 'Show the most frequent errors.' }, ...filterFlags, limitFlag],
   run: async (call) => {
     await (call.given.has('--causes') ? showCauses(call) : showRows(call));
   },
@@ -85,7 +85,7 @@ async function startRedrive(call: Call): Promise<void> {
     return;
   }
   const redrive = await selected(call).redrive(options);
-  const more = redrive.state === 'running' ? `; lanemq redrive --id ${redrive.id} shows how far it is` : '';
+  const more = redrive.state === 'running' ? `; lanemq redrive --id ${redrive.id} shows its progress` : '';
   printer.result(redrive, `${redriveText(redrive)}${more}`);
 }
 
@@ -106,17 +106,17 @@ async function replayLetter({ client, given, printer }: Call): Promise<void> {
 export const redrive = callCommand({
   name: 'redrive',
   topic: 'trouble',
-  summary: 'Give dead letters back to the groups that gave them up, in their order.',
-  details: 'Returns when the broker has begun. It goes on without the command.',
+  summary: 'Redeliver dead letters to their consumer groups, in order.',
+  details: 'Returns once the redrive has started. It continues in the background.',
   operands: [{ ...queueOperand, required: false }, laneOperand],
   flags: [
     ...filterFlags,
     { flag: '--letter', value: 'id', meaning: 'Replay only this dead letter, by its id in `lanemq dead`.' },
-    { flag: '--max', value: 'count', meaning: 'Most messages to replay.' },
-    { flag: '--per-second', value: 'count', meaning: 'Pace. Default: as fast as it goes.' },
+    { flag: '--max', value: 'count', meaning: 'Maximum messages to replay.' },
+    { flag: '--per-second', value: 'count', meaning: 'Rate limit. Default: unlimited.' },
     { flag: '--dry-run', meaning: 'Only count them.' },
-    { flag: '--id', value: 'id', meaning: 'Show how far this redrive is.' },
-    { flag: '--cancel', value: 'id', meaning: 'Stop this redrive. What was replayed stays replayed.' },
+    { flag: '--id', value: 'id', meaning: 'Show the progress of this redrive.' },
+    { flag: '--cancel', value: 'id', meaning: 'Cancel this redrive. Messages already replayed are not affected.' },
   ],
   run: async (call) => {
     const { given } = call;
@@ -129,7 +129,7 @@ export const redrive = callCommand({
 export const purge = callCommand({
   name: 'purge',
   topic: 'trouble',
-  summary: 'Delete dead letters for good.',
+  summary: 'Permanently delete dead letters.',
   operands: [queueOperand, laneOperand],
   flags: [...filterFlags, ...destroyFlags],
   run: async (call) => {

@@ -9,10 +9,10 @@ import { UsageError } from '../values.ts';
 export const why = callCommand({
   name: 'why',
   topic: 'trouble',
-  summary: 'Say why a lane does not move, for each group.',
-  details: 'The reason to clear first comes first.',
-  operands: [queueOperand, { ...laneOperand, required: true, meaning: 'The lane.' }],
-  flags: [groupFlag, { flag: '--check', meaning: 'Exit code 1 when the lane is stuck.' }],
+  summary: 'Explain why a lane is stuck, for each consumer group.',
+  details: 'Reasons are listed in the order to resolve them.',
+  operands: [queueOperand, { ...laneOperand, required: true, meaning: 'Lane (partition) name.' }],
+  flags: [groupFlag, { flag: '--check', meaning: 'Exit with 1 if the lane is stuck.' }],
   run: async ({ client, given, printer }) => {
     const { queue, partition, groups } = await client.admin.why(
       given.required('queue'),
@@ -44,7 +44,7 @@ export const laneColumns = {
   GROUP: ({ standing }: RankedLane) => standing?.group,
   STATE: ({ standing }: RankedLane) => standing?.verdict,
   OLDEST: ({ standing }: RankedLane) => age(standing?.oldestAt),
-  BEHIND: ({ standing }: RankedLane) => standing?.behind,
+  LAG: ({ standing }: RankedLane) => standing?.behind,
   WHY: ({ standing }: RankedLane) => standing?.text,
 };
 
@@ -53,14 +53,14 @@ const laneSorts: readonly LaneSort[] = ['stuck', 'leased', 'waiting'];
 export const lanes = callCommand({
   name: 'lanes',
   topic: 'trouble',
-  summary: 'Rank the lanes of a queue: those in trouble first, or by name.',
-  details: 'Shows at most 100 lanes: there may be millions. `lanemq why` says more about one.',
+  summary: 'List the lanes (partitions) of a queue, stuck ones first or by name.',
+  details: 'Shows at most 100 lanes. Use `lanemq why` for details of one.',
   operands: [queueOperand],
   flags: [
-    { flag: '--stuck', meaning: 'Failing or leased for longest: the default.' },
-    { flag: '--leased', meaning: 'With a worker, the oldest lease first.' },
-    { flag: '--waiting', meaning: 'Ready, in the order in which workers get them.' },
-    { flag: '--prefix', value: 'text', completes: 'lane', meaning: 'Whose name begins so.' },
+    { flag: '--stuck', meaning: 'Lanes failing or leased the longest (default).' },
+    { flag: '--leased', meaning: 'Leased lanes, oldest lease first.' },
+    { flag: '--waiting', meaning: 'Ready lanes, in delivery order.' },
+    { flag: '--prefix', value: 'text', completes: 'lane', meaning: 'Filter by name prefix.' },
     groupFlag,
     limitFlag,
   ],
@@ -86,7 +86,7 @@ export const lanes = callCommand({
 export const workers = callCommand({
   name: 'workers',
   topic: 'trouble',
-  summary: 'List who asks for messages, and which lanes they hold.',
+  summary: 'List active consumers and the lanes they lease.',
   operands: [{ ...queueOperand, required: false, meaning: 'One queue. Default: all.' }],
   flags: [groupFlag, limitFlag],
   run: async ({ client, given, printer }) => {
@@ -95,9 +95,9 @@ export const workers = callCommand({
       group: given.text('--group'),
       limit: given.number('--limit', 1, 1000),
     });
-    printer.say(total === 0 ? 'nobody asks for messages' : count(total, 'worker'));
+    printer.say(total === 0 ? 'there are no active consumers' : count(total, 'worker'));
     printer.rows(consumers, {
-      WORKER: ({ consumer, address }: ConsumerRow) => consumer ?? address ?? 'not known',
+      WORKER: ({ consumer, address }: ConsumerRow) => consumer ?? address ?? 'unknown',
       QUEUE: ({ queue }) => queue,
       GROUP: ({ group }) => group,
       SINCE: ({ since }) => age(since),
@@ -106,7 +106,7 @@ export const workers = callCommand({
       OLDEST: ({ lanes: [oldest] }) => oldest?.partition,
     });
     if (leasesNotKnown > 0) {
-      printer.say(`${count(leasesNotKnown, 'lease')} from before the last start of the broker: whose is not known`);
+      printer.say(`${count(leasesNotKnown, 'lease')} from before the last broker restart: owner unknown`);
     }
   },
 });
@@ -115,12 +115,12 @@ export const find = callCommand({
   name: 'find',
   topic: 'trouble',
   summary: 'Find a queue, a group, a lane in every queue, or a message by its id.',
-  details: 'A transactionId is looked for among the newest 10,000 messages.',
+  details: 'A transactionId search covers the newest 10,000 messages.',
   operands: [
     {
       name: 'text',
       required: true,
-      meaning: 'Part of a queue or group; whole name of a lane; message id or transactionId.',
+      meaning: 'Part of a queue or group name, a full lane name, a message ID or a transactionId.',
     },
   ],
   run: async ({ client, given, printer }) => {
@@ -141,8 +141,8 @@ export const find = callCommand({
       LANE: ({ partition }) => partition,
       OFFSET: ({ offset }) => offset,
     });
-    if (rows.length === 0) printer.say('nothing has this name');
-    if (!isComplete) printer.say('there are more: name more of it');
+    if (rows.length === 0) printer.say('no matches');
+    if (!isComplete) printer.say('there are more matches: narrow the search');
     return rows.length === 0 ? exitCode.nothing : exitCode.done;
   },
 });

@@ -29,7 +29,7 @@ async function empty(call: Call, queue: string, isDeletion: boolean): Promise<Ex
 export const ephemeral = callCommand({
   name: 'ephemeral',
   topic: 'queues',
-  summary: 'List the queues that live in memory alone, with what they have dropped; empty or delete one.',
+  summary: 'List, purge or delete ephemeral (in-memory) queues.',
   flags: [
     { flag: '--reset', value: 'queue', meaning: 'Drop all messages of this queue. Its options stay.' },
     { flag: '--delete', value: 'queue', meaning: 'Delete this queue with its options.' },

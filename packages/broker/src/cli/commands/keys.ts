@@ -26,7 +26,7 @@ async function keyRow({ client }: Call, namespace: string, key: string): Promise
 
 async function listNamespaces({ client, printer }: Call): Promise<void> {
   const { namespaces } = await client.admin.listKeyNamespaces();
-  printer.say(namespaces.length === 0 ? 'nobody has stored a key' : count(namespaces.length, 'namespace'));
+  printer.say(namespaces.length === 0 ? 'there are no keys' : count(namespaces.length, 'namespace'));
   printer.rows(namespaces, {
     NAMESPACE: ({ namespace }) => namespace,
     KEYS: ({ keys: number }) => number,
@@ -64,12 +64,12 @@ async function deleteKey(call: Call, namespace: string, key: string): Promise<Ex
 export const keys = callCommand({
   name: 'keys',
   topic: 'keys',
-  summary: 'List the namespaces, or the keys of one with their values; delete a key.',
+  summary: 'List key-value namespaces or the keys in one; delete a key.',
   operands: [{ ...namespaceOperand, required: false, meaning: 'One namespace. Default: list them.' }],
   flags: [
-    { flag: '--prefix', value: 'text', meaning: 'Keys that begin so.' },
-    { flag: '--after', value: 'key', meaning: 'Only keys behind this one: the next page.' },
-    { ...limitFlag, meaning: 'Most keys: 1 to 1,000. Default 100.' },
+    { flag: '--prefix', value: 'text', meaning: 'Filter by key prefix.' },
+    { flag: '--after', value: 'key', meaning: 'Start after this key (pagination).' },
+    { ...limitFlag, meaning: 'Maximum keys: 1 to 1,000. Default 100.' },
     { flag: '--delete', value: 'key', meaning: 'Delete this key.' },
     ...destroyFlags,
   ],
@@ -85,7 +85,7 @@ export const get = callCommand({
   name: 'get',
   topic: 'keys',
   summary: 'Print the value of a key.',
-  details: 'In a pipe with its version, for `lanemq set --expect`. Exit code 5 when there is no such key.',
+  details: 'Piped output includes the version, for `lanemq set --expect`. Exits with 5 if the key does not exist.',
   operands: [namespaceOperand, keyOperand],
   run: async (call) => {
     const row = await keyRow(call, call.given.required('namespace'), call.given.required('key'));
@@ -101,21 +101,21 @@ function expiryOf(given: Given): KvExpiry {
     ...(given.has('--forever') ? [{ forever: true } as const] : []),
   ];
   if (choices.length === 1) return choices[0];
-  throw new UsageError('say how long the key stays: one of --ttl, --until and --forever');
+  throw new UsageError('an expiry is required: one of --ttl, --until and --forever');
 }
 
 export const set = callCommand({
   name: 'set',
   topic: 'keys',
   summary: 'Store a value under a key.',
-  details: 'Exit code 1 when the key has another version than --expect names: nothing is stored then.',
+  details: 'Exits with 1 and stores nothing if the version does not match --expect.',
   operands: [namespaceOperand, keyOperand, { name: 'value', required: true, meaning: 'JSON.' }],
   flags: [
-    { flag: '--text', meaning: 'The value is a text, not JSON.' },
-    { flag: '--ttl', value: 'time', meaning: 'How long the key stays, as in 15m.' },
-    { flag: '--until', value: 'time', meaning: 'When it ends: an ISO time.' },
-    { flag: '--forever', meaning: 'It stays until it is deleted.' },
-    { ...versionFlag, meaning: 'Only if the key has this version; 0: only if there is no such key.' },
+    { flag: '--text', meaning: 'Treat the value as a string, not JSON.' },
+    { flag: '--ttl', value: 'time', meaning: 'Time to live, such as 15m.' },
+    { flag: '--until', value: 'time', meaning: 'Expiry as an ISO timestamp.' },
+    { flag: '--forever', meaning: 'Never expire.' },
+    { ...versionFlag, meaning: 'Compare-and-set: require this version; 0 requires that the key does not exist.' },
   ],
   run: async ({ client, given, printer, terminal }) => {
     const [namespace, key, text] = [given.required('namespace'), given.required('key'), given.required('value')];
@@ -138,12 +138,12 @@ function changeText(change: KvChange): string {
 export const watch = callCommand({
   name: 'watch',
   topic: 'keys',
-  summary: 'Print the value of a key, or of all that begin with a prefix, and then each change, until Ctrl-C.',
-  details: 'Of several quick changes of a key only the last may come.',
+  summary: 'Print a key, or all keys with a prefix, and watch for changes until Ctrl-C.',
+  details: 'Rapid changes to a key may be coalesced into the last one.',
   operands: [namespaceOperand, { ...keyOperand, required: false }],
   flags: [
-    { flag: '--prefix', value: 'text', meaning: 'Keys that begin so, in place of one key.' },
-    { ...limitFlag, meaning: 'End after so many values. Default: never.' },
+    { flag: '--prefix', value: 'text', meaning: 'Watch all keys with this prefix.' },
+    { ...limitFlag, meaning: 'Exit after this many values. Default: never.' },
   ],
   run: async ({ client, given, printer }) => {
     const [key, prefix] = [given.text('key'), given.text('--prefix')];

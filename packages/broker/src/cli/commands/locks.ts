@@ -13,7 +13,7 @@ async function holderOf({ client, given }: Call, name: string): Promise<LockHold
   const meant = slot === undefined ? holders : holders.filter((holder) => holder.slot === slot);
   if (meant.length === 1) return meant[0];
   if (meant.length === 0) {
-    throw new LaneError({ code: 'not_found', status: 404, message: `nobody holds ${name}` });
+    throw new LaneError({ code: 'not_found', status: 404, message: `${name} is not held` });
   }
   throw new UsageError(`${name} has ${meant.length} holders: name the --slot of one`);
 }
@@ -22,7 +22,7 @@ async function release(call: Call, name: string): Promise<ExitCode> {
   const before = await holderOf(call, name);
   const { owner, since, slot } = before;
   const held = lengthText((Date.now() - Date.parse(since)) / 1000);
-  const sentence = `${owner} has held ${name} for ${held}, and is not stopped: if it is still at work, two work at the same time`;
+  const sentence = `${owner} has held ${name} for ${held} and will not be stopped: two holders may run concurrently`;
   const counts = { dryRun: true, name, ...before };
   if (!(await isWanted(call, { sentence, counts, name, isGrave: false }))) return exitCode.done;
   // Each renewal gives the holder another token.
@@ -39,13 +39,13 @@ async function release(call: Call, name: string): Promise<ExitCode> {
 export const locks = callCommand({
   name: 'locks',
   topic: 'keys',
-  summary: 'List who holds which lock, since when and until when; release a lock whose holder is gone.',
+  summary: 'List locks with their holders and expiry; force-release a lock.',
   flags: [
-    { flag: '--prefix', value: 'text', meaning: 'Locks whose name begins so.' },
-    { flag: '--after', value: 'lock', meaning: 'Only locks behind this one: the next page.' },
-    { ...limitFlag, meaning: 'Most rows: 1 to 1,000. Default 100.' },
-    { flag: '--release', value: 'lock', meaning: 'Take this lock from its holder: whoever waits for it gets it.' },
-    { flag: '--slot', value: 'number', meaning: 'Of a semaphore: the slot to release.' },
+    { flag: '--prefix', value: 'text', meaning: 'Filter by name prefix.' },
+    { flag: '--after', value: 'lock', meaning: 'Start after this lock (pagination).' },
+    { ...limitFlag, meaning: 'Maximum rows: 1 to 1,000. Default 100.' },
+    { flag: '--release', value: 'lock', meaning: 'Force-release this lock, so that a waiting client can acquire it.' },
+    { flag: '--slot', value: 'number', meaning: 'Semaphore slot to release.' },
     ...destroyFlags,
   ],
   run: async (call) => {
@@ -58,7 +58,7 @@ export const locks = callCommand({
       limit: given.number('--limit', 1, 1000) ?? 100,
     });
     const more = nextAfter === null ? '' : `, and there are more: --after '${nextAfter}'`;
-    printer.say(rows.length === 0 ? 'nobody holds a lock' : `${count(rows.length, 'holder')}${more}`);
+    printer.say(rows.length === 0 ? 'no locks are held' : `${count(rows.length, 'holder')}${more}`);
     printer.rows(rows, {
       LOCK: ({ name }: LockList['locks'][number]) => name,
       SLOT: ({ slot }) => slot,

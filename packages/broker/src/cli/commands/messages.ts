@@ -38,17 +38,21 @@ async function* payloads({ given, terminal }: Call): AsyncGenerator<unknown> {
 export const push = callCommand({
   name: 'push',
   topic: 'messages',
-  summary: 'Store messages: one payload, or one per line of the standard input.',
-  details: 'Done means on disk. After a failure, push the same again with the same --id: it is stored once.',
+  summary: 'Push one message, or one per line of standard input.',
+  details: 'Success means the messages are durable. Retrying with the same --id is idempotent.',
   operands: [
     queueOperand,
-    { ...laneOperand, required: true, meaning: 'The lane: the thing that the message is about.' },
-    { name: 'payload', meaning: 'JSON. Default: each line of the standard input is one.' },
+    { ...laneOperand, required: true, meaning: 'Lane (partition key), such as a customer ID.' },
+    { name: 'payload', meaning: 'JSON payload. Default: one per line of standard input.' },
   ],
   flags: [
-    { flag: '--text', meaning: 'Payloads are texts, not JSON.' },
-    { flag: '--id', value: 'text', meaning: 'transactionId of the message. Further lines get it with their number.' },
-    { flag: '--delay', value: 'time', meaning: 'Deliver it so much later, as in 10m.' },
+    { flag: '--text', meaning: 'Treat payloads as strings, not JSON.' },
+    {
+      flag: '--id',
+      value: 'text',
+      meaning: 'Deduplication key (transactionId). Later lines get their number appended.',
+    },
+    { flag: '--delay', value: 'time', meaning: 'Delivery delay, such as 10m.' },
   ],
   run: async (call) => {
     const { client, given, printer } = call;
@@ -81,16 +85,16 @@ export const push = callCommand({
 export const pop = callCommand({
   name: 'pop',
   topic: 'messages',
-  summary: 'Lease messages, and print them for a program that ends in `lanemq ack`.',
-  details: 'Exit code 5 when there are none. Messages that are not acked come again when the lease ends.',
+  summary: 'Lease and print messages, to be piped to `lanemq ack`.',
+  details: 'Exits with 5 if there are none. Unacked messages are redelivered when the lease expires.',
   operands: [queueOperand, laneOperand],
   flags: [
     groupFlag,
-    { ...limitFlag, meaning: 'Most messages. Default 1.' },
-    { flag: '--wait', value: 'time', meaning: 'How long to wait for one, at most 60s. Default: not at all.' },
-    { flag: '--lease', value: 'time', meaning: 'Length of the lease. Default: that of the queue.' },
-    { flag: '--from', value: 'place', meaning: 'Where a new group begins: all or new.' },
-    { flag: '--settle', meaning: 'Settle them with the delivery: no lease, no ack, no second try.' },
+    { ...limitFlag, meaning: 'Maximum messages. Default 1.' },
+    { flag: '--wait', value: 'time', meaning: 'Long-poll timeout, at most 60s. Default: no wait.' },
+    { flag: '--lease', value: 'time', meaning: "Lease duration (visibility timeout). Default: the queue's." },
+    { flag: '--from', value: 'place', meaning: 'Start position of a new group: all or new.' },
+    { flag: '--settle', meaning: 'Ack on delivery (at-most-once): no lease and no retries.' },
   ],
   run: async ({ client, given, printer }) => {
     const [lane, group, from] = [given.text('lane'), given.text('--group'), given.text('--from')];
@@ -133,11 +137,11 @@ function ackable(line: string): Ackable {
 export const ack = callCommand({
   name: 'ack',
   topic: 'messages',
-  summary: 'Settle messages that `lanemq pop` printed, from the standard input.',
-  details: 'Exit code 1 when one was refused, as after the end of its lease: it comes again.',
+  summary: 'Ack or nack messages piped from `lanemq pop`.',
+  details: 'Exits with 1 if an ack is rejected, for example after lease expiry; that message is redelivered.',
   flags: [
     { flag: '--status', value: 'status', meaning: `${ackStatuses.join(', ')}. Default completed.` },
-    { flag: '--error', value: 'text', meaning: 'Why, for other statuses than completed.' },
+    { flag: '--error', value: 'text', meaning: 'Error message, for any status other than completed.' },
   ],
   run: async ({ client, given, printer, terminal }) => {
     if (terminal.lines === null) throw new UsageError('the messages come from `lanemq pop`, through a pipe');
@@ -159,12 +163,12 @@ export const ack = callCommand({
 export const peek = callCommand({
   name: 'peek',
   topic: 'messages',
-  summary: 'Show the messages of a lane, each with its state in every group. Leases nothing.',
-  operands: [queueOperand, { ...laneOperand, required: true, meaning: 'The lane.' }],
+  summary: 'Show the messages in a lane and their state in each group, without leasing them.',
+  operands: [queueOperand, { ...laneOperand, required: true, meaning: 'Lane (partition) name.' }],
   flags: [
-    { ...groupFlag, meaning: 'Begin with the next message of this group.' },
-    { flag: '--offset', value: 'number', meaning: 'Begin here. Default: the oldest that is kept.' },
-    { ...limitFlag, meaning: 'Most messages. Default 20.' },
+    { ...groupFlag, meaning: "Start at this group's next message." },
+    { flag: '--offset', value: 'number', meaning: 'Start offset. Default: the oldest retained.' },
+    { ...limitFlag, meaning: 'Maximum messages. Default 20.' },
   ],
   run: async ({ client, given, printer }) => {
     const { records, partition, nextOffset } = await client.admin.peek(

@@ -18,7 +18,7 @@ const flags = [
     value: 'address',
     meaning: `Address of the broker, for save. Default: LANEMQ_URL, else ${urlDefault}.`,
   },
-  { flag: '--protected', meaning: 'For save: what destroys wants the name of the queue, and bench is refused.' },
+  { flag: '--protected', meaning: 'For save: destructive commands require the queue name, and bench is disabled.' },
   outputFlag,
 ];
 
@@ -38,7 +38,7 @@ function changed(
     const profile = { url, token: environment['LANEMQ_TOKEN'] || null, protected: given.has('--protected') };
     return { current: file.current ?? name, profiles: { ...others, [name]: profile } };
   }
-  if (old === undefined) throw new UsageError(`there is no profile ${name}: \`lanemq profile\` lists those there are`);
+  if (old === undefined) throw new UsageError(`there is no profile ${name}: \`lanemq profile\` lists them`);
   if (action === 'use') return { ...file, current: name };
   if (action === 'remove') return { current: file.current === name ? null : file.current, profiles: others };
   throw new UsageError(`there is no action ${action}: list, save, use or remove`);
@@ -47,9 +47,9 @@ function changed(
 export const profile: Command = {
   name: 'profile',
   topic: 'shell',
-  summary: 'Save address and token of a broker under a name, and choose which one is used.',
+  summary: 'Manage named profiles of broker URL and token.',
   details:
-    'The token is taken from LANEMQ_TOKEN, and kept in a file that only you can read. The first profile is used at once.',
+    'The token is read from LANEMQ_TOKEN and stored in a file only you can read. The first profile becomes active.',
   operands,
   flags,
   run: async ({ args, environment, terminal }) => {
@@ -72,7 +72,7 @@ export const profile: Command = {
         current: name === file.current,
       }));
       printer.say(
-        rows.length === 0 ? 'there are no profiles: `lanemq profile save` makes one' : profilePath(environment),
+        rows.length === 0 ? 'there are no profiles: `lanemq profile save` creates one' : profilePath(environment),
       );
       printer.rows(rows, {
         PROFILE: ({ name, current }) => (current ? `${name} (in use)` : name),

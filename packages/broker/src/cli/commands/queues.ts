@@ -19,7 +19,7 @@ export function withReaders(queueRows: readonly QueueRow[], groupRows: readonly 
 
 /** Columns of the messages of queues, for `queues` and `top`. */
 export const messageColumns = {
-  BEHIND: ({ behind }: ReadQueue) => behind ?? 'no group',
+  LAG: ({ behind }: ReadQueue) => behind ?? 'no group',
   LEASED: ({ messages }: ReadQueue) => messages.processing,
   DEAD: ({ messages }: ReadQueue) => messages.deadLetter,
   PAUSED: ({ paused }: ReadQueue) => (paused === true ? 'paused' : ''),
@@ -30,14 +30,15 @@ export const queues = callCommand({
   topic: 'queues',
   summary: 'List the queues, newest first.',
   details:
-    'BEHIND are the messages that the slowest group has not settled; `no group`: nobody has ever read the queue.',
+    'LAG is the number of messages the slowest group has not acked; `no group` means the queue has no consumer ' +
+    'group.',
   flags: [limitFlag],
   run: async ({ client, given, printer }) => {
     const [page, readers] = await Promise.all([
       client.admin.listQueues({ limit: given.number('--limit', 1, 1000) }),
       client.admin.listConsumerGroups(),
     ]);
-    printer.say(page.total === 0 ? 'there are no queues: the first push makes one' : count(page.total, 'queue'));
+    printer.say(page.total === 0 ? 'there are no queues: the first push creates one' : count(page.total, 'queue'));
     printer.rows(withReaders(page.queues, readers), {
       QUEUE: ({ name }: ReadQueue) => name,
       LANES: ({ partitions }) => partitions,
@@ -61,7 +62,7 @@ function workerCounts({ consumers, total }: ConsumerList): (row: GroupRow) => st
 export const groups = callCommand({
   name: 'groups',
   topic: 'queues',
-  summary: 'List the groups with their lag.',
+  summary: 'List consumer groups and their lag.',
   operands: [{ ...queueOperand, required: false, meaning: 'One queue. Default: all.' }],
   run: async ({ client, given, printer }) => {
     const queue = given.text('queue');
@@ -71,12 +72,12 @@ export const groups = callCommand({
     ]);
     const rows = groupRows.filter((row) => queue === undefined || row.queueName === queue);
     const workersOf = workerCounts(workers);
-    if (rows.length === 0) printer.say('there are no groups: the first pop of a group makes it');
+    if (rows.length === 0) printer.say('there are no groups: the first pop of a group creates it');
     printer.rows(rows, {
       GROUP: ({ name }: GroupRow) => name,
       QUEUE: ({ queueName }) => queueName,
       WORKERS: workersOf,
-      BEHIND: ({ totalLag }) => totalLag,
+      LAG: ({ totalLag }) => totalLag,
       OLDEST: ({ maxTimeLag, totalLag }) => (totalLag === 0 ? '-' : lengthText(maxTimeLag)),
       PAUSED: ({ paused }) => (paused ? 'paused' : ''),
     });
@@ -110,7 +111,7 @@ function optionChange(text: string): [string, string | number | boolean | null] 
 export const configure = callCommand({
   name: 'configure',
   topic: 'queues',
-  summary: 'Show the options of a queue, or change some; makes the queue when there is none.',
+  summary: 'Show or change queue options; a change creates the queue if needed.',
   details: 'docs/reference/options.md describes the options. `NAME=` without a value resets one.',
   operands: [queueOperand, { name: 'name=value', repeats: true, meaning: 'Options to change. Default: show them.' }],
   run: async ({ client, given, printer, terminal }) => {
@@ -164,7 +165,7 @@ async function deleteGroup(call: Call, queue: string, group: string): Promise<vo
 export const remove = callCommand({
   name: 'delete',
   topic: 'queues',
-  summary: 'Delete a queue with all that is in it, or a group of it.',
+  summary: 'Delete a queue and its messages, or one consumer group.',
   operands: [queueOperand],
   flags: [{ ...groupFlag, meaning: 'Delete only this group, and keep the messages.' }, ...destroyFlags],
   run: async (call) => {

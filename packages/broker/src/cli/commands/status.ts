@@ -20,7 +20,7 @@ function ofGroup({ name, queueName, members, totalLag, maxTimeLag, failing, paus
   const failures = failing === null ? [] : [{ concern: failing.text, command }];
   if (totalLag === 0 || members > 0) return failures;
   const lag = `${count(totalLag, 'message')}, the oldest ${lengthText(maxTimeLag)} old`;
-  return [...failures, { concern: `nobody works for ${place}: ${lag}`, command }];
+  return [...failures, { concern: `no active consumers in ${place}: ${lag}`, command }];
 }
 
 function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
@@ -38,8 +38,8 @@ function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
 export const status = callCommand({
   name: 'status',
   topic: 'broker',
-  summary: 'Say whether the broker is all right, and what needs somebody.',
-  details: 'Looks at the newest 1,000 queues. Exit code 1 when the broker takes no writes, 3 when it does not answer.',
+  summary: 'Show broker health and alerts.',
+  details: 'Checks the newest 1,000 queues. Exits with 1 if the broker rejects writes, or 3 if it is unreachable.',
   run: async ({ client: { admin }, target, printer }) => {
     const [health, overview, { queues }, groups, metrics] = await Promise.all([
       admin.health(),
@@ -54,31 +54,31 @@ export const status = callCommand({
     }
     const behind = withReaders(queues, groups).reduce((sum, row) => sum + (row.behind ?? 0), 0);
     const state = `lanemq ${health.lanemq} at ${target.url} is ${health.status}`;
-    const figures = `${count(overview.queues, 'queue')}, ${count(overview.partitions, 'lane')}, ${count(behind, 'message')} to settle`;
-    const needs = concerns.length === 0 ? 'nothing needs you' : `${count(concerns.length, 'thing')} to look at`;
+    const figures = `${count(overview.queues, 'queue')}, ${count(overview.partitions, 'lane')}, ${count(behind, 'message')} pending`;
+    const needs = concerns.length === 0 ? 'no alerts' : `${count(concerns.length, 'alert')}`;
     // Each lane fails with one message; the overview of the broker does not count them.
     const failed = groups.reduce((sum, { failing }) => sum + (failing?.lanes ?? 0), 0);
     const messages = { ...overview.messages, failed };
     printer.result({ url: target.url, ...health, ...overview, messages, concerns }, `${state}: ${figures}; ${needs}`);
     if (printer.isForPeople) {
-      printer.rows(concerns, { 'NEEDS YOU': (row) => row.concern, 'MORE BY': (row) => row.command });
+      printer.rows(concerns, { ALERT: (row) => row.concern, DETAILS: (row) => row.command });
     }
     return health.status === 'healthy' ? exitCode.done : exitCode.failed;
   },
 });
 
 function identityText({ version, authentication, subject, tenant, roles, expiresAt }: WhoAmI): string {
-  if (!authentication) return `lanemq ${version} asks nobody for a token: everybody may do everything`;
+  if (!authentication) return `lanemq ${version} has authentication off: all clients have full access`;
   const names = roles.length === 0 ? 'no role' : roles.join(', ');
-  const end = expiresAt === null ? 'without an end' : `valid until ${expiresAt}`;
+  const end = expiresAt === null ? 'no expiry' : `valid until ${expiresAt}`;
   return `${subject ?? 'a token without a name'}: ${names}${tenant === null ? '' : ` in the tenant ${tenant}`}, ${end}`;
 }
 
 export const whoAmI = callCommand({
   name: 'whoami',
   topic: 'broker',
-  summary: 'Ask a broker what the token in use allows.',
-  details: 'The token is that of LANEMQ_TOKEN, else of the profile. Exit code 4 when the broker refuses it.',
+  summary: 'Show the identity and roles of the current token.',
+  details: 'Uses LANEMQ_TOKEN, or else the profile. Exits with 4 if the broker rejects the token.',
   run: async ({ client, printer }) => {
     const identity = await client.admin.whoAmI();
     printer.result(identity, identityText(identity));

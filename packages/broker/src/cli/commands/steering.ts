@@ -7,7 +7,7 @@ import { exitCode } from '../terminal.ts';
 import { timeOf, UsageError } from '../values.ts';
 
 const requiredGroup = { ...groupFlag, required: true };
-const requiredLane = { ...laneOperand, required: true, meaning: 'The lane.' };
+const requiredLane = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
 
 /** The queue, one lane of it, or a group on it. */
 function subject({ client, given }: Call): { readonly queue: QueueBuilder; readonly name: string } {
@@ -21,13 +21,17 @@ function subject({ client, given }: Call): { readonly queue: QueueBuilder; reado
 export const pause = callCommand({
   name: 'pause',
   topic: 'queues',
-  summary: 'Stop deliveries of a queue, of one lane, or to one group. Pushes go on.',
+  summary: 'Pause delivery for a queue, lane or group. Pushes are still accepted.',
   operands: [queueOperand, laneOperand],
   flags: [
     groupFlag,
-    { flag: '--until', value: 'time', meaning: 'When it ends by itself: ISO, or 2h for in two hours. Default: never.' },
-    { flag: '--reason', value: 'text', meaning: 'Why, for those who find it.' },
-    { flag: '--by', value: 'name', meaning: 'Who pauses.' },
+    {
+      flag: '--until',
+      value: 'time',
+      meaning: 'When to resume: an ISO timestamp, or a duration such as 2h. Default: never.',
+    },
+    { flag: '--reason', value: 'text', meaning: 'Reason to record.' },
+    { flag: '--by', value: 'name', meaning: 'Operator name to record.' },
   ],
   run: async (call) => {
     const { queue, name } = subject(call);
@@ -38,23 +42,20 @@ export const pause = callCommand({
       ...(reason === undefined ? {} : { reason }),
       ...(by === undefined ? {} : { by }),
     });
-    printer.result(
-      result,
-      `${name} is paused ${result.until === null ? 'until somebody resumes it' : `until ${result.until}`}`,
-    );
+    printer.result(result, `${name} is paused ${result.until === null ? 'until resumed' : `until ${result.until}`}`);
   },
 });
 
 export const resume = callCommand({
   name: 'resume',
   topic: 'queues',
-  summary: 'End a pause of the same queue, lane or group.',
+  summary: 'Resume a paused queue, lane or group.',
   operands: [queueOperand, laneOperand],
   flags: [groupFlag],
   run: async (call) => {
     const { queue, name } = subject(call);
     const result = await queue.resume();
-    call.printer.result(result, result.changed ? `${name} goes on` : `${name} was not paused`);
+    call.printer.result(result, result.changed ? `${name} is resumed` : `${name} was not paused`);
   },
 });
 
@@ -75,9 +76,8 @@ function seekTarget({ given }: Call): SeekTarget {
 export const seek = callCommand({
   name: 'seek',
   topic: 'queues',
-  summary: 'Move a group back, so that it gets messages again, or forward.',
-  details:
-    'Says first how many messages that repeats and skips. A seek that skips unread messages asks, or needs --yes.',
+  summary: 'Seek a consumer group back to replay messages, or forward to skip them.',
+  details: 'Shows how many messages are replayed and skipped. Skipping unread messages requires confirmation or --yes.',
   operands: [queueOperand, laneOperand],
   flags: [
     requiredGroup,
@@ -87,7 +87,11 @@ export const seek = callCommand({
       required: true,
       meaning: 'beginning, end, an offset, an ISO time, or 2h for two hours ago.',
     },
-    { flag: '--until', value: 'time', meaning: 'Repeat only what was pushed before; then go on where the group was.' },
+    {
+      flag: '--until',
+      value: 'time',
+      meaning: "Replay only up to this time, then return to the group's previous position.",
+    },
     ...destroyFlags,
   ],
   run: async (call) => {
@@ -107,10 +111,10 @@ export const seek = callCommand({
 export const tryNow = callCommand({
   name: 'try-now',
   topic: 'trouble',
-  summary: 'Deliver the next message of a lane at once: ends its lease or its wait for a retry.',
-  details: 'A worker that had the message may still be at it. With --all, messages that workers have stay with them.',
+  summary: 'Redeliver the next message of a lane now, ending its lease or retry backoff.',
+  details: 'The previous consumer may still be processing the message. --all does not revoke leases.',
   operands: [queueOperand, { ...laneOperand, meaning: 'The lane; or --all.' }],
-  flags: [requiredGroup, { flag: '--all', meaning: 'Every lane that waits for a retry, as after an outage.' }],
+  flags: [requiredGroup, { flag: '--all', meaning: 'All lanes in retry backoff, for example after an outage.' }],
   run: async ({ client, given, printer }) => {
     const [queue, lane, group] = [given.required('queue'), given.text('lane'), given.required('--group')];
     if (given.has('--all') === (lane !== undefined)) throw new UsageError('name a lane, or give --all');
@@ -120,7 +124,7 @@ export const tryNow = callCommand({
       return;
     }
     const result = await client.admin.tryNow(group, queue, lane);
-    const warning = result.endedLease ? '; the worker that had it may still be at it' : '';
+    const warning = result.endedLease ? '; the previous consumer may still be processing it' : '';
     printer.result(result, `the next pop of ${group} gets offset ${result.nextOffset} of ${lane}${warning}`);
   },
 });
@@ -128,8 +132,8 @@ export const tryNow = callCommand({
 export const giveUp = callCommand({
   name: 'give-up',
   topic: 'trouble',
-  summary: 'Make the next message of a lane a dead letter, so that the lane goes on behind it.',
-  details: '`lanemq redrive` gives it back.',
+  summary: 'Dead-letter the next message of a lane to unblock it.',
+  details: 'Use `lanemq redrive` to redeliver it.',
   operands: [queueOperand, requiredLane],
   flags: [
     requiredGroup,
@@ -145,7 +149,7 @@ export const giveUp = callCommand({
     const head = async () => (await client.admin.why(queue, lane, group)).groups[0]?.head ?? null;
     const offset = given.number('--offset', 0, Number.MAX_SAFE_INTEGER) ?? (await head());
     if (offset === null) {
-      printer.say(`${group} has settled every message of ${lane}`);
+      printer.say(`${group} has acked every message of ${lane}`);
       return exitCode.nothing;
     }
     const reason = given.text('--reason');
@@ -155,7 +159,7 @@ export const giveUp = callCommand({
     });
     printer.result(
       result,
-      `offset ${offset} of ${lane} is a dead letter of ${group}, which goes on at ${result.nextOffset}`,
+      `offset ${offset} of ${lane} is a dead letter of ${group}, which continues at ${result.nextOffset}`,
     );
     return exitCode.done;
   },
@@ -179,7 +183,7 @@ async function listDue({ client, given, printer }: Call): Promise<void> {
   const limit = given.number('--limit', 1, 1000) ?? 100;
   const { messages, next } = await (lane === undefined ? queue : queue.partition(lane)).due({ limit });
   const more = next === null ? '' : ', and there are more';
-  printer.say(messages.length === 0 ? 'nothing waits for its time' : `${count(messages.length, 'message')}${more}`);
+  printer.say(messages.length === 0 ? 'there are no delayed messages' : `${count(messages.length, 'message')}${more}`);
   printer.rows(messages, {
     DUE: ({ dueAt }) => dueAt,
     LANE: ({ partition }) => partition,
@@ -192,13 +196,13 @@ async function listDue({ client, given, printer }: Call): Promise<void> {
 export const due = callCommand({
   name: 'due',
   topic: 'queues',
-  summary: 'List messages that wait for their time, the earliest first; move or cancel one.',
+  summary: 'List delayed messages, earliest first; reschedule or cancel one.',
   operands: [queueOperand, laneOperand],
   flags: [
-    { flag: '--limit', value: 'count', meaning: 'Most rows: 1 to 1,000. Default 100.' },
-    { flag: '--move', value: 'id', meaning: 'Give this message the time of --to.' },
-    { flag: '--to', value: 'time', meaning: 'ISO time, or 2h for in two hours.' },
-    { flag: '--cancel', value: 'id', meaning: 'Never deliver this message.' },
+    { flag: '--limit', value: 'count', meaning: 'Maximum rows: 1 to 1,000. Default 100.' },
+    { flag: '--move', value: 'id', meaning: 'Reschedule this message to --to.' },
+    { flag: '--to', value: 'time', meaning: 'ISO timestamp, or a duration from now such as 2h.' },
+    { flag: '--cancel', value: 'id', meaning: 'Cancel this message.' },
     ...destroyFlags,
   ],
   run: async (call) => {

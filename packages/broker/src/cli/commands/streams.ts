@@ -20,7 +20,7 @@ async function rowOf({ client }: Call, stream: StreamRow): Promise<Row> {
 }
 
 async function remove(call: Call, name: string): Promise<ExitCode> {
-  const sentence = `The state of ${name} is lost, and programs that run it end`;
+  const sentence = `The state of ${name} is lost, and its running instances stop`;
   if (!(await isWanted(call, { sentence, counts: { dryRun: true, name }, name, isGrave: true }))) return exitCode.done;
   const deletion = await call.client.admin.deleteStream(name);
   call.printer.result(deletion, deletion.deleted ? `${name} is deleted` : `there is no stream ${name}`);
@@ -30,10 +30,10 @@ async function remove(call: Call, name: string): Promise<ExitCode> {
 export const streams = callCommand({
   name: 'streams',
   topic: 'keys',
-  summary: 'List the streams, and the time up to which each has settled its queue; delete one with its state.',
+  summary: 'List streams and their progress; delete one with its state.',
   flags: [
-    { flag: '--after', value: 'stream', meaning: 'Only streams behind this one: the next page.' },
-    { ...limitFlag, meaning: 'Most rows: 1 to 1,000. Default 100.' },
+    { flag: '--after', value: 'stream', meaning: 'Start after this stream (pagination).' },
+    { ...limitFlag, meaning: 'Maximum rows: 1 to 1,000. Default 100.' },
     { flag: '--delete', value: 'stream', meaning: 'Delete this stream with its state. Its consumer group stays.' },
     ...destroyFlags,
   ],
@@ -53,7 +53,7 @@ export const streams = callCommand({
       STREAM: ({ name }: Row) => name,
       READS: ({ source_queue }) => source_queue,
       'PUSHES TO': ({ sink_queue }) => sink_queue ?? '',
-      'SETTLED UP TO': ({ through }) => (through === null ? 'not begun' : `${age(through)} ago`),
+      'PROCESSED UP TO': ({ through }) => (through === null ? 'not started' : `${age(through)} ago`),
     });
     return exitCode.done;
   },

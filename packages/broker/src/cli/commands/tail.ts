@@ -92,8 +92,8 @@ async function* follow(queue: QueueBuilder, lane: string | undefined, from: stri
 export const tail = callCommand({
   name: 'tail',
   topic: 'messages',
-  summary: 'Print messages as they are pushed, until Ctrl-C. No lease, no group: nobody is disturbed.',
-  details: 'Without a lane: all of the queue, each lane in its order.',
+  summary: 'Print messages as they are pushed, until Ctrl-C. Does not affect consumers.',
+  details: 'Without a lane, follows the whole queue, in order within each lane.',
   operands: [queueOperand, laneOperand],
   flags: [
     {
@@ -101,7 +101,7 @@ export const tail = callCommand({
       value: 'place',
       meaning: 'end (the default), beginning, an ISO time, 2h for two hours ago, or an offset of the lane.',
     },
-    { ...limitFlag, meaning: 'End after so many messages. Default: never.' },
+    { ...limitFlag, meaning: 'Exit after this many messages. Default: never.' },
   ],
   run: async ({ client, given, printer }) => {
     let left = given.number('--limit', 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;

@@ -26,7 +26,7 @@ async function deleteTenant(call: Call, tenant: string): Promise<void> {
   const { client, printer } = call;
   const { use } = await client.admin.getTenant(tenant);
   const size = `${count(use.messages, 'message')} in ${count(use.queues, 'queue')}`;
-  const sentence = `deleting the tenant ${tenant} removes ${size} and all its keys for good`;
+  const sentence = `deleting the tenant ${tenant} removes ${size} and all its keys permanently`;
   if (!(await isWanted(call, { sentence, counts: { dryRun: true, tenant, use }, name: tenant, isGrave: true }))) return;
   printer.result(await client.admin.deleteTenant(tenant), `the tenant ${tenant} is deleted`);
 }
@@ -51,11 +51,11 @@ async function listTenants({ client, given, printer }: Call): Promise<void> {
 export const tenants = callCommand({
   name: 'tenants',
   topic: 'broker',
-  summary: 'List the tenants with what they use; delete one with all it has.',
-  details: '`lanemq quota` makes a tenant, and limits what it uses.',
+  summary: 'List tenants and their usage; delete one with all its data.',
+  details: 'Use `lanemq quota` to create a tenant and set its limits.',
   flags: [
-    { flag: '--after', value: 'tenant', meaning: 'Only tenants behind this one: the next page.' },
-    { ...limitFlag, meaning: 'Most rows: 1 to 1,000. Default 100.' },
+    { flag: '--after', value: 'tenant', meaning: 'Start after this tenant (pagination).' },
+    { ...limitFlag, meaning: 'Maximum rows: 1 to 1,000. Default 100.' },
     { flag: '--delete', value: 'tenant', meaning: 'Delete this tenant, its queues, messages and keys.' },
     ...destroyFlags,
   ],
@@ -83,9 +83,10 @@ function quotaChange(text: string): [QuotaName, number | null] {
 export const quota = callCommand({
   name: 'quota',
   topic: 'broker',
-  summary: 'Show the quotas of a tenant, or change some; makes the tenant when there is none.',
+  summary: 'Show or change tenant quotas; a change creates the tenant if needed.',
   details:
-    '0 is no limit. `NAME=` without a value goes back to the default of the broker: so `maxQueues=` makes a tenant with all defaults.',
+    '0 means no limit. `NAME=` resets a quota to the broker default, so `maxQueues=` creates a tenant with all ' +
+    'defaults.',
   operands: [
     { name: 'tenant', required: true, meaning: 'The tenant.' },
     { name: 'name=value', repeats: true, meaning: 'Quotas to change. Default: show them.' },

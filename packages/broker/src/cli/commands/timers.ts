@@ -32,7 +32,7 @@ async function cancel(call: Call, key: string): Promise<ExitCode> {
   if (timer === null) {
     throw new LaneError({ code: 'not_found', status: 404, message: `there is no timer ${key} for ${queue.name}` });
   }
-  const sentence = `the message of the timer ${key}, due at ${timer.deliverAt}, never comes once it is cancelled`;
+  const sentence = `the message of the timer ${key}, due at ${timer.deliverAt}, is never pushed once it is cancelled`;
   const counts = { dryRun: true, ...timer };
   if (!(await isWanted(call, { sentence, counts, name: queue.name, isGrave: false }))) return exitCode.done;
   const result = await client.timers.cancel(queue, key);
@@ -43,11 +43,11 @@ async function cancel(call: Call, key: string): Promise<ExitCode> {
 export const timers = callCommand({
   name: 'timers',
   topic: 'queues',
-  summary: 'List timers that have not fired, the earliest first, or those of one queue by their keys; cancel one.',
+  summary: 'List pending timers, earliest first or by key within a queue; cancel one.',
   operands: [{ ...queueOperand, required: false, meaning: 'One queue. Default: all.' }],
   flags: [
-    { ...limitFlag, meaning: 'Most rows: 1 to 1,000. Default 100.' },
-    { flag: '--cancel', value: 'key', meaning: 'Never push the message of this timer.' },
+    { ...limitFlag, meaning: 'Maximum rows: 1 to 1,000. Default 100.' },
+    { flag: '--cancel', value: 'key', meaning: 'Cancel this timer.' },
     ...destroyFlags,
   ],
   run: async (call) => {

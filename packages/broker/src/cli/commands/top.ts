@@ -118,7 +118,7 @@ class Screen {
       '',
       ...stuck,
       '',
-      'up, down, Enter: why    q: end',
+      'up, down, Enter: why    q: quit',
     ];
     const lines = (this.#answer ?? overview).map((line) => plainText(line).slice(0, width));
     this.#terminal.out(`${clear}${lines.join('\n')}`);
@@ -153,14 +153,12 @@ async function watch(watcher: Watcher, screen: Screen): Promise<void> {
 export const top = callCommand({
   name: 'top',
   topic: 'broker',
-  summary: 'Watch queues and stuck lanes, each second; Enter says why a lane is stuck.',
-  details: 'In a pipe: one look, as one object.',
-  operands: [
-    { name: 'queue', completes: 'queue', meaning: 'One queue. Default: those whose groups are furthest behind.' },
-  ],
+  summary: 'Live view of queues and stuck lanes; Enter explains why a lane is stuck.',
+  details: 'Piped output is a single snapshot object.',
+  operands: [{ name: 'queue', completes: 'queue', meaning: 'One queue. Default: those with the highest lag.' }],
   run: async ({ client, given, printer, terminal }) => {
     const watcher = new Watcher(client, given.text('queue'));
     if (printer.isForPeople && terminal.ask !== null) await watch(watcher, new Screen(client, terminal));
-    else printer.result(await watcher.look(), 'top needs a terminal: -o json prints one look');
+    else printer.result(await watcher.look(), 'top needs a terminal: -o json prints a snapshot');
   },
 });
