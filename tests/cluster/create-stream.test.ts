@@ -35,7 +35,7 @@ describe('the stream of a new cluster', { skip: withoutNats }, () => {
   it('holds the first frame, and is made once', async () => {
     await withServer(NatsServers.start(1), async (nats) => {
       const options = { ...optionsOf(nats), replicas: 1, firstFrame };
-      await assert.rejects(createStream({ ...options, replicas: 3 }), /runs alone, .* give --replicas 1/);
+      await assert.rejects(createStream({ ...options, replicas: 3 }), /is standalone, .* give --replicas 1/);
       assert.equal(await createStream(options), 64 * gibibyte);
       await assert.rejects(createStream(options), /the stream lanemq-0 exists and holds 1 frames/);
       const log = new JetStreamLog(options);

@@ -162,9 +162,9 @@ describe('backups that are not whole', () => {
       const target = args[args.length - 1];
       await interrupted('SIGKILL', target, args);
       assert.deepEqual(readdirSync(target), ['unfinished']);
-      await refuses(/is no whole backup/, 'restore', '--from', target, '--data', join(root, 'none'));
-      await refuses(/is no LaneMQ data folder/, 'serve', '--port', '0', '--data', target);
-      await refuses(/holds a copy that was broken off/, ...args);
+      await refuses(/is not a complete backup/, 'restore', '--from', target, '--data', join(root, 'none'));
+      await refuses(/is not a LaneMQ data directory/, 'serve', '--port', '0', '--data', target);
+      await refuses(/holds an interrupted or unfinished copy/, ...args);
       await rm(target, { recursive: true });
     }
   });
@@ -227,7 +227,7 @@ describe('backups that are not whole', () => {
 
   it('leave nothing on a disk that is too small, and say so before they begin where they can', async (context) => {
     for (const [size, expected] of [
-      [16 * mib, /needs .*, and the disk of the target has room for 16\.0 MiB/],
+      [16 * mib, /needs .*, and the disk of the target has space for 16\.0 MiB/],
       // There is room for all but the newest segment.
       [(filledBytes(backup) / mib - 1) * mib, /ENOSPC.*\nThe disk is full/],
     ] as const) {
@@ -253,7 +253,7 @@ describe('backups that are not whole', () => {
     await mkdir(other);
     await writeFile(join(other, 'letter.txt'), 'dear');
     for (const args of commands(other)) await refuses(/other is not empty \(it holds letter.txt\)/, ...args);
-    for (const args of commands(broker.dataFolder)) await refuses(/not empty|lies in the data folder/, ...args);
+    for (const args of commands(broker.dataFolder)) await refuses(/not empty|is inside the data directory/, ...args);
     await refuses(/is a backup.*\nRestore the backup first: lanemq restore/, 'serve', '--port', '0', '--data', backup);
     assert.match(await succeeds('verify', '--data', backup), /nothing is wrong/);
   });

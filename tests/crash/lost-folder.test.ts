@@ -215,12 +215,12 @@ describe('a data folder that goes away under a running broker', { concurrency: t
       await pusher.hasStored(20);
       renameSync(dataFolder, `${dataFolder}-away`);
       mkdirSync(dataFolder);
-      await staysSettling(broker, /does not hold everything that was answered: there is no segments/);
+      await staysSettling(broker, /is missing acknowledged writes: there is no segments/);
       assert.deepEqual(readdirSync(dataFolder), []);
       rmSync(dataFolder, { recursive: true });
 
       renameSync(copy, dataFolder);
-      await staysSettling(broker, /does not hold everything that was answered: entry \d+ .* is missing/);
+      await staysSettling(broker, /is missing acknowledged writes: entry \d+ .* is missing/);
       assert.deepEqual(readdirSync(dataFolder), ['segments']);
       rmSync(dataFolder, { recursive: true });
 
@@ -228,7 +228,7 @@ describe('a data folder that goes away under a running broker', { concurrency: t
       await other.client.pushAll('q', 'p', ['another']);
       await other.stop();
       renameSync(other.dataFolder, dataFolder);
-      await staysSettling(broker, /does not hold everything that was answered: entry \d+ .* is missing/);
+      await staysSettling(broker, /is missing acknowledged writes: entry \d+ .* is missing/);
       rmSync(dataFolder, { recursive: true });
 
       renameSync(`${dataFolder}-away`, dataFolder);
@@ -298,7 +298,7 @@ describe('a data folder that goes away under a running broker', { concurrency: t
         for (let round = 0; round < 2; round++) {
           await pusher.hasStored(20);
           run('umount', '-l', dataFolder);
-          await staysSettling(broker, /does not hold everything that was answered: there is no segments/);
+          await staysSettling(broker, /is missing acknowledged writes: there is no segments/);
           assert.deepEqual(readdirSync(dataFolder), [], 'nothing was written under the mount point');
           // The broker must have closed all its files: else the image would be mounted as two file systems.
           await eventually(

@@ -311,7 +311,7 @@ describe('HTTP conventions', { concurrency: 8 }, () => {
     for (const [path, bytes, key] of cases) {
       const answer = await broker.client.request<ErrorBody>('POST', `/api/v1/${path}`, { bytes });
       assert.equal(answer.status, 400, `${path}: ${answer.bytes.toString()}`);
-      assert.match(answer.body.error, new RegExp(`a key that its object has already at byte \\d+: "${key}`), path);
+      assert.match(answer.body.error, new RegExp(`duplicate key at byte \\d+: "${key}`), path);
     }
     const edge = await fetch(`${broker.url}/queue/v1/namespaces/n/queues/q/messages`, {
       method: 'POST',

@@ -309,7 +309,7 @@ describe('locks', () => {
     }
     assert.equal((await locks.get('a')).held, false);
     const unknown = await locks.ask<LockResults>([{ op: 'get', name: 'a', ttl: 5 }]);
-    assert.match(String(unknown.headers['lanemq-warning']), /ttl does nothing|ttl \(did you mean/);
+    assert.match(String(unknown.headers['lanemq-warning']), /ttl is ignored|ttl \(did you mean/);
   });
 
   it('are held over kills, and those who wait are told when the broker stops', async () => {

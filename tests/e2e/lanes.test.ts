@@ -228,7 +228,7 @@ describe('why a lane does not move', () => {
     ]) {
       const { status, body } = await client.request<ErrorBody>('GET', `/api/v1/${path}`);
       assert.deepEqual([status, body.code], [400, 'bad_request'], path);
-      assert.match(body.error, /^the parameter .* does nothing here$/);
+      assert.match(body.error, /^the parameter .* is ignored here$/);
     }
   });
 

@@ -105,16 +105,16 @@ describe('a broker with several shards', () => {
       const fewer = await BrokerProcess.prepare({ args: [...args, '--shards', '2'], dataFolder: folder });
       const { code, output } = await fewer.launchToExit();
       assert.equal(code, 1);
-      assert.match(output, /the data folder has 3 shards, .*--shards 3 or more/);
+      assert.match(output, /the data directory has 3 shards, .*--shards 3 or more/);
       // Nor when the folders of the others are lost.
       await rename(join(folder, 'shards'), join(folder, 'all'));
       const alone = await BrokerProcess.prepare({ args, dataFolder: folder });
-      assert.match((await alone.launchToExit()).output, /the data folder has 3 shards, .*--shards 3 or more/);
+      assert.match((await alone.launchToExit()).output, /the data directory has 3 shards, .*--shards 3 or more/);
       await rename(join(folder, 'all'), join(folder, 'shards'));
       // A shard that is lost must not come back empty.
       await rename(join(folder, 'shards/2'), join(folder, 'elsewhere'));
       const lost = await BrokerProcess.prepare({ args: [...args, '--shards', '3'], dataFolder: folder });
-      assert.match((await lost.launchToExit()).output, /shards\/2 holds no log, and 1 tenants are in there/);
+      assert.match((await lost.launchToExit()).output, /shards\/2 holds no log, but should hold 1 tenant/);
     } finally {
       await rm(folder, { recursive: true, force: true });
     }
@@ -163,7 +163,7 @@ describe('a broker with several shards', () => {
       await again.push(1, 'new');
       assert.deepEqual(await again.read(1, 'g'), ['new']);
       assert.deepEqual(await again.read(2, 'g'), [2]);
-      assert.match(again.broker.output, new RegExp(`left of deleted tenants is deleted, too: ${nameOf(1)}`));
+      assert.match(again.broker.output, new RegExp(`removed leftover data of deleted tenants: ${nameOf(1)}`));
       await again.broker.dispose();
     } finally {
       await rm(folder, { recursive: true, force: true });

@@ -92,11 +92,11 @@ describe('warnings', () => {
       warningOf('/api/v1/push', { items: items.map((item) => ({ queue, payload: 1, ...item })) });
     assert.equal(
       await push({ partiton: 'c' }, { transactionID: 'a', delayMS: 5 }, { partiton: 'd' }),
-      'the field partiton (did you mean partition?) does nothing; ' +
-        'the field transactionID (did you mean transactionId?) does nothing; ' +
-        'the field delayMS (did you mean delayMs?) does nothing',
+      'the field partiton (did you mean partition?) is ignored; ' +
+        'the field transactionID (did you mean transactionId?) is ignored; ' +
+        'the field delayMS (did you mean delayMs?) is ignored',
     );
-    assert.match((await push({ payload: 'x'.repeat(300_000), 'ü\n': 1 })) ?? '', /the field \?\\n does nothing/);
+    assert.match((await push({ payload: 'x'.repeat(300_000), 'ü\n': 1 })) ?? '', /the field \?\\n is ignored/);
     const many = Array.from({ length: 20 }, (_, i) => [`${'z'.repeat(100)}${i}`, i]);
     assert.ok(((await push(Object.fromEntries(many))) ?? '').length < 1000);
     const known = { partition: 'p', transactionId: 't', traceId: null, producerSub: null, headers: {}, delayMs: 0 };
@@ -112,7 +112,7 @@ describe('warnings', () => {
     assert.match((await warningOf('/api/v1/ack', { ...ack, status: false })) ?? '', /^the status false is none of/);
     assert.match(
       (await acks({ ...ack, state: 'failed' })) ?? '',
-      /^the field state \(did you mean status\?\) does nothing$/,
+      /^the field state \(did you mean status\?\) is ignored$/,
     );
     assert.equal(
       broker.output.match(/warn (?:shard \d: )?an ack of the group "__QUEUE_MODE__": the status "fail" is none/g)
@@ -136,11 +136,11 @@ describe('warnings', () => {
     assert.equal(empty.status, 204);
     const warning = String(empty.headers['lanemq-warning']);
     const expected = new RegExp(
-      `message #0 of partition "customer-\\d" of queue "${queue}" was given up for group "g": delivered 1 times .*` +
+      `message #0 of partition "customer-\\d" of queue "${queue}" exhausted its retries for group "g": delivered 1 times .*` +
         'maxDeliveries 1.* dead letter now: GET /api/v1/dlq',
     );
     assert.match(warning, expected);
-    assert.match(warning, /6 more messages were given up/);
+    assert.match(warning, /6 more messages exhausted all retries/);
     await until(
       async () => (broker.output.match(/message #0 of partition/g)?.length ?? 0) >= 5,
       'the log has the warnings',

@@ -565,7 +565,7 @@ describe('crowds', () => {
         socket.on('error', () => undefined);
         sockets.push(socket);
       }
-      const isFull = async (): Promise<boolean> => /connections are closed at once: 128 are open/.test(broker.output);
+      const isFull = async (): Promise<boolean> => /rejecting new connections: 128 are open/.test(broker.output);
       await eventually(isFull, patienceMs, 'the connection limit is reached');
       assert.doesNotMatch(broker.output, /could not be accepted|EMFILE/);
       // The open connection keeps working, although the broker has to open segments meanwhile.

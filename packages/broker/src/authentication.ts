@@ -55,7 +55,7 @@ export async function openAuthentication(
     warn,
   );
   if (provider === null && identifier.ownTokens === 0) {
-    warn(`requests need a token, and there is none: lanemq token create --data ${config.dataFolder} --role admin`);
+    warn(`authentication is on, but no token exists: lanemq token create --data ${config.dataFolder} --role admin`);
   }
   return {
     identifier,
@@ -71,7 +71,7 @@ function noteChange(engine: Engine, { action, method, at, user, address, tokens 
   const audit = new AuditNote({ action, method, path, subject: user, address });
   audit.request = auditText(JSON.stringify({ at, tokens }));
   audit.add('tokens', action === 'token.create' ? tokens.length : -tokens.length);
-  if (!engine.isServing) return Promise.reject(new Error('this broker does not decide'));
+  if (!engine.isServing) return Promise.reject(new Error('this broker is not the leader'));
   return new Promise((resolve, reject) => {
     engine.tenants.note({
       caller: { ...defaultCaller, audit },
@@ -104,7 +104,7 @@ class UnusableKeys extends Error {
   readonly code = 'ETOKENOPTIONS';
 
   constructor(fault: string) {
-    super(`the --jwt options do not fit together: ${fault}`);
+    super(`the --jwt options conflict: ${fault}`);
     this.name = 'UnusableKeys';
   }
 }

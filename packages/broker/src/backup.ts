@@ -44,7 +44,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher): Promise<
   const target = resolve(order.target);
   if (isInside(target, source.location)) {
     throw new BackupError(
-      `${target} lies in the data folder itself: name a folder outside of it, best on another disk`,
+      `${target} is inside the data directory: choose a directory outside it, preferably on another disk`,
     );
   }
   const hasher = await createHasher(0, 0);
@@ -115,7 +115,7 @@ export async function restoreBackup(from: string, dataFolder: string, watcher: C
       const whole = new NodeDisk(shardLocation(source, shard));
       return (await copyFolder(whole, into, hasher, options, watcher)).facts;
     });
-    watcher.status('all files are copied; checking them from end to end');
+    watcher.status('all files are copied; verifying');
     const found = await unlessAborted(watcher.signal, verifyDataFolder(copy.location));
     const wrong = [found, ...(found.shards ?? [])].flatMap(({ log, problems }) => [
       ...log.damage.map(({ segment, reason }) => `${segment}: ${reason}`),
@@ -132,12 +132,12 @@ export async function restoreBackup(from: string, dataFolder: string, watcher: C
 async function requireBackup(location: string, watcher: CopyWatcher): Promise<BackupManifest> {
   const manifest = await readManifest(location);
   if (manifest === null) {
-    throw new BackupError(`${location} is no whole backup: it has no ${manifestName}, which is written last`);
+    throw new BackupError(`${location} is not a complete backup: it has no ${manifestName}, which is written last`);
   }
   for (const { path, text } of await missingFiles(location, manifest)) {
     if (path.endsWith('.seg') || path.endsWith('.pack'))
       throw new BackupError(`${text}: copy ${location} again, or use another backup`);
-    watcher.warn(`${text}: the data folder is made without it`);
+    watcher.warn(`${text}: restoring without it`);
   }
   return manifest;
 }
@@ -205,13 +205,15 @@ async function requireEmpty(location: string): Promise<boolean> {
     throw error;
   }
   if (names.includes(unfinishedName)) {
-    const what = 'a copy that was broken off, or that is still being made';
-    throw new BackupError(`${location} holds ${what}: remove the folder if nothing is writing to it, or name another`);
+    const what = 'an interrupted or unfinished copy';
+    throw new BackupError(
+      `${location} holds ${what}: remove the directory if nothing is writing to it, or name another`,
+    );
   }
   const stranger = strangerAmong(names);
   if (stranger === undefined) return false;
   throw new BackupError(
-    `${location} is not empty (it holds ${stranger}), and nothing is overwritten: name a new folder`,
+    `${location} is not empty (it holds ${stranger}), and nothing is overwritten: name a new directory`,
   );
 }
 
@@ -223,11 +225,7 @@ async function requireWhole(copy: Disk, hasher: Hasher, lastSequence: number): P
   const [newest] = await listSnapshotMetas(copy, hasher, Number.POSITIVE_INFINITY);
   const packed = segments.findLast(({ pack }) => pack !== null);
   if (packed !== undefined && packed.roomEnd > (newest?.address ?? 0)) {
-    throw new LogDamage(
-      packed.path,
-      packed.base,
-      'no snapshot holds what was said here, and only live data is left of it',
-    );
+    throw new LogDamage(packed.path, packed.base, 'no snapshot covers this compacted part of the log');
   }
   if (newest !== undefined && newest.sequence > lastSequence) {
     const { path, base } = segments[segments.length - 1];

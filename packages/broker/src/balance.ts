@@ -68,7 +68,7 @@ export function keepBalance({ views, log }: BalanceOptions): () => void {
     if (move === null) return;
     const { shard, to } = move;
     isMoving = true;
-    log('info', `shard ${shard} goes to ${to.node}, which decides for fewer shards`);
+    log('info', `shard ${shard} goes to ${to.node}, which leads fewer shards`);
     const taken = await views[shard].handOver(to.node).then(
       ({ to: next }) => next,
       (error: Error) => error.message,

@@ -141,7 +141,8 @@ export class ClusterSide implements ClusterView {
       this.#isTrimmed = false;
       log(
         'warn',
-        `nothing is removed from the shared log: --cluster-copies ${rule.copies} brokers must have it on disk, and only ${readers.filter(({ isLive }) => isLive).length} are there`,
+        `the shared log cannot be trimmed: --cluster-copies requires ${rule.copies} copies on disk; brokers ` +
+          `online: ${readers.filter(({ isLive }) => isLive).length}`,
       );
     }
   }
@@ -289,7 +290,7 @@ export class ClusterSide implements ClusterView {
     const { isCutOff, isFollowing, isLogAway, refusal } = this.member;
     if (refusal !== '') return refusal;
     if (isCutOff) return 'this broker receives nothing from the shared log';
-    if (isLogAway) return 'the shared log does not answer';
+    if (isLogAway) return 'the shared log is not responding';
     const lacked = this.#lackedShards;
     if (lacked > 0)
       return `the cluster has tenants in ${lacked} shards, and this broker has ${this.#shards}: start it with --shards ${lacked} or more`;
@@ -336,7 +337,7 @@ export class ClusterSide implements ClusterView {
     const own = nodes.find((node) => node.url === this.self.url && node.startedAt === startedAt);
     if (own === undefined || !removed.includes(own.url) || !this.#mayDecide) return;
     this.#nodes.remove(own);
-    this.#parts.log('info', 'this broker was removed: it takes over from no other one until it is started again');
+    this.#parts.log('info', 'this broker was removed: it cannot become the leader until it restarts');
   }
 
   async handOver(to: string): Promise<HandedOver> {

@@ -51,7 +51,7 @@ export async function openEarlier(location: string, watcher: CopyWatcher): Promi
   await readdir(location);
   const manifest = await readManifest(location);
   if (manifest === null) {
-    watcher.warn(`${location} is no whole backup: nothing is shared with it, and everything is copied`);
+    watcher.warn(`${location} is not a complete backup: nothing is shared with it, and everything is copied`);
     return null;
   }
   const missing = new Set((await missingFiles(location, manifest)).map(({ path }) => path));
@@ -135,7 +135,7 @@ class FolderCopy {
   async run(): Promise<CopiedFolder> {
     const segments = this.#held.filter((held) => held.kind === 'segment' || held.kind === 'pack');
     const newest = segments.at(-1);
-    if (newest === undefined) throw new BackupError('the data folder holds no log: no broker has ever served it');
+    if (newest === undefined) throw new BackupError('the data directory holds no log: no broker has ever served it');
     const rest: HeldFile[] = [];
     for (const held of this.#held) if (held === newest || !(await this.#share(held))) rest.push(held);
     // The newest segment is not counted: it may consist mostly of zeros, which are not copied.
@@ -165,8 +165,8 @@ class FolderCopy {
     if (bytes <= roomBytes) return;
     const limit = `before a broker on the same disk refuses pushes (at ${Math.round(this.#fullShare * 100)} % used)`;
     throw new BackupError(
-      `the copy needs ${sizeText(bytes)}, and the disk of the target has room for ${sizeText(roomBytes)}` +
-        `${this.#fullShare === 1 ? '' : ` ${limit}`}: make room, or name another disk`,
+      `the copy needs ${sizeText(bytes)}, and the disk of the target has space for ` +
+        `${sizeText(roomBytes)}${this.#fullShare === 1 ? '' : ` ${limit}`}: free some space, or use another disk`,
     );
   }
 

@@ -31,7 +31,7 @@ export class FurtherShards {
       if (isStarted) return;
       isStarted = true;
       threads.start(firstShardOf(state)).catch((error: Error) => {
-        log({ level: 'error', text: `the shards could not be started, and the broker ends: ${error.message}` });
+        log({ level: 'error', text: `the shards could not be started, and the broker exits: ${error.message}` });
         process.exit(fatalExitCode);
       });
     };

@@ -45,7 +45,7 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
   const urls = [leaderUrl];
   const failures: string[] = [];
   for (const url of urls) {
-    log('info', `copying the data folder of ${url}`);
+    log('info', `copying the data directory of ${url}`);
     try {
       return await withPeer(url, order, (peer) => copyPeerFolder(disk, peer, member, log));
     } catch (error) {
@@ -104,7 +104,7 @@ async function copyPeerFolder(
   await writeMembership(disk, membership);
   await rm(copy.location, { recursive: true });
   await disk.syncFolder('');
-  log('info', `the data folder is a copy of ${peer.location}, up to entry ${facts.lastSequence}`);
+  log('info', `the data directory is a copy of ${peer.location}, up to entry ${facts.lastSequence}`);
   return membership;
 }
 

@@ -113,7 +113,7 @@ export async function startBroker(
   const { answerMemory } = commonOptions;
   const openConnections = sharesPort ? commonOptions.openConnections : null;
   const fatal = (error: Error): void => {
-    say('error', `the broker cannot explain its own state and stops: ${error.stack ?? error.message}`);
+    say('error', `the broker is stopping because its state is inconsistent: ${error.stack ?? error.message}`);
     process.exit(fatalExitCode);
   };
   let store: OpenedFolder | null;
@@ -212,8 +212,7 @@ export async function startBroker(
   try {
     if (config.dashboard === 'on') {
       const files = await readDashboard();
-      if (files.length === 0)
-        say('warn', 'there is no dashboard at /, because it was not built: npm run build makes it');
+      if (files.length === 0) say('warn', 'there is no dashboard at /, because it was not built: run npm run build');
       servePages(http.app, files);
     }
     if (config.shards > 1 && !isClustered && !sharesPort) {
@@ -292,7 +291,8 @@ class ForeignFolder extends Error {
 
   constructor(location: string, found: string) {
     super(
-      `${location} is not empty (it holds ${found}) and is no LaneMQ data folder: name an empty or a new one with --data`,
+      `${location} is not empty (it holds ${found}) and is not a LaneMQ data directory: name an empty or a new ` +
+        'one with --data',
     );
     this.name = 'ForeignFolder';
   }

@@ -63,7 +63,8 @@ class MoreShards extends Error {
 
   constructor(found: number, shards: number) {
     super(
-      `the data folder has ${found} shards, and the broker would serve ${shards}: the tenants in the others would be missing. Start it with --shards ${found} or more`,
+      `the data directory has ${found} shards, and the broker would serve ${shards}: the tenants in the others ` +
+        `would be missing. Start it with --shards ${found} or more`,
     );
   }
 }

@@ -115,7 +115,7 @@ const folder = new KeptFolder({
 const fatal = (error: Error): void => {
   // What goes with the answers would be lost.
   server = null;
-  say('error', `the shard cannot explain its own state: ${error.stack ?? error.message}`);
+  say('error', `the shard state is inconsistent: ${error.stack ?? error.message}`);
   process.exit(fatalExitCode);
 };
 

@@ -2,7 +2,9 @@
  * The threads of all shards but the first, which is on the main thread. A thread ends only when it is asked to: if one ends by itself, so does the
  * process.
  */
+
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
+import { counted } from '@lanemq/protocol';
 import type { BrokerConfig, LogLine } from './config/mod.ts';
 import type { BrokerIdentity } from './core/mod.ts';
 import { holdsLog, shardLocation } from './shard-folders.ts';
@@ -111,7 +113,7 @@ async function refuseLostLog({ location }: ThreadsOrder, { tenantsOf }: FirstSha
   const own = shardLocation(location, shard);
   const tenants = tenantsOf(shard);
   if (tenants === 0 || (await holdsLog(new NodeDisk(own)))) return;
-  throw Object.assign(new Error(`${own} holds no log, and ${tenants} tenants are in there: bring it back`), {
+  throw Object.assign(new Error(`${own} holds no log, but should hold ${counted(tenants, 'tenant')}: restore it`), {
     code: 'ENOLOG',
   });
 }
@@ -223,7 +225,7 @@ class ShardThread {
     });
     worker.on('exit', (code) => {
       if (this.#isStopping && code === 0) return;
-      log({ level: 'error', text: `the thread of shard ${shard} has ended with code ${code}, and so does the broker` });
+      log({ level: 'error', text: `the thread of shard ${shard} exited with code ${code}; stopping the broker` });
       process.exit(fatalExitCode);
     });
     await ready.promise;

@@ -51,7 +51,7 @@ describe('a broker that decides for several shards', () => {
     const unfit: Partial<KnownNode>[] = [
       { heardMs: 10_000 },
       { mayDecide: false },
-      { problem: 'the shared log does not answer' },
+      { problem: 'the shared log is not responding' },
       { isDiskFull: true },
       { applied: 10 },
       { shards: 2 },

@@ -15,18 +15,18 @@ export const errorTable = {
   bad_body: {
     status: 400,
     retriable: false,
-    meaning: 'The body is not JSON, or not of the shape of a push or an ack.',
+    meaning: 'The body is not valid JSON, or not a valid push or ack.',
   },
-  bad_request: { status: 400, retriable: false, meaning: 'A parameter or a field has a value that is not accepted.' },
+  bad_request: { status: 400, retriable: false, meaning: 'A parameter or field has an invalid value.' },
   auth_required: {
     status: 401,
     retriable: false,
-    meaning: 'The request needs a valid token. `error` says what is wrong with the one that was sent, if any.',
+    meaning: 'The token is missing or invalid; `error` gives the reason.',
   },
   forbidden: {
     status: 403,
     retriable: false,
-    meaning: 'The token is valid, and its roles do not allow the request. `error` names the roles that do.',
+    meaning: 'The token lacks a required role; `error` lists the accepted roles.',
   },
   not_found: { status: 404, retriable: false, meaning: 'The object named by the route does not exist.' },
   no_such_route: { status: 404, retriable: false, meaning: 'No route with this path.' },
@@ -34,23 +34,22 @@ export const errorTable = {
   foreign_request: {
     status: 403,
     retriable: false,
-    meaning:
-      'The request comes from a web page of another origin, or names a host that is not known as the broker: nothing was done.',
+    meaning: 'The request is cross-origin, or its Host header is not allowed. Nothing was changed.',
   },
   kv_bad_request: {
     status: 400,
     retriable: false,
-    meaning: 'An operation on keys is not one that the broker can do; `reason` says what is wrong with it.',
+    meaning: 'Invalid key-value operation; see `reason`.',
   },
   kv_history_gone: {
     status: 410,
     retriable: false,
-    meaning: 'The changes of keys since this version are not all known: read the keys again.',
+    meaning: 'The change history no longer covers this version. Read the keys again.',
   },
   locks_bad_request: {
     status: 400,
     retriable: false,
-    meaning: 'An operation on locks is not one that the broker can do; `reason` says what is wrong with it.',
+    meaning: 'Invalid lock operation; see `reason`.',
   },
   payload_too_large: {
     status: 413,
@@ -60,36 +59,36 @@ export const errorTable = {
   kv_quota_exceeded: {
     status: 403,
     retriable: false,
-    meaning: 'Keys and values take as much memory as they may: nothing was stored.',
+    meaning: 'The key-value store is at its memory limit. Nothing was stored.',
   },
-  kv_disabled: { status: 503, retriable: true, meaning: 'An operator has switched keys and values off.' },
+  kv_disabled: { status: 503, retriable: true, meaning: 'The key-value store is disabled by an operator.' },
   timers_bad_request: {
     status: 400,
     retriable: false,
-    meaning: 'An operation on timers is not one that the broker can do; `reason` says what is wrong with it.',
+    meaning: 'Invalid timer operation; see `reason`.',
   },
   timer_horizon_exceeded: {
     status: 403,
     retriable: false,
-    meaning: 'A timer would fire later than timers may: nothing was scheduled.',
+    meaning: 'The timer is too far in the future. Nothing was scheduled.',
   },
   timers_quota_exceeded: {
     status: 403,
     retriable: false,
-    meaning: 'Timers take as much memory as they may: nothing was scheduled.',
+    meaning: 'Timers are at their memory limit. Nothing was scheduled.',
   },
   timers_disabled: {
     status: 503,
     retriable: true,
-    meaning: 'An operator has switched the scheduling of timers off. Timers can still be cancelled.',
+    meaning: 'Timer scheduling is disabled by an operator. Timers can still be cancelled.',
   },
   name_too_long: {
     status: 413,
     retriable: false,
-    meaning: 'A queue, partition or group name is over the name budget.',
+    meaning: 'A queue, partition or group name is too long.',
   },
   body_too_large: { status: 413, retriable: false, meaning: 'The body, after decompression, is over the limit.' },
-  unsupported_encoding: { status: 415, retriable: false, meaning: 'The Content-Encoding is not one the broker reads.' },
+  unsupported_encoding: { status: 415, retriable: false, meaning: 'Unsupported Content-Encoding.' },
   encryption_key_missing: {
     status: 409,
     retriable: false,
@@ -103,60 +102,58 @@ export const errorTable = {
   other_shard: {
     status: 409,
     retriable: false,
-    meaning:
-      'The request concerns things in several shards of the broker, which cannot change together: nothing was done.',
+    meaning: 'The request spans several shards, which cannot be changed atomically. Nothing was changed.',
   },
   unsupported_media_type: { status: 415, retriable: false, meaning: 'The Content-Type is not application/json.' },
   too_many_paused: {
     status: 409,
     retriable: false,
-    meaning: 'No further partition may be paused: nothing was changed.',
+    meaning: 'The limit on paused partitions is reached. Nothing was changed.',
   },
   not_waiting: {
     status: 409,
     retriable: false,
-    meaning: 'The message is not waiting: it is due, never had a due time, or was cancelled.',
+    meaning: 'The message is already due, was never delayed, or was cancelled.',
   },
   too_many_due: {
     status: 429,
     retriable: true,
-    meaning: 'No further message may wait for its due time, or be kept as cancelled: nothing was changed.',
+    meaning: 'The limit on delayed or cancelled messages is reached. Nothing was changed.',
   },
   overloaded: {
     status: 429,
     retriable: true,
-    meaning: 'No room for more request bytes in flight, or for looking up so many ids.',
+    meaning: 'Backpressure: too many request bytes or deduplication lookups are in flight.',
   },
   rate_limited: {
     status: 429,
     retriable: true,
-    meaning: 'The tenant stores more messages per second, or has more waiting requests, than its quota allows.',
+    meaning: 'The tenant exceeded its rate limit or its quota of long polls.',
   },
   quota_exceeded: {
     status: 403,
     retriable: false,
-    meaning:
-      'The tenant has as many queues, partitions, groups or positions as its quota allows, or the broker as many tenants.',
+    meaning: 'A quota on queues, partitions, groups, cursors or tenants is reached.',
   },
   storage_quota_exceeded: {
     status: 403,
     retriable: false,
-    meaning: 'The tenant stores as many bytes as its quota allows: pushes are refused until messages were removed.',
+    meaning: 'The tenant reached its storage quota. Pushes fail until messages are deleted.',
   },
   reserved_tenant: {
     status: 403,
     retriable: false,
-    meaning: 'This tenant belongs to the broker: it cannot be deleted, or nobody may act for it.',
+    meaning: 'The tenant is reserved, and cannot be deleted or accessed this way.',
   },
   queue_full: {
     status: 429,
     retriable: true,
-    meaning: 'The queue holds as many unfinished messages as its maxSize allows.',
+    meaning: 'The queue backlog has reached maxSize.',
   },
   ephemeral_bad_request: {
     status: 400,
     retriable: false,
-    meaning: 'A request about ephemeral queues has a name, an option, a count or a shape that is not accepted.',
+    meaning: 'Invalid ephemeral queue request.',
   },
   ephemeral_queue_not_found: { status: 404, retriable: false, meaning: 'There is no ephemeral queue of this name.' },
   feature_gated: {
@@ -167,25 +164,25 @@ export const errorTable = {
   ephemeral_quota_exceeded: {
     status: 403,
     retriable: false,
-    meaning: 'Ephemeral queues of the tenant take as much memory as its quota allows, or are as many as there may be.',
+    meaning: 'The memory quota of the tenant or the limit on the number of ephemeral queues is reached.',
   },
-  ephemeral_disabled: { status: 503, retriable: true, meaning: 'An operator has switched ephemeral queues off.' },
+  ephemeral_disabled: { status: 503, retriable: true, meaning: 'Ephemeral queues are disabled by an operator.' },
   ephemeral_unavailable: {
     status: 503,
     retriable: true,
-    meaning: 'Ephemeral queues take as much memory as the broker has for them: nothing was stored.',
+    meaning: 'Ephemeral queues are at the broker-wide memory limit. Nothing was stored.',
   },
-  internal: { status: 500, retriable: true, meaning: 'A fault of the broker. The outcome is unknown.' },
-  retry: { status: 503, retriable: true, meaning: 'The broker cannot serve this moment; nothing was done.' },
+  internal: { status: 500, retriable: true, meaning: 'Internal broker error. The outcome is unknown.' },
+  retry: { status: 503, retriable: true, meaning: 'The broker is temporarily unavailable. Nothing was changed.' },
   no_leader: {
     status: 503,
     retriable: true,
-    meaning: 'No broker of the cluster decides at the moment; nothing was done.',
+    meaning: 'The cluster has no leader. Nothing was changed.',
   },
   owner_moved: {
     status: 503,
     retriable: true,
-    meaning: 'Another broker of the cluster decides now; nothing was done. Brokers answer this to each other.',
+    meaning: 'This broker is not the leader. Nothing was changed. Used between brokers.',
   },
   outcome_unknown: {
     status: 503,

@@ -29,6 +29,7 @@ export type {
   RemovedNode,
 } from './cluster.ts';
 export type { ConsumerList, ConsumerRow } from './consumers.ts';
+export { counted } from './counted.ts';
 export type {
   DeadLetter,
   DeadLetterCount,

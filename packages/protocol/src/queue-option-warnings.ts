@@ -60,7 +60,8 @@ const rules: readonly Rule[] = [
   heldTooLong('windowBuffer'),
   ({ windowBuffer, leaseTime }) =>
     windowBuffer > Math.max(1, leaseTime)
-      ? `windowBuffer (${windowBuffer} s) is longer than leaseTime (${leaseTime} s): after a lease ends, its messages come again only when their partition has been quiet for that long; shorten windowBuffer`
+      ? `windowBuffer (${windowBuffer} s) is longer than leaseTime (${leaseTime} s): after a lease expires, its ` +
+        'messages are redelivered only when their partition has been quiet for that long; shorten windowBuffer'
       : null,
   ({ leaseTime, maxLeaseSeconds }) =>
     maxLeaseSeconds > 0 && leaseTime > maxLeaseSeconds
@@ -72,11 +73,12 @@ const rules: readonly Rule[] = [
       : null,
   ({ retryDelay }) =>
     retryDelay > 0 && retryDelay <= suspiciousMs
-      ? `retryDelay is in milliseconds: ${retryDelay} is hardly a wait; for ${retryDelay} s send ${retryDelay * 1000}`
+      ? `retryDelay is in milliseconds: ${retryDelay} is very short; for ${retryDelay} s send ${retryDelay * 1000}`
       : null,
   ({ deadLetterQueue, dlqAfterMaxRetries }) =>
     deadLetterQueue !== dlqAfterMaxRetries
-      ? 'deadLetterQueue and dlqAfterMaxRetries differ, and one of them is enough to file dead letters: set both to false to have none'
+      ? 'deadLetterQueue and dlqAfterMaxRetries differ, and either one enables dead letters: set both to false to ' +
+        'disable them'
       : null,
   ({ retentionSinkHold }) =>
     retentionSinkHold !== ''

@@ -16,7 +16,7 @@ export const queueOptionTable = {
     default: 0,
     min: -1_000_000,
     max: 1_000_000,
-    meaning: 'Order between the ready queues of a discover pop, highest first.',
+    meaning: 'Priority among ready queues in a pop by namespace or task, highest first.',
   },
   leaseTime: {
     type: 'integer',
@@ -24,7 +24,8 @@ export const queueOptionTable = {
     min: 0,
     max: 7 * 24 * 3600,
     meaning:
-      'Seconds of a lease when the pop names none; at least 1 is given. 60 for a queue that was not configured, and under the retry policy backoff unless it is set.',
+      'Default lease duration (visibility timeout) in seconds, at least 1. Unless set, it is 60 for an ' +
+      'unconfigured queue and under the backoff retry policy.',
   },
   retryLimit: {
     type: 'integer',
@@ -32,7 +33,8 @@ export const queueOptionTable = {
     min: 0,
     max: 1_000_000,
     meaning:
-      'Failed acks charged before a message is dead-lettered or dropped. Under the retry policy backoff 20 unless it is set.',
+      'Retries after a nack before a message is dead-lettered or dropped. Unless set, it is 20 under the backoff ' +
+      'retry policy.',
   },
   retryDelay: {
     type: 'integer',
@@ -40,55 +42,60 @@ export const queueOptionTable = {
     min: 0,
     max: secondsMax * 1000,
     meaning:
-      'Milliseconds a failed message and its partition wait; under the retry policy backoff the first of its waits, which double. Unless it is set, only backoff waits.',
+      'Milliseconds before a failed message is retried; its partition waits too. Under the backoff retry policy, ' +
+      'the initial delay, which then doubles. Unless set, only that policy waits.',
   },
   maxSize: {
     type: 'integer',
     default: 0,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
-    meaning: 'Unfinished messages the queue may hold; 0 = no limit. A push over it is refused with queue_full.',
+    meaning: 'Maximum backlog in messages; 0 = no limit. A push over the limit fails with queue_full.',
   },
   ttl: {
     type: 'integer',
     default: 3600,
     min: 0,
     max: secondsMax,
-    meaning: 'Seconds after which an undelivered append is skipped; 0 = never. In force only when a client set it.',
+    meaning: 'Seconds after which an undelivered message is skipped; 0 = never. Applies only if set explicitly.',
   },
-  deadLetterQueue: { type: 'boolean', default: true, meaning: 'File a message whose retries are used up.' },
+  deadLetterQueue: {
+    type: 'boolean',
+    default: true,
+    meaning: 'Move a message to the dead-letter queue (DLQ) when its retries are exhausted.',
+  },
   dlqAfterMaxRetries: {
     type: 'boolean',
     default: true,
-    meaning: 'Second name of deadLetterQueue; either being true is enough.',
+    meaning: 'Alias of deadLetterQueue; either one enables it.',
   },
   delayedProcessing: {
     type: 'integer',
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Seconds each append is held before it can be delivered.',
+    meaning: 'Delivery delay for every message, in seconds.',
   },
   windowBuffer: {
     type: 'integer',
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Seconds a partition must be quiet before it is delivered.',
+    meaning: 'Debounce: seconds without a push before a partition is delivered.',
   },
   retentionSeconds: {
     type: 'integer',
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Delete appends older than this; needs retentionEnabled; 0 = off.',
+    meaning: 'Delete messages older than this; needs retentionEnabled; 0 = off.',
   },
   completedRetentionSeconds: {
     type: 'integer',
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Delete older appends that every group has consumed; needs retentionEnabled; 0 = off.',
+    meaning: 'Delete older messages that every group has consumed; needs retentionEnabled; 0 = off.',
   },
   retentionEnabled: {
     type: 'boolean',
@@ -105,22 +112,21 @@ export const queueOptionTable = {
     default: 0,
     min: 0,
     max: secondsMax,
-    meaning: 'Delete appends older than this, whatever else is set; 0 = off.',
+    meaning: 'Delete messages older than this, regardless of other options; 0 = off.',
   },
   minPopWaitTime: {
     type: 'integer',
     default: 0,
     min: 0,
     max: 60_000,
-    meaning: 'Milliseconds a waiting pop collects before it answers with less than its batch.',
+    meaning: 'Milliseconds a long poll waits to fill its batch before it returns a partial one.',
   },
   dedupWindowSeconds: {
     type: 'integer',
     default: 3600,
     min: 0,
     max: secondsMax,
-    meaning:
-      'How long a transactionId is remembered; 0 = not at all. A longer window does not bring back what was forgotten before.',
+    meaning: 'Deduplication window for transactionId; 0 = off. Increasing it does not restore expired IDs.',
   },
   retentionSinkHold: {
     type: 'text',
@@ -139,8 +145,7 @@ export const queueOptionTable = {
     default: 0,
     min: 0,
     max: 7 * 24 * 3600,
-    meaning:
-      'Seconds after its delivery at which a lease ends, whatever it was asked for or extended by; 0 = no bound.',
+    meaning: 'Maximum lease duration in seconds, including extensions; 0 = no limit.',
   },
   maxDeliveries: {
     type: 'integer',
@@ -148,21 +153,23 @@ export const queueOptionTable = {
     min: 0,
     max: 1_000_000,
     meaning:
-      'Deliveries of a message that stays unsettled, ended leases included, after which it is dead-lettered or dropped; a repeated message is delivered alone, so 2 or more spares its neighbours; 0 = no bound. Unless it is set, the retry policy backoff bounds leases that end without an ack to 10.',
+      'Maximum deliveries, including expired leases, before a message is dead-lettered or dropped; 0 = no limit. ' +
+      'Redeliveries are not batched, so 2 or more isolates a poison message. Unless set, the backoff retry ' +
+      'policy allows 10 expired leases.',
   },
   maxLeasedPartitions: {
     type: 'integer',
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Partitions that a group may have under lease at a time; 0 = no bound.',
+    meaning: 'Concurrency limit: partitions that a group may lease at a time; 0 = no limit.',
   },
   maxPerSecond: {
     type: 'integer',
     default: 0,
     min: 0,
     max: 1_000_000_000,
-    meaning: 'Messages a group is delivered per second, a tenth of that at once; 0 = no bound.',
+    meaning: 'Rate limit per group in messages per second, with bursts of a tenth of that; 0 = no limit.',
   },
   spread: {
     type: 'integer',
@@ -170,7 +177,7 @@ export const queueOptionTable = {
     min: 0,
     max: 256,
     meaning:
-      'Shards over which the partitions are spread, so that the queue can use as many cores; true = all shards of the broker. Fixed when the queue is made; 0 = one shard has the queue.',
+      'Number of shards (cores) to spread the partitions over; true = all, 0 = not spread. Fixed at queue creation.',
   },
 } as const satisfies Record<string, QueueOptionFacts>;
 

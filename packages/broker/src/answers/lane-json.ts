@@ -2,7 +2,9 @@
  * Answers about lanes. The sentences that say why a lane does not move are made here and nowhere else, so that page
  * and command line say the same.
  */
+
 import type * as Json from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { defaultGroup } from '../core/mod.ts';
 import type {
   FoundView,
@@ -73,9 +75,9 @@ function standingJson(place: Place, standing: StandingView, times: Times): Json.
 }
 
 function standingText({ group, head, behind }: StandingView, reasons: readonly Json.WaitReason[]): string {
-  if (head < 0) return sentence(`${groupText(group)} has settled every message`);
-  const waiting = behind === 0 ? '' : ` ${count(behind, 'message')} ${behind === 1 ? 'is' : 'are'} behind it.`;
-  return `${reasons[0]?.text ?? sentence(`message ${head} is not settled`)}${waiting}`;
+  if (head < 0) return sentence(`${groupText(group)} has acked every message`);
+  const waiting = behind === 0 ? '' : ` ${counted(behind, 'message')} ${behind === 1 ? 'is' : 'are'} behind it.`;
+  return `${reasons[0]?.text ?? sentence(`message ${head} is not acked`)}${waiting}`;
 }
 
 export function failingJson({ group, queue, failing }: ListedGroupRow, times: Times): Json.FailingLanes | null {
@@ -83,7 +85,7 @@ export function failingJson({ group, queue, failing }: ListedGroupRow, times: Ti
   const { lanes, sinceUs, lastError } = failing;
   const since = sinceUs > 0 ? ` since ${clockText(sinceUs, times)}` : '';
   const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
-  const text = sentence(`${groupText(group)} fails on ${count(lanes, 'lane')} of ${queue}${since}${last}`);
+  const text = sentence(`${groupText(group)} fails on ${counted(lanes, 'lane')} of ${queue}${since}${last}`);
   return { lanes, since: times.textOrNull(sinceUs), lastError, text };
 }
 
@@ -94,10 +96,6 @@ function groupText(group: string): string {
 /** Makes a text a sentence. */
 function sentence(text: string): string {
   return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}.`;
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
 }
 
 /** A time of today without its date. */
@@ -128,22 +126,23 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
     case 'leased': {
       const { from, to, attempt } = reason;
       const messages = from === to ? `message ${from}` : `messages ${from} to ${to}`;
-      const again = attempt !== null && attempt > 1 ? `, its delivery ${attempt}` : '';
+      const again = attempt !== null && attempt > 1 ? `, attempt ${attempt}` : '';
       return sentence(`${who} waits for ${workerText(reason)}, which has ${messages}${since}, until ${until}${again}`);
     }
     case 'retrying': {
       const { failures, failuresMax, lastError, offset } = reason;
       const often = failures === 1 ? 'once' : `${failures} times`;
       const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
-      const next = until === '' ? '' : `; it is tried again at ${until}`;
-      const end = failuresMax === null ? '' : `, and given up after ${count(failuresMax, 'failure')}`;
+      const next = until === '' ? '' : `; next retry at ${until}`;
+      const end = failuresMax === null ? '' : `, and dead-lettered after ${counted(failuresMax, 'failure')}`;
       return sentence(`message ${offset} failed ${often} for ${who}${since}${last}${next}${end}`);
     }
     case 'damaged': {
       const { from, to } = reason;
       const [messages, them] = from === to ? [`message ${from} is`, 'it'] : [`messages ${from} to ${to} are`, 'them'];
       return sentence(
-        `${messages} damaged on disk, and ${who} does not pass over what cannot be read: move it to offset ${to + 1} to go on without ${them}, run \`lanemq repair\`, or restore a backup`,
+        `${messages} damaged on disk, and ${who} does not skip unreadable data: seek it to offset ${to + 1} to ` +
+          `continue without ${them}, run \`lanemq repair\`, or restore a backup`,
       );
     }
     case 'due':
@@ -154,17 +153,17 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       );
     case 'leased_partitions':
       return sentence(
-        `${who} has ${count(reason.used ?? 0, 'lane')} under lease, and maxLeasedPartitions is ${reason.limit}`,
+        `${who} has ${counted(reason.used ?? 0, 'lane')} under lease, and maxLeasedPartitions is ${reason.limit}`,
       );
     case 'rate':
-      return sentence(`${who} has had its ${count(reason.limit, 'message')} of this second, which is maxPerSecond`);
+      return sentence(`${who} has reached its rate limit (maxPerSecond) of ${counted(reason.limit, 'message')}`);
     case 'no_worker':
       return sentence(
-        `message ${head} is ready, but no worker of ${who} has asked for messages${since || ' since the broker was started'}`,
+        `message ${head} is ready, but no worker of ${who} has polled${since || ' since the broker was started'}`,
       );
     case 'in_line': {
       const { lanesBefore } = reason;
-      const when = lanesBefore === 0 ? 'comes next' : `comes after at most ${count(lanesBefore, 'other lane')}`;
+      const when = lanesBefore === 0 ? 'comes next' : `comes after at most ${counted(lanesBefore, 'other lane')}`;
       return sentence(`message ${head} is ready and ${when}`);
     }
   }
@@ -178,7 +177,7 @@ function workerText({
   readonly address: string | null;
 }): string {
   if (consumer !== null) return `worker ${consumer}`;
-  return address === null ? 'a worker whose name is not known' : `the worker at ${address}`;
+  return address === null ? 'an unknown worker' : `the worker at ${address}`;
 }
 
 export function consumersJson(view: WorkersView, times: Times): Json.ConsumerList {

@@ -16,6 +16,6 @@ export function extendJson(leaseId: string, outcome: ExtendOutcome, times: Times
     lease_expires_at: expiresAt,
     leaseMs: Math.floor(outcome.leaseUs / 1000),
     partitionIds: outcome.pids.map(String),
-    ...(success ? {} : { error: 'no live lease with this id: it has ended, or its messages are settled' }),
+    ...(success ? {} : { error: 'no live lease with this id: it has expired, or its messages are acked' }),
   };
 }

@@ -202,7 +202,7 @@ export class PopAnswerWriter {
     try {
       return this.#decrypt(bytes, payloadStart, payloadEnd);
     } catch (error) {
-      throw new Undecipherable('the payload is encrypted, and not with the key of the broker', { cause: error });
+      throw new Undecipherable("the payload is encrypted with a different key than the broker's", { cause: error });
     }
   }
 

@@ -1,4 +1,5 @@
 /** Warnings for people that accompany the answer of a pop. */
+import { counted } from '@lanemq/protocol';
 import type { PopNotes } from '../core/mod.ts';
 import { givenUpText } from '../engine/mod.ts';
 import type { Times } from './iso-time.ts';
@@ -10,13 +11,14 @@ const givenUpToldMax = 2;
 export function popWarnings(group: string, notes: PopNotes, namesStart: boolean, times: Times): string[] {
   const { givenUp, passedOver, leftOut } = notes;
   const texts = givenUp.slice(0, givenUpToldMax).map(givenUpText);
-  if (givenUp.length > texts.length) texts.push(`${givenUp.length - texts.length} more messages were given up`);
+  if (givenUp.length > texts.length)
+    texts.push(`${counted(givenUp.length - texts.length, 'more message')} exhausted all retries`);
   if (passedOver !== null && namesStart) {
     texts.push(
       `group ${JSON.stringify(group)} is registered on queue ${JSON.stringify(passedOver.queue)} since ` +
-        `${times.text(passedOver.registeredUs)} and begins with what was pushed from ${times.text(passedOver.sinceUs)} on: ` +
-        'subscriptionMode and subscriptionFrom count for a new group only. Seek this one to the beginning ' +
-        '({"toBeginning":true}) to have what lies before',
+        `${times.text(passedOver.registeredUs)} and begins with what was pushed from ` +
+        `${times.text(passedOver.sinceUs)} on: subscriptionMode and subscriptionFrom apply only to new groups. ` +
+        'Seek this one to the beginning ({"toBeginning":true}) to consume earlier messages',
     );
   }
   if (leftOut !== null) texts.push(`nothing of queue ${JSON.stringify(leftOut.queue)} is delivered: ${leftOut.why}`);

@@ -42,8 +42,8 @@ const shownShapeMax = 300;
 
 /** The refusal of a registration with other steps. */
 export function streamChangedJson(identity: BrokerIdentity, { name, number, shape }: StreamQuery): Json.ErrorBody {
-  const before = `the query had other steps, ${shape.slice(0, shownShapeMax)}`;
-  const why = shape === '' ? 'its last reset or deletion did not end' : before;
+  const before = `the query had different operators, ${shape.slice(0, shownShapeMax)}`;
+  const why = shape === '' ? 'its last reset or deletion did not finish' : before;
   return {
     success: false,
     query_id: streamId(identity, number),
@@ -159,7 +159,7 @@ export function cycleRepeatedJson({ queryId, partitionId, queue, ackCount }: Cyc
   };
 }
 
-const nothingDone = 'nothing of the cycle was done';
+const nothingDone = 'the cycle was not applied';
 
 export function cycleRefusedJson(outcome: RolledBack): Json.StreamCycleRefused {
   const refused = (reason: Json.StreamCycleReason, why: string) =>
@@ -167,18 +167,18 @@ export function cycleRefusedJson(outcome: RolledBack): Json.StreamCycleRefused {
   switch (outcome.reason) {
     case 'kv_precondition':
       return {
-        ...refused('state_changed', 'a row of the state has another version than the one expected'),
+        ...refused('state_changed', 'a state row does not have the expected version'),
         failed_index: outcome.item,
       };
     case 'duplicate':
       return refused('duplicate', `message ${outcome.item} is in its partition already, at offset ${outcome.offset}`);
     case 'too_large':
-      return refused('too_large', 'the messages for one partition are together larger than one append may be');
+      return refused('too_large', 'the messages for one partition exceed the maximum append size');
     case 'rejected_ack':
       return refused(
         'rejected_ack',
         outcome.error === ackError.lease
-          ? 'the lease is over, or its messages were settled before'
+          ? 'the lease has expired, or its messages were already acked'
           : 'the ack names no message that is leased',
       );
     default:

@@ -213,7 +213,7 @@ function rejectedJson(
       return refusedTransactionJson(identity, stampUs, 'duplicate', error, indexOf(order, -1, item));
     }
     case 'too_large': {
-      const error = `the messages to ${placeOf(items, item)} are together larger than one append may be; ${nothingDone}`;
+      const error = `the messages to ${placeOf(items, item)} exceed the maximum append size; ${nothingDone}`;
       return refusedTransactionJson(identity, stampUs, 'too_large', error, indexOf(order, -1, item));
     }
   }

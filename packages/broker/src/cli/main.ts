@@ -18,7 +18,9 @@ async function requireDataFolder(folder: string): Promise<string> {
     await access(join(folder, 'migration.tmp')).catch(() => access(join(folder, 'segments')));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    throw Object.assign(new Error(`${folder} is no data folder: its segments cannot be opened (${code})`), { code });
+    throw Object.assign(new Error(`${folder} is not a data directory: its segments cannot be opened (${code})`), {
+      code,
+    });
   }
   return folder;
 }

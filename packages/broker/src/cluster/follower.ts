@@ -212,9 +212,7 @@ export class Follower {
     try {
       const frame = this.#parts.codec.decode(bytes);
       if (frame.history !== this.#parts.codec.history)
-        throw new Error(
-          'the shared log tells another history than the data folder: the address or the folder is wrong',
-        );
+        throw new Error('the shared log and the data directory have different histories: check --cluster and --data');
       if (this.#rule.counts(place, frame)) this.#read(frame);
       else this.#parts.counts.skippedFrames++;
     } catch (error) {
@@ -291,7 +289,8 @@ export class Follower {
       if (isNew && owner.key !== codec.self.key)
         host.log(
           'warn',
-          `${owner.node} has another key for encrypted queues than this broker: give all brokers of a cluster the same --encryption-key-file`,
+          `${owner.node} has a different encryption key than this broker: give all brokers of a cluster the same ` +
+            '--encryption-key-file',
         );
       if (isNew) this.#parts.ownerChanged(owner);
       return;
@@ -301,7 +300,7 @@ export class Follower {
     const claimed = { mark: this.#rule.mark, sentUs: this.#claimedUs };
     if (!this.#end()) return;
     this.#parts.counts.claims[this.#claimReason]++;
-    host.log('info', `this broker decides from entry ${store.log.nextSequence} on`);
+    host.log('info', `this broker is the leader from entry ${store.log.nextSequence}`);
     void this.#upkeep.stop().then(() => this.#resolve(claimed));
   }
 
@@ -324,7 +323,7 @@ export class Follower {
     this.#prefix.see(entry);
     if (sequence < log.nextSequence) return;
     if (sequence > log.nextSequence)
-      throw new Error(`the shared log goes on with entry ${sequence}, not with ${log.nextSequence}`);
+      throw new Error(`the shared log continues with entry ${sequence}, not with ${log.nextSequence}`);
     const { draft } = log;
     const records = length - entryHeader.bytes;
     draft.require(records);

@@ -115,7 +115,7 @@ export function encodeFrame({ kind, history, epoch, number, body }: Frame, hashe
 export function decodeFrame(bytes: Uint8Array, hasher: Hasher): Frame {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (bytes.length < layout.bytes || view.getUint32(0, true) !== layout.magic)
-    throw new BadFrame('it is no frame of LaneMQ');
+    throw new BadFrame('it is not a LaneMQ frame');
   hasher.checksum(bytes, layout.historyAt, bytes.length);
   const isWhole =
     view.getUint32(layout.checksumAt, true) === hasher.low &&

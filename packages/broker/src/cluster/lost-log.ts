@@ -41,11 +41,11 @@ export async function haltLog(
   last: number,
   place: number,
 ): Promise<LogLost> {
-  const facts = `the shared log ends at place ${last}, and this broker has read it up to ${place}`;
+  const facts = `the shared log ends at position ${last}, and this broker has read it up to ${place}`;
   const newest: Frame[] = [];
   if (last > 0) await readThrough(shared, last - 1, last, (_, bytes) => newest.push(codec.decode(bytes)));
   if (newest[0]?.history !== codec.history) return new LogLost(`${facts}: it is the log of another cluster`);
-  const reason = `${facts}: it has lost what was answered. See the guide on clusters, "All data of NATS is lost"`;
+  const reason = `${facts}: it has lost acknowledged writes. See docs/operations/high-availability.md`;
   // One such frame is enough: more of them would make the log long enough again.
   if (newest[0].kind !== frameKind.halt) {
     const body = encodeFacts({ reason: `${codec.self.node}: ${reason}` });

@@ -195,9 +195,9 @@ export class ClusterMember {
     this.#divergences++;
     this.#hasDiverged = this.#divergences === 1;
     const then = this.#hasDiverged
-      ? 'its data folder is replaced by a copy'
-      : 'it stays out of the cluster until it is started again';
-    this.#parts.log('error', `this broker has another state than the others, and ${then}: ${error.message}`);
+      ? 'its data directory is replaced by a copy'
+      : 'it stays out of the cluster until it restarts';
+    this.#parts.log('error', `this broker has diverged from the cluster, and ${then}: ${error.message}`);
     if (!this.#hasDiverged) this.#isLeaving = true;
   }
 
@@ -247,7 +247,7 @@ export class ClusterMember {
   /** Another broker says that it decides. This one steps down if the shared log, which does not answer, cannot tell it. */
   hearOwner({ node, epoch }: { readonly node: string; readonly epoch: number }): void {
     if (this.isLogAway && epoch > this.epoch)
-      this.#log?.depose(`${node} decides by now, and the shared log does not answer`);
+      this.#log?.depose(`${node} is now the leader, and the shared log is not responding`);
   }
 
   /** True while it applies what another broker decides. */
@@ -306,18 +306,20 @@ export class ClusterMember {
     const ends = known === null && isWhole ? await this.#beginLog() : await shared.ends();
     const { first, last } = ends;
     this.#opened = { place: last, atUs: this.#parts.clock.elapsedUs() };
-    if (last === 0) throw new NoMember('the shared log is empty: lanemq cluster create begins one');
+    if (last === 0) throw new NoMember('the shared log is empty: lanemq cluster create initializes it');
     if (known !== null) {
       if (this.#loss.isLost(last, known.mark.place)) {
         const self = { ...this.#parts.options, member: known.member, run: '' };
         throw await haltLog(this.#parts, new FrameCodec(this.#parts, known.history, self), last, known.mark.place);
       }
       if (last < known.mark.place)
-        throw new Error(`the shared log ends at place ${last}, and this folder has read it up to ${known.mark.place}`);
+        throw new Error(
+          `the shared log ends at position ${last}, and this directory has read it up to ${known.mark.place}`,
+        );
       if (first <= known.mark.place + 1 && !this.#hasDiverged) return known;
     } else if (isWhole) {
       if ((await disk.list('segments')).length > 0)
-        throw new NoMember(`${disk.location} holds the data of a broker that ran alone`);
+        throw new NoMember(`${disk.location} holds the data of a standalone broker`);
       const begun = first === 1 ? await this.#begin() : null;
       if (begun !== null) return begun;
     }
@@ -351,7 +353,7 @@ export class ClusterMember {
     });
     const owner = owners.at(-1);
     if (owner === undefined || owner.url === options.url)
-      throw new NoMember('no other broker decides, and this one needs a copy of its data folder');
+      throw new NoMember('there is no leader to copy the data directory from');
     return owner.url;
   }
 

@@ -299,7 +299,7 @@ export class OwnerLog implements Log {
     const { first, last } = await shared.ends();
     const { place } = this.#rule;
     if (first > place + 1) {
-      this.depose('another broker decides by now, and the shared log was trimmed behind the last confirmed frame');
+      this.depose('another broker is now the leader, and the shared log was trimmed past the last confirmed frame');
       return true;
     }
     if (this.#loss.isLost(last, place)) {
@@ -324,7 +324,7 @@ export class OwnerLog implements Log {
     if (!this.#rule.counts(place, frame)) return;
     if (frame.kind === frameKind.claim) {
       const owner = decodeFacts<Owner>(frame);
-      if (owner.run !== this.#codec.self.run) throw new OwnerMoved(`${owner.node} (${owner.url}) decides from now on`);
+      if (owner.run !== this.#codec.self.run) throw new OwnerMoved(`${owner.node} (${owner.url}) is now the leader`);
       // A claim of an earlier attempt, whose answer was lost: none of the frames before it can follow.
       this.#inFlight = new Fifo();
       return;
@@ -345,7 +345,7 @@ export class OwnerLog implements Log {
     this.#asksAgain = false;
     this.#cutter.restart(this.#confirmed.end);
     this.#phase = 'owning';
-    this.#host.log('info', `the shared log answers again, up to entry ${this.durableSequence}`);
+    this.#host.log('info', `the shared log is responding again, up to entry ${this.durableSequence}`);
     this.#send();
     this.#told();
     this.#setAway(false);
@@ -385,7 +385,7 @@ export class OwnerLog implements Log {
 
   /** Stops waiting for a shared log that does not answer. */
   giveUp(): void {
-    if (!this.#isSettled()) this.#fail(new Error('the shared log does not answer'));
+    if (!this.#isSettled()) this.#fail(new Error('the shared log is not responding'));
   }
 
   /** Gives up although the log does not tell what became of the last frames: their entries may count or not. */

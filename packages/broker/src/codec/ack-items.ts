@@ -216,7 +216,7 @@ export class AckScan {
       return { ok: false, message: `bad ack body: ${error.message}` };
     }
     if (this.groupStart < noText.missing) {
-      const why = this.groupStart === noText.wrongType ? 'is not a string' : 'holds half of a surrogate pair';
+      const why = this.groupStart === noText.wrongType ? 'is not a string' : 'contains an unpaired surrogate';
       return { ok: false, message: `bad ack body: "consumerGroup" ${why}` };
     }
     const isNamed = this.groupStart >= 0 && this.groupEnd > this.groupStart;

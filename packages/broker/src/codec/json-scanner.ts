@@ -11,7 +11,7 @@
 const faults = {
   syntax: 'invalid JSON',
   depth: 'JSON nested too deeply',
-  doubled: 'a key that its object has already',
+  doubled: 'duplicate key',
 } as const;
 
 /** A text that is not JSON, is nested deeper than the limit, or has a key twice in one object. */

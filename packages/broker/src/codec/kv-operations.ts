@@ -282,7 +282,7 @@ class FieldReader {
 /** @throws OperationFault unless the value can be a key. */
 export function keyOf(field: string, value: unknown): string {
   if (typeof value !== 'string' || value === '' || unusableCharacter.test(value)) {
-    throw new Fault('kv_bad_key', `${field} must be a text that is not empty, without NUL and halves of characters`);
+    throw new Fault('kv_bad_key', `${field} must be a non-empty string without NUL or unpaired surrogates`);
   }
   // Most keys are short, and no character has more than three bytes for each of its places.
   const bytes = value.length * 3 <= limits.kvKeyBytesMax ? 0 : encoder.encode(value).length;
@@ -387,7 +387,8 @@ export function scanKvPath(op: 'get' | 'put' | 'delete', ns: string, key: string
     scan.begin(body, 1);
     const fields = scan.single();
     for (const name of pathFields) {
-      if (fields.has(name)) throw new Fault('kv_field_in_path', `the body has ${name}, which the path says`);
+      if (fields.has(name))
+        throw new Fault('kv_field_in_path', `the body must not have ${name}, which is given in the path`);
     }
     fields.set('op', op).set('ns', ns).set('key', key);
     return { ok: true, operations: [new FieldReader(fields).operation()], unread: scan.unread };

@@ -140,7 +140,7 @@ function ownerOf(fields: Fields): string | null {
   throw new Fault('locks_bad_owner', `owner must be ${textForm}`);
 }
 
-const textForm = `a text of 1 to ${limits.lockNameBytesMax} bytes without control characters`;
+const textForm = `a string of 1 to ${limits.lockNameBytesMax} bytes without control characters`;
 
 /** Null = it is no such text. */
 function textWithin(value: unknown): string | null {
@@ -151,7 +151,7 @@ function textWithin(value: unknown): string | null {
 function ttlOf(fields: Fields): number {
   const ttl = whole(fields, 'ttlSeconds', 'locks_bad_ttl', 1, limits.kvTtlSecondsMax);
   if (ttl !== null) return ttl;
-  throw new Fault('locks_ttl_required', `${fields['op']} needs ttlSeconds: a lock that is not renewed ends`);
+  throw new Fault('locks_ttl_required', `${fields['op']} needs ttlSeconds: a lock that is not renewed expires`);
 }
 
 /** Refuses two operations on one lock, and more slots than a call may name. */

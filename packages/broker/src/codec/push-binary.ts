@@ -82,7 +82,7 @@ function readGroups(reader: BinaryReader, hasIds: boolean): PushItems {
       items.add(reader, idStart, idEnd, payloadStart);
     }
   }
-  if (!reader.isAtEnd) throw new BadBinary('there are bytes behind the last group');
+  if (!reader.isAtEnd) throw new BadBinary('there are bytes after the last group');
   return items.of(reader.bytes);
 }
 
@@ -114,9 +114,9 @@ export function readFramedGroups(body: Uint8Array, at: number, tools: BinaryTool
     const framed = new BinaryReader(bytes, tools, end, end + unpacked.length);
     end += unpacked.length;
     for (let j = 0; j < count; j++) readFramedItem(framed, items);
-    if (!framed.isAtEnd) throw new BadBinary(`group ${i} has bytes behind its last item`);
+    if (!framed.isAtEnd) throw new BadBinary(`group ${i} has bytes after its last item`);
   }
-  if (!reader.isAtEnd) throw new BadBinary('there are bytes behind the last group');
+  if (!reader.isAtEnd) throw new BadBinary('there are bytes after the last group');
   return items.of(bytes);
 }
 

@@ -336,7 +336,7 @@ export class PushScan {
   private delayOf(at: number, text: string): number {
     const delayMs = wholeNumber(text);
     if (delayMs >= 0) return -1 - delayMs * usPerMs;
-    this.refuse(at, `has a "delayMs" that is not a whole number of milliseconds from 0 on: ${shown(text)}`);
+    this.refuse(at, `has a "delayMs" that is not a non-negative whole number of milliseconds: ${shown(text)}`);
     return Number.NaN;
   }
 
@@ -364,7 +364,7 @@ export class PushScan {
   private refuseText(at: number, name: string, why: number): void {
     if (why === noText.missing) this.refuse(at, `has no "${name}"`);
     else if (why === noText.wrongType) this.refuse(at, `has a "${name}" that is not a string`);
-    else this.refuse(at, `has a "${name}" with half of a surrogate pair, which is not a character`);
+    else this.refuse(at, `has a "${name}" with an unpaired surrogate`);
   }
 
   private refuse(at: number, what: string): void {

@@ -115,7 +115,7 @@ function changeOf(fields: Fields): StateChange {
 function numberOf(fields: Fields, name: string): number | undefined {
   const value = fields.get(name) ?? undefined;
   if (value === undefined || (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0)) return value;
-  throw fault(`${name} must be a whole number from 0 on`);
+  throw fault(`${name} must be a non-negative integer`);
 }
 
 /** The elements of a member that must be an array of objects. */
@@ -179,7 +179,7 @@ class CycleFields {
   text(name: string): string | null {
     const value = this.#value(name) ?? '';
     if (typeof value === 'string') return value === '' ? null : value;
-    throw fault(`${name} must be a text`);
+    throw fault(`${name} must be a string`);
   }
 
   flag(name: string, fallback: boolean): boolean {

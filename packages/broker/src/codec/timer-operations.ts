@@ -126,7 +126,7 @@ class FieldReader {
     const txn = this.#txn();
     if (op === 'cancel') return { op, queue, timerKey, txn };
     if (this.#fields.get('encrypted') === true) {
-      throw new Fault('timers_server_owned_field', 'the broker encrypts by itself when the queue says so');
+      throw new Fault('timers_server_owned_field', 'encryption is set by the queue option encryptionEnabled');
     }
     const partition = this.#text('partition') ?? defaultPartition;
     const { due, repeat } = this.#times();
@@ -137,7 +137,7 @@ class FieldReader {
   #text(name: keyof TimerOperationBody): string | null {
     const value = this.#fields.get(name) ?? '';
     if (typeof value === 'string' && !/\p{Surrogate}/u.test(value)) return value === '' ? null : value;
-    throw new Fault('timers_bad_body', `${name} must be a text without halves of characters`);
+    throw new Fault('timers_bad_body', `${name} must be a string without unpaired surrogates`);
   }
 
   #key(): string {
@@ -170,7 +170,7 @@ class FieldReader {
     const payload = this.#isPacked() ? this.#unpacked(sent) : sent;
     const fault = this.#tools.isUtf8(payload) ? checkJson(payload, limits.jsonDepthMax)?.message : 'it is not UTF-8';
     if (fault === undefined) return payload;
-    throw new Fault('timers_payload_not_json', `the payload is not JSON, which messages are: ${fault}`);
+    throw new Fault('timers_payload_not_json', `the payload is not JSON: ${fault}`);
   }
 
   #isPacked(): boolean {
@@ -272,7 +272,7 @@ function scanned(read: () => Fields[], tools: TimerTools, payloadBytesMax: numbe
       // The length tells where the queue's name ends.
       const name = `${queue.length} ${queue}${timerKey}`;
       if (names.has(name)) {
-        throw new Fault('timers_duplicate_in_call', `the timer ${JSON.stringify([queue, timerKey])} is there twice`);
+        throw new Fault('timers_duplicate_in_call', `the timer ${JSON.stringify([queue, timerKey])} occurs twice`);
       }
       names.add(name);
       return operation;

@@ -294,7 +294,7 @@ class TransactionScan {
       this.#notePushed(this.#pushes.count, before);
     } else {
       const shown = type === null ? 'no type' : `the type ${JSON.stringify(type.slice(0, 64))}`;
-      throw new Refused(`an operation (at byte ${at}) has ${shown}: there are "ack" and "push"`, true);
+      throw new Refused(`an operation (at byte ${at}) has ${shown}: expected "ack" or "push"`, true);
     }
     return after;
   }
@@ -380,7 +380,7 @@ class TransactionScan {
     const after = this.#text(at);
     const { exactStart: start, end } = this.#field;
     if (start < noText.missing) {
-      const why = start === noText.wrongType ? 'is not a string' : 'holds half of a surrogate pair';
+      const why = start === noText.wrongType ? 'is not a string' : 'contains an unpaired surrogate';
       throw new Refused(`a "consumerGroup" (at byte ${at}) ${why}`, false);
     }
     if (start < 0 || start === end) return after;
@@ -413,7 +413,7 @@ function readPosition(sent: unknown, item: number): SentPosition {
   if ((partition ?? '') !== '' && typeof partition !== 'string')
     return refuse('has a "partition" that is not a string');
   if (typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0) {
-    return refuse('has an "offset" that is not a whole number from 0 on');
+    return refuse('has an "offset" that is not a non-negative integer');
   }
   if ((metadata ?? null) !== null && typeof metadata !== 'string') return refuse('has "metadata" that is not a string');
   const place = { queue, partition: (partition as string | null | undefined) || 'Default', group };

@@ -4,7 +4,10 @@ import type { GivenUp } from '../core/mod.ts';
 export function givenUpText({ queue, partition, offset, group, why, isFiled }: GivenUp): string {
   const [queueName, partitionName, groupName] = [queue, partition, group].map((name) => JSON.stringify(name));
   const next = isFiled
-    ? 'It is a dead letter now: GET /api/v1/dlq lists it, POST /api/v1/dlq/redrive gives it back to the group'
+    ? 'It is a dead letter now: GET /api/v1/dlq lists it, POST /api/v1/dlq/redrive redelivers it to the group'
     : 'The queue keeps no dead letters: the group has lost it unless it seeks back';
-  return `message #${offset} of partition ${partitionName} of queue ${queueName} was given up for group ${groupName}: ${why}. ${next}`;
+  return (
+    `message #${offset} of partition ${partitionName} of queue ${queueName} exhausted its retries for group ` +
+    `${groupName}: ${why}. ${next}`
+  );
 }

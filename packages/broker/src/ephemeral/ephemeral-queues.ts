@@ -6,6 +6,7 @@
  * Three bounds hold whatever clients do: that of a queue, that of its tenant, and that of the broker.
  */
 import {
+  counted,
   type EphemeralAckOutcome,
   type EphemeralDepth,
   type EphemeralOptions,
@@ -131,7 +132,7 @@ export class EphemeralQueues implements EphemeralEngine {
   #refusal(number: number): Refusal | null {
     const { switches, tenants } = this.#state;
     if (switches.ephemeral === false) {
-      return refused('ephemeral_disabled', 'an operator has switched ephemeral queues off', 10);
+      return refused('ephemeral_disabled', 'ephemeral queues are disabled by an operator', 10);
     }
     if (this.#isClosed) return refused('stopping', 'the broker is shutting down', retryAfterSeconds);
     const tenant = tenants.find(number);
@@ -166,7 +167,9 @@ export class EphemeralQueues implements EphemeralEngine {
     if (perSecond === 0) return null;
     const waitSeconds = this.#credits.take(number, count, perSecond, this.#host.clock.nowUs());
     if (waitSeconds === 0) return null;
-    const message = `the tenant pushes more than ${perSecond} ephemeral messages per second, its quota: nothing was stored`;
+    const message =
+      `the tenant pushes more than ${counted(perSecond, 'ephemeral message')} per second, its quota: nothing was ` +
+      'stored';
     return refused('rate_limited', message, waitSeconds);
   }
 
@@ -195,7 +198,8 @@ export class EphemeralQueues implements EphemeralEngine {
     const isFull = this.#bytes > this.#settings.bytesMax * leasedShare;
     const isOver = quota.maxEphemeralBytes > 0 && this.useOf(number).bytes > quota.maxEphemeralBytes * leasedShare;
     if (!isFull && !isOver) return null;
-    const message = 'leases and groups of ephemeral queues take too much memory: acks make room, and leases that end';
+    const message =
+      'leases and groups of ephemeral queues take too much memory: ack messages or wait for leases to expire';
     return refused('ephemeral_unavailable', message, retryAfterSeconds);
   }
 
@@ -248,7 +252,7 @@ export class EphemeralQueues implements EphemeralEngine {
     const isDeclared = ephemeralQueues.get(number, name) !== undefined;
     const { maxEphemeralQueues: max } = quota;
     if (!isDeclared && max > 0 && this.#countQueues(number) >= max) {
-      return refused('ephemeral_quota_exceeded', `the tenant has ${max} ephemeral queues, its quota`);
+      return refused('ephemeral_quota_exceeded', `the tenant has ${counted(max, 'ephemeral queue')}, its quota`);
     }
     if (this.#queues.size >= limits.ephemeralQueuesMax) {
       const message = `${this.#queues.size} ephemeral queues are in memory, the limit ephemeralQueuesMax`;
@@ -744,6 +748,8 @@ function refused(code: Refusal['code'], message: string, seconds?: number): Refu
 
 function queueFull({ name, options, messages, bytes }: EphemeralQueue): Refusal {
   const { maxBytes, maxLength } = options;
-  const message = `the ephemeral queue ${JSON.stringify(name)} holds ${messages.size} messages of ${bytes} bytes; it takes ${maxLength} and ${maxBytes}: nothing was stored`;
+  const message =
+    `the ephemeral queue ${JSON.stringify(name)} holds ${counted(messages.size, 'message')} of ${bytes} bytes; its ` +
+    `limits are ${maxLength} and ${maxBytes}: nothing was stored`;
   return refused('queue_full', message, retryAfterSeconds);
 }

@@ -51,9 +51,7 @@ export class DiskWatermark {
   constructor(parts: WatermarkParts) {
     this.#parts = parts;
     parts.disk.onTaken = () => {
-      this.#setFull(
-        'a write found no room on the disk: the reserve is used, and pushes are refused until it is whole again',
-      );
+      this.#setFull('the disk is full: the reserve is in use, and pushes are refused until it is restored');
     };
   }
 
@@ -166,6 +164,6 @@ export class DiskWatermark {
   #setFree(): void {
     if (!this.#full || this.#usedShare >= this.#parts.freeShare) return;
     this.#full = false;
-    this.#parts.log('info', `${this.#percent()}: pushes are taken again`);
+    this.#parts.log('info', `${this.#percent()}: pushes are accepted again`);
   }
 }

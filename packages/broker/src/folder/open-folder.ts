@@ -71,7 +71,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<OpenedFold
   try {
     return await recover(parts, plain, soloLog);
   } catch (error) {
-    log('error', `the data folder cannot be used: ${(error as Error).message}`);
+    log('error', `the data directory cannot be used: ${(error as Error).message}`);
     await soloLog.close().catch(() => undefined);
     throw error;
   }
@@ -100,7 +100,7 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     throw new LogDamage(
       packPath(packed.pack),
       packed.base,
-      `only live data is left of the log up to ${packed.end}, and without a newer snapshot it is needed from ${start.address} on`,
+      `the log is compacted up to ${packed.end}, but without a newer snapshot it is needed from ${start.address} on`,
     );
   }
   const repair = (damage: SidecarDamage): Promise<void> => indexQueue.repair(damage);
@@ -168,7 +168,9 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     mark: () => soloLog.mark,
     // The first segment has its room from the start, so the reserve is needed only later.
     reserveBytes: () => (soloLog.isOpen && soloLog.tail > segmentBytes / 8 ? segmentBytes + snapshotBytes : 0),
-    recovered: `${replayed.entries} log entries replayed, ${state.partitions.count} partitions, ${replayed.adopted} segments indexed`,
+    recovered:
+      `log entries replayed: ${replayed.entries}, ` +
+      `partitions: ${state.partitions.count}, segments indexed: ${replayed.adopted}`,
     bytesSinceSnapshot: () => soloLog.tail - snapshotAddress,
     segmentCount: () => soloLog.segments().length,
     stats: () => ({ ...soloLog.stats(), ...index.stats(), logTail: soloLog.tail, logEpoch: soloLog.epoch }),
@@ -218,7 +220,7 @@ function storedSegment({ base, end, pack }: SegmentRange, index: SegmentedIndex)
 /** Throws when the log belongs to another shard, or to another broker. */
 function checkIdentity(found: BrokerIdentity, expected: BrokerIdentity): void {
   if (found.shard !== expected.shard) {
-    throw new Error(`the data folder holds shard ${found.shard}, not shard ${expected.shard}`);
+    throw new Error(`the data directory holds shard ${found.shard}, not shard ${expected.shard}`);
   }
   const { saltHigh, saltLow, seedHigh, seedLow } = expected;
   const isSame =
@@ -226,8 +228,7 @@ function checkIdentity(found: BrokerIdentity, expected: BrokerIdentity): void {
     found.saltLow === saltLow &&
     found.seedHigh === seedHigh &&
     found.seedLow === seedLow;
-  if (!isSame)
-    throw new Error('the data folder belongs to another broker: their ids and hashes are made with other numbers');
+  if (!isSame) throw new Error('the data directory belongs to another broker: their ID and hash seeds differ');
 }
 
 function drawIdentity(random: Random): BrokerIdentity {

@@ -141,7 +141,7 @@ export class IndexQueue {
       return;
     }
     if (isPackedWithIds) this.#log('error', `${damage.message}: ${forgottenIds}`);
-    else this.#log('warn', `${damage.message}; it is built again`);
+    else this.#log('warn', `${damage.message}; rebuilding it`);
     if (pack?.blockBytes === 0) await this.#index.discard(base);
     else await this.#rebuild(base, end);
   }
@@ -169,7 +169,7 @@ export class IndexQueue {
       await this.#background.buildSegmentIndex(base, end, null);
     } catch (error) {
       if ((error as { code?: unknown }).code !== 'ELOGDAMAGE') throw error;
-      throw new StoreDamage(`the index of segment ${base} cannot be built again: ${(error as Error).message}`);
+      throw new StoreDamage(`the index of segment ${base} cannot be rebuilt: ${(error as Error).message}`);
     }
     if (this.#stopped) throw new Error('the index is closed');
     const adoption = await this.#index.adopt(base);

@@ -90,7 +90,7 @@ function answerMalformed(
   }
   if (newest !== null) newest.isOverrun = true;
   const isBehindBody = error.code === 'HPE_INVALID_METHOD' && connection.isUsed;
-  const why = isBehindBody ? ' (behind a body: it is longer than its Content-Length)' : '';
+  const why = isBehindBody ? ' (after a body: it is longer than its Content-Length)' : '';
   const body = errorBody('bad_request', what + why);
   connection.endWith(
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Type: application/json\r\n` +
@@ -172,7 +172,9 @@ function createNodeServer(services: Services, connections: WeakMap<Socket, Conne
   const { maxConnections, openConnections } = options;
   const log = rareLog(options);
   const tellFull = (): void => {
-    const text = `connections are closed at once: ${maxConnections} are open, which is the limit (--max-connections, or the files that the process may open)`;
+    const text =
+      `rejecting new connections: ${maxConnections} are open, which is the limit (--max-connections, or the open ` +
+      'file limit)';
     log({ level: 'warn', text });
   };
   server.on('drop', tellFull);
@@ -305,7 +307,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
     async listen(port = options.port) {
       const remains = (await services.shards?.begin()) ?? [];
       if (remains.length > 0) {
-        options.log({ level: 'warn', text: `what was left of deleted tenants is deleted, too: ${remains.join(', ')}` });
+        options.log({ level: 'warn', text: `removed leftover data of deleted tenants: ${remains.join(', ')}` });
       }
       const { host, ownShard, sharesPort } = options;
       if (sharesPort && ownShard === 0 && port !== 0) await refuseUsedPort(port, host);

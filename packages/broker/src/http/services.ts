@@ -258,7 +258,7 @@ export class Services {
 
   /** Logs a connection that never got to HTTP, at most once a minute: the client hardly ever learns the reason. */
   tellFailedHandshake(reason: string, address: string | undefined): void {
-    this.tellSeldom('failed handshake', `a TLS handshake with ${address ?? 'a client that left'} failed: ${reason}`);
+    this.tellSeldom('failed handshake', `a TLS handshake with ${address ?? 'a disconnected client'} failed: ${reason}`);
   }
 
   /** Counts a request without a valid token or the right it needs, and logs one of them a minute. */

@@ -110,7 +110,7 @@ export class AppendChannel {
       }
       this.#sent.delete(number);
       this.#noteMajority(false);
-      reject(new Error(`NATS did not answer within ${appendMs} ms`));
+      reject(new Error(`NATS did not respond within ${appendMs} ms`));
     }
   }
 
@@ -125,6 +125,6 @@ export class AppendChannel {
 function refusalIn(message: Msg, after: number): string | null {
   if (message.data.length === 0) return 'no stream of NATS takes the frames of this cluster at the moment';
   const { error, seq } = message.json<{ error?: { description: string }; seq?: number }>();
-  if (error !== undefined) return `NATS refused a frame behind place ${after}: ${error.description}`;
-  return seq === after + 1 ? null : `NATS stored a frame at place ${seq} instead of ${after + 1}`;
+  if (error !== undefined) return `NATS refused a frame after position ${after}: ${error.description}`;
+  return seq === after + 1 ? null : `NATS stored a frame at position ${seq} instead of ${after + 1}`;
 }

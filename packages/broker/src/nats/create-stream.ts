@@ -57,7 +57,8 @@ export async function createStream(options: NewStream): Promise<number> {
     const frames = await frameCount(api, stream);
     if (frames > 0) {
       throw new Error(
-        `the stream ${stream} exists and holds ${frames} frames: another cluster has this name, or this one was made already`,
+        `the stream ${stream} exists and holds ${frames} frames: another cluster has this name, or this one ` +
+          'already exists',
       );
     }
     const bytesMax = await addStream(api, options);
@@ -157,7 +158,8 @@ async function addStream(api: JetStreamManager, { stream, replicas }: NewStream)
     } catch (error) {
       if (error instanceof JetStreamApiError && error.code === noCluster) {
         throw new Error(
-          `this NATS server runs alone, and cannot keep ${replicas} copies of the log: give --replicas 1 to try things out, or join ${replicas} servers to a cluster`,
+          `this NATS server is standalone, and cannot keep ${replicas} copies of the log: give --replicas 1 for ` +
+            `development, or join ${replicas} servers to a cluster`,
         );
       }
       const isTooLarge = error instanceof JetStreamApiError && noRoom.includes(error.code);
@@ -187,7 +189,7 @@ export interface SyncSetting {
 export async function readSyncSetting(monitorUrl: string): Promise<SyncSetting> {
   const answer = await fetch(new URL('/varz', monitorUrl), { signal: AbortSignal.timeout(streamLimits.requestMs) });
   if (!answer.ok)
-    throw new Error(`${monitorUrl} answered ${answer.status}: is it the monitoring port of a NATS server?`);
+    throw new Error(`${monitorUrl} returned ${answer.status}: is it the monitoring port of a NATS server?`);
   const { server_name, jetstream } = (await answer.json()) as {
     server_name?: string;
     jetstream?: { config?: { sync_interval?: number; sync_always?: boolean } };

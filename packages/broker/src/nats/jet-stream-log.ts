@@ -92,7 +92,7 @@ export class JetStreamLog implements SharedLog {
       throw error;
     });
     this.#link.noteMajority(hasMajority(info));
-    if (!hasMajority(info)) throw new Error('the leader of the stream hears from no majority of the servers');
+    if (!hasMajority(info)) throw new Error('the stream leader cannot reach a majority of the servers');
     const { messages, first_seq, last_seq, bytes } = info.state;
     return { first: messages === 0 ? last_seq + 1 : first_seq, last: last_seq, bytes };
   }
@@ -162,7 +162,7 @@ export class JetStreamLog implements SharedLog {
     const api = await this.#api();
     return await api.streams.info(this.#stream).catch((error: Error & { readonly code?: unknown }) => {
       if (error.code !== streamNotFound) throw error;
-      const message = `stream not found: ${this.#stream}. lanemq cluster create makes it, with --shards if it is that of a further shard`;
+      const message = `stream not found: ${this.#stream}. Run lanemq cluster create, with --shards for additional shards`;
       throw Object.assign(new Error(message), { code: error.code });
     });
   }

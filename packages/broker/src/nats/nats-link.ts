@@ -83,7 +83,7 @@ export class NatsLink {
     this.#aloneSince ??= now;
     if (now - this.#aloneSince < linkLimits.withoutMajorityMs) return;
     this.#aloneSince = null;
-    this.#failure = 'JetStream does not answer with a majority';
+    this.#failure = 'JetStream has no quorum';
     void this.#connection?.close();
   }
 

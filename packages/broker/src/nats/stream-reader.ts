@@ -91,9 +91,9 @@ export class StreamReader {
     const { first } = await this.#parts.ends();
     const next = this.#place + 1;
     if (first > next)
-      this.#fail(new Error(`the frame at place ${next} is not kept any more: the log begins at ${first}`));
+      this.#fail(new Error(`the frame at position ${next} is not kept any more: the log begins at ${first}`));
     else if (this.#gapAfter === this.#place)
-      this.#fail(new Error(`the frame at place ${next} was deleted from the log`));
+      this.#fail(new Error(`the frame at position ${next} was deleted from the log`));
   }
 
   /** Reads until the consumer cannot be used any more. */

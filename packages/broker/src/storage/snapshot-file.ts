@@ -475,7 +475,7 @@ class SnapshotReader {
     const h = snapshotHeader;
     await this.need(h.bytes, 'its header');
     const { view, at } = this;
-    if (view.getUint32(at + h.magicAt, true) !== h.magic) throw this.damage('the file is no snapshot (bad magic)');
+    if (view.getUint32(at + h.magicAt, true) !== h.magic) throw this.damage('the file is not a snapshot (bad magic)');
     const version = view.getUint32(at + h.versionAt, true);
     if (version !== h.version) throw this.damage(`snapshot format version ${version} is not known to this broker`);
     if (!this.holds(at + h.checksumAt + 8, at + h.bytes, at + h.checksumAt)) {
@@ -517,7 +517,7 @@ class SnapshotReader {
     }
     if (magic === h.trailerMagic) {
       this.at += h.bytes;
-      if ((await this.available(1)) > 0) throw this.damage('bytes follow behind its trailer');
+      if ((await this.available(1)) > 0) throw this.damage('bytes follow its trailer');
       return undefined;
     }
     const length = this.view.getUint32(head + h.lengthAt, true);

@@ -46,7 +46,7 @@ export class FolderInUse extends Error {
   readonly code = 'EDATALOCKED';
 
   constructor(location: string) {
-    super(`data folder ${location} is in use by another running broker`);
+    super(`data directory ${location} is in use by another running broker`);
     this.name = 'FolderInUse';
   }
 }
@@ -150,9 +150,10 @@ function isSocketInPlace(location: string, { path, identity }: LockSocket): bool
 function assertHeld(location: string, folder: BigIntStats, socket: LockSocket): void {
   if (isSocketInPlace(location, socket)) return;
   const named = statSync(location, { bigint: true, throwIfNoEntry: false });
-  if (named === undefined) throw new FolderLost(`the data folder ${location} is gone: moved, removed or detached`);
-  if (!isSameFile(named, folder)) throw new FolderLost(`the data folder ${location} was replaced by another folder`);
-  throw new FolderLost(`the lock of the data folder ${location} was removed (${socket.path})`);
+  if (named === undefined) throw new FolderLost(`the data directory ${location} is gone: moved, removed or detached`);
+  if (!isSameFile(named, folder))
+    throw new FolderLost(`the data directory ${location} was replaced by another directory`);
+  throw new FolderLost(`the lock of the data directory ${location} was removed (${socket.path})`);
 }
 
 async function lockSocket(root: string, location: string): Promise<LockSocket> {
@@ -165,7 +166,7 @@ async function lockSocket(root: string, location: string): Promise<LockSocket> {
       const locked = await tryLock(folder, shortFolder, location);
       if (locked !== null) return locked;
     }
-    throw new Error(`the lock of data folder ${location} could not be taken in ${attemptsMax} attempts`);
+    throw new Error(`the lock of data directory ${location} could not be taken in ${attemptsMax} attempts`);
   });
 }
 

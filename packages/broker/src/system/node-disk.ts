@@ -45,7 +45,7 @@ export class NodeDisk implements Disk {
 
   /** Path by which other threads of this process reach the folder. Throws FolderLost after the lock was released. */
   get root(): string {
-    if (this.#root === null) throw new FolderLost(`the broker has released the data folder ${this.location}`);
+    if (this.#root === null) throw new FolderLost(`the broker has released the data directory ${this.location}`);
     return this.#root;
   }
 
@@ -118,7 +118,8 @@ export class NodeDisk implements Disk {
   }
 
   #full(path: string): string {
-    if (isAbsolute(path) || path.split('/').includes('..')) throw new Error(`${path} is no path inside a data folder`);
+    if (isAbsolute(path) || path.split('/').includes('..'))
+      throw new Error(`${path} is not a path inside a data directory`);
     return join(this.root, path);
   }
 
@@ -226,7 +227,7 @@ class NodeFile implements DiskFile {
     const named = fs.statSync(join(this.#location, path), { bigint: true, throwIfNoEntry: false });
     if (named !== undefined && isSameFile(named, this.#identity)) return;
     throw new FolderLost(
-      `the file ${path} is not in ${this.#location} any more: the data folder was moved, replaced or detached`,
+      `the file ${path} is not in ${this.#location} any more: the data directory was moved, replaced or detached`,
     );
   }
 

@@ -31,12 +31,12 @@ const latestMs = 8.64e15;
 /** Returns the reason when the claims are not those of a usable token. */
 export function identityOf(claims: JWTPayload, names: ClaimNames, ownId: string | null): TokenIdentity | string {
   const { sub, exp } = claims;
-  if (sub !== undefined && typeof sub !== 'string') return 'Bad token: its subject is not a text';
+  if (sub !== undefined && typeof sub !== 'string') return 'Bad token: its subject is not a string';
   if (sub !== undefined && Buffer.byteLength(sub) > limits.subjectBytesMax) {
     return `Bad token: its subject is longer than ${limits.subjectBytesMax} bytes`;
   }
   const tenant = claimAt(claims, names.tenantClaim) ?? null;
-  if (tenant !== null && typeof tenant !== 'string') return `Bad token: its ${names.tenantClaim} is not a text`;
+  if (tenant !== null && typeof tenant !== 'string') return `Bad token: its ${names.tenantClaim} is not a string`;
   const given = new Set(names.roleClaims.flatMap((name) => claimAt(claims, name)));
   return {
     subject: sub === undefined || sub === '' ? null : sub,

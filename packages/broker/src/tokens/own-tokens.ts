@@ -42,7 +42,7 @@ export class OwnTokens {
     const own = new OwnTokens(folder, await folder.key(), await PeerTokens.open(folder), warn);
     await own.#read();
     if ((await folder.keyIsOpenTo()) !== 0) {
-      warn(`others than its owner may read the key of all tokens: chmod 600 ${folder.location}/key`);
+      warn(`the token signing key is readable by other users: chmod 600 ${folder.location}/key`);
     }
     return own;
   }
@@ -91,8 +91,7 @@ export class OwnTokens {
       await this.#read();
       this.#isUnreadable = false;
     } catch (error) {
-      if (!this.#isUnreadable)
-        this.#warn(`tokens made or revoked from now on are not noticed: ${(error as Error).message}`);
+      if (!this.#isUnreadable) this.#warn(`cannot detect newly created or revoked tokens: ${(error as Error).message}`);
       this.#isUnreadable = true;
     }
   }

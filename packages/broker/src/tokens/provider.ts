@@ -59,10 +59,10 @@ export function algorithmFault(options: ProviderOptions): string | null {
   } catch (error) {
     return `the public key cannot be used: ${(error as Error).message}`;
   }
-  if (options.publicKey !== '' && options.keySetUrl !== '') return 'give a public key or a set of keys, not both';
+  if (options.publicKey !== '' && options.keySetUrl !== '') return 'give a public key or a JWKS URL, not both';
   const wanted = wantedAlgorithms(options);
   if (wanted === null || wanted.some((each) => usable.includes(each))) return null;
-  return `the algorithm ${options.algorithm} needs ${options.algorithm.startsWith('HS') ? 'a secret' : 'a public key or a set of keys'}`;
+  return `the algorithm ${options.algorithm} needs ${options.algorithm.startsWith('HS') ? 'a secret' : 'a public key or a JWKS URL'}`;
 }
 
 export class ProviderKeys {
@@ -110,7 +110,7 @@ export class ProviderKeys {
       keySet.reload().then(refreshed, (error: Error) => {
         const { message, cause } = error;
         const why = cause instanceof Error ? `${message}: ${cause.message}` : message;
-        warn(`the keys for tokens cannot be fetched, those that are known stay in use: ${why}`);
+        warn(`the JWKS cannot be fetched; cached keys stay in use: ${why}`);
       });
     };
     refresh();

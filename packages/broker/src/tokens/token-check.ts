@@ -33,7 +33,7 @@ const reasonsByClaim: Readonly<Record<string, string>> = {
   iss: 'Invalid token issuer',
   aud: 'Invalid token audience',
   nbf: 'Token not yet valid',
-  exp: 'Bad token: it has no time of expiry (exp)',
+  exp: 'Bad token: it has no expiry (exp)',
 };
 
 export class TokenCheck {

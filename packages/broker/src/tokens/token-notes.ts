@@ -139,7 +139,7 @@ export class TokenNotes {
       for (const { id } of change.tokens) this.#announced.add(sign + id);
       return change;
     } catch (error) {
-      this.#warn(`${this.#folder.location}/${name} is no note about tokens: ${(error as Error).message}`);
+      this.#warn(`${this.#folder.location}/${name} is not a valid token record: ${(error as Error).message}`);
       return null;
     }
   }

@@ -100,7 +100,7 @@ describe('the lanemq process', () => {
     for (const command of ['inspect', 'verify']) {
       const missing = lanemq(command, '--data', join(folder, 'nope'));
       assert.equal(missing.code, 1);
-      assert.match(missing.err, /is no data folder/);
+      assert.match(missing.err, /is not a data directory/);
     }
   });
 
@@ -110,7 +110,10 @@ describe('the lanemq process', () => {
       await writeFile(join(other, 'thesis.txt'), 'all of it');
       const refused = lanemq('serve', '--port', '0', '--data', other);
       assert.equal(refused.code, 1);
-      assert.match(refused.err, /is not empty \(it holds thesis\.txt\) and is no LaneMQ data folder: name an empty/);
+      assert.match(
+        refused.err,
+        /is not empty \(it holds thesis\.txt\) and is not a LaneMQ data directory: name an empty/,
+      );
       assert.ok(!refused.err.includes('\n    at '), 'a message for people, no stack');
       assert.deepEqual(await readdir(other), ['thesis.txt']);
     } finally {

@@ -132,14 +132,14 @@ describe('lanemq', () => {
 
 describe('lanemq serve', () => {
   it('prints one clear line and exits with 1 when the broker refuses to start', async () => {
-    const refusal = Object.assign(new Error('data folder /x is in use by another running broker'), {
+    const refusal = Object.assign(new Error('data directory /x is in use by another running broker'), {
       code: 'EDATALOCKED',
     });
     const { code, out, err } = await called(['serve', '--data', '/x'], {
       startBroker: () => Promise.reject(refusal),
     });
     assert.deepEqual([code, out], [1, '']);
-    assert.match(err, /^lanemq serve: data folder .x is in use by another running broker\nStop the other broker/);
+    assert.match(err, /^lanemq serve: data directory .x is in use by another running broker\nStop the other broker/);
   });
 
   it('says where it listens and what is on, serves until SIGTERM, then stops and exits with 0', async () => {

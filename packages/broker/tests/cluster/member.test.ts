@@ -218,7 +218,7 @@ describe('members of a cluster', () => {
     cluster.start(away);
     await cluster.scheduler.advance(30_000);
     assert.equal(cluster.owners.length, 0, cluster.lines.join('\n'));
-    assert.match(cluster.lines.join('\n'), /it has lost what was answered/);
+    assert.match(cluster.lines.join('\n'), /it has lost acknowledged writes/);
   });
 
   it('one that slept until the shared log was trimmed follows again, and leaves open what became of its last push', async () => {

@@ -113,7 +113,7 @@ function assertAgrees(text: string): void {
   const expected = meaning(text);
   const result = scanAckBody(utf8(text), identity);
   // A repeated key is refused, although JSON.parse accepts it and keeps the last value.
-  if (expected !== null && !result.ok && result.message.includes('a key that its object has already')) {
+  if (expected !== null && !result.ok && result.message.includes('duplicate key')) {
     assert.ok(findDoubledKey(utf8(text), limits.jsonDepthMax) !== undefined, text);
     return;
   }
@@ -298,7 +298,7 @@ describe('a body', () => {
       ['{"acknowledgments":[{"transactionId":"a"},]}', 'invalid JSON at byte 42: expected a value'],
       ['[]', 'it is not an object'],
       ['{"consumerGroup":5}', '"consumerGroup" is not a string'],
-      ['{"consumerGroup":"\\ud800"}', '"consumerGroup" holds half of a surrogate pair'],
+      ['{"consumerGroup":"\\ud800"}', '"consumerGroup" contains an unpaired surrogate'],
     ]) {
       assert.deepEqual(scanAckBody(utf8(text), identity), { ok: false, message: `bad ack body: ${message}` });
     }

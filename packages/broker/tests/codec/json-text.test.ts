@@ -125,6 +125,6 @@ it('a key that an object has twice is found at any depth, however it is escaped,
   ]) {
     assert.equal(find(text), undefined, text);
   }
-  assert.equal(find('[1,{"a":1, "\\u0061":2}]'), 'a key that its object has already at byte 11: "a"');
-  assert.equal(find('{"a":[{"b":1}],"c":{},"a":2}'), 'a key that its object has already at byte 22: "a"');
+  assert.equal(find('[1,{"a":1, "\\u0061":2}]'), 'duplicate key at byte 11: "a"');
+  assert.equal(find('{"a":[{"b":1}],"c":{},"a":2}'), 'duplicate key at byte 22: "a"');
 });

@@ -92,14 +92,14 @@ describe('a binary push', () => {
       [changed(plain, 4, 9), /unknown flags 9/],
       [changed(framed, 4, 5), /not one zstd frame of that length/],
       [binaryPush(one(1, '')), /empty "queue"/],
-      [Buffer.concat([plain, Buffer.of(0)]), /behind the last group/],
+      [Buffer.concat([plain, Buffer.of(0)]), /after the last group/],
       [plain.subarray(0, -1), /ends inside/],
       [changed(plain, -1, 0x78), /not JSON/],
       [changed(binaryPush(one('a')), -2, 0xff), /not UTF-8/],
       [changed(framed, -1, 0x78), /not JSON/],
       [changed(framed, framed.length - 20, 1), /unknown flags/],
       [framed.subarray(0, -1), /ends inside/],
-      [Buffer.concat([framed, Buffer.of(0)]), /behind the last group/],
+      [Buffer.concat([framed, Buffer.of(0)]), /after the last group/],
     ];
     for (const [body, why] of refusals) {
       const scanned = scanBinaryPush(body, tools);

@@ -82,7 +82,7 @@ function assertAgrees(text: string): void {
   const expected = meaning(text);
   const result = scanPushBody(utf8(text));
   // A repeated key is refused, although JSON.parse accepts it and keeps the last value.
-  if (expected !== null && !result.ok && result.message.includes('a key that its object has already')) {
+  if (expected !== null && !result.ok && result.message.includes('duplicate key')) {
     assert.ok(findDoubledKey(utf8(text), limits.jsonDepthMax) !== undefined, text);
     return;
   }
@@ -239,7 +239,7 @@ describe('an item', () => {
     for (const none of ['null', '{}']) assert.equal(headersOf(none), '');
     for (const refused of ['[]', '"a"', '{"a":1}', '{"a":null}']) assert.match(headersOf(refused), /"headers"/);
     assert.match(headersOf(`{"a":"${'x'.repeat(16_384)}"}`), /more than 16384 bytes/);
-    assert.match(headersOf('{"a":"1","b\\"":"2","\\u0061":"3"}'), /a key that its object has already at byte 64: "a"/);
+    assert.match(headersOf('{"a":"1","b\\"":"2","\\u0061":"3"}'), /duplicate key at byte 64: "a"/);
     assert.equal(headersOf('{"a\\"":"\\\\"}'), '{"a\\"":"\\\\"}');
   });
 
@@ -298,10 +298,7 @@ describe('a refusal says', () => {
       '{"items":[{"queue":"q","payload":1,"transactionId":5}]}',
       'item 0 (at byte 10) has a "transactionId" that is not a string',
     ],
-    [
-      '{"items":[{"queue":"\\udc00","payload":1}]}',
-      'item 0 (at byte 10) has a "queue" with half of a surrogate pair, which is not a character',
-    ],
+    ['{"items":[{"queue":"\\udc00","payload":1}]}', 'item 0 (at byte 10) has a "queue" with an unpaired surrogate'],
   ];
   for (const [text, message] of cases) {
     it(`${message}, of ${text}`, () => {

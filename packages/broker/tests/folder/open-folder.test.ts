@@ -71,8 +71,8 @@ describe('a data folder', () => {
   it('of another shard or broker is refused', async () => {
     assert.deepEqual(await identityOf('third', third), third);
     assert.deepEqual(await identityOf('third', third), third);
-    await assert.rejects(identityOf('third', { ...third, shard: 4 }), /the data folder holds shard 3, not shard 4/);
-    await assert.rejects(identityOf('third', { ...third, seedLow: 3 }), /the data folder belongs to another broker/);
+    await assert.rejects(identityOf('third', { ...third, shard: 4 }), /the data directory holds shard 3, not shard 4/);
+    await assert.rejects(identityOf('third', { ...third, seedLow: 3 }), /the data directory belongs to another broker/);
     assert.deepEqual(await identityOf('third'), third);
   });
 });

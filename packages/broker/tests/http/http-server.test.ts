@@ -257,7 +257,7 @@ describe('routes', () => {
         lease_expires_at: null,
         leaseMs: 0,
         partitionIds: [],
-        error: 'no live lease with this id: it has ended, or its messages are settled',
+        error: 'no live lease with this id: it has expired, or its messages are acked',
       });
     }
   });
@@ -915,7 +915,7 @@ describe('time and room', () => {
     const answer = await pending;
     assert.deepEqual([answer.status, JSON.parse(answer.body).code], [500, 'internal']);
     await server.engine.next('cancel');
-    assert.match(server.log.join(), /a pop cannot be answered: the payload is encrypted, and the broker has no key/);
+    assert.match(server.log.join(), /a pop failed: the payload is encrypted, and the broker has no key/);
     await server.close();
   });
 });

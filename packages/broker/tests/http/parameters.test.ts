@@ -156,8 +156,8 @@ describe('the parameters of a pop', () => {
 
   it('tell what does nothing, with the name that was probably meant', () => {
     assert.deepEqual(read('leaseSecond=600&subscriptionmode=all&consumerGroup=g').warnings, [
-      'the parameter leaseSecond (did you mean leaseSeconds?) does nothing here',
-      'the parameter subscriptionmode (did you mean subscriptionMode?) does nothing here',
+      'the parameter leaseSecond (did you mean leaseSeconds?) is ignored here',
+      'the parameter subscriptionmode (did you mean subscriptionMode?) is ignored here',
     ]);
     assert.deepEqual(read('subscriptionMode=newest&subscriptionFrom=yesterday').warnings, [
       'subscriptionMode is neither new nor all: it counts as all',

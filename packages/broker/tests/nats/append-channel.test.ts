@@ -61,5 +61,5 @@ it('reads responses that arrived during a pause of the process before it times a
   mock.timers.tick(nowMs);
   confirm(1);
   await stored;
-  await assert.rejects(lost, /did not answer/);
+  await assert.rejects(lost, /did not respond/);
 });

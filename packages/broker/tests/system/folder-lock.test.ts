@@ -49,7 +49,7 @@ async function kill(holder: Holder): Promise<void> {
 
 const isInUse = (location: string) => (error: NodeJS.ErrnoException) => {
   assert.equal(error.code, 'EDATALOCKED');
-  assert.equal(error.message, `data folder ${location} is in use by another running broker`);
+  assert.equal(error.message, `data directory ${location} is in use by another running broker`);
   return true;
 };
 

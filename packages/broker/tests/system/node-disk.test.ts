@@ -72,8 +72,8 @@ test('failures have codes and name the file', async () => {
   await readOnly.close();
   await readOnly.close();
   await assert.rejects(readOnly.read(new Uint8Array(1), 0), hasCode('EBADF'));
-  await assert.rejects(disk.open('../outside', 'create'), /no path inside/);
-  await assert.rejects(disk.open('/etc/passwd', 'read'), /no path inside/);
+  await assert.rejects(disk.open('../outside', 'create'), /not a path inside/);
+  await assert.rejects(disk.open('/etc/passwd', 'read'), /not a path inside/);
 });
 
 test('closing waits for what is on its way', async () => {

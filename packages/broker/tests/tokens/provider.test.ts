@@ -110,6 +110,6 @@ describe('a set of keys', () => {
       published = [known];
       assert.equal(await outcomeOf(known), 'accepted');
     });
-    assert.match(warnings.join('\n'), /the keys for tokens cannot be fetched/);
+    assert.match(warnings.join('\n'), /the JWKS cannot be fetched/);
   });
 });

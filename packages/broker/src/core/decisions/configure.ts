@@ -134,7 +134,7 @@ function spreadRefusal({ name, spread }: Queue, { options }: ConfigureCommand): 
   return {
     ok: false,
     code: 'conflict',
-    message: `the queue ${name} is ${is}, and stays so: make another queue, or delete this one first`,
+    message: `the queue ${name} is ${is}, which cannot be changed: create another queue, or delete this one first`,
   };
 }
 
@@ -144,7 +144,7 @@ function timersRefusal({ state, tenant }: DecisionContext, { queue, options }: C
   return {
     ok: false,
     code: 'conflict',
-    message: `timers wait for the queue ${queue}, and a spread queue takes none: cancel them first`,
+    message: `queue ${queue} has pending timers, which spread queues do not support: cancel them first`,
   };
 }
 

@@ -43,7 +43,7 @@ const tooDistantText = `that is too far away: a message waits at most ${limits.d
 /** Refuses `more` waiting records when they would exceed the limit. */
 export function tooManyDueRefusal(context: DecisionContext, more: number): Refusal | null {
   const { due, tenants } = context.state;
-  const what = 'messages that wait for their time';
+  const what = 'delayed messages';
   const bound = { what, max: limits.dueMessagesMax, used: due.waiting, own: () => due.waitingOf(context.tenant) };
   const fault = sharedBoundFault(tenants, bound, more);
   if (fault === null) return more > 0 ? tenants.memory.admit(0, more * 64) : null;
@@ -104,11 +104,11 @@ export function decideDueChange(
   const row = due.find(pid, offset);
   const isCancelled = row >= 0 && due.isCancelled(row);
   if (isCancelled && change === null) return { offset, dueUs: 0, changed: false };
-  if (isCancelled) return notWaiting(`the message at offset ${offset} was cancelled, it cannot get another time`);
+  if (isCancelled) return notWaiting(`the message at offset ${offset} was cancelled and cannot be rescheduled`);
   if (row < 0 || !due.isWaiting(row, nowUs)) {
     const verb = change === null ? 'cancelled' : 'moved';
     return notWaiting(
-      `the message at offset ${offset} waits for no time (its time has come, or it never had one): only a message that still waits can be ${verb}`,
+      `the message at offset ${offset} is already due or was never delayed: only a delayed message can be ${verb}`,
     );
   }
   if (change === null) return cancel(context, pid, offset);
@@ -129,7 +129,7 @@ export function decideDueChange(
 
 function cancel(context: DecisionContext, pid: number, offset: number): DueChange | Refusal {
   const { due, tenants } = context.state;
-  const what = 'cancelled messages that are kept';
+  const what = 'retained cancelled messages';
   const bound = {
     what,
     max: limits.cancelledMessagesMax,
@@ -141,7 +141,7 @@ function cancel(context: DecisionContext, pid: number, offset: number): DueChang
     return {
       ok: false,
       code: 'too_many_due',
-      message: `${fault}; retention of their queues, or deleting one, makes room; the message still waits, and can be moved`,
+      message: `${fault}; retention or deleting a queue frees capacity; the message is still delayed and can be rescheduled`,
       retryAfterSeconds: 60,
     };
   }

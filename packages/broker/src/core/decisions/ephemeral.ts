@@ -1,5 +1,5 @@
 /** Decisions on declarations of ephemeral queues, the only part of them that is in the log. */
-import { type EphemeralOptions, limits } from '@lanemq/protocol';
+import { counted, type EphemeralOptions, limits } from '@lanemq/protocol';
 import type { EphemeralDeclaredRecord } from '../record-kinds.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
@@ -16,7 +16,8 @@ export function declareEphemeral(
   if (ephemeralQueues.get(tenant, name) === undefined) {
     const quota = tenants.find(tenant)?.quota.maxEphemeralQueues ?? 0;
     const count = ephemeralQueues.of(tenant).size;
-    if (quota > 0 && count >= quota) return tooMany(`the tenant has declared ${count} ephemeral queues, its quota`);
+    if (quota > 0 && count >= quota)
+      return tooMany(`the tenant has declared ${counted(count, 'ephemeral queue')}, its quota`);
     if (ephemeralQueues.size >= limits.ephemeralQueuesMax) {
       return tooMany(`${ephemeralQueues.size} ephemeral queues are declared, the limit ephemeralQueuesMax`);
     }

@@ -83,16 +83,16 @@ export function decideGiveUp(
   const before = record.committed;
   const head = nextRecord(state, subscription, row, nowUs);
   const { group } = subscription;
-  if (head >= partitions.nextOffset[slot]) return conflict(`group ${group} has settled every message of the partition`);
+  if (head >= partitions.nextOffset[slot]) return conflict(`group ${group} has acked every message of the partition`);
   if (head !== offset)
-    return conflict(`the next message of group ${group} is the one at offset ${head}: nothing was given up`);
+    return conflict(`the next message of group ${group} is the one at offset ${head}: nothing was dead-lettered`);
   const due = isAgain ? -1 : state.due.find(pid, offset);
   if (due >= 0 && state.due.isWaiting(due, nowUs)) {
-    return conflict(`the message at offset ${offset} waits for its due time: cancel it instead`);
+    return conflict(`the message at offset ${offset} is delayed: cancel it instead`);
   }
   const damage = schedule.damage.get(row);
   if (damage !== undefined && offset >= damage.from && offset <= damage.to) {
-    const next = `move the group to offset ${damage.to + 1} instead`;
+    const next = `seek the group to offset ${damage.to + 1} instead`;
     return conflict(`the message at offset ${offset} is damaged on disk, and cannot be kept as a dead letter: ${next}`);
   }
   if (blocks.open(slot, pid, offset) === undefined) return needsLoad;

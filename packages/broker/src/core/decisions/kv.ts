@@ -167,7 +167,7 @@ export function kvOffRefusal({ state }: Pick<DecisionContext, 'state'>): Refusal
   return {
     ok: false,
     code: 'kv_disabled',
-    message: 'an operator has switched keys and values off: nothing was done',
+    message: 'the key-value store is disabled by an operator: nothing was done',
     retryAfterSeconds: 5,
   };
 }
@@ -266,7 +266,7 @@ export function quotaRefusal({ state, tenant }: DecisionContext, { bytes }: Plan
   return {
     ok: false,
     code: 'kv_quota_exceeded',
-    message: `${fault}; nothing was stored; deleting keys, or their expiry, makes room`,
+    message: `${fault}; nothing was stored; delete keys or wait for them to expire`,
   };
 }
 

@@ -5,7 +5,7 @@
  * that every queue has room, and gives each new item its place. `emit` writes one append per group. Scratch memory is
  * reused between calls.
  */
-import { limits } from '@lanemq/protocol';
+import { counted, limits } from '@lanemq/protocol';
 import { type IdParts, idIndexMax, parseId, resemblesId } from '../ids.ts';
 import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, newMessageKey } from '../message-key.ts';
 import type { Queue } from '../state/queue.ts';
@@ -406,7 +406,10 @@ export class PushDecider {
         return {
           ok: false,
           code: 'queue_full',
-          message: `queue ${queue.name} holds ${depth} unfinished messages, its maxSize ${queue.spread > 1 ? 'in this shard ' : ''}is ${queue.sizeMax}: ${fresh} more do not fit, nothing was stored`,
+          message:
+            `queue ${queue.name} holds ${counted(depth, 'unfinished message')}, its maxSize ` +
+            `${queue.spread > 1 ? 'in this shard ' : ''}is ${queue.sizeMax}: ${fresh} more would not fit, nothing ` +
+            'was stored',
           retryAfterSeconds: 1,
         };
       }

@@ -1,5 +1,5 @@
 /** Quotas on what a tenant stores. Those on rates and on waiting requests are kept by runtime/tenants/tenant-pace.ts. */
-import { limits } from '@lanemq/protocol';
+import { counted, limits } from '@lanemq/protocol';
 import type { KvTable } from '../state/kv-table.ts';
 import type { Tenants } from '../state/tenants.ts';
 import type { TimerTable } from '../state/timer-table.ts';
@@ -12,7 +12,7 @@ const seeUse = 'GET /api/v1/resources/tenant shows use and quota';
 /** What a command adds that creates a queue and nothing else. */
 export const oneQueue = { queues: 1 } as const;
 
-const deletingGroups = 'deleting groups that nobody uses (DELETE /api/v1/consumer-groups/{group}) makes room; ';
+const deletingGroups = 'delete unused groups (DELETE /api/v1/consumer-groups/{group}); ';
 
 /** Quotas on numbers of things: what each counts, and what makes room beside a greater quota. */
 const countQuotas = [
@@ -48,7 +48,7 @@ export function tooManyRefusal(tenants: Tenants, number: number, added: Added, i
     const max = tenant.quota[name];
     if (max === 0 || more <= 0 || tenant[kind] + more <= max) continue;
     const has = `the tenant has ${tenant[kind]} ${what}, its quota (${name}) is ${max}`;
-    const message = `${has}: ${more} more do not fit, nothing was done; ${remedy}${seeUse}`;
+    const message = `${has}: ${more} more would not fit, nothing was done; ${remedy}${seeUse}`;
     return { ok: false, code: 'quota_exceeded', message };
   }
   const { queues = 0, groups = 0, partitions = 0, positions = 0 } = added;
@@ -71,7 +71,7 @@ export function tooMuchMetadataRefusal(
   };
   const fault = sharedBoundFault(tenants, bound, added);
   if (fault === null) return added > 0 ? tenants.memory.admit(added, 0, true) : null;
-  const remedy = 'shorter metadata, or none, makes room, and so does deleting groups that nobody uses';
+  const remedy = 'shorten the metadata or delete unused groups';
   return { ok: false, code: 'quota_exceeded', message: `${fault}; nothing was done; ${remedy}` };
 }
 
@@ -84,7 +84,9 @@ export function storageRefusal(tenants: Tenants, number: number): Refusal | null
   return {
     ok: false,
     code: 'storage_quota_exceeded',
-    message: `the tenant stores ${tenant.bytes} bytes, its quota is ${maxBytes}: nothing was stored; retention and the deletion of queues make room; ${seeUse}`,
+    message:
+      `the tenant stores ${tenant.bytes} bytes, its quota is ${maxBytes}: nothing was stored; retention and the ` +
+      `deletion of queues free space; ${seeUse}`,
   };
 }
 
@@ -101,7 +103,9 @@ export function tooManyTimersRefusal(
   return {
     ok: false,
     code: 'timers_quota_exceeded',
-    message: `the tenant has ${count} timers, its quota is ${maxTimers}: ${added} more do not fit, nothing was done; timers that fire or are cancelled make room; ${seeUse}`,
+    message:
+      `the tenant has ${counted(count, 'timer')}, its quota is ${maxTimers}: ${added} more would not fit, nothing ` +
+      `was done; timers that fire or are cancelled free capacity; ${seeUse}`,
   };
 }
 
@@ -113,6 +117,8 @@ export function keyMemoryRefusal(tenants: Tenants, kv: KvTable, number: number, 
   return {
     ok: false,
     code: 'kv_quota_exceeded',
-    message: `keys and values of the tenant take ${used} bytes of memory, its quota is ${maxBytes}: ${added} more do not fit, nothing was stored; deleting keys, or their expiry, makes room`,
+    message:
+      `keys and values of the tenant take ${used} bytes of memory, its quota is ${maxBytes}: ${added} more would ` +
+      'not fit, nothing was stored; delete keys or wait for them to expire',
   };
 }

@@ -20,12 +20,15 @@ export function sharedBoundFault(tenants: Tenants, bound: SharedBound, more: num
   if (more <= 0) return null;
   const { what, max, used } = bound;
   const limit = `the limit of the broker is ${max} for all tenants together`;
-  if (used + more > max) return `there are ${used} ${what}, and ${limit}: ${more} more do not fit`;
+  if (used + more > max) return `there are ${used} ${what}, and ${limit}: ${more} more would not fit`;
   const free = max - used - more;
   // What all have together, this one does not exceed.
   if (tenants.count === 1 || used + more <= free) return null;
   const count = bound.own();
   if (count + more <= free) return null;
   const rule = 'a tenant may have no more than it leaves free for the others';
-  return `the tenant has ${count} ${what}, and ${limit}, of which ${max - used} are free: ${more} more do not fit, because ${rule}`;
+  return (
+    `the tenant has ${count} ${what}, and ${limit}, of which ${max - used} are free: ${more} more would not fit, ` +
+    `because ${rule}`
+  );
 }

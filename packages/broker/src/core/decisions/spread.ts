@@ -67,6 +67,8 @@ export function severalLanesRefusal(context: DecisionContext, request: Transacti
   return {
     ok: false,
     code: 'other_shard',
-    message: `the transaction changes ${what} beside a partition of ${spread}, which is spread over several shards: it may have one partition name, and spread queues alone`,
+    message:
+      `the transaction changes ${what} besides a partition of ${spread}, which is spread over several shards: it ` +
+      'must use one partition name and only spread queues',
   };
 }

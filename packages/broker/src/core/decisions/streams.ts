@@ -75,7 +75,9 @@ export function streamGroupRefusal({ state, tenant, nowUs }: Scope, group: strin
     return false;
   });
   if (name === null) return null;
-  const message = `group ${group} belongs to the stream ${name}, whose results would be wrong after a move: run the stream under another queryId to compute it again, or delete the stream before you move its group`;
+  const message =
+    `group ${group} belongs to the stream ${name}, whose results would be wrong after a seek: run the stream under ` +
+    'another queryId to compute it again, or delete the stream before you seek its group';
   return { ok: false, code: 'conflict', message };
 }
 

@@ -1,5 +1,5 @@
 /** Decisions that create tenants, change their quotas, and delete them with everything they own. */
-import { limits, type QuotaName, type TenantQuota } from '@lanemq/protocol';
+import { counted, limits, type QuotaName, type TenantQuota } from '@lanemq/protocol';
 import type { Tenant } from '../state/tenants.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
@@ -36,7 +36,7 @@ export function ensureTenant(
     return {
       ok: false,
       code: 'quota_exceeded',
-      message: `the broker has ${tenantsMax} tenants, the limit of --max-tenants: no other can begin until one was deleted`,
+      message: `the broker has ${counted(tenantsMax, 'tenant')}, the limit of --max-tenants: delete one or raise the limit`,
     };
   }
   const pressure = tenants.memory.admit(2048, 0);

@@ -177,7 +177,7 @@ function scheduleRefusal(
     return {
       ok: false,
       code: 'timers_disabled',
-      message: 'an operator has switched the scheduling of timers off: nothing was done; timers can still be cancelled',
+      message: 'timer scheduling is disabled by an operator: nothing was done; timers can still be cancelled',
       retryAfterSeconds: 5,
     };
   }

@@ -116,7 +116,7 @@ export class Admission {
     // A page cannot add a token to a request that its browser sends unasked.
     if (headerOf(request, 'origin') !== undefined || headerOf(request, 'authorization') !== undefined) return null;
     const what = 'this request changes something, and the browser does not say which page sent it';
-    if (site === 'none') return `${what}: use a program such as curl instead of the address bar`;
+    if (site === 'none') return `${what}: use a client such as curl instead of the address bar`;
     const referer = headerOf(request, 'referer');
     if (referer !== undefined && isOfHost(referer, headerOf(request, 'host') ?? '')) return null;
     return `${what}; over https it would, and pages of the broker itself must let it send a Referer`;
@@ -138,17 +138,13 @@ function isLink(request: ClientRequest): boolean {
 
 function unknownHost(host: string): string {
   const name = host.replace(/:\d*$/, '').slice(0, quotedLengthMax);
-  return (
-    `${JSON.stringify(name)} is not known as a name of this broker; ` +
-    `if it is one, start the broker with --allowed-hosts ${name}`
-  );
+  return `${JSON.stringify(name)} is not an allowed host; to allow it, start the broker with --allowed-hosts ${name}`;
 }
 
 function foreignPage(origin: string | undefined): string {
-  const rule = 'web pages of other origins may not use this broker';
-  if (origin === undefined)
-    return `${rule}; pages of those named by --allowed-origins may, with requests of mode "cors"`;
-  if (origin === 'null') return `${rule}, nor may a page without an origin, such as a file: serve it over http`;
+  const rule = 'cross-origin requests are not allowed';
+  if (origin === undefined) return `${rule}, except from --allowed-origins with request mode "cors"`;
+  if (origin === 'null') return `${rule}, including from a page without an origin, such as a file: serve it over http`;
   const shown = origin.slice(0, quotedLengthMax);
   return `${rule}, and this request comes from ${shown}; if you trust it, start the broker with --allowed-origins ${shown}`;
 }

@@ -16,7 +16,7 @@ const sumEveryMs = 60_000;
 /** Time for the last notes. */
 const closeMs = 1000;
 
-const tooMany = { ok: false, message: 'there were too many sources to note each' } as const;
+const tooMany = { ok: false, message: 'too many sources to record individually' } as const;
 
 /** A source of refused requests: one caller or address, with one reason. */
 interface Source {

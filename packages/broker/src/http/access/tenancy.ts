@@ -87,7 +87,7 @@ function tenantOfHeader({ rawHeaders }: Pick<ClientRequest, 'rawHeaders'>): stri
     return { ok: false, code: 'bad_request', message: 'invalid x-queen-tenant header (must be a UUID)' };
   }
   if (name !== nobodysName) return name;
-  return { ok: false, code: 'reserved_tenant', message: `nobody may act for the tenant ${name}` };
+  return { ok: false, code: 'reserved_tenant', message: `the tenant ${name} is reserved` };
 }
 
 /** Creates the tenant, and runs the handler once that is durable. */

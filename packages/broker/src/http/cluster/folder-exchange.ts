@@ -10,7 +10,7 @@ export type FolderRequest =
   | { readonly op: 'close'; readonly id: number };
 
 export class FolderExchange extends SmallBodyExchange {
-  protected readonly bodyName = 'bad request for the data folder';
+  protected readonly bodyName = 'bad request for the data directory';
   readonly #folder: LentFolder;
 
   constructor(call: Call, folder: LentFolder) {
@@ -36,7 +36,7 @@ export class FolderExchange extends SmallBodyExchange {
       }
       case 'read': {
         const bytes = await this.#folder.read(request.id, request.position, request.length);
-        if (bytes === null) this.fail('not_found', 'the file was given back, because nobody had read it for a while');
+        if (bytes === null) this.fail('not_found', 'the file was released after an idle timeout');
         else this.answerBytes(200, 'application/octet-stream', bytes);
         return;
       }

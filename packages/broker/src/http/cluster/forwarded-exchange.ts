@@ -145,7 +145,7 @@ export class ForwardedExchange extends PassedExchange implements PeerAnswer {
       // The earlier one still knows what became of the request, unless it is frozen or cut off.
       this.#timer = setTimeout(() => {
         this.#cancelSent();
-        this.lost(new Error('it does not decide any more, and does not answer'), true);
+        this.lost(new Error('it is no longer the leader and is not responding'), true);
       }, lateAnswerMs);
     }
   }

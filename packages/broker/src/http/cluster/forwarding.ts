@@ -62,7 +62,7 @@ export class Forwarding {
   }
 
   get noLeaderText(): string {
-    return `no broker of the cluster decided within ${this.options.holdMs} ms: nothing was done`;
+    return `the cluster had no leader within ${this.options.holdMs} ms: nothing was done`;
   }
 }
 
@@ -70,5 +70,5 @@ export class Forwarding {
 export const ownerMoved: Refusal = {
   ok: false,
   code: 'owner_moved',
-  message: 'this broker does not decide: nothing was done',
+  message: 'this broker is not the leader: nothing was done',
 };

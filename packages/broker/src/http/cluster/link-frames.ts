@@ -152,5 +152,5 @@ function hasHead(kind: number): boolean {
 function endOf(bytes: Buffer, at: number): number {
   const length = lengthBytes + bytes.readUInt32LE(at);
   if (length >= headerBytes && length <= frameBytesMax) return at + length;
-  throw new Error('another broker sent something that is no frame');
+  throw new Error('another broker sent an invalid frame');
 }

@@ -30,7 +30,7 @@ function askOwner(
           const answer = Buffer.concat(pieces).toString();
           if (refusalOf(answered) !== null) resolve(null);
           else if (status === 200) resolve(JSON.parse(answer) as { readonly result: unknown });
-          else reject(new Error(`${owner.node} answered ${status}: ${answer}`));
+          else reject(new Error(`${owner.node} returned ${status}: ${answer}`));
         },
         lost: (error, wasSent) => (wasSent ? reject(error) : resolve(null)),
       },
@@ -54,8 +54,7 @@ export async function callOwner(
     if (passage.decidesHere) return here();
     const answer = await askOwner(passage, name, argument);
     if (answer !== null) return answer.result;
-    if (performance.now() - sinceMs > repeatMs)
-      throw new Error(`no broker decides for shard ${passage.forwarding.shard}`);
+    if (performance.now() - sinceMs > repeatMs) throw new Error(`shard ${passage.forwarding.shard} has no leader`);
     await new Promise((resolve) => {
       setTimeout(resolve, againMs);
     });

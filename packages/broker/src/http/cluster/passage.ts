@@ -57,7 +57,7 @@ export class Passage {
       failByPath(
         exchangeOf(anonymousCall(visit)),
         'no_leader',
-        'no broker decides, and too many requests wait for one',
+        'there is no leader, and too many requests are waiting for one',
       );
       return;
     }
@@ -97,7 +97,8 @@ export class Passage {
 
   /** Refuses the requests that wait, and lets go of those that another broker lets wait. */
   drain(): void {
-    for (const { fail } of [...this.#held]) fail('stopping', 'the broker is shutting down, and no other one decides');
+    for (const { fail } of [...this.#held])
+      fail('stopping', 'the broker is shutting down, and there is no other leader');
     for (const exchange of [...this.forwarding.running]) exchange.stop();
   }
 

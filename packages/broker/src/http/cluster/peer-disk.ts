@@ -86,7 +86,7 @@ export class PeerDisk {
       try {
         const answer = await this.#send('folder', request);
         if (answer.status < 500) return answer;
-        throw new Error(`${this.location} answered ${answer.status}: ${answer.body.toString()}`);
+        throw new Error(`${this.location} returned ${answer.status}: ${answer.body.toString()}`);
       } catch (error) {
         if (this.#isClosed || performance.now() - sinceMs > repeatMs) throw error;
         await new Promise((resolve) => setTimeout(resolve, againMs));

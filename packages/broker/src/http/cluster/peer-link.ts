@@ -106,7 +106,7 @@ export class PeerLink {
     if (body.length > 0) running.pieces.push(body);
     if (kind !== frameKind.answer) return;
     this.#running.delete(number);
-    if (status === 0) running.answer.lost(new Error('it gave no answer'), true);
+    if (status === 0) running.answer.lost(new Error('it did not respond'), true);
     else running.answer.replied(status, texts, running.pieces);
   }
 
@@ -115,7 +115,7 @@ export class PeerLink {
     if (this.#socket === null) {
       if (nowMs - this.#heardMs > connectMs) this.#end(new Error(`${this.#url} accepts no connection`));
     } else if (this.#running.size > 0) {
-      if (nowMs - this.#heardMs > silentMs) this.#end(new Error(`nothing was heard for ${silentMs} ms`));
+      if (nowMs - this.#heardMs > silentMs) this.#end(new Error(`nothing was received for ${silentMs} ms`));
     } else if (nowMs - this.#usedMs > idleMs) this.close();
   }
 

@@ -93,12 +93,7 @@ export class Presence {
     return {
       state: isServed && !isBehind && replication !== 'refused' ? 'healthy' : 'settling',
       detail:
-        problem ||
-        (isBehind
-          ? 'this broker is far behind the one that decides'
-          : isServed
-            ? ''
-            : 'no broker of the cluster decides'),
+        problem || (isBehind ? 'this broker lags far behind the leader' : isServed ? '' : 'the cluster has no leader'),
       epoch,
       sequence: applied,
       durableSequence: synced,

@@ -231,7 +231,7 @@ function scanCommand(
 function offsetKey(parameters: QueryParameters): Uint8Array | null {
   const text = parameters.name('offset');
   if (text === null) return null;
-  if (!/^[A-Za-z0-9_-]+$/.test(text)) throw new BadParameter('offset is none that a scan gave');
+  if (!/^[A-Za-z0-9_-]+$/.test(text)) throw new BadParameter('offset must come from an earlier scan');
   return Buffer.from(text, 'base64url');
 }
 

@@ -232,7 +232,7 @@ export function commitQueue(call: Call): void {
     const offset = optionalSeq(parameters, 'offset');
     if (offset === null) throw new BadParameter('offset is required');
     const mark = parameters.name('watermark');
-    if (mark !== null && !/^\d{1,15}$/.test(mark)) throw new BadParameter('watermark is none that a poll gave');
+    if (mark !== null && !/^\d{1,15}$/.test(mark)) throw new BadParameter('watermark must come from an earlier poll');
     const watermark = mark === null ? Number.POSITIVE_INFINITY : Number(mark);
     const id = parameters.name('id');
     const target = id === null ? null : ulidOf(id, 'id');

@@ -25,14 +25,14 @@ function readWhole(name: string, value: unknown, [min, max]: readonly [number, n
   if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
   const upTo = max === anyNumber ? 'from' : `${min} to ${max}`;
   throw new BadEphemeralRequest(
-    `${name} must be a whole number ${max === anyNumber ? `from ${min} on` : `of ${upTo}`}`,
+    `${name} must be a whole number ${max === anyNumber ? `of at least ${min}` : `of ${upTo}`}`,
   );
 }
 
 function refuseUnknown(source: JsonObject, known: readonly string[], what: string): void {
   const unknown = unknownName(Object.keys(source), known);
   if (unknown === null) return;
-  throw new BadEphemeralRequest(`${unknown} is no ${what}; there are ${known.join(', ')}`);
+  throw new BadEphemeralRequest(`${unknown} is not a valid ${what}; expected one of ${known.join(', ')}`);
 }
 
 /** Reads the options, which stay as they were sent. Throws BadEphemeralRequest. */

@@ -207,7 +207,7 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
     if (this.#isReading && !this.request.complete) this.hangsUp = true;
     this.#dropRest();
     const code = this.#budget === this.services.bodyBudget ? 'retry' : 'overloaded';
-    this.fail(code, 'no room for more request bytes in flight, or the body came too slowly: nothing was done');
+    this.fail(code, 'too many request bytes in flight, or the body came too slowly: nothing was done');
   }
 
   /** Frees the memory of the body and its room in the budget. Called when nothing refers to the body any more. */

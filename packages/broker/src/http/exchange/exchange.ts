@@ -160,7 +160,7 @@ export function errorBody(code: ErrorCode, message: string): Uint8Array {
 export const withoutRoom: Refusal = {
   ok: false,
   code: 'retry',
-  message: 'too many answer bytes that clients have not read yet',
+  message: 'too many response bytes that clients have not read yet',
 };
 
 /** Seconds after which to try again, from the refusal or by default for the code; 0 = trying again does not help. */

@@ -80,7 +80,7 @@ export class QueryParameters {
       if (this.#asked.includes(name)) continue;
       if (warnings.length === warningsMax) break;
       if (warnings === none) warnings = [];
-      warnings.push(`the parameter ${withHint(name, this.#asked)} does nothing here`);
+      warnings.push(`the parameter ${withHint(name, this.#asked)} is ignored here`);
     }
     return warnings;
   }

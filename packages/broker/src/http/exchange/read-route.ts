@@ -23,7 +23,7 @@ export function replyWith<Outcome>(
     send(failure) {
       if (failure !== null) exchange.refuse(failure);
       else if (made !== null) exchange.answerJson(made.status, made.body);
-      else exchange.fail('internal', 'the engine gave no answer');
+      else exchange.fail('internal', 'the engine did not respond');
     },
   };
 }

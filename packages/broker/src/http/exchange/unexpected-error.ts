@@ -12,5 +12,5 @@ export function failUnexpectedly(
 ): void {
   services.options.log({ level: 'error', text: `${request.method} ${request.url}: ${(error as Error).stack}` });
   if (response.headersSent || request.exchange === null) response.destroy();
-  else request.exchange.fail('internal', 'a fault of the broker; the outcome is unknown');
+  else request.exchange.fail('internal', 'internal broker error; the outcome is unknown');
 }

@@ -19,5 +19,5 @@ export function withHint(name: string, known: readonly string[]): string {
 
 /** Warnings about ignored fields of a body. */
 export function unreadWarnings(unread: readonly string[], known: readonly string[]): string[] {
-  return unread.map((name) => `the field ${withHint(name, known)} does nothing`);
+  return unread.map((name) => `the field ${withHint(name, known)} is ignored`);
 }

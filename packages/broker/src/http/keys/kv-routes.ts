@@ -33,7 +33,7 @@ abstract class KvExchange extends KeyExchange {
   /** False when the call has parameters, which these routes do not take; it is then refused. */
   protected hasNoQuery(): boolean {
     if (this.call.query === '') return true;
-    this.refuseCall('kv_no_query_string', 'this path takes no parameters behind a "?"; a key may have it as %3F');
+    this.refuseCall('kv_no_query_string', 'this path takes no query parameters; encode a "?" in a key as %3F');
     return false;
   }
 }

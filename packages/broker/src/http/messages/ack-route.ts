@@ -15,7 +15,10 @@ import { scanAck } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 
 export function statusWarning(status: string): string {
-  return `the status ${status} is none of completed, failed, retry and dlq: it counts as completed, and the message does not come again`;
+  return (
+    `the status ${status} is none of completed, failed, retry and dlq: it counts as completed, and the message is ` +
+    'not redelivered'
+  );
 }
 
 const noAnswer = new Uint8Array(0);

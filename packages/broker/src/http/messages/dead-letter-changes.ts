@@ -84,7 +84,8 @@ function targetOf(place: JsonObject, toAllGroups: boolean): ReplayTarget {
   if (toAllGroups) return { toAllGroups, queue, partition };
   if (queue === null && partition === null) return toItsGroup;
   throw new BadBody(
-    'at another place a message is new to every group: send "toAllGroups": true with it, or leave the place out to give it back to the group that gave it up',
+    'a message replayed to another destination reaches every group: send "toAllGroups": true, or omit the ' +
+      'destination to redeliver it only to the group that dead-lettered it',
   );
 }
 
@@ -135,7 +136,7 @@ abstract class ChangeExchange<Outcome> extends SmallBodyExchange implements Repl
   send(failure: Refusal | null): void {
     if (failure !== null) this.refuse(failure);
     else if (this.#answer !== null) this.answerJson(this.#answer.status, this.#answer.body);
-    else this.fail('internal', 'the engine gave no answer');
+    else this.fail('internal', 'the engine did not respond');
   }
 }
 

@@ -17,7 +17,7 @@ const placeForm = /^(\d{1,16})-(\d{1,16})-(\d{1,16})$/;
 function readPlace(text: string | null): DuePlace | null {
   if (text === null) return null;
   const parts = placeForm.exec(text);
-  if (parts === null) throw new BadParameter('after must be the next of a page that came before');
+  if (parts === null) throw new BadParameter('after must be the next value of an earlier page');
   return { dueUs: Number(parts[1]), pid: Number(parts[2]), offset: Number(parts[3]) };
 }
 
@@ -33,8 +33,7 @@ function readTime(parameters: QueryParameters, times: Times, name: string, missi
 function readFilter(parameters: QueryParameters, times: Times): DueFilter {
   const queue = parameters.name('queue');
   const partition = parameters.name('partition');
-  if (partition !== null && queue === null)
-    throw new BadParameter('partition needs queue: a partition has its name within one');
+  if (partition !== null && queue === null) throw new BadParameter('partition needs queue');
   return {
     queue,
     partition,
@@ -78,7 +77,7 @@ export function readDue(body: unknown): number | string {
   if (dueAt !== undefined && delayMs !== undefined) return 'the body has both dueAt and delayMs: send one of them';
   if (delayMs !== undefined) {
     if (typeof delayMs === 'number' && Number.isInteger(delayMs) && delayMs >= 0) return -1 - delayMs * usPerMs;
-    return 'delayMs must be a whole number of milliseconds from 0 on';
+    return 'delayMs must be a non-negative whole number of milliseconds';
   }
   if (dueAt === undefined) return 'the body must have dueAt or delayMs';
   if (typeof dueAt === 'number' && Number.isInteger(dueAt) && dueAt >= 0) return dueAt * usPerMs;

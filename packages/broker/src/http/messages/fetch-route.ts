@@ -147,7 +147,7 @@ const noWriter = new ByteWriter(0);
 const noRoom: Refusal = {
   ok: false,
   code: 'retry',
-  message: 'too many answer bytes that clients have not read yet',
+  message: 'too many response bytes that clients have not read yet',
   retryAfterSeconds: 1,
 };
 

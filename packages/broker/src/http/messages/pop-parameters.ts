@@ -76,7 +76,7 @@ export function readPopRequest(
   if (timeoutMs < 0) throw new BadParameter(`timeout must not be negative, got ${timeoutMs}`);
   if (conflation && group === defaultGroup) throw new BadParameter('conflation needs a consumerGroup');
   if (conflation && commitOnDelivery) {
-    throw new BadParameter('conflation does not go together with commitOnDelivery (or autoAck)');
+    throw new BadParameter('conflation cannot be combined with commitOnDelivery (or autoAck)');
   }
   if (consumer !== null && Buffer.byteLength(consumer) > limits.consumerBytesMax) {
     throw new BadParameter(`consumer must not be longer than ${limits.consumerBytesMax} bytes`);

@@ -115,7 +115,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     } catch (error) {
       if (!(error instanceof Undecipherable)) throw error;
       // Messages that cannot be decrypted are not delivered. They stay for a broker that has the key.
-      options.log({ level: 'error', text: `a pop cannot be answered: ${error.message}` });
+      options.log({ level: 'error', text: `a pop failed: ${error.message}` });
       this.fail('internal', error.message);
       this.#handBack();
       return;

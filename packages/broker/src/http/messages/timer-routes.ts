@@ -215,7 +215,7 @@ const placeForm = /^(\d{1,16})-(\d{1,16})-(\d{1,5})$/;
 function readPlace(text: string | null): TimerPlace | null {
   if (text === null) return null;
   const parts = placeForm.exec(text);
-  if (parts === null) throw new BadParameter('after must be the next of a page that came before');
+  if (parts === null) throw new BadParameter('after must be the next value of an earlier page');
   return { dueUs: Number(parts[1]), scheduledUs: Number(parts[2]), index: Number(parts[3]) };
 }
 

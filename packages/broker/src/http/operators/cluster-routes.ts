@@ -54,7 +54,7 @@ export function showLiveness(call: Call): void {
   exchangeOf(call).answerValue(200, { alive: true });
 }
 
-const alone = 'this broker runs alone: there is no other one';
+const alone = 'this broker is standalone, not in a cluster';
 
 /** The node with a name; null: the request was refused. */
 function nodeNamed(exchange: Exchange, name: string): KnownNode | null {

@@ -273,8 +273,7 @@ function readSeek(body: Uint8Array, times: Times): AskedSeek | string {
 
 function readUntil(value: JsonObject, target: SeekTarget, times: Times): Seek | string {
   const { until = null, afterwards = null } = value as Unread<SeekBody>;
-  if (until === null)
-    return afterwards === null ? { target, until } : 'afterwards says what follows until, which is missing';
+  if (until === null) return afterwards === null ? { target, until } : 'afterwards requires until';
   const us = typeof until === 'string' ? parseIsoTime(until) : undefined;
   if (us === undefined) return 'until must be an ISO-8601 time, such as 2026-10-02T09:14:03Z';
   if (afterwards !== null && afterwards !== 'resume' && afterwards !== 'end') {

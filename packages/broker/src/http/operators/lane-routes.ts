@@ -74,7 +74,7 @@ function readRanking(parameters: QueryParameters): RankingRequest {
   const prefix = parameters.name('prefix') ?? '';
   const sort = parameters.name('sort') ?? (prefix === '' ? 'stuck' : 'name');
   if (!sorts.includes(sort)) throw new BadParameter(`sort must be one of ${sorts.join(', ')}, got ${shown(sort)}`);
-  if (prefix !== '' && sort !== 'name') throw new BadParameter('prefix goes with sort=name only');
+  if (prefix !== '' && sort !== 'name') throw new BadParameter('prefix requires sort=name');
   return {
     queue: required(parameters, 'queue'),
     sort: sort as LaneSort,
@@ -161,7 +161,7 @@ function readGiveUp(body: Uint8Array): { readonly offset: number; readonly error
   if (unknown !== null) return `a give-up has no field ${unknown}`;
   const { offset, reason = null }: Unread<GiveUpBody> = value;
   if (typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0) {
-    return 'offset must be that of the message to give up: see head in /api/v1/why';
+    return 'offset must be that of the message to dead-letter: see head in /api/v1/why';
   }
   if (reason !== null && (typeof reason !== 'string' || Buffer.byteLength(reason) > limits.errorTextBytesMax)) {
     return `reason must be a string of at most ${limits.errorTextBytesMax} bytes`;

@@ -143,9 +143,9 @@ function answerExposition(exchange: Exchange, others: readonly NumberedReport[])
   }
   const answers = [...counted.answers].map(([status, count]) => `{status="${status}"} ${count}`);
   if (answers.length > 0)
-    parts.push(exposition('answers', { kind: 'counter', meaning: 'Answers by status.' }, answers));
+    parts.push(exposition('answers', { kind: 'counter', meaning: 'Responses by status.' }, answers));
   for (const [name, value] of Object.entries(services.engine.metrics())) {
-    const facts = engineMetrics[name] ?? { kind: 'gauge', meaning: `Figure ${name} of the engine.` };
+    const facts = engineMetrics[name] ?? { kind: 'gauge', meaning: `Engine metric ${name}.` };
     const further = others.flatMap(({ shard, figures }) =>
       figures === null ? [] : [`{shard="${shard}"} ${figures.metrics[name] ?? 0}`],
     );

@@ -12,7 +12,7 @@ export interface MetricFacts {
 
 /** Metrics of the HTTP side and of the process. */
 export const httpMetrics = {
-  healthy: { kind: 'gauge', meaning: '1 while the broker takes writes.' },
+  healthy: { kind: 'gauge', meaning: '1 while the broker accepts writes.' },
   uptimeSeconds: { kind: 'gauge', meaning: 'Seconds since the process started.' },
   pushRequests: { kind: 'counter', meaning: 'Push requests that arrived.' },
   popRequests: { kind: 'counter', meaning: 'Pop requests that arrived.' },
@@ -23,15 +23,15 @@ export const httpMetrics = {
     meaning: 'Connections that sent no HTTP request: bad syntax, headers too large, too slow.',
   },
   failedHandshakes: { kind: 'counter', meaning: 'Connections whose TLS handshake failed.' },
-  foreignRequests: { kind: 'counter', meaning: 'Requests refused because a foreign web page may have sent them.' },
-  deniedRequests: { kind: 'counter', meaning: 'Requests refused for lack of a valid token or of a right.' },
-  popsAbandoned: { kind: 'counter', meaning: 'Pops whose client went away before the answer.' },
-  readersCut: { kind: 'counter', meaning: 'Connections cut because the client did not read its answer.' },
+  foreignRequests: { kind: 'counter', meaning: 'Cross-origin requests rejected.' },
+  deniedRequests: { kind: 'counter', meaning: 'Requests that failed authentication or authorization.' },
+  popsAbandoned: { kind: 'counter', meaning: 'Pops whose client disconnected before the response.' },
+  readersCut: { kind: 'counter', meaning: 'Connections closed because the client did not read its response.' },
   openConnections: { kind: 'gauge', meaning: 'Open client connections.' },
   workingRequests: { kind: 'gauge', meaning: 'Requests other than pops that wait for the engine.' },
-  unsentAnswerBytes: { kind: 'gauge', meaning: 'Answer bytes that clients have not read yet.' },
+  unsentAnswerBytes: { kind: 'gauge', meaning: 'Response bytes that clients have not read yet.' },
   admittedBytes: { kind: 'gauge', meaning: 'Body bytes of pushes in flight.' },
-  admissionWaiting: { kind: 'gauge', meaning: 'Pushes that wait for room for their body.' },
+  admissionWaiting: { kind: 'gauge', meaning: 'Pushes waiting for request body memory.' },
   residentBytes: { kind: 'gauge', meaning: 'Resident memory of the process.' },
   heapUsedBytes: { kind: 'gauge', meaning: 'JavaScript heap in use.' },
   externalBytes: { kind: 'gauge', meaning: 'Memory of byte arrays outside the JavaScript heap.' },
@@ -49,32 +49,32 @@ export const tlsMetrics = {
 
 /** Metrics of a broker that belongs to a cluster. */
 export const clusterMetrics = {
-  clusterDecides: { kind: 'gauge', meaning: '1 while requests are decided here; the others pass them on.' },
-  clusterEpoch: { kind: 'gauge', meaning: 'Rises by 1 whenever a broker takes over.' },
-  clusterNodes: { kind: 'gauge', meaning: 'Brokers of the cluster that were heard of in the last seconds.' },
+  clusterDecides: { kind: 'gauge', meaning: '1 while this broker is the leader.' },
+  clusterEpoch: { kind: 'gauge', meaning: 'Leader term; increases with each leader change.' },
+  clusterNodes: { kind: 'gauge', meaning: 'Cluster members with a recent heartbeat.' },
   clusterApplied: { kind: 'gauge', meaning: 'Newest log entry in the state of this broker.' },
-  clusterLagEntries: { kind: 'gauge', meaning: 'Log entries that another broker has and this one has not.' },
+  clusterLagEntries: { kind: 'gauge', meaning: 'Replication lag in log entries.' },
   clusterCopies: {
     kind: 'gauge',
-    meaning:
-      'Brokers that are there and have the messages on disk. With fewer than --cluster-copies, the shared log grows.',
+    meaning: 'Online brokers that have the messages on disk. With fewer than --cluster-copies, the shared log grows.',
   },
   clusterStreamBytes: {
     kind: 'gauge',
-    meaning: 'Size of the shared log in NATS. It grows beyond --cluster-keep-bytes while brokers are away or behind.',
+    meaning:
+      'Size of the shared log in NATS. It grows beyond --cluster-keep-bytes while brokers are offline or lagging.',
   },
   clusterSkippedFrames: {
     kind: 'counter',
-    meaning: 'Frames of the shared log that did not count: their broker wrote them when another one decided already.',
+    meaning: 'Shared log frames ignored because a former leader wrote them.',
   },
-  clusterHeldRequests: { kind: 'gauge', meaning: 'Requests that wait here until a broker decides.' },
+  clusterHeldRequests: { kind: 'gauge', meaning: 'Requests waiting for a leader.' },
   clusterForwarding: {
     kind: 'gauge',
-    meaning: 'Requests that were passed on and are not answered, waiting pops included.',
+    meaning: 'Forwarded requests in flight, including long polls.',
   },
   clusterRepeated: {
     kind: 'counter',
-    meaning: 'Times that a request was sent again, because the broker that it was sent to did not decide or was lost.',
+    meaning: 'Forwarded requests retried because the target was unreachable or no longer the leader.',
   },
 } as const satisfies Record<string, MetricFacts>;
 
@@ -82,13 +82,13 @@ export const clusterMetrics = {
 export const clusterFamilies = {
   clusterForwarded: {
     kind: 'counter',
-    meaning:
-      'Requests passed on to another broker: answered, of unknown outcome, or unserved because none decided in time.',
+    meaning: 'Forwarded requests by outcome: answered, unknown, or unserved because there was no leader in time.',
   },
   clusterClaims: {
     kind: 'counter',
     meaning:
-      'Times that this broker began to decide: the one before had stopped (released) or was silent, this one was restarted, or NATS had left a write of its own unconfirmed.',
+      'Times that this broker became the leader: the previous one had stopped (released) or was silent, this one ' +
+      'was restarted, or NATS had left a write of its own unconfirmed.',
   },
   clusterAppendSeconds: {
     kind: 'histogram',
@@ -101,10 +101,10 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   turns: { kind: 'counter', meaning: 'Turns of the loop.' },
   entries: { kind: 'counter', meaning: 'Log entries sealed.' },
   pushedRecords: { kind: 'counter', meaning: 'Messages of accepted pushes, duplicates included.' },
-  duplicates: { kind: 'counter', meaning: 'Messages that were known by their transactionId.' },
+  duplicates: { kind: 'counter', meaning: 'Messages deduplicated by transactionId.' },
   deliveredRecords: { kind: 'counter', meaning: 'Messages delivered, every delivery counted.' },
   ackedItems: { kind: 'counter', meaning: 'Items of acks.' },
-  reloads: { kind: 'counter', meaning: 'Times the data folder was opened again after a failure.' },
+  reloads: { kind: 'counter', meaning: 'Times the data directory was opened again after a failure.' },
   snapshots: { kind: 'counter', meaning: 'Snapshots taken.' },
   queues: { kind: 'gauge', meaning: 'Queues.' },
   partitions: { kind: 'gauge', meaning: 'Partitions.' },
@@ -112,18 +112,18 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   subscriptions: { kind: 'gauge', meaning: 'Registered groups, one per queue and group.' },
   leases: { kind: 'gauge', meaning: 'Partitions leased.' },
   deadLetters: { kind: 'gauge', meaning: 'Dead letters.' },
-  dueMessages: { kind: 'gauge', meaning: 'Messages that wait for their time.' },
+  dueMessages: { kind: 'gauge', meaning: 'Delayed messages.' },
   cancelledMessages: { kind: 'gauge', meaning: 'Cancelled messages that are still kept.' },
-  keys: { kind: 'gauge', meaning: 'Keys with values; expired ones count for some seconds longer.' },
-  keyBytes: { kind: 'gauge', meaning: 'Memory of keys and values, of which the limit is kvBytesMax.' },
+  keys: { kind: 'gauge', meaning: 'Keys in the key-value store, including recently expired ones.' },
+  keyBytes: { kind: 'gauge', meaning: 'Key-value store memory, limited by kvBytesMax.' },
   timers: { kind: 'gauge', meaning: 'Timers that have not fired yet.' },
-  timerBytes: { kind: 'gauge', meaning: 'Memory of timers, of which the limit is timerBytesMax.' },
+  timerBytes: { kind: 'gauge', meaning: 'Timer memory, limited by timerBytesMax.' },
   timersLateSeconds: { kind: 'gauge', meaning: 'How late the earliest timer is; 0 = none is.' },
-  firedTimers: { kind: 'counter', meaning: 'Runs of timers that gave a message, duplicates included.' },
-  failedTimers: { kind: 'counter', meaning: 'Tries of timers that failed; waiting for a full queue or disk is none.' },
+  firedTimers: { kind: 'counter', meaning: 'Timer runs that pushed a message, including duplicates.' },
+  failedTimers: { kind: 'counter', meaning: 'Failed timer runs, excluding waits for a full queue or disk.' },
   ephemeralPushed: { kind: 'counter', meaning: 'Messages pushed to ephemeral queues.' },
   ephemeralDelivered: { kind: 'counter', meaning: 'Messages of ephemeral queues popped, every delivery counted.' },
-  ephemeralAcked: { kind: 'counter', meaning: 'Messages of ephemeral queues settled by an ack.' },
+  ephemeralAcked: { kind: 'counter', meaning: 'Ephemeral messages acked.' },
   ephemeralDroppedForBounds: {
     kind: 'counter',
     meaning: 'Messages that ephemeral queues with the policy dropOldest dropped to make room.',
@@ -131,7 +131,7 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   ephemeralDroppedForAge: { kind: 'counter', meaning: 'Messages of ephemeral queues dropped for their ttlSeconds.' },
   ephemeralDroppedAfterRetries: {
     kind: 'counter',
-    meaning: 'Messages of ephemeral queues that a group gave up after its last retry.',
+    meaning: 'Ephemeral messages dropped after their last retry.',
   },
   ephemeralQueues: { kind: 'gauge', meaning: 'Ephemeral queues in memory.' },
   ephemeralBytes: { kind: 'gauge', meaning: 'Memory of ephemeral queues, of which the limit is --ephemeral-bytes.' },
@@ -149,16 +149,16 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   parkedFetches: { kind: 'gauge', meaning: 'Fetches that wait for records.' },
   queuedOperations: { kind: 'gauge', meaning: 'Requests that wait for the next turn.' },
   expiredRecords: { kind: 'counter', meaning: 'Messages that retention removed, since the log was opened.' },
-  missedRecords: { kind: 'gauge', meaning: 'Of these, those that a group had not settled; once per group.' },
+  missedRecords: { kind: 'gauge', meaning: 'Unacked messages removed by retention, counted once per group.' },
   deletedPartitions: {
     kind: 'counter',
-    meaning: 'Partitions deleted because nobody used them, since the log was opened.',
+    meaning: 'Idle partitions deleted since the log was opened.',
   },
   reclaimedSegments: {
     kind: 'counter',
-    meaning: 'Segments packed to what is alive in them, since the log was opened.',
+    meaning: 'Segments compacted since the log was opened.',
   },
-  reclaimedBytes: { kind: 'counter', meaning: 'Bytes that this gave back to the disk.' },
+  reclaimedBytes: { kind: 'counter', meaning: 'Disk bytes reclaimed by compaction.' },
   packedBytes: {
     kind: 'counter',
     meaning: 'Bytes of messages copied out of sparse segments, since the log was opened.',
@@ -182,8 +182,8 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   sidecarBytes: { kind: 'gauge', meaning: 'Memory of the directories of index files.' },
   cachedBytes: { kind: 'gauge', meaning: 'Memory of pages of index files.' },
   openFiles: { kind: 'gauge', meaning: 'Index files held open.' },
-  rememberedBlocks: { kind: 'gauge', meaning: 'Places of old blocks that were looked up a moment ago.' },
-  logTail: { kind: 'gauge', meaning: 'Address behind the last entry of the log.' },
+  rememberedBlocks: { kind: 'gauge', meaning: 'Cached locations of old blocks.' },
+  logTail: { kind: 'gauge', meaning: 'End address of the log.' },
   logEpoch: { kind: 'gauge', meaning: 'Number of this opening of the log.' },
 };
 
@@ -197,7 +197,7 @@ export const notSummed: ReadonlySet<string> = new Set([
 ]);
 
 /** Of a broker with several shards, with the label `shard`, which the metrics above have then, too. */
-export const shardHealthy: MetricFacts = { kind: 'gauge', meaning: '1 while the shard takes writes.' };
+export const shardHealthy: MetricFacts = { kind: 'gauge', meaning: '1 while the shard accepts writes.' };
 
 /** Metrics of a queue, with the label `queue`. `_other` sums the queues beyond the first 200, and those of tenants. */
 export const queueMetrics = {
@@ -216,12 +216,16 @@ interface GroupMetric extends MetricFacts {
 export const groupMetrics: Readonly<Record<string, GroupMetric>> = {
   groupSettled: {
     kind: 'counter',
-    meaning:
-      'Messages that a group completed or gave up (dead), and failures after which they come again (failed, retry).',
+    meaning: 'Messages by outcome: completed, dead-lettered (dead), or to be redelivered (failed, retry).',
     label: 'result',
     samples: { completed: 'completed', failed: 'failed', retry: 'retried', dead: 'dead' },
   },
-  groupPending: { kind: 'gauge', meaning: 'Messages not settled yet.', label: '', samples: { '': 'pending' } },
+  groupPending: {
+    kind: 'gauge',
+    meaning: 'Consumer lag: messages not yet acked.',
+    label: '',
+    samples: { '': 'pending' },
+  },
   groupWorkers: {
     kind: 'gauge',
     meaning: 'Workers that wait for messages or hold a lease, as of the scrape before.',
@@ -230,20 +234,19 @@ export const groupMetrics: Readonly<Record<string, GroupMetric>> = {
   },
   groupWaitSeconds: {
     kind: 'gauge',
-    meaning:
-      'How long the lane at the head of the line has been ready and not taken: the figure to scale and alarm by.',
+    meaning: 'How long the oldest ready lane has waited for a consumer. Use it for autoscaling and alerts.',
     label: '',
     samples: { '': 'waitSeconds' },
   },
   groupLanes: {
     kind: 'gauge',
-    meaning: 'Lanes by state. Ready is at most so many, retrying is as of the scrape before.',
+    meaning: 'Lanes by state. Ready is an upper bound; retrying is as of the previous scrape.',
     label: 'state',
     samples: { ready: 'ready', leased: 'leased', retrying: 'retrying' },
   },
   groupRetryingSeconds: {
     kind: 'gauge',
-    meaning: 'How long the message that fails for longest has been tried.',
+    meaning: 'How long the oldest failing message has been retried.',
     label: '',
     samples: { '': 'retryingSeconds' },
   },
@@ -263,7 +266,7 @@ export const durationMetrics = {
       'Time that the engine worked on a request, by route: push, ack or other. Pops wait on purpose and are not counted.',
   },
   commitSeconds: { kind: 'histogram', meaning: 'Time from writing an entry of the log to its being durable.' },
-  loopLagSeconds: { kind: 'histogram', meaning: 'How late timers of the process are.' },
+  loopLagSeconds: { kind: 'histogram', meaning: 'Event loop delay.' },
 } as const satisfies Record<string, MetricFacts>;
 
 /** Name of a metric for Prometheus. */

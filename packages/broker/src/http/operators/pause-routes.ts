@@ -61,7 +61,7 @@ function readTerms(body: Uint8Array, nowUs: number): PauseTerms | null | string 
   const { until, by, reason }: Unread<PauseBody> = value;
   const untilTimeUs = until == null ? 0 : typeof until === 'string' ? parseIsoTime(until) : undefined;
   if (untilTimeUs === undefined) return 'until must be an ISO-8601 time, such as 2026-10-02T09:14:03Z';
-  if (until != null && untilTimeUs <= nowUs) return 'until lies in the past: the pause would end at once';
+  if (until != null && untilTimeUs <= nowUs) return 'until is in the past';
   if (!isShort(by, limits.consumerBytesMax)) return `by must be a string of at most ${limits.consumerBytesMax} bytes`;
   if (!isShort(reason, limits.pauseReasonBytesMax)) {
     return `reason must be a string of at most ${limits.pauseReasonBytesMax} bytes`;

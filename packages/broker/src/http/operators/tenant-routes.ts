@@ -171,7 +171,8 @@ function readQuota(fields: JsonObject): { readonly tenant: string; readonly chan
   for (const [sentName, value] of Object.entries(sent)) {
     const camel = sentName.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
     const name = namesOfKind[camel] ?? quotaNames.find((each) => each === camel);
-    if (name === undefined) return `${withHint(sentName, quotaNames)} is no quota; there are ${quotaNames.join(', ')}`;
+    if (name === undefined)
+      return `${withHint(sentName, quotaNames)} is not a quota; expected one of ${quotaNames.join(', ')}`;
     if (value !== null && !(Number.isSafeInteger(value) && (value as number) >= 0)) {
       return `${sentName} must be a whole number, 0 for no limit, or null for the default of the broker`;
     }

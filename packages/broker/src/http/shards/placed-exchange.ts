@@ -60,7 +60,7 @@ export class PlacedExchange extends ForwardedExchange {
     };
     const sent = this.#link.send(threaded, {
       replied: (status, answered, bytes) => {
-        if (status === 0) this.lost(new Error('its shard gave no answer'), true);
+        if (status === 0) this.lost(new Error('its shard did not respond'), true);
         else this.replied(status, answered, bytes.length === 0 ? [] : [bytes]);
       },
     });

@@ -25,7 +25,7 @@ import type { ShardTime } from './shard-time.ts';
 import { joinTenant } from './spread/join-tenants.ts';
 import type { SpreadQueues } from './spread/spread-queues.ts';
 
-const notNow: Refusal = { ok: false, code: 'retry', message: 'a shard gave no answer' };
+const notNow: Refusal = { ok: false, code: 'retry', message: 'a shard did not respond' };
 
 /** Pause before a shard that could not delete a tenant is asked again. */
 const againMs = 500;
@@ -282,7 +282,8 @@ class OldDirectory extends Error {
 
   constructor(tenant: string, shard: number) {
     super(
-      `the log of the first shard is older than that of shard ${shard}, and does not know its tenant ${tenant}: probably the first shard alone was restored. Restore the whole data folder`,
+      `the log of the first shard is older than that of shard ${shard}, and does not know its tenant ${tenant}: ` +
+        'probably the first shard alone was restored. Restore the whole data directory',
     );
   }
 }

@@ -21,7 +21,7 @@ const reportMs = 2000;
 /** A shard whose thread does not answer. */
 const silent: HealthReport = {
   state: 'failed',
-  detail: `the thread of the shard has not answered for ${reportMs} ms`,
+  detail: `the thread of the shard has not responded for ${reportMs} ms`,
   epoch: 0,
   sequence: 0,
   durableSequence: 0,

@@ -53,7 +53,7 @@ class FieldReader {
   text(name: string): string | null {
     const value = this.#body[name] ?? '';
     if (typeof value === 'string') return value === '' ? null : value;
-    throw new BadField(`${name} must be a text`);
+    throw new BadField(`${name} must be a string`);
   }
 
   required(name: string): string {
@@ -78,7 +78,7 @@ class FieldReader {
   texts(name: string): readonly string[] | null {
     const value = this.#body[name] ?? [];
     if (!Array.isArray(value) || !value.every((each) => typeof each === 'string')) {
-      throw new BadField(`${name} must be an array of texts`);
+      throw new BadField(`${name} must be an array of strings`);
     }
     return value.length === 0 ? null : value;
   }

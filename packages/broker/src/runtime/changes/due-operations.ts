@@ -93,7 +93,7 @@ export class DueOperations implements DueEngine {
             reply.encode({ rows, next: found.next, waiting: found.waiting });
             reply.send(null);
           },
-          (error: unknown) => reply.send(failedRead(session, 'messages that wait could not be read', error)),
+          (error: unknown) => reply.send(failedRead(session, 'delayed messages could not be read', error)),
         );
       },
     });

@@ -184,4 +184,5 @@ const tooManyItems: Refusal = {
 };
 
 const inPart =
-  'items for other partitions of the same push are stored; when the push is repeated, those with a transactionId answer duplicate';
+  'items for other partitions of the same push are stored; when the push is repeated, those with a transactionId ' +
+  'return duplicate';

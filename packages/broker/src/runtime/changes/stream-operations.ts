@@ -94,7 +94,9 @@ export class StreamOperations implements StreamEngine {
 }
 
 function changedRefusal({ name }: StreamQuery): Refusal {
-  const message = `the query ${name} was registered with other steps, or is being reset: nothing was done; stop this program, or register it again`;
+  const message =
+    `the query ${name} was registered with different operators, or is being reset: nothing was done; stop this ` +
+    'instance, or register it again';
   return { ok: false, code: 'conflict', message };
 }
 

@@ -305,7 +305,7 @@ export class TimerFiring {
     const error = faultTexts[fault];
     const name = `the timer ${timers.keyOf(row)} of the queue ${timers.queueOf(row).name}`;
     if (!isLastTry(context, row)) {
-      host.log('warn', `${name} cannot fire, and is tried again: ${error}`);
+      host.log('warn', `${name} cannot fire, and will be retried: ${error}`);
       decideTimerRetry(context, row, error);
       return 'waits';
     }

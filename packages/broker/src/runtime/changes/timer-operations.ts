@@ -105,7 +105,7 @@ export class TimerOperations implements TimerEngine {
     const nowMs = Math.floor((context.nowUs - state.timeline.aheadUs) / usPerMs);
     try {
       const date = host.calendar.next(repeat.cron, repeat.timeZone, nowMs);
-      return date === null ? refuse(`the cron expression ${repeat.cron} names no date to come`) : date * usPerMs;
+      return date === null ? refuse(`the cron expression ${repeat.cron} has no future run`) : date * usPerMs;
     } catch (error) {
       return refuse(
         `the cron expression ${repeat.cron} in the time zone ${repeat.timeZone}: ${asError(error).message}`,

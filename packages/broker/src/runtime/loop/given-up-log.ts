@@ -1,5 +1,6 @@
 /** Logs the messages that the broker itself gave up, because no client may have noticed. */
 
+import { counted } from '@lanemq/protocol';
 import type { GivenUp } from '../../core/mod.ts';
 import { givenUpText } from '../../engine/mod.ts';
 import type { Scheduler } from '../../ports/mod.ts';
@@ -37,7 +38,9 @@ export class GivenUpLog {
     this.#cancelRound?.();
     this.#cancelRound = null;
     if (this.#last !== null)
-      this.#warn(`${this.#counted} more messages were given up; the last: ${givenUpText(this.#last)}`);
+      this.#warn(
+        `${counted(this.#counted, 'more message')} exhausted all retries; the last: ${givenUpText(this.#last)}`,
+      );
     this.#lines = 0;
     this.#counted = 0;
     this.#last = null;

@@ -66,7 +66,7 @@ export const refusals = {
   ownerMoved: {
     ok: false,
     code: 'retry',
-    message: 'another broker of the cluster decides from now on: try again',
+    message: 'the leader has changed: try again',
     retryAfterSeconds: 1,
   },
   stopping: { ok: false, code: 'stopping', message: 'the broker is shutting down', retryAfterSeconds: 1 },

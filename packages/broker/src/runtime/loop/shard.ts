@@ -88,7 +88,7 @@ const reopenDelayMs = { min: 500, max: 4000 } as const;
 /** A log that has worked for this long has recovered. */
 const steadyUs = 10_000_000;
 
-const diskFullDetail = 'the disk is full: pushes are refused until there is room again';
+const diskFullDetail = 'the disk is full: pushes are refused until space is freed';
 
 type Phase = 'serving' | 'reloading' | 'handing over' | 'stopping' | 'stopped';
 
@@ -138,7 +138,7 @@ export class Shard implements Engine {
    * first one: a broker that has never decided passes all requests on.
    */
   get session(): Session {
-    if (this.#session === null) throw new Error('this broker has not decided anything yet');
+    if (this.#session === null) throw new Error('this broker has not been the leader yet');
     return this.#session;
   }
 
@@ -278,7 +278,7 @@ export class Shard implements Engine {
       const { message } = asError(error);
       // A broker that leaves its cluster opens nothing any more.
       if (message !== this.#detail && !(error instanceof OwnerMoved))
-        this.#host.log('error', `the data folder cannot be opened yet: ${message}`);
+        this.#host.log('error', `the data directory cannot be opened yet: ${message}`);
       this.#detail = message;
       return;
     }

@@ -66,6 +66,6 @@ export class Tally {
   noteDamage(error: StoreDamage): void {
     this.counters.damagedReads++;
     this.damage = error.message;
-    this.#logError(`${error.message}: what lies there is not served; see \`lanemq repair\``);
+    this.#logError(`${error.message}: the affected data is not served; see \`lanemq repair\``);
   }
 }

@@ -143,7 +143,7 @@ export class OffsetReads implements OffsetReader {
     try {
       return cipher.decrypt(bytes, start, end);
     } catch (error) {
-      throw new UnreadablePayload('a payload is encrypted, and not with the key of the broker', { cause: error });
+      throw new UnreadablePayload("a payload is encrypted with a different key than the broker's", { cause: error });
     }
   }
 
@@ -159,7 +159,7 @@ export class OffsetReads implements OffsetReader {
 
   /** The refusal for a read that failed. */
   failure(error: unknown): Refusal {
-    return failedRead(this.session, 'a read by offset cannot be answered', error);
+    return failedRead(this.session, 'a read by offset failed', error);
   }
 }
 

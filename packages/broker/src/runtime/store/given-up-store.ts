@@ -3,7 +3,7 @@ import type { EntryDraft, Log, RecordIndex } from '../../ports/mod.ts';
 import type { Segments, Store } from './store.ts';
 
 function closed(): never {
-  throw new Error('the store was given up');
+  throw new Error('the store was closed');
 }
 
 const noIndex: RecordIndex = {

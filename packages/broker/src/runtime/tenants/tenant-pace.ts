@@ -1,6 +1,7 @@
 /**
  * Quotas of tenants on rates and on waiting requests. They belong to the process: after a start every tenant begins anew.
  */
+import { counted } from '@lanemq/protocol';
 import { Credits } from '../../base/credits.ts';
 import { defaultTenant, type Refusal, type Tenants } from '../../core/mod.ts';
 import type { Clock } from '../../ports/mod.ts';
@@ -42,7 +43,7 @@ export class TenantPace implements ParkedCount {
     return {
       ok: false,
       code: 'rate_limited',
-      message: `the tenant stores more than ${perSecond} messages per second, its quota: nothing was stored`,
+      message: `the tenant stores more than ${counted(perSecond, 'message')} per second, its quota: nothing was stored`,
       retryAfterSeconds: Math.min(waitSeconds, retryAfterSecondsMax),
     };
   }
@@ -54,7 +55,7 @@ export class TenantPace implements ParkedCount {
     return {
       ok: false,
       code: 'rate_limited',
-      message: `${max} requests of the tenant are waiting for messages or changes, which is its quota`,
+      message: `the tenant has ${counted(max, 'long poll')} open, which is its quota`,
       retryAfterSeconds: parkedRetryAfterSeconds,
     };
   }

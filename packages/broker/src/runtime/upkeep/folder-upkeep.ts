@@ -82,7 +82,7 @@ export class FolderUpkeep {
         await this.#reclaimer.pass();
       } catch (error) {
         if (error instanceof Interrupted) return;
-        this.#host.log('error', `giving room back to the disk was interrupted: ${(error as Error).message}`);
+        this.#host.log('error', `log compaction was interrupted: ${(error as Error).message}`);
       }
     }
   }

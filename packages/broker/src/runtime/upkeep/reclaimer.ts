@@ -15,6 +15,7 @@
  * the rows of edge tables, for all segments at once: when another segment was sealed, or when values of half a
  * segment's size were removed.
  */
+import { counted } from '@lanemq/protocol';
 import { isLive } from '../../core/mod.ts';
 import type { Store, StoredBlock, StoredSegment } from '../store/store.ts';
 import { type StoreAccess, StoreDamage } from '../store/store-access.ts';
@@ -110,7 +111,7 @@ export class Reclaimer {
     await this.#search();
     await this.#merge();
     const packed = this.counts.reclaimedSegments - packedBefore;
-    if (packed > 0) this.#host.log('info', `${packed} segments of the log were given back to the disk`);
+    if (packed > 0) this.#host.log('info', `compacted ${counted(packed, 'log segment')}`);
     if (this.#isQuietAndLong() || (await this.#isWorthSnapshot())) this.#host.requestSnapshot();
   }
 

@@ -63,7 +63,7 @@ export class SeriesKeeper {
 
   #report({ host }: Session, error: unknown): void {
     const { message } = asError(error);
-    if (message !== this.#trouble) host.log('warn', `the figures over time could not be kept: ${message}`);
+    if (message !== this.#trouble) host.log('warn', `metrics history could not be saved: ${message}`);
     this.#trouble = message;
   }
 

@@ -125,7 +125,7 @@ export function walkRecords(
   let at = start;
   let count = 0;
   while (at < end) {
-    if (end - at < recordHeaderBytes) return `${end - at} stray bytes behind the last record`;
+    if (end - at < recordHeaderBytes) return `${end - at} stray bytes after the last record`;
     const length = view.getUint32(at, true);
     if (length < recordHeaderBytes || length > end - at) return `a record's length ${length} is impossible`;
     visit(bytes[at + 4], at, length);

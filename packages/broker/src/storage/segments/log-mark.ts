@@ -29,9 +29,9 @@ export async function assertHolds(
   const path = segmentPath(mark.base);
   const refuse = (reason: string): never => {
     throw new FolderLost(
-      `${disk.location} does not hold everything that was answered: ${reason}. ` +
-        'The broker waits for the folder it had. A broker that is started anew goes on with what is here, and without a log ' +
-        'it begins an empty one, unless it was started with --new-log refused',
+      `${disk.location} is missing acknowledged writes: ${reason}. The broker is waiting for its original ` +
+        'directory. If restarted, it continues with the data that is here, or creates an empty log unless started ' +
+        'with --new-log refused',
     );
   };
   let file: DiskFile;

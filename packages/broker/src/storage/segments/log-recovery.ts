@@ -150,7 +150,7 @@ export function endDamage(path: string, tail: LogAddress, reason: string | null,
   return new LogDamage(
     path,
     tail,
-    `${reason ?? 'the log ends here'}, and it was closed behind entry ${sequence}, at address ${end}`,
+    `${reason ?? 'the log ends here'}, and it was closed after entry ${sequence}, at address ${end}`,
   );
 }
 

@@ -102,7 +102,7 @@ export function readPackHeader(bytes: Uint8Array, name: PackName, checksum: Chec
   const h = packHeader;
   if (bytes.length < h.bytes) return 'the file is shorter than the header of a packed segment';
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (view.getUint32(h.magicAt, true) !== h.magic) return 'the file is no packed segment (bad magic)';
+  if (view.getUint32(h.magicAt, true) !== h.magic) return 'the file is not a packed segment (bad magic)';
   const version = view.getUint32(h.versionAt, true);
   if (version !== h.version) return `format version ${version} of packed segments is not known to this broker`;
   if (!holds(bytes, view, h.checksumAt, 16, h.bytes, checksum)) return 'the header fails its checksum';

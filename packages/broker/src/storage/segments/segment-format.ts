@@ -103,7 +103,8 @@ export function readSegmentHeader(bytes: Uint8Array, base: LogAddress, checksum:
   const h = segmentHeader;
   if (bytes.length < h.bytes) return { ok: false, reason: 'the file is shorter than a segment header' };
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (view.getUint32(h.magicAt, true) !== h.magic) return { ok: false, reason: 'the file is no segment (bad magic)' };
+  if (view.getUint32(h.magicAt, true) !== h.magic)
+    return { ok: false, reason: 'the file is not a segment (bad magic)' };
   const version = view.getUint32(h.versionAt, true);
   if (version !== h.version) {
     return { ok: false, reason: `segment format version ${version} is not known to this broker` };

@@ -199,7 +199,8 @@ export function writeSidecarHeader(view: DataView, at: number, facts: SidecarFac
 /** Reads a checked header page. Throws SidecarDamage when it is not the header of `base`'s sidecar. */
 export function readSidecarHeader(view: DataView, base: LogAddress): SidecarFacts {
   const h = sidecarHeader;
-  if (view.getUint32(h.magicAt, true) !== h.magic) throw new SidecarDamage(base, 'the file is no sidecar (bad magic)');
+  if (view.getUint32(h.magicAt, true) !== h.magic)
+    throw new SidecarDamage(base, 'the file is not a sidecar (bad magic)');
   const version = view.getUint32(h.versionAt, true);
   if (version !== h.version) {
     throw new SidecarDamage(base, `sidecar format version ${version} is not known to this broker`);

@@ -92,7 +92,7 @@ describe('the host of a request', () => {
       for (const Host of known) assert.equal(await pushStatus(server, { Host }), 201, Host);
       for (const Host of unknown) assert.equal(await pushStatus(server, { Host }), 403, Host);
       const { body } = await ask(server.port, 'GET', '/health', undefined, { Host: 'evil.test:6632' });
-      assert.match(JSON.parse(body).error, /^"evil\.test" is not known .* --allowed-hosts evil\.test$/);
+      assert.match(JSON.parse(body).error, /^"evil\.test" is not an allowed host.* --allowed-hosts evil\.test$/);
     });
   });
 

@@ -76,7 +76,7 @@ describe('a route', () => {
       [await signed({ ...good, iat: nowSeconds() + 60 }), 'Token issued in the future'],
       [await signed({ ...good, aud: 'another service' }), 'Invalid token audience'],
       [await signed({ ...good, iss: 'https://elsewhere.example' }), 'Invalid token issuer'],
-      [await signed(endless), 'Bad token: it has no time of expiry (exp)'],
+      [await signed(endless), 'Bad token: it has no expiry (exp)'],
       [await signed(good, 'the secret of somebody else, as long as ours'), 'Invalid token signature'],
       [revoked.token, 'Token was revoked'],
     ];

@@ -37,5 +37,5 @@ it('counts silence from the first request after an idle time', async (context) =
   advance(5000);
   assert.deepEqual(losses, []);
   advance(1000);
-  assert.deepEqual(losses, ['nothing was heard for 5000 ms']);
+  assert.deepEqual(losses, ['nothing was received for 5000 ms']);
 });

@@ -41,5 +41,5 @@ it('frames arrive as they were sent, in whatever pieces their bytes come', async
 
 it('bytes that are no frames are refused before they fill the memory', () => {
   const reader = new FrameReader(() => assert.fail('a frame'));
-  assert.throws(() => reader.arrived(Buffer.from('HTTP/1.1 200 OK\r\n')), /no frame/);
+  assert.throws(() => reader.arrived(Buffer.from('HTTP/1.1 200 OK\r\n')), /invalid frame/);
 });

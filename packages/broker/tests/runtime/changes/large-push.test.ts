@@ -54,7 +54,7 @@ it('a large push that gets no memory for its second part is refused, and says th
   assert.equal(answers[0]?.code, 'overloaded');
   assert.match(
     answers[0]?.message ?? '',
-    /are stored; when the push is repeated, those with a transactionId answer duplicate/,
+    /are stored; when the push is repeated, those with a transactionId return duplicate/,
   );
 });
 

@@ -129,7 +129,7 @@ describe('a lane whose next message is damaged on disk', () => {
         (reply) => machine.shard.lanes.giveUp({ ...place, offset: 0, error: null }, reply),
         (outcome) => outcome,
       );
-      await assert.rejects(giveUp, /damaged on disk.*move the group to offset 3/);
+      await assert.rejects(giveUp, /damaged on disk.*seek the group to offset 3/);
     }));
 
   it('is read again at the next start', () =>

@@ -191,7 +191,7 @@ class ClusterWorld {
       log: (level, text) => {
         this.#note(`node-${i} ${level}: ${text}`);
         // A copy of another one's folder would hide why.
-        if (text.includes('has another state')) this.#fail(new Violation(text));
+        if (text.includes('has diverged from the cluster,')) this.#fail(new Violation(text));
       },
       fatal: (error) => this.#fail(new Violation(`node-${i} ended itself: ${error.stack}`)),
       opened: async () => {

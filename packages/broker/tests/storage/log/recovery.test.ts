@@ -123,10 +123,10 @@ test('a log that ends before the place where it was closed is refused', async ()
   await log.close();
   const shorter = disk.copy();
   shorter.place(firstPath, shorter.contents(firstPath).slice(0, positionOf(entryAddress(last))));
-  await assert.rejects(openLog(shorter, oneSegment), /closed behind entry 2, at address 274/);
+  await assert.rejects(openLog(shorter, oneSegment), /closed after entry 2, at address 274/);
   const empty = disk.copy();
   empty.takeAway(firstPath);
-  await assert.rejects(openLog(empty, oneSegment), /no segment is left, and it was closed behind entry 2/);
+  await assert.rejects(openLog(empty, oneSegment), /no segment is left, and it was closed after entry 2/);
   const unsaid = shorter.copy();
   unsaid.flip(manifestPath, 20);
   const recovery = await assertRecovers(unsaid, [100], 1);

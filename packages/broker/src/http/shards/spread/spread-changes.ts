@@ -28,7 +28,7 @@ abstract class SpreadChange extends SmallBodyExchange {
   }
 
   protected finish({ status, headers, body }: ShardAnswer): void {
-    if (status === 0) this.fail('outcome_unknown', 'a shard gave no answer: send the request again');
+    if (status === 0) this.fail('outcome_unknown', 'a shard did not respond: send the request again');
     else this.relay(status, [...headers], [body]);
   }
 

@@ -105,6 +105,6 @@ export function changingRefusal(queue: string): Refusal {
   return {
     ok: false,
     code: 'retry',
-    message: `the queue ${queue} is being made or deleted at this moment: nothing was done`,
+    message: `the queue ${queue} is being created or deleted: nothing was done`,
   };
 }

@@ -183,7 +183,7 @@ export class SpreadTraffic implements Traffic {
 const changedMeanwhile: Refusal = {
   ok: false,
   code: 'retry',
-  message: 'a queue of the request was made or deleted at this moment',
+  message: 'a queue of the request was created or deleted concurrently',
 };
 
 function partlyRefused(refusal: Refusal, isPartly: boolean): Refusal {

@@ -11,7 +11,8 @@ const severalShards: Refusal = {
   ok: false,
   code: 'other_shard',
   message:
-    'the transaction changes things in several shards: with spread queues it may have one partition name, and spread queues alone. Nothing was done',
+    'the transaction spans several shards: with spread queues it must use one partition name and only spread ' +
+    'queues. Nothing was done',
 };
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
