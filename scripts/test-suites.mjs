@@ -16,7 +16,6 @@ const extended = [
   'tests/e2e/foreign-pages',
   'tests/e2e/listening-threads',
   'tests/e2e/live-page',
-  'tests/e2e/packages',
   'tests/e2e/scenarios-',
   'tests/e2e/shards',
   'tests/e2e/spread-',

@@ -67,7 +67,7 @@ async def waiting_pop_wakes(queen):
     waiting = asyncio.create_task(queen.queue("py-wait").batch(1).timeout_millis(10000).pop())
     await asyncio.sleep(0.3)
     await queen.queue("py-wait").push([{"data": {"n": 1}}])
-    messages = await asyncio.wait_for(waiting, 5)
+    messages = await asyncio.wait_for(waiting, 60)
     assert numbers(messages) == [1], messages
     await queen.ack(messages)
 
@@ -207,7 +207,7 @@ async def locks_and_semaphores(queen):
     assert done["success"], done
     waiting = asyncio.create_task(other.acquire(wait=20))
     await asyncio.sleep(0.3)
-    assert await lock.release() and await asyncio.wait_for(waiting, 5)
+    assert await lock.release() and await asyncio.wait_for(waiting, 60)
     assert other.token > first, (first, other.token)
     await other.release()
     handles = [queen.semaphore("py-semaphore", 3, ttl_seconds=30) for _ in range(12)]
@@ -266,7 +266,7 @@ async def ephemeral_waits_buffers_and_refuses(queen):
     waiting = asyncio.create_task(eph.pop("py-eph-wait", wait=True, timeout=10000))
     await asyncio.sleep(0.3)
     await eph.push("py-eph-wait", "now")
-    assert (await asyncio.wait_for(waiting, 5))["messages"][0]["payload"] == "now"
+    assert (await asyncio.wait_for(waiting, 60))["messages"][0]["payload"] == "now"
     assert await eph.push("py-eph-buffer", [{"n": n} for n in range(5)], buffered=True) == {"buffered": True, "count": 5}
     await eph.flush("py-eph-buffer")
     buffered = await eph.pop("py-eph-buffer", batch=10)

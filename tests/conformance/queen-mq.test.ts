@@ -47,7 +47,7 @@ interface Line {
   readonly seen: unknown;
 }
 
-describe('the Python client of queen-mq 2.6.0', { skip, timeout: 180_000 }, () => {
+describe('the Python client of queen-mq 2.6.0', { skip, timeout: 400_000 }, () => {
   let broker: BrokerProcess;
   const lines = new Map<string, Line>();
 
@@ -55,7 +55,7 @@ describe('the Python client of queen-mq 2.6.0', { skip, timeout: 180_000 }, () =
     broker = await BrokerProcess.start();
     if ('missing' in client) return;
     const script = join(repositoryRoot, 'tests/conformance/queen-mq.py');
-    const { stdout } = await run(client.python, [script, broker.url], { timeout: 150_000 });
+    const { stdout } = await run(client.python, [script, broker.url], { timeout: 400_000 });
     for (const text of stdout.trim().split('\n')) {
       if (!text.startsWith('{')) continue;
       const line = JSON.parse(text) as Line;

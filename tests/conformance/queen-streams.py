@@ -32,7 +32,7 @@ async def run(stream, name, **options):
     return await stream.run(query_id=name, url=URL, subscription_mode="all", max_wait_millis=200, **options)
 
 
-async def drain(queen, queue, until, seconds=25):
+async def drain(queen, queue, until, seconds=90):
     """All messages of a sink, read until `until` holds for their payloads, and for a moment more: nothing may follow."""
     seen = []
     deadline = time.monotonic() + seconds

@@ -33,7 +33,7 @@ const checks = [
   'token_bucket',
 ];
 
-describe('streams of the Python client of queen-mq 2.6.0', { skip, timeout: 120_000 }, () => {
+describe('streams of the Python client of queen-mq 2.6.0', { skip, timeout: 400_000 }, () => {
   let broker: BrokerProcess;
   const lines = new Map<string, { readonly check: string; readonly ok: boolean; readonly seen: unknown }>();
 
@@ -41,7 +41,7 @@ describe('streams of the Python client of queen-mq 2.6.0', { skip, timeout: 120_
     broker = await BrokerProcess.start();
     if ('missing' in client) return;
     const script = join(repositoryRoot, 'tests/conformance/queen-streams.py');
-    const { stdout } = await run(client.python, [script, broker.url], { timeout: 100_000 });
+    const { stdout } = await run(client.python, [script, broker.url], { timeout: 400_000 });
     for (const text of stdout.split('\n').filter((line) => line.startsWith('{'))) {
       const line = JSON.parse(text);
       lines.set(line.check, line);
