@@ -16,7 +16,7 @@ import { buildSnapshot } from './folder/snapshots.ts';
 import { forkHistory } from './fork-history.ts';
 import { type FolderFindings, verifyDataFolder } from './server.ts';
 import { shardLocation, shardsFolder } from './shard-folders.ts';
-import { segmentFolder } from './storage/segments/segment-format.ts';
+import { downgradeGuardBase, segmentFolder, segmentPath } from './storage/segments/segment-format.ts';
 import { checkSidecar } from './storage/sidecars/sidecar-check.ts';
 import { sidecarCopyPath, sidecarPath } from './storage/sidecars/sidecar-format.ts';
 import { snapshotFolder } from './storage/snapshot-file.ts';
@@ -108,7 +108,7 @@ async function writeShard({ log, salvaged, files }: ShardPlan, target: NodeDisk)
       if ((await checkSidecar(disk, hasher, base, sidecar)) === undefined) await share(sidecar);
     }
   }
-  for (const name of carriedNames.filter(exists)) await copy(...ends(name));
+  for (const name of [...carriedNames, segmentPath(downgradeGuardBase)].filter(exists)) await copy(...ends(name));
   await writeFiles(log, salvaged, files, target);
   await forkHistory(target);
   // The new packs depend on a snapshot, so there must be a second one.
