@@ -16,8 +16,8 @@ export interface TimerTools {
   unpack(packed: Uint8Array, bytesMax: number): Uint8Array | undefined;
 }
 
-/** A timer as it was sent. `due`: as in PushItems; null = the cron expression in `repeat` says when it runs first. */
-export interface SentTimerSchedule extends Omit<TimerSchedule, 'due' | 'isEncrypted'> {
+/** A timer as it was sent. `due`: as in PushItems; null = `repeat` says when it runs first. */
+export interface SentTimerSchedule extends Omit<TimerSchedule, 'due' | 'isEncrypted' | 'isDueImplied'> {
   readonly due: number | null;
 }
 
@@ -222,7 +222,7 @@ class FieldReader {
       timeZone: cron === null ? '' : (timeZone ?? defaultZone),
       missed: (missed ?? 'once') as TimerMissedRuns,
     };
-    return { due: everyMs === null ? null : (due ?? afterMs(everyMs)), repeat };
+    return { due, repeat };
   }
 
   /** As in PushItems; null = neither delayMs nor dueAt was sent. */

@@ -29,6 +29,8 @@ export interface TimerSchedule extends TimerName {
   readonly txn: string | null;
   /** Time of the first run, as in PushItems. */
   readonly due: number;
+  /** True when `due` was derived from `repeat`, not given by the client. */
+  readonly isDueImplied?: boolean;
   readonly repeat: TimerRepeat | null;
   /** As it is to be stored. */
   readonly payload: Uint8Array;
@@ -107,16 +109,18 @@ export function planTimers(
     const texts = writer.write(queue, timerKey, partition, txn);
     const refusal = scheduleRefusal(context, operation, texts, index, horizonMs);
     if (refusal !== null) return refusal;
-    const isNew = state.timers.findSame(tenant, queue, texts) < 0;
+    const row = state.timers.findSame(tenant, queue, texts);
+    const isNew = row < 0;
+    const keepsRun = !isNew && isSameSchedule(context, operation, row);
     const askedUs = stampOfDue(context, operation.due);
-    const dueUs = Math.max(askedUs, nowUs);
+    const dueUs = keepsRun ? state.timers.runUsOf(row) : Math.max(askedUs, nowUs);
     scheduled.push({
       tenant,
       texts,
       scheduledUs: nowUs,
       index,
       dueUs,
-      isDate: operation.due >= 0 && askedUs > nowUs,
+      isDate: keepsRun ? state.timers.isDate(row) : operation.due >= 0 && askedUs > nowUs,
       isEncrypted,
       notes: notesOf(context, operation, dueUs),
       payload,
@@ -127,6 +131,15 @@ export function planTimers(
   }
   const refusal = quotaRefusal(context, bytes) ?? tooManyTimersRefusal(state.tenants, state.timers, tenant, added);
   return refusal ?? new PlannedTimers(outcomes, scheduled, cancelled);
+}
+
+/** True when a repeating timer is declared again with the same interval or cron expression, and no new start time. */
+function isSameSchedule(context: DecisionContext, { repeat, due, isDueImplied }: TimerSchedule, row: number): boolean {
+  const known = context.state.timers.notesOf(row).repeat;
+  if (repeat === null || known === null) return false;
+  if (repeat.everyMs !== known.everyMs || repeat.cron !== known.cron || repeat.timeZone !== known.timeZone)
+    return false;
+  return isDueImplied === true || (due >= 0 && stampOfDue(context, due) <= context.nowUs);
 }
 
 /** Does all operations, or none. */

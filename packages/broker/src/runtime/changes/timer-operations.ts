@@ -74,11 +74,12 @@ export class TimerOperations implements TimerEngine {
           ready.push(operation);
           continue;
         }
-        const due = operation.due ?? this.#firstDate(operation, i);
+        const due = operation.due ?? this.#firstRun(operation, i);
         if (typeof due !== 'number') return due;
         const { op, queue, timerKey, partition, txn, repeat, subject = null } = operation;
         const { payload, isEncrypted } = payloads[i] as StoredPayload;
-        ready.push({ op, queue, timerKey, partition, txn, due, repeat, payload, isEncrypted, subject });
+        const isDueImplied = operation.due === null;
+        ready.push({ op, queue, timerKey, partition, txn, due, isDueImplied, repeat, payload, isEncrypted, subject });
       }
       return storesTimers(ready) && host.isDiskFull() ? storageFull : ready;
     };
@@ -93,8 +94,8 @@ export class TimerOperations implements TimerEngine {
     return cipher === null ? 'no-key' : { payload: cipher.encrypt(payload, 0, payload.length), isEncrypted: true };
   }
 
-  /** The first date that a cron expression names, as in PushItems. */
-  #firstDate({ repeat }: SentTimerSchedule, index: number): number | Refusal {
+  /** The first run of a repeating timer, as in PushItems. */
+  #firstRun({ repeat }: SentTimerSchedule, index: number): number | Refusal {
     const { context, host, state } = this.#session;
     const refuse = (message: string): Refusal => ({
       ok: false,
@@ -102,6 +103,7 @@ export class TimerOperations implements TimerEngine {
       message: `operation ${index}: ${message}`,
     });
     if (repeat === null) return refuse('it has no time');
+    if (repeat.everyMs > 0) return -(repeat.everyMs * usPerMs + 1);
     const nowMs = Math.floor((context.nowUs - state.timeline.aheadUs) / usPerMs);
     try {
       const date = host.calendar.next(repeat.cron, repeat.timeZone, nowMs);
