@@ -122,6 +122,8 @@ export interface StreamRow {
   readonly config_hash: string;
   /** ISO time of its first registration. */
   readonly created_at: string;
+  /** Events dropped as late since the last reset. Older brokers omit it. */
+  readonly late_events?: number;
 }
 
 /** Answer of the deletion of a query. */

@@ -8,6 +8,7 @@ import {
   firstNumber,
   idText,
   itemStatus,
+  type ListedStream,
   type PushItems,
   pushSlice,
   type RolledBack,
@@ -55,7 +56,7 @@ export function streamChangedJson(identity: BrokerIdentity, { name, number, shap
 
 export function streamRowJson(
   identity: BrokerIdentity,
-  { name, number, source, sink, shape }: StreamQuery,
+  { name, number, source, sink, shape, lateEvents }: ListedStream,
   times: Times,
 ): Json.StreamRow {
   return {
@@ -65,6 +66,7 @@ export function streamRowJson(
     sink_queue: sink,
     config_hash: shape,
     created_at: times.text(number),
+    late_events: lateEvents,
   };
 }
 

@@ -33,6 +33,8 @@ export interface StreamCycle {
   readonly ack: AckCall | null;
   /** What the client says that it has handled; null = nothing. */
   readonly ackCount: number | null;
+  /** Events that this cycle dropped as late. */
+  readonly lateEvents: number;
 }
 
 export type ScannedCycle =
@@ -95,6 +97,7 @@ const bodyScan = new BodyScan([
   'ack',
   'acknowledgments',
   'release_lease',
+  'late_events',
 ]);
 const stateScan = new StateScan(['type', 'key', 'value', 'expect', 'ttlSeconds']);
 const pushScan = new TextScan(['queue', 'partition', 'transactionId', 'headers', 'payload', 'data']);
@@ -182,6 +185,10 @@ class CycleFields {
     throw fault(`${name} must be a string`);
   }
 
+  count(name: string): number {
+    return numberOf(new Map([[name, this.#value(name)]]), name) ?? 0;
+  }
+
   flag(name: string, fallback: boolean): boolean {
     const value = this.#value(name) ?? fallback;
     if (typeof value === 'boolean') return value;
@@ -241,6 +248,7 @@ function cycleOf(body: Uint8Array, identity: BrokerIdentity): StreamCycle {
     push: pushOf(fields.bytes('push_items')),
     ack: list === undefined ? (ack?.call ?? null) : ackCallOf(textOf(list, 0, list.length), group, identity),
     ackCount: ack?.count ?? null,
+    lateEvents: fields.count('late_events'),
   };
 }
 

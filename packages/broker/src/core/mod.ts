@@ -138,7 +138,9 @@ export {
 export { retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
 export {
   clearStreamState,
+  countLateEvents,
   deleteStream,
+  type ListedStream,
   listStreams,
   StateReader,
   type StateRow,

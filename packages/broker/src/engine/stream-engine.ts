@@ -1,6 +1,14 @@
 /** Requests about stream queries. See engine.ts for how replies work. */
 import type { StateChange, StreamCycle } from '../codec/mod.ts';
-import type { Committed, RolledBack, StateRow, StateSelection, StreamDescription, StreamQuery } from '../core/mod.ts';
+import type {
+  Committed,
+  ListedStream,
+  RolledBack,
+  StateRow,
+  StateSelection,
+  StreamDescription,
+  StreamQuery,
+} from '../core/mod.ts';
 import type { Reply } from './engine.ts';
 import type { PartitionRef } from './partition-ref.ts';
 
@@ -24,6 +32,7 @@ export interface CycleRequest extends Pick<StreamCycle, 'shape' | 'push' | 'ack'
   readonly query: number;
   readonly partition: PartitionRef | null;
   readonly state: readonly StateChange[];
+  readonly lateEvents?: number;
 }
 
 /** What became of a cycle. Its results of keys are those of the changes of the state. */
@@ -39,7 +48,7 @@ export interface StreamEngine {
   /** Deletes a query with its state, in parts. Safe to repeat. */
   remove(name: string, reply: Reply<{ readonly existed: boolean }>): void;
   /** In the order of their names. */
-  list(page: { readonly after: string; readonly limit: number }, reply: Reply<readonly StreamQuery[]>): void;
+  list(page: { readonly after: string; readonly limit: number }, reply: Reply<readonly ListedStream[]>): void;
   /** Refuses with `not_found` when the tenant has no such query or partition. */
   readState(request: StateRequest, reply: Reply<readonly StateRow[]>): void;
   /** Changes state, pushes and acknowledges together, or does nothing. Refuses with `not_found` as above. */

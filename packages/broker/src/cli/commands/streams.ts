@@ -53,6 +53,7 @@ export const streams = callCommand({
       STREAM: ({ name }: Row) => name,
       READS: ({ source_queue }) => source_queue,
       'PUSHES TO': ({ sink_queue }) => sink_queue ?? '',
+      'LATE EVENTS': ({ late_events }) => String(late_events ?? ''),
       'PROCESSED UP TO': ({ through }) => (through === null ? 'not started' : `${age(through)} ago`),
     });
     return exitCode.done;

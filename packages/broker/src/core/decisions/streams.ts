@@ -14,7 +14,7 @@ import {
   streamNumberKey,
 } from '../state/stream-keys.ts';
 import { type DecisionContext, findQueue } from './decision.ts';
-import { emitKv, kvOffRefusal, PlannedKeys, quotaRefusal, rowBytes } from './kv.ts';
+import { emitKv, type KvOperation, kvOffRefusal, PlannedKeys, quotaRefusal, rowBytes } from './kv.ts';
 import type { Refusal } from './outcomes.ts';
 
 /** What a program says of its query. */
@@ -32,6 +32,18 @@ export interface StreamDescription {
 export interface StreamQuery extends StreamDescription {
   /** Stamp of its registration. No other query ever has the same. */
   readonly number: number;
+}
+
+export interface ListedStream extends StreamQuery {
+  readonly lateEvents: number;
+}
+
+/** In the state's namespace, so that a reset clears it, but outside the scopes that clients read. */
+const lateEventsKey = 'late';
+
+export function countLateEvents(query: number, delta: number): KvOperation {
+  const place = { namespace: stateNamespace(query), key: lateEventsKey };
+  return { op: 'incr', ...place, delta, min: 0, max: Number.MAX_SAFE_INTEGER, ttlSeconds: 0, isRequired: false };
 }
 
 type Scope = Pick<DecisionContext, 'state' | 'tenant' | 'nowUs'>;
@@ -82,7 +94,7 @@ export function streamGroupRefusal({ state, tenant, nowUs }: Scope, group: strin
 }
 
 /** Queries in the order of their names, behind `after`. */
-export function listStreams({ state, tenant, nowUs }: Scope, after: string, limit: number): readonly StreamQuery[] {
+export function listStreams({ state, tenant, nowUs }: Scope, after: string, limit: number): readonly ListedStream[] {
   const found: StreamQuery[] = [];
   const start = kvPlace(tenant, streamNamespace, '');
   const afterPlace = kvPlace(tenant, streamNamespace, after);
@@ -93,7 +105,10 @@ export function listStreams({ state, tenant, nowUs }: Scope, after: string, limi
     if (query !== null) found.push(query);
     return true;
   });
-  return found;
+  return found.map((query) => {
+    const counter = state.kv.find(kvPlace(tenant, stateNamespace(query.number), lateEventsKey), nowUs);
+    return { ...query, lateEvents: Number(counter?.value) || 0 };
+  });
 }
 
 /** Stores a query in place of `known`; null = it is new. */

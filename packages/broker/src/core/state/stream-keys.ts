@@ -2,7 +2,7 @@
  * Names of the keys in which stream queries live.
  *
  *   queen-streams             for each query `NAME`, with what it is; `U+001F NUMBER` and `U+001F "GROUP" NAME`, with its name
- *   queen-streams.NUMBER      its state: `PID U+001F KEY` of one partition, `U+001F KEY` of the whole query
+ *   queen-streams.NUMBER      its state: `PID U+001F KEY` of one partition, `U+001F KEY` of the whole query; and `late`, a counter
  *
  * The number is the stamp of the query's registration, in base 36.
  */

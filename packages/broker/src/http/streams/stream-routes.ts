@@ -273,7 +273,7 @@ class CycleExchange extends BodyExchange implements Reply<CycleOutcome> {
       this.failBody(scanned.message);
       return;
     }
-    const { queryId, partitionId, shape, state, push, ack } = scanned.items;
+    const { queryId, partitionId, shape, state, push, ack, lateEvents } = scanned.items;
     const query = queryNumber(this, queryId);
     const partition = partitionId === null ? null : partitionOf(this, partitionId);
     if (query === null || (partitionId !== null && partition === null)) {
@@ -285,7 +285,7 @@ class CycleExchange extends BodyExchange implements Reply<CycleOutcome> {
     this.#cycle = scanned.items;
     supervisor.handedOver(this);
     if (push !== null) stamp(push, this.call.identity);
-    engine.streams.cycle({ query, partition, shape, state, push, ack }, this);
+    engine.streams.cycle({ query, partition, shape, state, push, ack, lateEvents }, this);
   }
 
   encode({ outcome, queue }: CycleOutcome): void {

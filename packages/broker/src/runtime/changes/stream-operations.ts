@@ -1,9 +1,11 @@
 /** Operations on stream queries. A cycle is a transaction whose operations on keys are the changes of the state. */
 import {
   clearStreamState,
+  countLateEvents,
   deleteStream,
   type KvOperation,
   kvOffRefusal,
+  type ListedStream,
   listStreams,
   type Refusal,
   StateReader,
@@ -52,7 +54,7 @@ export class StreamOperations implements StreamEngine {
 
   list(
     { after, limit }: { readonly after: string; readonly limit: number },
-    reply: Reply<readonly StreamQuery[]>,
+    reply: Reply<readonly ListedStream[]>,
   ): void {
     const { context } = this.#session;
     const decide = () => kvOffRefusal(context) ?? listStreams(context, after, limit);
@@ -63,7 +65,7 @@ export class StreamOperations implements StreamEngine {
     this.#session.submit(new StateRead(this.#session, request, reply));
   }
 
-  cycle({ query, partition, shape, state, push, ack }: CycleRequest, reply: Reply<CycleOutcome>): void {
+  cycle({ query, partition, shape, state, push, ack, lateEvents = 0 }: CycleRequest, reply: Reply<CycleOutcome>): void {
     const { context, messages } = this.#session;
     let queue: string | null = null;
     const refusal = (): Refusal | null => {
@@ -80,12 +82,16 @@ export class StreamOperations implements StreamEngine {
       if (value === null) return { op: 'delete', ...place, isRequired: expect !== null };
       return { op: 'put', ...place, isRequired: true, value, ttlSeconds };
     });
+    if (lateEvents > 0) kv.push(countLateEvents(query, lateEvents));
     const acks = ack === null ? [] : [ack];
     messages.transact(
       { acks, push, requiredLeases: [], kv, timers: [], positions: [], isTracedByAcks: acks.length > 0 },
       {
         caller: reply.caller,
-        encode: (outcome) => reply.encode({ outcome, queue }),
+        encode: (outcome) => {
+          const hasCounter = lateEvents > 0 && outcome.isCommitted;
+          reply.encode({ outcome: hasCounter ? { ...outcome, kv: outcome.kv.slice(0, -1) } : outcome, queue });
+        },
         send: (failure) => reply.send(failure),
       },
       refusal,
