@@ -6,6 +6,8 @@ export interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
   readonly retryAfterSeconds?: number;
+  /** Of a push that only some shards refused: the outcome per item, with the status `error` for theirs. */
+  readonly partial?: PushOutcome;
 }
 
 export const itemStatus = { queued: 0, duplicate: 1, error: 2 } as const;

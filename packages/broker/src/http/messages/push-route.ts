@@ -45,6 +45,8 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
   #wantsCounts = false;
   /** The client reads the binary answer. */
   #takesRuns = false;
+  /** JSON results of a push that was refused in part. */
+  #partialResults: Uint8Array | null = null;
 
   protected get budget(): BodyBudget {
     return this.isSmall ? this.services.smallPushBudget : this.services.pushBudget;
@@ -122,10 +124,23 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       this.#sendPieces(this.#items, this.#outcome);
       return;
     }
+    if (failure?.partial !== undefined && this.#items !== null && this.#items.count <= largePushItems) {
+      const { anyIdentity, writer, times } = this.services;
+      writer.reset();
+      writePushAnswer(writer, anyIdentity, times, this.#items, failure.partial);
+      this.#partialResults = Buffer.from(writer.bytes.subarray(0, writer.length));
+    }
     this.#items = null;
     this.releaseBody();
     if (failure === null) this.answerBytes(201, this.#answerType, this.#answer);
     else this.refuse(failure);
+  }
+
+  override failWith(status: number, body: Uint8Array, retryAfterSeconds?: number): void {
+    const results = this.#partialResults;
+    const extended =
+      results && Buffer.concat([body.subarray(0, -1), Buffer.from(',"results":'), results, body.subarray(-1)]);
+    super.failWith(status, extended ?? body, retryAfterSeconds);
   }
 
   /** Writes the answer of a large push piece by piece, then sends it. */

@@ -3,6 +3,7 @@ import {
   type AckItems,
   type AckOutcome,
   addPart,
+  itemStatus,
   messageIdBytes,
   newOutcome,
   type PushItems,
@@ -124,12 +125,13 @@ export function copyAckOutcome({ count, ...outcome }: AckOutcome): AckOutcome {
   };
 }
 
-/** The outcome of a push of `count` items, from those of its portions. */
+/** The outcome of a push of `count` items, from those of its portions. Items in no portion count as errors. */
 export function joinPushOutcomes(
   count: number,
   parts: readonly { readonly places: readonly number[]; readonly outcome: PushOutcome }[],
 ): PushOutcome {
   const joined = { ...newOutcome(count), count };
+  joined.statuses.fill(itemStatus.error);
   for (const { places, outcome } of parts) addPart(joined, outcome, places);
   return joined;
 }

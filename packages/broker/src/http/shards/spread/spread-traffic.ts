@@ -158,15 +158,16 @@ export class SpreadTraffic implements Traffic {
         : askOther(this.#links.to(shard), items);
     Promise.all(portions.map(ask))
       .then((outcomes) => {
+        const parts = portions.map(({ places }, i) => ({ places, outcome: outcomes[i] as Outcome }));
         const refusal = outcomes.find(isRefused);
         if (refusal !== undefined) {
           // A shard may decide a request after a deletion that came later, because it had to read from the disk first.
           const isChanged = refusal.code === 'other_shard' && this.#queues.changes !== changes;
-          const isPartly = outcomes.filter(isRefused).length < outcomes.length;
-          reply.send(partlyRefused(isChanged ? changedMeanwhile : refusal, isPartly));
+          const done = parts.filter((_, i) => !isRefused(outcomes[i]));
+          const cause = isChanged ? changedMeanwhile : refusal;
+          reply.send(done.length === 0 ? cause : partlyRefused(cause, join(done)));
           return;
         }
-        const parts = portions.map(({ places }, i) => ({ places, outcome: outcomes[i] as Outcome }));
         reply.encode(portions.length === 1 ? parts[0].outcome : join(parts));
         reply.send(null);
       })
@@ -186,10 +187,9 @@ const changedMeanwhile: Refusal = {
   message: 'a queue of the request was created or deleted concurrently',
 };
 
-function partlyRefused(refusal: Refusal, isPartly: boolean): Refusal {
-  if (!isPartly) return refusal;
+function partlyRefused(refusal: Refusal, done: PushOutcome | AckOutcome): Refusal {
   const message = `${refusal.message}; this holds for one shard of the broker, and another has done its part: send the whole request again, with the same transactionIds`;
-  return { ...refusal, message };
+  return { ...refusal, message, ...('statuses' in done ? { partial: done } : {}) };
 }
 
 /** The shard of each item. Null: all are in the `own` one. */
