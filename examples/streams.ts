@@ -16,8 +16,8 @@ const perMinute = await Stream.from(sales)
   .map(({ data }) => data)
   .keyBy(({ shop }) => shop)
   .windowTumbling({ seconds: 60, eventTime: ({ at }) => at, allowedLateness: 1, idleFlushMs: 500 })
-  .aggregate({ sum: ({ cents }) => cents })
-  .map(({ sum }, { key, windowKey }) => `${key} ${windowKey.slice(11, 16)}: ${sum} cents`)
+  .aggregate({ total: { sum: ({ cents }) => cents } })
+  .map(({ total }, { key, windowKey }) => `${key} ${windowKey.slice(11, 16)}: ${total} cents`)
   .to(revenue)
   .run({ queryId: 'revenue-per-minute' });
 

@@ -15,6 +15,8 @@ export interface StoppedWorkerTask {
   readonly cleanupMs?: number;
   /** True: something keeps the process running. */
   readonly neverEnds?: boolean;
+  /** What else runs in the process. */
+  readonly beside?: 'signal-exit' | 'watch' | 'second SDK';
 }
 
 const task: StoppedWorkerTask = JSON.parse(process.argv[2] ?? 'null');
@@ -26,7 +28,27 @@ Object.assign(globalThis, {
 });
 if (task.neverEnds) setInterval(() => {}, 1000);
 
-await new LaneClient({ url, closeTimeoutMillis })
+const client = new LaneClient({ url, closeTimeoutMillis });
+async function watch(): Promise<void> {
+  for await (const { key } of client.kv.watch('config', { key: 'absent' })) say(key);
+  say('watch ended');
+}
+const watching = task.beside === 'watch' ? watch() : null;
+if (task.beside === 'second SDK') {
+  const copy = await import(new URL('host.js?copy', import.meta.resolve('@lanemq/client')).href);
+  copy.signalHandlers.add(async () => null);
+}
+if (task.beside === 'signal-exit') {
+  // Like that package: announces its listener, and ends the process only if there is no other.
+  Reflect.set(globalThis, Symbol.for('signal-exit emitter'), { count: 1 });
+  process.on('SIGTERM', () => {
+    if (process.listenerCount('SIGTERM') > 1) return;
+    say('exit hook');
+    process.removeAllListeners('SIGTERM').kill(process.pid, 'SIGTERM');
+  });
+}
+
+await client
   .queue(task.queue)
   .group('g')
   .subscriptionMode('all')
@@ -38,5 +60,6 @@ await new LaneClient({ url, closeTimeoutMillis })
     say('handled');
   });
 say('consumed');
+await watching;
 await sleep(task.cleanupMs ?? 0);
 say('cleaned up');

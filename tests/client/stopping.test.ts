@@ -48,6 +48,17 @@ describe('a worker that gets SIGTERM', { concurrency: 4 }, () => {
     assert.doesNotMatch(log, /cut off|ends the process/);
   });
 
+  for (const [beside, last] of [
+    ['signal-exit', 'exit hook'],
+    ['watch', 'cleaned up'],
+    ['second SDK', 'cleaned up'],
+  ] as const) {
+    it(`cleans up and ends by the signal beside: ${beside}`, async () => {
+      const { signal, said, log } = await stopWorker({ queue: beside, handleMs: 0, beside });
+      assert.deepEqual([signal, said.includes('cleaned up'), said.at(-1)], ['SIGTERM', true, last], log);
+    });
+  }
+
   it('ends although something keeps it running, and says so', async () => {
     const { signal, said, log } = await stopWorker({ queue: 'busy', handleMs: 0, neverEnds: true });
     assert.equal(said.at(-1), 'cleaned up');

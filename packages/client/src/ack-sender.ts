@@ -1,6 +1,7 @@
 /** Sends acks and renewals. Concurrent acks of a group share requests, as do concurrent renewals of a lease. */
 import { type AckBody, type AckItem, type AckResult, binaryForms } from '@lanemq/protocol';
 import { type RenewOutcome, renewLease } from './ack.ts';
+import { withFittingErrors } from './ack-errors.ts';
 import { binaryAck, readAcked } from './binary-ack.ts';
 import { sendInBestForm } from './binary-fallback.ts';
 import { Merger, type RequestOptions } from './merger.ts';
@@ -73,7 +74,7 @@ export class AckSender {
 
   async #request(acks: readonly Ack[], options: RequestOptions): Promise<AckResult[]> {
     const [{ group, callerRepeats }] = acks;
-    const items = acks.map(({ item }) => item);
+    const items = withFittingErrors(acks.map(({ item }) => item));
     const offsets = acks.map(({ offset }) => offset);
     const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats, ...options } as const;
     const json = () => JSON.stringify({ acknowledgments: items, consumerGroup: group } satisfies AckBody);

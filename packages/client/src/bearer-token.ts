@@ -21,10 +21,15 @@ export class BearerToken {
    */
   current(): string | null | Promise<string> {
     if (this.#token !== null || this.#ask === null) return this.#token;
-    this.#asked ??= this.#fresh(this.#ask).finally(() => {
-      this.#asked = null;
-    });
-    return this.#asked;
+    if (this.#asked !== null) return this.#asked;
+    const asked: Promise<string> = this.#fresh(this.#ask).finally(() => this.abandon(asked));
+    this.#asked = asked;
+    return asked;
+  }
+
+  /** Later requests no longer wait for this call of the function. */
+  abandon(asked: Promise<string>): void {
+    if (this.#asked === asked) this.#asked = null;
   }
 
   /** The token that is there; null = none is needed, or none was asked for yet. */

@@ -17,12 +17,13 @@ import type { ClientContext, LateWork } from './context.ts';
 import type { Conventions } from './conventions.ts';
 import { Ephemeral } from './ephemeral.ts';
 import { LaneError } from './errors.ts';
-import { type Closer, environmentVariable, exitListeners, signalHandlers } from './host.ts';
+import { type Closer, environmentVariable, exitListeners, signalHandlers, startTimer } from './host.ts';
 import { KeyValue } from './kv.ts';
 import { LeaseBook } from './lease.ts';
 import { Lock, type LockOptions } from './lock.ts';
 import { Locks } from './locks.ts';
 import { logOf } from './log.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import { Producer } from './producer.ts';
 import { NamespaceV1 } from './queue-v1.ts';
 import { Tracing } from './tracing.ts';
@@ -96,7 +97,7 @@ export abstract class BrokerClient {
     };
     this.context = context;
     this.admin = new Admin(context);
-    this.kv = new KeyValue(transport);
+    this.kv = new KeyValue(transport, context.track);
     this.ephemeral = new Ephemeral(context, this.#watchBuffers);
     this.locks = new Locks(context, () => this.#watchSignals());
     this.#handlesSignals = settings.handleSignals;
@@ -155,6 +156,7 @@ export abstract class BrokerClient {
     status: AckStatus | boolean = 'completed',
     context: AckContext = {},
   ): Promise<SingleAckOutcome | AckOutcome> {
+    warnOfUnknownOptions(this.context.log, 'ack', context);
     const isList = Array.isArray(messages);
     const list = isList ? (messages as readonly Ackable[]) : [messages as Ackable];
     const outcome = await ackMessages(this.context, list, status, context);
@@ -292,7 +294,7 @@ export abstract class BrokerClient {
     if (this.#running.size === 0) return;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const deadline = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, millis);
+      timer = startTimer(resolve, millis);
     });
     await Promise.race([Promise.all(this.#running.keys()), deadline]);
     clearTimeout(timer);

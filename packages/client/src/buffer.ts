@@ -12,6 +12,7 @@
 import type { PushResult } from '@lanemq/protocol';
 import { BUFFER_DEFAULTS } from './defaults.ts';
 import { isLaneError, LaneError } from './errors.ts';
+import { startTimer } from './host.ts';
 import { errorText, type Log } from './log.ts';
 import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
 import { abortedError, closedError, pause } from './transport.ts';
@@ -122,7 +123,7 @@ export class BufferManager {
   async close(deadlineMillis: number): Promise<number> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const deadline = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, deadlineMillis);
+      timer = startTimer(resolve, deadlineMillis);
     });
     await Promise.race([Promise.all(this.#coming), deadline]);
     clearTimeout(timer);
@@ -217,7 +218,7 @@ class MessageBuffer {
   }
 
   async close(deadlineMillis: number): Promise<number> {
-    const timer = setTimeout(() => {
+    const timer = startTimer(() => {
       this.#end.abort();
       this.#roomWaiter?.();
     }, deadlineMillis);
@@ -259,7 +260,7 @@ class MessageBuffer {
       this.#timer = undefined;
       this.#draining = this.#drain();
     } else if (this.#entries.length > 0) {
-      this.#timer ??= setTimeout(() => {
+      this.#timer ??= startTimer(() => {
         this.#timer = undefined;
         this.#flushTo = this.#added;
         this.#wake();

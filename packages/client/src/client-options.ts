@@ -96,7 +96,11 @@ export type LaneClientConfig = string | readonly string[] | LaneClientOptions;
 
 /** Client options with all defaults filled in. */
 export interface ClientSettings {
+  /** Without credentials, so they are safe to log. */
   readonly urls: readonly string[];
+  /** By URL: the `Authorization` header for the credentials that it had. */
+  readonly basicAuth: ReadonlyMap<string, string | undefined>;
+  readonly given: LaneClientOptions;
   readonly timeoutMillis: number;
   /** null: not set. */
   readonly retryAttempts: number | null;
@@ -123,11 +127,15 @@ export interface ClientSettings {
 export function readClientConfig(config: LaneClientConfig): ClientSettings {
   const options: LaneClientOptions =
     typeof config === 'string' ? { url: config } : isList(config) ? { urls: config } : config;
-  const urls = (options.urls ?? [options.url ?? '']).flatMap(addressesIn);
+  const urls = (options.urls ?? [options.url ?? '']).flatMap((text) =>
+    addressesIn(text).map((url) => checkedAddress(url, text)),
+  );
   if (urls.length === 0) throw refused('url is missing: give the base address of the broker');
   const defaults = CLIENT_DEFAULTS;
   return {
     urls: urls.map(baseAddress),
+    basicAuth: new Map(urls.map((url) => [baseAddress(url), basicAuthOf(new URL(url))])),
+    given: options,
     timeoutMillis: atLeast('timeoutMillis', options.timeoutMillis ?? defaults.timeoutMillis, 1),
     retryAttempts: options.retryAttempts === undefined ? null : atLeast('retryAttempts', options.retryAttempts, 1),
     retryDelayMillis: atLeast('retryDelayMillis', options.retryDelayMillis ?? defaults.retryDelayMillis, 0),
@@ -173,10 +181,23 @@ function addressesIn(text: string): string[] {
     .filter((url) => url !== '');
 }
 
+/** Errors mask `list` as a whole, because a password may contain a comma. */
+function checkedAddress(url: string, list: string): string {
+  const shown = list.includes('@') ? list.replace(/^(\w+:\/\/)?.*@/s, '$1***@') : url;
+  if (!/^https?:\/\//.test(url)) throw refused(`url must begin with http:// or https://, got "${shown}"`);
+  if (!URL.canParse(url) || /[?#].*@/.test(url))
+    throw refused(`url must be an address such as http://127.0.0.1:6632, got "${shown}"`);
+  return url;
+}
+
 function baseAddress(url: string): string {
-  if (!/^https?:\/\//.test(url)) throw refused(`url must begin with http:// or https://, got "${url}"`);
-  if (!URL.canParse(url)) throw refused(`url must be an address such as http://127.0.0.1:6632, got "${url}"`);
-  return url.replace(/\/+$/, '');
+  return url.replace(/^(https?:\/\/)[^/]*@/, '$1').replace(/\/+$/, '');
+}
+
+function basicAuthOf({ username, password }: URL): string | undefined {
+  if (username === '' && password === '') return undefined;
+  const byteOf = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
+  return `Basic ${btoa(`${username}:${password}`.replace(/%([0-9a-f]{2})/gi, byteOf))}`;
 }
 
 function isList(config: LaneClientConfig): config is readonly string[] {

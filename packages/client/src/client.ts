@@ -2,6 +2,7 @@
 import { BrokerClient } from './broker-client.ts';
 import type { LaneClientConfig } from './client-options.ts';
 import { laneConventions } from './conventions.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import { QueueBuilder } from './queue-builder.ts';
 import type { StandardSchema } from './schema.ts';
 import { Timers } from './timers.ts';
@@ -38,6 +39,7 @@ export class LaneClient extends BrokerClient {
   queue<T = unknown>(name: string): QueueBuilder<T>;
   queue<In, Out>(name: string, options: { readonly schema: StandardSchema<In, Out> }): QueueBuilder<In, Out>;
   queue(name: string, options: { readonly schema?: StandardSchema } = {}): QueueBuilder {
+    warnOfUnknownOptions(this.context.log, 'queue', options);
     return new QueueBuilder(this.context, name, options.schema ?? null);
   }
 

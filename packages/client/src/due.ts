@@ -1,6 +1,7 @@
 /** Messages with a due time: list, move and cancel them. */
 import type { DueChange, DuePage } from '@lanemq/protocol';
 import { arrayIn, objectIn, pathSegment, queryOf } from './answers.ts';
+import { warnOfSeconds } from './option-warnings.ts';
 import type { Transport } from './transport.ts';
 
 /** Filter of waiting messages in the queue, or in the partition that was named. */
@@ -25,6 +26,8 @@ export async function listDue(
   filter: DueFilter,
 ): Promise<DuePage> {
   const { from, until, limit, after } = filter;
+  warnOfSeconds(transport.log, 'from', from);
+  warnOfSeconds(transport.log, 'until', until);
   const query = queryOf({ queue, partition, from, until, limit, after });
   const answer = await transport.send({ method: 'GET', path: `/api/v1/due${query}` });
   const page = objectIn<DuePage>(answer);
@@ -39,6 +42,7 @@ export async function changeDue(
   id: string,
   time: DueTime | null,
 ): Promise<DueChange> {
+  if (time !== null && 'dueAt' in time) warnOfSeconds(transport.log, 'dueAt', time.dueAt);
   const place = partition === null ? '' : `queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}/`;
   const path = `/api/v1/due/${place}${pathSegment(id)}`;
   return objectIn(

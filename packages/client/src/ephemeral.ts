@@ -15,10 +15,13 @@ import type {
   MissedEvent,
   PushResult,
 } from '@lanemq/protocol';
+import { withFittingErrors } from './ack-errors.ts';
 import { arrayIn, badArgument, checkName, objectIn, pathSegment, queryOf, shown } from './answers.ts';
 import { BufferManager, type BufferOptions } from './buffer.ts';
 import type { ClientContext } from './context.ts';
 import { EPHEMERAL_QUEUE_NOT_FOUND, EPHEMERAL_UNSUPPORTED, LaneError } from './errors.ts';
+import { hasNoMessages, waitInQuery } from './long-poll.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import { popUntil } from './pop-stop.ts';
 import { type OutgoingItem, outgoingItem } from './push.ts';
 import { serverEvents } from './server-events.ts';
@@ -178,6 +181,7 @@ export class Ephemeral {
    */
   async push(queue: string, messages: unknown, options: EphemeralPushOptions = {}): Promise<EphemeralPushed> {
     checkQueue(queue);
+    warnOfUnknownOptions(this.#context.log, 'ephemeral.push', options);
     const { partition, buffered = false, signal } = options;
     if (partition !== undefined) checkName('the partition of an ephemeral push', partition);
     const list = Array.isArray(messages) ? messages : [messages];
@@ -246,6 +250,7 @@ export class Ephemeral {
    */
   async pop<T = unknown>(queue: string, options: EphemeralPopOptions = {}): Promise<EphemeralPopped<T>> {
     checkQueue(queue);
+    warnOfUnknownOptions(this.#context.log, 'ephemeral.pop', options);
     const { partition, group, batch, wait = false, timeout, timeoutMillis, signal } = options;
     if (timeout !== undefined && timeoutMillis !== undefined) {
       throw badArgument('a pop takes timeout or timeoutMillis, not both: they are the same');
@@ -260,15 +265,17 @@ export class Ephemeral {
       ...(wait ? { wait, timeout: waitMillis } : {}),
       ...(commits ? { autoAck: true } : {}),
     };
+    const path = `${root}/pop${queryOf(parameters)}`;
+    const longPoll = { waitMillis, shortened: waitInQuery(path, 'timeout'), isEmpty: hasNoMessages };
     const answer = await popUntil(signal, wait, (stop) =>
       this.#send({
         method: 'GET',
-        path: `${root}/pop${queryOf(parameters)}`,
+        path,
         waiting: wait,
         signal: stop.signal,
         cut: stop.cut,
         affinityKey: `${queue}:${partition ?? '*'}:${group ?? '__QUEUE_MODE__'}`,
-        ...(wait ? { timeoutMillis: waitMillis + answerMillis } : {}),
+        ...(wait ? { timeoutMillis: waitMillis + answerMillis, longPoll } : {}),
       }),
     );
     if (answer.body === null) return { queue, messages: [] };
@@ -290,8 +297,9 @@ export class Ephemeral {
   ): Promise<EphemeralAcked> {
     checkQueue(queue);
     const list = (Array.isArray(messages) ? messages : [messages]) as readonly EphemeralAckable[];
-    const acks = list.map((message) => ackOf(message, options));
+    const acks = withFittingErrors(list.map((message) => ackOf(message, options)));
     if (acks.length === 0) return { results: [] };
+    warnOfUnknownOptions(this.#context.log, 'ephemeral.ack', options);
     const { group } = options;
     const body = { queue, ...(group === undefined ? {} : { group }), acks };
     return objectIn(await this.#send({ method: 'POST', path: `${root}/ack`, body }));
@@ -338,10 +346,11 @@ export class Ephemeral {
     options: EphemeralFollowOptions = {},
   ): AsyncGenerator<FollowedMessage<T>, void, undefined> {
     checkQueue(queue);
+    warnOfUnknownOptions(this.#context.log, 'ephemeral.follow', options);
     const { partition, from, onMissed, signal } = options;
     const path = `${root}/queues/${pathSegment(queue)}/events${queryOf({ partition, from })}`;
     for await (const { id, event, data } of serverEvents(this.#context, path, signal)) {
-      if (event === 'message') yield { id, ...(JSON.parse(data) as EphemeralEvent<T>) };
+      if (event === 'message') yield { id, ...(this.#context.transport.parse(data) as EphemeralEvent<T>) };
       else if (event === 'missed') onMissed?.((JSON.parse(data) as MissedEvent).reason);
     }
   }

@@ -134,8 +134,8 @@ export class LaneError extends Error {
 /** The same error for a call of which an earlier try may have been done. */
 export function afterLostAnswer(error: LaneError): LaneError {
   if (error.outcomeUnknown) return error;
-  const { code, message, status, retryAfterSeconds } = error;
-  return new LaneError({ code, message, status, retryAfterSeconds, outcomeUnknown: true, cause: error });
+  const { code, message, status, retryAfterSeconds, results } = error;
+  return new LaneError({ code, message, status, retryAfterSeconds, results, outcomeUnknown: true, cause: error });
 }
 
 /** True for a {@link LaneError} with this code. */

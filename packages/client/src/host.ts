@@ -11,6 +11,7 @@ interface HostProcess {
   off(event: string, listener: () => void): unknown;
   listenerCount(event: string): number;
   kill(pid: number, signal: string): unknown;
+  exit(code: number): unknown;
 }
 
 const hostProcess = (globalThis as { readonly process?: Partial<HostProcess> }).process;
@@ -39,9 +40,14 @@ export const afterTurn: (work: () => void) => void = (
   (globalThis as { readonly setImmediate?: (work: () => void) => void }).setImmediate ?? queueMicrotask
 ).bind(globalThis);
 
+/** `setTimeout` fires at once when its delay overflows 32 bits. This fires after 24.8 days instead. */
+export function startTimer(work: () => void, millis: number): ReturnType<typeof setTimeout> {
+  return setTimeout(work, Math.min(millis, 2 ** 31 - 1));
+}
+
 /** A timer that does not keep a program running. */
 export function idleTimer(work: () => void, millis: number): ReturnType<typeof setTimeout> {
-  const timer = setTimeout(work, millis);
+  const timer = startTimer(work, millis);
   // Browsers have numbers for timers.
   (timer as { unref?: () => void }).unref?.();
   return timer;
@@ -78,6 +84,23 @@ const programMillis = 5000;
  */
 export type Closer = () => Promise<((signal: string, seconds: number) => void) | null>;
 
+/** Listeners of a signal, except those of signal-exit 3 and 4, which act only when there are no others. */
+function handlerCount(signal: string): number {
+  const emitters: readonly ({ readonly count?: number } | undefined)[] = [
+    Reflect.get(hostProcess ?? {}, '__signal_exit_emitter__'),
+    Reflect.get(globalThis, Symbol.for('signal-exit emitter')),
+  ];
+  return emitters.reduce((left, emitter) => left - (emitter?.count ?? 0), hostProcess?.listenerCount?.(signal) ?? 0);
+}
+
+function raise(signal: string): void {
+  // The kernel ignores a signal without a handler for PID 1, as in a container.
+  if (hostProcess?.pid === 1) hostProcess.exit?.(signal === 'SIGINT' ? 130 : 143);
+  // Keeps the event loop alive until signal-exit has received the signal.
+  startTimer(() => {}, 1000);
+  hostProcess?.kill?.(hostProcess.pid ?? 0, signal);
+}
+
 /** Runs the registered closers on a signal, then lets the signal take its usual effect. */
 class SignalHandlers {
   readonly #closers = new Set<Closer>();
@@ -104,15 +127,15 @@ class SignalHandlers {
     // npm passes on a signal that its child has got already.
     if (this.#isEnding) return;
     this.#isEnding = true;
-    const isHandled = (hostProcess?.listenerCount?.(signal) ?? 0) > 1;
+    const isHandled = handlerCount(signal) > 1;
     const reports = (await Promise.all([...this.#closers].map((close) => close()))).filter((report) => report !== null);
     this.#closers.clear();
     this.#detach();
     this.#isEnding = false;
     // A program with its own signal handler ends when it wants to; without one, the signal would have ended the
     // process.
-    if (isHandled || hostProcess?.listenerCount?.(signal) !== 0) return;
-    const end = () => hostProcess.kill?.(hostProcess.pid ?? 0, signal);
+    if (isHandled || hostProcess === undefined || handlerCount(signal) > 0) return;
+    const end = () => raise(signal);
     if (reports.length === 0) {
       end();
       return;
@@ -132,4 +155,8 @@ class SignalHandlers {
   }
 }
 
-export const signalHandlers = new SignalHandlers();
+// Copies of the SDK in one process share the handlers. Otherwise each would leave the exit to the other.
+const sharedKey = Symbol.for('lanemq.signalHandlers.1');
+export const signalHandlers: Pick<SignalHandlers, 'add' | 'remove'> =
+  Reflect.get(globalThis, sharedKey) ?? new SignalHandlers();
+Reflect.set(globalThis, sharedKey, signalHandlers);

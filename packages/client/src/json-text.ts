@@ -1,6 +1,6 @@
 /** Finds values in JSON text without parsing them, so that their digits, spaces and keys stay as they were written. */
 
-const token = /\s*(?:"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+)/gy;
+const token = /\s*(?:"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+)/gy;
 
 /**
  * The text of the value that a path of keys and indexes leads to; null when there is none. The text must be valid JSON.

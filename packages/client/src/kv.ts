@@ -8,10 +8,12 @@ import {
   limits,
 } from '@lanemq/protocol';
 import { arrayIn, badArgument, checkName, objectIn, shown } from './answers.ts';
+import type { ClientContext } from './context.ts';
 import { durationSeconds } from './duration.ts';
 import { isLaneError, LaneError } from './errors.ts';
 import { errorText } from './log.ts';
 import { Merger } from './merger.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import type { Transport } from './transport.ts';
 
 /**
@@ -177,6 +179,7 @@ export function isRepeatable({ op, expect }: KvOperationBody): boolean {
  */
 export class KeyValue {
   readonly #transport: Transport;
+  readonly #track: ClientContext['track'] | undefined;
   /** Items are operations as JSON. */
   readonly #merger = new Merger<string, KvResult>({
     itemsMax: limits.kvOperationsMax,
@@ -189,7 +192,8 @@ export class KeyValue {
   });
 
   /** @internal */
-  constructor(transport: Transport) {
+  constructor(transport: Transport, track?: ClientContext['track']) {
+    this.#track = track;
     this.#transport = transport;
   }
 
@@ -260,6 +264,7 @@ export class KeyValue {
    * await client.kv.put('rates', 'eur', 1.08, { ttl: '1h' });
    */
   put<T>(ns: string, key: string, value: T, options: KvExpiry & KvCondition): Promise<KvWritten<T>> {
+    warnOfUnknownOptions(this.#transport.log, 'kv.put', options);
     return this.#write(() => kvOperation.put(ns, key, value, options));
   }
 
@@ -270,6 +275,7 @@ export class KeyValue {
    * const { applied, value } = await client.kv.putIfAbsent('leaders', 'reports', 'worker-7', { ttlSeconds: 30 });
    */
   putIfAbsent<T>(ns: string, key: string, value: T, options: KvExpiry): Promise<KvWritten<T>> {
+    warnOfUnknownOptions(this.#transport.log, 'kv.putIfAbsent', options);
     return this.#write(() => kvOperation.putIfAbsent(ns, key, value, options));
   }
 
@@ -290,6 +296,7 @@ export class KeyValue {
    * const { applied } = await client.kv.delete('rates', 'eur');
    */
   delete<T = unknown>(ns: string, key: string, options: KvCondition = {}): Promise<KvWritten<T>> {
+    warnOfUnknownOptions(this.#transport.log, 'kv.delete', options);
     return this.#write(() => kvOperation.delete(ns, key, options));
   }
 
@@ -301,11 +308,13 @@ export class KeyValue {
    * const { applied } = await client.kv.incr('calls', 'customer-42', 1, { ttl: '1m', max: 100 });
    */
   incr(ns: string, key: string, delta: number, options: KvExpiry & KvBounds): Promise<KvWritten<number>> {
+    warnOfUnknownOptions(this.#transport.log, 'kv.incr', options);
     return this.#write(() => kvOperation.incr(ns, key, delta, options));
   }
 
   /**
-   * Yields the present value of each key, then each change, until the signal fires. No change is missed, even when the broker
+   * Yields the present value of each key, then each change, until the signal fires or the client closes.
+   * No change is missed, even when the broker
    * restarts; of several quick changes of a key only the last may come. Expiry is no change: `expiresAt` tells it in advance.
    *
    * @throws LaneError as other calls, when the broker does not answer for half a minute.
@@ -323,6 +332,8 @@ export class KeyValue {
     /** Versions of the keys that exist, as the program knows them. */
     const known = new Map<string, number>();
     let after: number | null = null;
+    // Nothing is left to finish, so `close` does not wait for the loop, whose body may be what called it.
+    const untrack = this.#track?.(() => queueMicrotask(() => untrack?.()));
     try {
       for (;;) {
         const found: KvChanges | null = await this.#changes(ns, watched, after, signal);
@@ -358,7 +369,9 @@ export class KeyValue {
         after = next;
       }
     } catch (error) {
-      if (!isLaneError(error, 'aborted')) throw error;
+      if (!isLaneError(error, 'aborted') && !isLaneError(error, 'closed')) throw error;
+    } finally {
+      untrack?.();
     }
   }
 
@@ -375,6 +388,10 @@ export class KeyValue {
       body: { ns, ...watched, after, waitMs: watchWaitMillis },
       timeoutMillis: watchWaitMillis + answerMillis,
       waiting: true,
+      longPoll: {
+        waitMillis: watchWaitMillis,
+        shortened: (waitMs: number) => ({ body: { ns, ...watched, after, waitMs } }),
+      },
       signal,
     } as const;
     try {

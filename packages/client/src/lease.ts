@@ -11,6 +11,7 @@ import type { AckItem, AckStatus, ExtendResult, WireMessage } from '@lanemq/prot
 import { extendLease } from './ack.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
+import { startTimer } from './host.ts';
 import { errorText } from './log.ts';
 import { pause } from './transport.ts';
 
@@ -252,7 +253,7 @@ export class Lease {
   #speakAt(atMs: number): void {
     clearTimeout(this.#renewTimer);
     if (this.#isOver) return;
-    this.#renewTimer = setTimeout(() => void this.#renew(), Math.max(0, atMs - performance.now()));
+    this.#renewTimer = startTimer(() => void this.#renew(), Math.max(0, atMs - performance.now()));
   }
 
   #renew(): Promise<void> {
@@ -315,7 +316,7 @@ export class Lease {
   #watchEnd(): void {
     clearTimeout(this.#endTimer);
     if (this.#isOver || this.#endsAtMs === Number.POSITIVE_INFINITY) return;
-    this.#endTimer = setTimeout(() => this.#end(), this.leftMillis);
+    this.#endTimer = startTimer(() => (this.leftMillis > 0 ? this.#watchEnd() : this.#end()), this.leftMillis);
   }
 
   #end(): void {

@@ -6,6 +6,8 @@ import { durationMillis } from './duration.ts';
 import { LaneError, LOCK_NOT_HELD } from './errors.ts';
 import { idleTimer, programName } from './host.ts';
 import { checkLockLimit, checkLockText, type LockLifetime, type Locks, lockOperation, lockSeconds } from './locks.ts';
+import type { LongPoll } from './long-poll.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import { newTransactionId } from './transaction-id.ts';
 import { closedError, pause } from './transport.ts';
 
@@ -90,6 +92,7 @@ export class Lock {
   /** @internal */
   constructor(locks: Locks, name: string, limit: number, options: LockOptions) {
     this.#locks = locks;
+    warnOfUnknownOptions(this.#locks.log, 'lock', options);
     this.#options = options;
     this.name = name;
     this.limit = limit;
@@ -203,7 +206,9 @@ export class Lock {
    * const lock = client.lock('nightly-report', { ttl: '30s' });
    * if (await lock.acquire({ wait: '5s' })) await lock.release();
    */
-  async acquire({ wait, signal }: LockWaitOptions = {}): Promise<boolean> {
+  async acquire(options: LockWaitOptions = {}): Promise<boolean> {
+    const { wait, signal } = options;
+    warnOfUnknownOptions(this.#locks.log, 'lock.acquire', options);
     const endMs = performance.now() + (wait === undefined ? 0 : durationMillis('wait', wait));
     const { retryMinMs = 100, retryMaxMs = 1000 } = this.#options;
     for (let pauseMillis = retryMinMs; !this.held; pauseMillis = Math.min(pauseMillis * 1.5, retryMaxMs)) {
@@ -230,12 +235,17 @@ export class Lock {
     const { name, owner, limit, ttlSeconds } = this;
     const slots = limit === 1 ? {} : { limit };
     const operation = lockOperation.acquire(name, { ttlSeconds, owner, ...slots });
+    const longPoll: LongPoll = {
+      waitMillis: waitMs,
+      shortened: (shorterMs) => ({ body: { operations: [{ ...operation, waitMs: shorterMs }] } }),
+      isEmpty: (body) => !(body as { results: LockAcquireResult[] }).results[0].acquired,
+    };
     const result =
       waitMs === 0
         ? await this.#locks.one(operation, { signal })
         : await this.#locks.one(
             { ...operation, waitMs },
-            { signal, timeoutMillis: waitMs + answerMillis, waiting: true },
+            { signal, timeoutMillis: waitMs + answerMillis, waiting: true, longPoll },
           );
     return result as LockAcquireResult;
   }
@@ -410,19 +420,21 @@ export class Lock {
     // The timers do not keep a program running: a lock that nobody releases ends after its lifetime.
     const isRenewed = this.#options.autoRenew !== false;
     const nextMs = isRenewed ? Math.min(hold.renewsAtMs, hold.endsAtMs) : hold.endsAtMs;
-    this.#timer = idleTimer(
-      () => {
-        const leftMillis = hold.endsAtMs - performance.now();
-        if (leftMillis <= 0) {
-          this.lose('expired');
-          return;
-        }
-        this.#timer = idleTimer(() => this.lose('expired'), leftMillis);
-        // A failure is no loss: the renewal is tried again until the lifetime ends.
-        this.renew().catch(() => {});
-      },
-      Math.max(0, nextMs - performance.now()),
-    );
+    this.#at(nextMs, () => {
+      if (performance.now() >= hold.endsAtMs) {
+        this.lose('expired');
+        return;
+      }
+      this.#at(hold.endsAtMs, () => this.lose('expired'));
+      // A failure is no loss: the renewal is tried again until the lifetime ends.
+      this.renew().catch(() => {});
+    });
+  }
+
+  /** Never runs `work` early, however far away `atMs` is. */
+  #at(atMs: number, work: () => void): void {
+    const check = () => (performance.now() < atMs ? this.#at(atMs, work) : work());
+    this.#timer = idleTimer(check, Math.max(0, atMs - performance.now()));
   }
 
   #drop(): void {

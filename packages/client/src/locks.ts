@@ -13,6 +13,7 @@ import type { ClientContext } from './context.ts';
 import { durationSeconds } from './duration.ts';
 import type { Lock } from './lock.ts';
 import { errorText, type Log } from './log.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import type { Call, Transport } from './transport.ts';
 
 /** How long a slot is held unless it is renewed: a length of time such as `'30s'`, or seconds. */
@@ -107,7 +108,8 @@ function isRepeatable({ op, owner }: LockOperationBody): boolean {
  */
 export class Locks {
   readonly #transport: Transport;
-  readonly #log: Log;
+  /** @internal */
+  readonly log: Log;
   readonly #whenHeld: () => void;
   /** @internal As in `ClientContext`. */
   readonly track: ClientContext['track'];
@@ -117,7 +119,7 @@ export class Locks {
   /** @internal `whenHeld` is called whenever a handle has got a slot. */
   constructor({ transport, log, track }: Pick<ClientContext, 'transport' | 'log' | 'track'>, whenHeld: () => void) {
     this.#transport = transport;
-    this.#log = log;
+    this.log = log;
     this.track = track;
     this.#whenHeld = whenHeld;
   }
@@ -130,6 +132,7 @@ export class Locks {
    * if (result.acquired) await client.locks.release('nightly-report', result);
    */
   async acquire(name: string, options: LockLifetime & LockAcquireOptions): Promise<LockAcquireResult> {
+    warnOfUnknownOptions(this.log, 'locks.acquire', options);
     return (await this.one(lockOperation.acquire(name, options))) as LockAcquireResult;
   }
 
@@ -217,7 +220,7 @@ export class Locks {
     const releases = [...this.#held].map(async (lock) => {
       if (lock.isWorking) {
         const text = `the function that runs with the lock ${lock.name} has not ended: the lock is not released, and ends by itself`;
-        this.#log.warn('lock.release', text, { lock: lock.name });
+        this.log.warn('lock.release', text, { lock: lock.name });
         return;
       }
       lock.fireClosed();
@@ -230,7 +233,7 @@ export class Locks {
   async releaseQuietly(lock: Lock): Promise<void> {
     await lock.release().catch((error: unknown) => {
       const text = `the lock ${lock.name} could not be released and ends by itself: ${errorText(error)}`;
-      this.#log.warn('lock.release', text, { lock: lock.name, error: errorText(error) });
+      this.log.warn('lock.release', text, { lock: lock.name, error: errorText(error) });
     });
   }
 }

@@ -57,6 +57,7 @@ interface LogWindow {
 
 export class Log {
   readonly #logger: Logger;
+  readonly #warned = new Set<string>();
   readonly #structured: boolean;
   /** null: the program's own logger gets every line. */
   readonly #windows: Map<string, LogWindow> | null;
@@ -79,6 +80,13 @@ export class Log {
   /** `event` names the kind of entry for programs; `text` describes the entry to people, in one line. */
   warn(event: string, text: string, facts: LogFacts): void {
     this.#write('warn', event, text, facts);
+  }
+
+  /** For a mistake in the application's code, which would recur with each call. */
+  warnOnce(event: string, text: string, facts: LogFacts = {}): void {
+    if (this.#warned.has(text) || this.#warned.size >= kindsMax) return;
+    this.#warned.add(text);
+    this.warn(event, text, facts);
   }
 
   error(event: string, text: string, facts: LogFacts): void {

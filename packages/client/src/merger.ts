@@ -35,6 +35,8 @@ export interface MergedRoute<Item, Result> {
   readonly send: (items: readonly Item[], options: RequestOptions) => Promise<Result[]>;
   /** True for a result that another call with the same key may have caused: its call is sent again alone. */
   readonly isRefusal?: (result: Result) => boolean;
+  /** The result of an item that took effect although its request failed. */
+  readonly knownResult?: (item: Item) => Result | undefined;
 }
 
 interface Pending<Item, Result> {
@@ -205,6 +207,7 @@ class Channel<Item, Result extends object> {
     } catch (error) {
       const isSplit = batch.length > 1 && isAboutContent(error);
       for (const pending of batch) {
+        if (this.#resolveIfKnown(pending)) continue;
         pending.outcomeUnknown ||= error instanceof LaneError && error.outcomeUnknown;
         if (isSplit) pending.callsMax = Math.ceil(batch.length / 2);
         else this.#fail(pending, error);
@@ -220,6 +223,16 @@ class Channel<Item, Result extends object> {
     const again = batch.filter(({ isDone }) => !isDone);
     if (again.length > 0) this.#waiting = again.concat(this.#waiting);
     this.#schedule();
+  }
+
+  #resolveIfKnown(pending: Pending<Item, Result>): boolean {
+    const { items } = pending.call;
+    const known = items.map((item) => this.#route.knownResult?.(item)).filter((result) => result !== undefined);
+    pending.outcomeUnknown ||= known.length > 0;
+    if (known.length < items.length) return false;
+    this.#finish(pending);
+    pending.resolve(known.map((result, index) => ({ ...result, index })));
+    return true;
   }
 
   /** A shared request is aborted only when all of its calls are. */

@@ -217,7 +217,7 @@ export type { ChangedPartitions, FetchedPartition, FetchOptions, FollowOptions }
 export type { SchemaIssue, StandardSchema } from './schema.ts';
 export { type GateContext, type GateDecision, slidingWindowGate, tokenBucketGate } from './streams/gates.ts';
 export type { JoinOptions } from './streams/join.ts';
-export type { Aggregated, Extractors } from './streams/reducers.ts';
+export type { Aggregated, Aggregator, Aggregators, Extractors } from './streams/reducers.ts';
 export type { RunOptions, StreamErrorContext, StreamMetrics, StreamRun } from './streams/run-options.ts';
 export type { EventContext, ResultContext } from './streams/steps.ts';
 export {

@@ -6,6 +6,7 @@ import type { ClientContext } from './context.ts';
 import type { RetryPolicy } from './conventions.ts';
 import { LaneError } from './errors.ts';
 import { isProcess, programName } from './host.ts';
+import { hasNoMessages, waitInQuery } from './long-poll.ts';
 import { Message } from './message.ts';
 import type { PopStop } from './pop-stop.ts';
 import { type StandardSchema, validated } from './schema.ts';
@@ -98,16 +99,22 @@ export async function popMessages(
   isConsumer = false,
 ): Promise<PopAnswer> {
   const { wait, timeoutMillis } = settings;
+  const path = `${popPath(target)}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`;
+  const longPoll = {
+    waitMillis: timeoutMillis,
+    shortened: waitInQuery(path, 'timeout'),
+    isEmpty: (body: unknown) => !isConsumer && hasNoMessages(body),
+  };
   const answer = await context.transport.send({
     method: 'GET',
-    path: `${popPath(target)}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`,
+    path,
     signal,
     cut,
     waiting: wait,
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
     ...(context.conventions.usesBinaryForms ? { accepts: popped } : {}),
-    ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis } : {}),
+    ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   });
   const name = answer.headers.get('lanemq-pop');
   if (answer.body === null) return { messages: [], autopilot: null, leaseMillis: null, name };

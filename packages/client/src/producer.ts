@@ -3,6 +3,7 @@ import { binaryForms, type MessageHeaders, type PushResult } from '@lanemq/proto
 import { arrayIn } from './answers.ts';
 import { sendInBestForm } from './binary-fallback.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
+import { afterLostAnswer, LaneError } from './errors.ts';
 import { type MergedCall, Merger, type RequestOptions } from './merger.ts';
 import { itemText, type OutgoingItem } from './push.ts';
 import type { Tracing } from './tracing.ts';
@@ -21,7 +22,10 @@ export class Producer {
     itemsMax: 1000,
     requestsMax: 8,
     send: (items, options) => this.#request(items, options),
+    knownResult: (item) => this.#storedResult(item),
   });
+  /** Items that one shard stored while another refused the request. They are never sent again. */
+  #stored: WeakMap<OutgoingItem, PushResult> | null = null;
   /** By queue: the turn of the latest push that waits for a schema validation. */
   readonly #turns = new Map<string, Promise<void>>();
 
@@ -62,7 +66,34 @@ export class Producer {
     return this.#tracing.push(subject, (headers) => send(items.map((item) => withHeaders(item, headers))));
   }
 
+  #storedResult(item: OutgoingItem): PushResult | undefined {
+    return this.#stored?.get(item.original ?? item);
+  }
+
   async #request(
+    items: readonly OutgoingItem[],
+    options: RequestOptions & Pick<Call, 'callerRepeats'>,
+  ): Promise<PushResult[]> {
+    const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
+    try {
+      const results = unsent.length === 0 ? [] : await this.#post(unsent, options);
+      if (unsent.length === items.length) return results;
+      let next = 0;
+      return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
+    } catch (error) {
+      if (!(error instanceof LaneError) || error.results.length !== unsent.length) throw error;
+      this.#stored ??= new WeakMap();
+      for (const [index, item] of unsent.entries()) {
+        if (error.results[index].status !== 'error') this.#stored.set(item.original ?? item, error.results[index]);
+      }
+      return await this.#request(items, options).catch((next: unknown) => {
+        const mayBeStored = error.outcomeUnknown || options.callerRepeats === true;
+        throw mayBeStored && next instanceof LaneError ? afterLostAnswer(next) : next;
+      });
+    }
+  }
+
+  async #post(
     items: readonly OutgoingItem[],
     options: RequestOptions & Pick<Call, 'callerRepeats'>,
   ): Promise<PushResult[]> {
@@ -95,7 +126,11 @@ function mergedCall(items: readonly OutgoingItem[], signal: AbortSignal | undefi
 }
 
 function withHeaders(outgoing: OutgoingItem, headers: MessageHeaders): OutgoingItem {
-  return { ...outgoing, item: { ...outgoing.item, headers: { ...headers, ...outgoing.item.headers } } };
+  return {
+    ...outgoing,
+    original: outgoing,
+    item: { ...outgoing.item, headers: { ...headers, ...outgoing.item.headers } },
+  };
 }
 
 function commonPartition(items: readonly OutgoingItem[]): string | null {

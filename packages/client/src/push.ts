@@ -147,6 +147,8 @@ export interface OutgoingItem {
   readonly payloadText: string;
   /** True when the client generated the transactionId, so that no other item has it. */
   readonly hasGeneratedId?: boolean;
+  /** The item that this one is a copy of, with trace headers added. */
+  readonly original?: OutgoingItem;
 }
 
 /** @throws LaneError `bad_argument` when the payload has no JSON form. */

@@ -2,6 +2,7 @@
 import type { PushResult } from '@lanemq/protocol';
 import { badArgument, shown } from './answers.ts';
 import type { BufferOptions } from './buffer.ts';
+import { warnOfSeconds, warnOfUnknownOptions } from './option-warnings.ts';
 import {
   checkMessageOptions,
   isUuid,
@@ -78,8 +79,9 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
    */
   pushMany(
     entries: readonly PushEntry<In>[],
-    { signal }: CallOptions = {},
+    callOptions: CallOptions = {},
   ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
+    warnOfUnknownOptions(this.context.log, 'pushMany', callOptions);
     const make = () => {
       if (!Array.isArray(entries)) {
         throw badArgument(`pushMany needs an array, as in pushMany([{ value: event }]), got ${shown(entries)}`);
@@ -92,7 +94,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
         return this.#outgoing(value, options);
       });
     };
-    return this.pushed(make, signal, (results) => results);
+    return this.pushed(make, callOptions.signal, (results) => results);
   }
 
   /**
@@ -104,6 +106,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
    * await orders.flushBuffer();
    */
   buffer(options: BufferOptions = {}): QueueBuilder<In, Out, Modes | 'buffered'> {
+    warnOfUnknownOptions(this.context.log, 'buffer', options);
     return this.changed({ buffer: options });
   }
 
@@ -150,6 +153,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
 
   #outgoing(value: In, options: MessageOptions): OutgoingItem {
     checkMessageOptions(options);
+    if (options.dueAt !== undefined) warnOfSeconds(this.context.log, 'dueAt', options.dueAt);
     const { traceId, partition } = options;
     if (traceId !== undefined && !isUuid(traceId)) throw badArgument(`traceId must be a UUID, got "${traceId}"`);
     return outgoingItem(this.name, partition || (this.settings.partition ?? 'Default'), value, options);

@@ -37,6 +37,7 @@ import { type PauseTerms, type SeekTarget, seekGroup, setPaused } from './groups
 import type { Message } from './message.ts';
 import { type HeldMessage, messageStream } from './message-stream.ts';
 import { CallbackOperation, ConsumeOperation } from './operations.ts';
+import { warnOfSeconds, warnOfUnknownOptions } from './option-warnings.ts';
 import {
   type AutopilotChoice,
   type PopSettings,
@@ -478,7 +479,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * @example
    * const { messages } = await client.queue('orders').group('billing').popResult({ signal });
    */
-  async popResult({ signal }: CallOptions = {}): Promise<PopResult<Out>> {
+  async popResult(options: CallOptions = {}): Promise<PopResult<Out>> {
+    const { signal } = options;
+    warnOfUnknownOptions(this.context.log, 'pop', options);
     await checkStart(this.context, this.#target(), this.settings, signal);
     const { messages: wire, autopilot } = await popUntil(signal, this.settings.wait, (stop) =>
       popMessages(this.context, this.#target(), this.settings, stop),
@@ -554,6 +557,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     partitions: string | readonly string[],
     options: FetchOptions = {},
   ): Promise<Map<string, FetchedPartition<In>>> {
+    warnOfUnknownOptions(this.context.log, 'fetch', options);
     return fetchPartitions<In>(this.context.transport, this.name, partitions, options);
   }
 
@@ -571,6 +575,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * }
    */
   follow(partition: string, options: FollowOptions = {}): AsyncGenerator<FetchedRecord<In>, void, undefined> {
+    warnOfUnknownOptions(this.context.log, 'follow', options);
     return followPartition<In>(this.context, this.name, partition, options);
   }
 
@@ -583,6 +588,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   fetchOffsets(
     entries: readonly { readonly partition?: string; readonly timestamp: number | string }[],
   ): Promise<FoundOffset[]> {
+    for (const { timestamp } of entries) warnOfSeconds(this.context.log, 'timestamp', timestamp);
     return fetchOffsets(this.context.transport, this.name, entries);
   }
 
@@ -596,6 +602,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { partitions } = await client.queue('orders').changedSince(Date.now() - 60_000);
    */
   changedSince(since?: Date | number | string): Promise<ChangedPartitions> {
+    warnOfSeconds(this.context.log, 'the time of changedSince', since);
     return changedSince(this.context.transport, this.name, since);
   }
 
@@ -657,6 +664,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { messages } = await client.queue('orders').due();
    */
   due(filter: DueFilter = {}): Promise<DuePage> {
+    warnOfUnknownOptions(this.context.log, 'due', filter);
     return listDue(this.context.transport, this.name, this.settings.partition, filter);
   }
 
@@ -750,6 +758,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     callbacks: ConsumeCallbacks<Out>,
   ): ConsumerJob<Out> {
     const { context, schema, settings } = this;
+    warnOfUnknownOptions(this.context.log, 'consume', options);
     return { context, target: this.#target(), pop: settings, settings, schema, handler, callbacks, options };
   }
 

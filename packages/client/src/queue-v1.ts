@@ -4,7 +4,9 @@ import type { EnqueueResult, QueueV1Description, QueueV1Row } from '@lanemq/prot
 import { arrayIn, objectIn, pathSegment, queryOf } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { isLaneError, LaneError } from './errors.ts';
+import { hasNoMessages, waitInQuery } from './long-poll.ts';
 import { longIn, longText } from './longs.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import type { CallOptions } from './queue-calls.ts';
 import { type ConsumeV1Options, type MessageV1Handler, runConsumerV1 } from './queue-v1-consumer.ts';
 import { type EnqueueItem, Enqueuer } from './queue-v1-enqueue.ts';
@@ -310,6 +312,7 @@ export class QueueV1<T = unknown> {
    * if (offset !== null) await reminders.commit(0, { offset, watermark });
    */
   async poll(partition: number, options: PollOptions = {}): Promise<PageV1<T>> {
+    warnOfUnknownOptions(this.#context.log, 'v1.poll', options);
     const { offset, after, until, limit, waitMillis = 0, signal } = options;
     const query = queryOf({
       limit,
@@ -319,9 +322,11 @@ export class QueueV1<T = unknown> {
       waitMs: waitMillis > 0 ? waitMillis : undefined,
       longs: 'string',
     });
-    const answer = await this.#call('GET', `/partitions/${partition}/poll${query}`, {
+    const path = `/partitions/${partition}/poll${query}`;
+    const longPoll = { waitMillis, shortened: waitInQuery(this.#path() + path, 'waitMs'), isEmpty: hasNoMessages };
+    const answer = await this.#call('GET', path, {
       signal,
-      ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + pollGraceMillis } : {}),
+      ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + pollGraceMillis, longPoll } : {}),
     });
     const body = objectIn<Json.PageV1<T>>(answer);
     return {
@@ -368,6 +373,7 @@ export class QueueV1<T = unknown> {
    * await invoices.consume(({ value }) => charge(value.orderId), { share: { worker: 1, of: 3 }, signal });
    */
   consume(handler: MessageV1Handler<T>, options: ConsumeV1Options = {}): Promise<void> {
+    warnOfUnknownOptions(this.#context.log, 'v1.consume', options);
     return runConsumerV1(this.#context, this, handler, options);
   }
 

@@ -16,6 +16,7 @@ import type {
 import { arrayIn, badArgument, objectIn, pathSegment, queryOf } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
+import type { LongPoll } from './long-poll.ts';
 import { serverEvents } from './server-events.ts';
 import type { Answer, Transport } from './transport.ts';
 
@@ -146,7 +147,13 @@ async function fetchFromOffsets<T>(
   const progress = new Map<string, Progress<T>>(
     names.map((name) => [
       name,
-      { records: [], highWatermark: 0, logStartOffset: 0, nextOffset: offsets[name] ?? 0, end: null },
+      {
+        records: [],
+        highWatermark: 0,
+        logStartOffset: 0,
+        nextOffset: Object.hasOwn(offsets, name) ? offsets[name] : 0,
+        end: null,
+      },
     ]),
   );
   // Only the first request waits: later ones ask for records that are known to exist.
@@ -203,13 +210,18 @@ async function fetchOnce<T>(
     offset: progress.get(partition)?.nextOffset ?? 0,
     maxBytes,
   }));
+  const longPoll: LongPoll = {
+    waitMillis,
+    shortened: (maxWaitMs) => ({ body: { entries, maxBytes, maxWaitMs } }),
+    isEmpty: (body) => (body as { entries: FetchedEntry[] }).entries.every(({ records }) => !records?.length),
+  };
   const answer = await transport.send({
     method: 'POST',
     path: '/api/v1/fetch',
     body: { entries, maxBytes, ...(waitMillis > 0 ? { maxWaitMs: waitMillis } : {}) } satisfies FetchBody,
     signal,
     affinityKey: `${queue}:*:__READ__`,
-    ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + waitGraceMillis } : {}),
+    ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + waitGraceMillis, longPoll } : {}),
   });
   return arrayIn(answer, objectIn<{ entries?: unknown }>(answer).entries, chunk.length);
 }
@@ -242,8 +254,10 @@ function takeEntries<T>(
       throw new LaneError({ code: 'bad_answer', status: 200, message: `${queue}/${name}: ${entry.error}` });
     }
     state.end ??= entry.highWatermark;
-    for (const { offset, transactionId, payload, ts } of entry.records) {
-      state.records.push({ offset, transactionId, payload, ts });
+    for (const { offset, transactionId, payload, ts, dueAt, cancelled } of entry.records) {
+      const record = { offset, transactionId, payload, ts };
+      const isPlain = dueAt === undefined && cancelled === undefined;
+      state.records.push(isPlain ? record : { ...record, ...(dueAt && { dueAt }), ...(cancelled && { cancelled }) });
       state.nextOffset = offset + 1;
     }
     delivered += entry.records.length;
@@ -316,7 +330,7 @@ export async function* followPartition<T>(
 ): AsyncGenerator<FetchedRecord<T>, void, undefined> {
   const lane = `/api/v1/resources/queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}`;
   for await (const { event, data } of serverEvents(context, `${lane}/events${queryOf({ from })}`, signal)) {
-    if (event === 'message') yield JSON.parse(data) as FetchedRecord<T>;
+    if (event === 'message') yield context.transport.parse(data) as FetchedRecord<T>;
     else if (event === 'missed') onMissed?.((JSON.parse(data) as MissedEvent).reason);
   }
 }

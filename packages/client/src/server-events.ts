@@ -95,7 +95,7 @@ function readEvent(block: string, place: Place): ServerEvent | null {
   let event = 'message';
   const data: string[] = [];
   for (const line of block.split('\n')) {
-    const [, name, value] = /^([^:]*): ?(.*)$/.exec(line) ?? [];
+    const [, name, value] = /^([^:]*): ?(.*)$/s.exec(line) ?? [];
     if (name === 'id') place.lastId = value;
     else if (name === 'event') event = value;
     else if (name === 'data') data.push(value);

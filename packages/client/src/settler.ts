@@ -3,8 +3,9 @@
  * handlers do not pay a round trip per message, and slow ones are acked at once. While the broker is unreachable, an
  * ack is repeated as long as the lease may live: a restart of the broker must not make handled messages come again.
  */
-import { type AckItem, type AckResult, limits, type WireMessage } from '@lanemq/protocol';
+import type { AckItem, AckResult, WireMessage } from '@lanemq/protocol';
 import { ackItem, sendAcks } from './ack.ts';
+import { cutError } from './ack-errors.ts';
 import type { ClientContext } from './context.ts';
 import { isLaneError, LaneError } from './errors.ts';
 import { afterTurn } from './host.ts';
@@ -40,8 +41,6 @@ interface Round {
 }
 
 const againMillis = 500;
-/** Just over what the broker keeps of an error, so that the broker still chooses where to cut it. */
-const errorLengthMax = limits.errorTextBytesMax + 4;
 
 export class Settler {
   readonly #context: ClientContext;
@@ -68,7 +67,7 @@ export class Settler {
   }
 
   fail(message: WireMessage, error: string): void {
-    this.#add(message, ackItem(message, 'failed', error.slice(0, errorLengthMax).replace(/[\ud800-\udbff]$/, '')));
+    this.#add(message, ackItem(message, 'failed', cutError(error)));
   }
 
   /** Returns messages with which no handler has begun: their delivery does not count. */

@@ -11,6 +11,7 @@ import type {
 } from '@lanemq/protocol';
 import { arrayIn, badArgument, checkName, objectIn, pathSegment, queryOf, shown } from './answers.ts';
 import { durationMillis } from './duration.ts';
+import { warnOfSeconds, warnOfUnknownOptions } from './option-warnings.ts';
 import type { OutgoingItem } from './push.ts';
 import type { QueueBuilder } from './queue-builder.ts';
 import type { Mode } from './queue-calls.ts';
@@ -145,6 +146,10 @@ export function newTimer<In>(
     payload: base64Of(payloadText),
     ...timeFields(time as TimerTime),
   };
+  const { log } = queue.source().context;
+  const kind = 'cron' in time ? 'a cron timer' : 'every' in time ? 'an interval timer' : 'a one-off timer';
+  warnOfUnknownOptions(log, kind, time);
+  warnOfSeconds(log, 'dueAt', body.dueAt);
   return { body, outgoing, schema };
 }
 
@@ -210,6 +215,7 @@ export class Timers {
 
   /**
    * Schedules a message for the queue and partition that are named, in place of an earlier timer with the same queue and key.
+   * A repeating timer whose schedule is unchanged keeps its next run.
    * Resolves once the timer is on disk. Sent again like a push: the transactionId makes that harmless.
    *
    * @throws LaneError `bad_payload` when the schema of the queue does not take the value, `timer_horizon_exceeded` when the time
@@ -258,7 +264,7 @@ export class Timers {
     const { found: _, payload, ...row } = answer;
     if (row.encrypted) return row;
     const bytes = Uint8Array.from(atob(payload), (character) => character.charCodeAt(0));
-    return { ...row, value: JSON.parse(new TextDecoder().decode(bytes)) as In };
+    return { ...row, value: this.#transport.parse(new TextDecoder().decode(bytes)) as In };
   }
 
   /**

@@ -2,6 +2,8 @@
 import type { KvOperationBody } from '@lanemq/protocol';
 import { badArgument } from './answers.ts';
 import { type KvBounds, type KvCondition, type KvExpiry, kvOperation } from './kv.ts';
+import type { Log } from './log.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 
 /** Whether a transaction depends on an operation. */
 export interface KvRequirement {
@@ -16,9 +18,11 @@ export interface KvRequirement {
 export class TransactionKeys<Owner> {
   readonly #add: (operation: () => KvOperationBody) => Owner;
   readonly #isRequired: boolean;
+  readonly #log: Log;
 
   /** @internal `add` gets a function that makes the operation, because the seconds until an expiry are counted at sending. */
-  constructor(add: (operation: () => KvOperationBody) => Owner, isRequired: boolean) {
+  constructor(add: (operation: () => KvOperationBody) => Owner, isRequired: boolean, log: Log) {
+    this.#log = log;
     this.#add = add;
     this.#isRequired = isRequired;
   }
@@ -50,6 +54,7 @@ export class TransactionKeys<Owner> {
    * await client.transaction().ack(message).kv.put('orders', 'last', message.transactionId, { forever: true }).commit();
    */
   put(ns: string, key: string, value: unknown, options: KvExpiry & KvCondition & KvRequirement): Owner {
+    warnOfUnknownOptions(this.#log, 'kv.put', options);
     return this.#add(() => ({ ...kvOperation.put(ns, key, value, options), ...this.#required(options) }));
   }
 
@@ -61,6 +66,7 @@ export class TransactionKeys<Owner> {
    * await client.transaction().ack(message).kv.putIfAbsent('charged', order, true, { ttl: '30d' }).commit();
    */
   putIfAbsent(ns: string, key: string, value: unknown, options: KvExpiry & KvRequirement): Owner {
+    warnOfUnknownOptions(this.#log, 'kv.putIfAbsent', options);
     return this.#add(() => ({ ...kvOperation.putIfAbsent(ns, key, value, options), ...this.#required(options) }));
   }
 
@@ -72,6 +78,7 @@ export class TransactionKeys<Owner> {
    */
   delete(ns: string, key: string, options: KvCondition & KvRequirement = {}): Owner {
     const required = options.required ?? (this.#isRequired && options.expect !== undefined);
+    warnOfUnknownOptions(this.#log, 'kv.delete', options);
     return this.#add(() => ({ ...kvOperation.delete(ns, key, options), required }));
   }
 
@@ -82,6 +89,7 @@ export class TransactionKeys<Owner> {
    * await client.transaction().ack(message).kv.incr('orders', 'customer-42', 1, { forever: true }).commit();
    */
   incr(ns: string, key: string, delta: number, options: KvExpiry & KvBounds & KvRequirement): Owner {
+    warnOfUnknownOptions(this.#log, 'kv.incr', options);
     return this.#add(() => ({ ...kvOperation.incr(ns, key, delta, options), ...this.#required(options) }));
   }
 

@@ -9,11 +9,14 @@ import type {
   TransactionRolledBack,
 } from '@lanemq/protocol';
 import { type Ackable, type AckContext, ackItem, commonGroup, ownAcks, statusWord } from './ack.ts';
+import { withFittingErrors } from './ack-errors.ts';
 import { arrayIn, badArgument, objectIn } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { isRepeatable } from './kv.ts';
 import type { Lock } from './lock.ts';
+import type { Log } from './log.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 import { itemText, type MessageOptions, type OutgoingItem } from './push.ts';
 import type { QueueBuilder } from './queue-builder.ts';
 import type { CallOptions, Mode } from './queue-calls.ts';
@@ -121,7 +124,7 @@ export class TransactionOperations {
       this.#keys.push(operation);
       return owner;
     };
-    return new TransactionKeys(add, isRequired);
+    return new TransactionKeys(add, isRequired, this.#context.log);
   }
 
   /** Methods that add operations on timers and return `owner`. */
@@ -238,9 +241,10 @@ export class TransactionOperations {
     guards: readonly KvOperationBody[],
     signal: AbortSignal | undefined,
   ): Promise<TransactionDone | TransactionRolledBack> {
+    const acks = withFittingErrors(this.#acks()).values();
     const operations = this.#collected.map((operation) =>
       operation.type === 'ack'
-        ? JSON.stringify({ type: 'ack', consumerGroup: operation.group, ...operation.item })
+        ? JSON.stringify({ type: 'ack', consumerGroup: operation.group, ...acks.next().value })
         : `{"type":"push","items":[${itemText(operation.outgoing, traceHeaders)}]}`,
     );
     const kv = [...guards, ...this.#keys.map((make) => make())];
@@ -286,9 +290,11 @@ export class Transaction {
   /** Operations on timers: `transaction.timers.schedule(…)` adds one, and goes on with the transaction. */
   readonly timers: TransactionTimers<this>;
   readonly #operations: TransactionOperations;
+  readonly #log: Log;
 
   /** @internal */
   constructor(context: ClientContext) {
+    this.#log = context.log;
     this.#operations = new TransactionOperations(context);
     this.kv = this.#operations.keysOf(this, true);
     this.timers = this.#operations.timersOf(this);
@@ -308,6 +314,7 @@ export class Transaction {
     status: AckStatus | boolean = 'completed',
     context: AckContext = {},
   ): this {
+    warnOfUnknownOptions(this.#log, 'ack', context);
     this.#operations.ack(Array.isArray(messages) ? messages : [messages as Ackable], status, context);
     return this;
   }
@@ -397,7 +404,9 @@ export class Transaction {
    *   .push(invoices, { total: 5 }, once)
    *   .commit({ onDuplicate: 'ack' });
    */
-  async commit({ signal, onDuplicate = 'throw' }: CommitOptions = {}): Promise<TransactionOutcome> {
+  async commit(options: CommitOptions = {}): Promise<TransactionOutcome> {
+    const { signal, onDuplicate = 'throw' } = options;
+    warnOfUnknownOptions(this.#log, 'commit', options);
     const answer = await this.#operations.commit(signal);
     if (answer.success) return { status: 'committed', results: answer.results };
     if (answer.alreadyDone === true) return { status: 'duplicate', results: [] };

@@ -7,7 +7,7 @@
  * the broker, reads and most changes are idempotent. Other calls are marked `repeatable: false`, and are repeated only
  * while it is certain that nothing was done.
  */
-import type { ErrorBody, ErrorBodyV1, ErrorCode } from '@lanemq/protocol';
+import type { ErrorBody, ErrorBodyV1, ErrorCode, PushResult } from '@lanemq/protocol';
 import { AddressCheck } from './address-check.ts';
 import { BearerToken } from './bearer-token.ts';
 import type { ClientSettings } from './client-options.ts';
@@ -15,9 +15,12 @@ import type { Conventions } from './conventions.ts';
 import { CLIENT_DEFAULTS } from './defaults.ts';
 import { type Endpoint, Endpoints } from './endpoints.ts';
 import { afterLostAnswer, LaneError, type LaneErrorCode } from './errors.ts';
+import { startTimer } from './host.ts';
 import { type FetchInit, hostFetch } from './host-fetch.ts';
 import { errorText, type Log, networkReason, reasonText } from './log.ts';
+import { type LongPoll, LongPolls } from './long-poll.ts';
 import { fastFetch, type HttpResponse } from './node-dispatch.ts';
+import { warnOfUnknownOptions } from './option-warnings.ts';
 
 /** A binary form of an answer. */
 export interface BinaryForm {
@@ -53,6 +56,9 @@ export interface Call {
   readonly callerRepeats?: boolean;
   /** True for a long poll, which repeats 429 without limit. */
   readonly waiting?: boolean;
+  readonly longPoll?: LongPoll;
+  /** Replaces the client's `parse` option. */
+  readonly parse?: ClientSettings['parse'];
   /** Returns false for a 429 that the caller wants at once, without retries. */
   readonly retries429?: (error: LaneError) => boolean;
   /** Subject of the call, for the choice of an address. */
@@ -93,11 +99,14 @@ const warningsMax = 100;
 const refusalsPerWord = 10;
 
 export class Transport {
+  readonly log: Log;
+  /** The client's `parse` option, for payloads that are not in a JSON response. */
+  readonly parse: ClientSettings['parse'];
   readonly #settings: ClientSettings;
   readonly #isPatient: boolean;
   readonly #endpoints: Endpoints;
   readonly #token: BearerToken;
-  readonly #log: Log;
+  readonly #longPolls = new LongPolls();
   readonly #fetch: (url: string, init: FetchInit) => Promise<HttpResponse>;
   /**
    * Requests and pauses under way, each with its own controller: one signal for all would collect a listener for each.
@@ -109,9 +118,12 @@ export class Transport {
   #isClosed = false;
 
   constructor(settings: ClientSettings, log: Log, { isOutspoken, isPatient }: Conventions) {
+    warnOfUnknownOptions(log, 'the client', settings.given);
+    warnOfUnknownOptions(log, 'retry429', settings.retry429);
     this.#settings = settings;
     this.#isPatient = isPatient;
-    this.#log = log;
+    this.log = log;
+    this.parse = settings.parse;
     this.#fetch = settings.setsHost ? hostFetch() : fastFetch;
     this.#token = new BearerToken(settings.bearerToken);
     this.#endpoints = new Endpoints(settings.urls, {
@@ -151,7 +163,7 @@ export class Transport {
     const isPatient = this.#isPatient && call.callerRepeats !== true;
     // null: as many tries as begin within `patienceMillis`.
     const attempts = call.attempts ?? this.#settings.retryAttempts ?? (isPatient ? null : fewAttempts);
-    const startedAtMs = performance.now();
+    let startedAtMs = performance.now();
     let failedRounds = 0;
     let refusals = 0;
     let isRenewed = false;
@@ -161,8 +173,10 @@ export class Transport {
       let token: string | null = null;
       try {
         const given = this.#token.current();
-        token = given instanceof Promise ? await this.#unlessEnded(given, call.signal) : given;
-        const answer = await this.#sendOnce(call, endpoint, token);
+        token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
+        const answer = await (call.longPoll === undefined
+          ? this.#sendOnce(call, endpoint, token)
+          : this.#longPolls.send(call, call.longPoll, (poll) => this.#sendOnce(poll, endpoint, token)));
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
         return answer;
@@ -172,13 +186,13 @@ export class Transport {
           continue;
         }
         if (error instanceof LaneError && error.outcomeUnknown) tries.hasLostAnswer = true;
-        if (!(error instanceof LaneError) || !error.retriable) throw error;
+        if (!(error instanceof LaneError) || !error.retriable || error.results.length > 0) throw error;
         if (error.status === 429) {
           refusals += 1;
           if (refusals >= this.#refusalsMax(call) || call.retries429?.(error) === false) throw error;
           if (refusals % refusalsPerWord === 0) {
             const text = `${nameOf(call)} was refused ${refusals} times and is sent again: ${error.message}`;
-            this.#log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
+            this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
           }
           await this.#pause(this.#refusalPauseMillis(refusals, error.retryAfterSeconds), call.signal);
           continue;
@@ -188,6 +202,8 @@ export class Transport {
         if (call.repeatable === false && error.outcomeUnknown) throw error;
         at += 1;
         if (enableFailover && isAnswerless && at < candidates.length) continue;
+        // The time that a long poll was parked does not count against its retries.
+        if (failedRounds === 0 && call.waiting === true && error.code !== 'deadline') startedAtMs = performance.now();
         failedRounds += 1;
         if (failedRounds >= (attempts ?? Number.POSITIVE_INFINITY)) throw error;
         const delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
@@ -208,12 +224,12 @@ export class Transport {
     this.#endpoints.markDown(endpoint);
     const fault = error.status === 0 ? 'does not answer' : `answered with status ${error.status}`;
     const text = `${endpoint.url} ${fault}; trying the other addresses: ${reasonText(error)}`;
-    this.#log.warn('address.down', text, { url: endpoint.url, error: error.message });
+    this.log.warn('address.down', text, { url: endpoint.url, error: error.message });
   }
 
   #sayItIsRepeated(call: Call, error: LaneError): void {
     const text = `${nameOf(call)} is sent again for half a minute before it fails: ${reasonText(error)}`;
-    this.#log.warn('call.repeated', text, { path: call.path, error: error.message });
+    this.log.warn('call.repeated', text, { path: call.path, error: error.message });
   }
 
   #failurePauseMillis(failures: number, retryAfterSeconds: number | null, delayMillisMax: number): number {
@@ -252,11 +268,17 @@ export class Transport {
     if (signal?.aborted) throw abortedError(outcomeUnknown);
   }
 
-  /** The result of `work`, or a rejection when the client is closed or the signal fires before. */
-  async #unlessEnded<Result>(work: Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
+  /** Rejects when the client closes, the signal fires or the request timeout passes first. */
+  async #awaitToken(work: Promise<string>, signal: AbortSignal | undefined): Promise<string> {
+    const { timeoutMillis } = this.#settings;
+    let timer: ReturnType<typeof setTimeout> | undefined;
     const stop = new AbortController();
     const onAbort = () => stop.abort();
     const ended = new Promise<never>((_, reject) => {
+      timer = startTimer(() => {
+        this.#token.abandon(work);
+        reject(new LaneError({ code: 'no_token', message: `bearerToken() did not settle within ${timeoutMillis} ms` }));
+      }, timeoutMillis);
       stop.signal.addEventListener('abort', () => reject(this.#isClosed ? closedError() : abortedError()));
     });
     signal?.addEventListener('abort', onAbort, { once: true });
@@ -265,6 +287,7 @@ export class Transport {
       if (this.#isClosed || signal?.aborted) stop.abort();
       return await Promise.race([work, ended]);
     } finally {
+      clearTimeout(timer);
       this.#active.delete(stop);
       signal?.removeEventListener('abort', onAbort);
     }
@@ -275,7 +298,7 @@ export class Transport {
     const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
     const stop = new AbortController();
     let late = false;
-    const timer = setTimeout(() => {
+    const timer = startTimer(() => {
       late = true;
       stop.abort();
     }, timeoutMillis);
@@ -286,12 +309,12 @@ export class Transport {
     let isStreaming = false;
     try {
       const send = call.isStream === true && !this.#settings.setsHost ? fetch : this.#fetch;
-      const response = await send(endpoint.url + call.path, this.#requestOf(call, token, stop.signal));
+      const response = await send(endpoint.url + call.path, this.#requestOf(call, endpoint.url, token, stop.signal));
       isStreaming = call.isStream === true && response.ok;
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
       this.#passOnWarning(call, response.headers.get('lanemq-warning'));
-      return await readAnswer(response, this.#settings.parse, call.accepts);
+      return await readAnswer(response, call.parse ?? this.parse, call.accepts);
     } catch (error) {
       if (error instanceof LaneError) throw error;
       if (late) {
@@ -316,16 +339,17 @@ export class Transport {
     if (warning === null || this.#warnings.has(warning) || this.#warnings.size >= warningsMax) return;
     this.#warnings.add(warning);
     const text = `the broker says of ${nameOf(call)}: ${warning}`;
-    this.#log.warn('call.warning', text, { path: call.path, warning });
+    this.log.warn('call.warning', text, { path: call.path, warning });
   }
 
-  #headersWith(token: string | null): Record<string, string> {
-    const { headers } = this.#settings;
-    return token === null ? { ...headers } : { ...headers, authorization: `Bearer ${token}` };
+  #headersWith(url: string, token: string | null): Record<string, string> {
+    const { headers, basicAuth } = this.#settings;
+    const authorization = token === null ? basicAuth.get(url) : `Bearer ${token}`;
+    return authorization === undefined ? { ...headers } : { ...headers, authorization };
   }
 
-  #requestOf(call: Call, token: string | null, signal: AbortSignal): FetchInit {
-    const headers = { ...this.#headersWith(token), ...call.headers };
+  #requestOf(call: Call, url: string, token: string | null, signal: AbortSignal): FetchInit {
+    const headers = { ...this.#headersWith(url, token), ...call.headers };
     if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
     if (call.bodyBytes !== undefined) return { method: call.method, headers, body: call.bodyBytes, signal };
     const body = call.body === undefined ? call.bodyText : JSON.stringify(call.body);
@@ -339,7 +363,7 @@ export class Transport {
     try {
       const signal = AbortSignal.timeout(probeTimeoutMillis);
       // A gateway may ask for the token here, too.
-      const headers = this.#headersWith(this.#token.held);
+      const headers = this.#headersWith(url, this.#token.held);
       const response = await this.#fetch(`${url}/health`, { method: 'GET', headers, signal });
       const text = await response.text();
       return response.ok
@@ -360,7 +384,7 @@ export function pause(millis: number, signal: AbortSignal): Promise<void> {
       if (signal.aborted) reject(abortedError());
       else resolve();
     };
-    const timer = setTimeout(end, millis);
+    const timer = startTimer(end, millis);
     if (signal.aborted) end();
     else signal.addEventListener('abort', end, { once: true });
   });
@@ -412,7 +436,10 @@ function refusalOf(response: HttpResponse, text: string): LaneError {
   const said = isEdge ? body.message : (body?.['detail'] ?? body?.error);
   const message = typeof said === 'string' ? said : text.slice(0, 500) || `HTTP status ${status}`;
   const code = typeof body?.code === 'string' ? body.code : codeOf(status, isEdge);
-  return new LaneError({ code, message, status, retryAfterSeconds: retryAfterOf(response) });
+  // A push that was stored in part: the producer resends only the rest.
+  const listed: readonly PushResult[] = Array.isArray(body?.['results']) ? body['results'] : [];
+  const results = listed.some((result) => ['queued', 'duplicate'].includes(result?.status)) ? listed : [];
+  return new LaneError({ code, message, status, results, retryAfterSeconds: retryAfterOf(response) });
 }
 
 /**

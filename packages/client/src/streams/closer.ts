@@ -7,7 +7,7 @@
  */
 import { LaneError } from '../errors.ts';
 import { newTransactionId } from '../transaction-id.ts';
-import { type ClockRules, type KeyState, quietClock } from './key-state.ts';
+import { type ClockRules, type KeyState, quietClock, skewMsMax } from './key-state.ts';
 import type { KeyedOperator, Result } from './keyed-operator.ts';
 import type { Outputs } from './outputs.ts';
 import type { Alarm, CycleState, StateStore } from './state-store.ts';
@@ -72,8 +72,12 @@ export class Closer {
         tidy(state);
         continue;
       }
-      state.a = 1;
       const atMs = Math.max(Math.ceil(dueMs / alarmStepMs) * alarmStepMs, earliestMs);
+      if (this.#rules.isEventTime && atMs > Math.max(state.n ?? 0, earliestMs) + skewMsMax) {
+        delete state.a;
+        if (state.z !== undefined && state.z <= atMs) continue;
+        state.z = atMs;
+      } else state.a = 1;
       const others = names.get(atMs);
       if (others === undefined) names.set(atMs, [name]);
       else others.push(name);
@@ -160,6 +164,7 @@ export class Closer {
       if (failed.has(name)) continue;
       try {
         const state = cycle.of(name);
+        if (state.z !== undefined && state.z <= throughMs) delete state.z;
         const results: Result[] = [];
         const settledMs = this.#rules.isShared ? throughMs : (behind.get(name) ?? throughMs);
         const clockMs = quietClock(state, this.#rules, settledMs, this.#operator.idleFlushMs);

@@ -8,13 +8,15 @@
  * - A message that a gate holds back stays with this program, together with those behind it.
  */
 import type { AckItem, StreamCycleReason, WireMessage } from '@lanemq/protocol';
+import { withFittingErrors } from '../ack-errors.ts';
 import { isLaneError, LaneError } from '../errors.ts';
-import { errorText } from '../log.ts';
+import { errorText, type Log } from '../log.ts';
 import { Message } from '../message.ts';
+import { warnOfSeconds } from '../option-warnings.ts';
 import { readMessage } from '../pop.ts';
 import { pause } from '../transport.ts';
 import type { Closer } from './closer.ts';
-import { advance, type ClockRules, type KeyState } from './key-state.ts';
+import { advance, type ClockRules, type KeyState, skewMsMax } from './key-state.ts';
 import type { KeyedEvent, Result } from './keyed-operator.ts';
 import type { Outputs } from './outputs.ts';
 import { isShared, type Plan } from './plan.ts';
@@ -28,6 +30,7 @@ const pushedMax = 5000;
 const conflictPauseMillisMax = 50;
 const failedCyclePauseMillis = 500;
 const gatePauseMillis = 100;
+const accidentalKeys = ['undefined', '[object Object]'];
 
 /** Refusals that stay whatever is sent: the query has other steps now, or the program may not do this. */
 const finalCodes: readonly string[] = ['conflict', 'not_found', 'auth_required', 'forbidden'];
@@ -69,6 +72,7 @@ export interface Held {
 /** What cycles need of the stream to which they belong. */
 export interface CycleHost {
   readonly group: string;
+  readonly log: Log;
   readonly metrics: StreamMetrics;
   readonly signal: AbortSignal;
   report(error: unknown, phase: StreamErrorContext['phase'], partition?: string): void;
@@ -117,10 +121,9 @@ export class Cycles {
     );
     const work = await this.#prepare(lanes, standings);
     for (let tries = 0; ; tries++) {
-      const applied = await this.#apply(work, standings);
-      if (applied === null) continue;
-      const { cycle, lateEvents } = applied;
-      const acks = acksOf(standings);
+      const cycle = await this.#apply(work, standings);
+      if (cycle === null) continue;
+      const acks = withFittingErrors(acksOf(standings));
       const pushed = this.#outputs.take();
       if (acks.length === 0) return settled(standings);
       const outcome = await this.#commit(cycle, pushed, acks);
@@ -136,7 +139,7 @@ export class Cycles {
         return [];
       }
       if (outcome !== 'done') return await this.#separate(lanes, most, outcome);
-      this.#count(standings, pushed.length, lateEvents);
+      this.#count(standings, pushed.length, cycle.lateEvents);
       return settled(standings);
     }
   }
@@ -152,6 +155,9 @@ export class Cycles {
     metrics.pushItemsTotal += pushed;
     metrics.lastCycleAt = new Date().toISOString();
     for (const { done } of standings.values()) metrics.messagesTotal += done;
+    if (lateEvents === 0) return;
+    const text = `stream ${metrics.queryId} dropped late events (${lateEvents} now, ${metrics.lateEventsTotal} in total): raise allowedLateness, or set onLate: 'include'`;
+    this.#host.log.warn('stream.late', text, { group: this.#host.group, lateEvents });
   }
 
   /** Commits a cycle. An error means that one of its messages cannot be taken. */
@@ -232,16 +238,17 @@ export class Cycles {
   }
 
   /** Runs the steps that keep state, and those behind them. Null = a message failed, and what it began to change must be left out. */
-  async #apply(
-    work: readonly Work[],
-    standings: ReadonlyMap<Lane, Standing>,
-  ): Promise<{ readonly cycle: CycleState; readonly lateEvents: number } | null> {
+  async #apply(work: readonly Work[], standings: ReadonlyMap<Lane, Standing>): Promise<CycleState | null> {
     const { operator, gate } = this.#plan;
     const keepsState = operator !== null || gate !== null;
     const names = new Set<string>();
     if (keepsState) for (const { items } of work) for (const { context } of items) names.add(context.key);
     const cycle = await this.#store.open(names);
-    let lateEvents = 0;
+    for (const key of accidentalKeys) {
+      if (!names.has(key)) continue;
+      const text = `stream ${this.#host.metrics.queryId} groups events under the key "${key}": keyBy must return a string or a number`;
+      this.#host.log.warnOnce('stream.key', text);
+    }
     this.#outputs.clear();
     for (const { lane, index, storedMs, items } of work) {
       const standing = standings.get(lane) as Standing;
@@ -267,7 +274,7 @@ export class Cycles {
           else {
             const folded = this.#fold(cycle, item, lane, storedMs);
             const isTaken = isPromise(folded) ? await folded : folded;
-            if (!isTaken) lateEvents++;
+            if (!isTaken) cycle.lateEvents++;
           }
         }
       } catch (error) {
@@ -277,7 +284,7 @@ export class Cycles {
       }
     }
     this.#closer?.arm(cycle);
-    return { cycle, lateEvents };
+    return cycle;
   }
 
   /** Adds a value to the state of its key. Returns false when it came too late. */
@@ -300,6 +307,7 @@ export class Cycles {
     const rules = this.#rules;
     if (operator === null || rules === null) return true;
     const state = cycle.of(context.key);
+    if (rules.isEventTime) this.#warnOfOddTime(timeMs, storedMs);
     const clockMs = advance(state, rules, timeMs, storedMs, this.throughMs);
     if (!rules.isShared) state.i = lane.partitionId;
     const results: Result[] = [];
@@ -317,6 +325,16 @@ export class Cycles {
       return isTaken;
     };
     return give();
+  }
+
+  #warnOfOddTime(timeMs: number, storedMs: number): void {
+    const { log, metrics } = this.#host;
+    warnOfSeconds(log, 'eventTime', timeMs);
+    if (timeMs <= storedMs + skewMsMax) return;
+    log.warnOnce(
+      'stream.future',
+      `stream ${metrics.queryId} has events dated over an hour ahead: their windows may stay open until then`,
+    );
   }
 
   /** Asks the gate about all values of a message. Returns null when all may go on, else the milliseconds until it is asked again. */

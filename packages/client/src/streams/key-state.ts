@@ -22,12 +22,21 @@ export interface KeyState {
   i?: string;
   /** 1: an alarm will look at the key. */
   a?: 1;
+  /** With eventTime: the time of a distant alarm. Windows that open meanwhile may need an earlier one. */
+  z?: number;
+  /** With eventTime: since when all events of the key have been dated in the future. */
+  f?: number;
   /** State of a gate. */
   g?: object;
 }
 
 /** Most events of a key that wait to count for its clock. The last two are joined when there are more: the clock is late then. */
 const pendingMax = 8;
+
+/** An event dated further ahead of the broker's clock is suspect. */
+export const skewMsMax = 3_600_000;
+/** After only suspect events for this long, they are taken as the key's real clock. */
+const suspectMsMax = 3_600_000;
 
 export interface ClockRules {
   /** False: events happen when they are stored. */
@@ -48,6 +57,7 @@ export function advance(
   if (!isEventTime) return isShared ? throughMs : storedMs;
   const clockMs = eventMs - latenessMs;
   state.n = Math.max(state.n ?? storedMs, storedMs);
+  if (!admitTime(state, clockMs, storedMs, throughMs)) return settledClock(state, throughMs);
   if (!isShared) {
     state.t = Math.max(state.t ?? clockMs, clockMs);
     return state.t;
@@ -59,6 +69,23 @@ export function advance(
     else state.s[pendingMax - 1] = [Math.max(last?.[0] ?? 0, storedMs), clockMs];
   }
   return settledClock(state, throughMs);
+}
+
+/** False for an outlier from the future, which must not move the clock. A plausible event resets a clock that ran ahead. */
+function admitTime(state: KeyState, clockMs: number, storedMs: number, throughMs: number): boolean {
+  const latestMs = state.s?.at(-1)?.[1] ?? state.t ?? clockMs;
+  if (clockMs > Math.max(storedMs, latestMs) + skewMsMax) {
+    state.f ??= storedMs;
+    return storedMs - state.f >= suspectMsMax;
+  }
+  if (state.f !== undefined) delete state.f;
+  // Not `storedMs` alone: with keyBy, a lagging partition brings messages that were stored long ago.
+  const plausibleMs = Math.max(state.n ?? storedMs, throughMs) + skewMsMax;
+  if (latestMs > plausibleMs && clockMs <= Math.min(plausibleMs, latestMs - skewMsMax)) {
+    delete state.s;
+    if ((state.t ?? 0) > plausibleMs) delete state.t;
+  }
+  return true;
 }
 
 /** The clock of a key with eventTime and keyBy. */

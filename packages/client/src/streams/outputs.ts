@@ -1,5 +1,8 @@
 /** What a cycle gives: values go through the last steps, and are pushed or handed to the program's function. */
+
+import { errorText } from '../log.ts';
 import { Message } from '../message.ts';
+import { type StandardSchema, validated } from '../schema.ts';
 import { newTransactionId } from '../transaction-id.ts';
 import type { KeyState } from './key-state.ts';
 import type { Result } from './keyed-operator.ts';
@@ -58,6 +61,13 @@ export class Outputs {
     return this.#add({ value, context }, key);
   }
 
+  async #warnIfInvalid(queue: string, schema: StandardSchema, text: string): Promise<void> {
+    const { log, transport } = this.#plan.branches[0].source.context;
+    await validated(schema, transport.parse(text)).catch((error: unknown) => {
+      log.warn('stream.schema', `a stream pushes an invalid result to ${queue}: ${errorText(error)}`, { queue });
+    });
+  }
+
   async #add<Context extends EventContext | ResultContext>(item: Item<Context>, partition: string): Promise<void> {
     const { after, sink } = this.#plan;
     const found: Item<Context>[] = [];
@@ -70,7 +80,9 @@ export class Outputs {
         const chosen = typeof sink.partition === 'function' ? String(sink.partition(value, context)) : sink.partition;
         const place = { queue: sink.queue, partition: chosen ?? partition };
         const transactionId = `${this.#id}-${this.#pushed.length + texts.length}`;
-        texts.push(`${JSON.stringify({ ...place, transactionId }).slice(0, -1)},"payload":${storedText(value)}}`);
+        const text = storedText(value);
+        if (sink.schema !== null) await this.#warnIfInvalid(sink.queue, sink.schema, text);
+        texts.push(`${JSON.stringify({ ...place, transactionId }).slice(0, -1)},"payload":${text}}`);
       }
     }
     for (const text of texts) this.#pushed.push(text);

@@ -1,5 +1,6 @@
 /** A stream as it was put together: where it reads, what it does, and where it pushes. */
 import type { SourceQueue } from '../pop.ts';
+import type { StandardSchema } from '../schema.ts';
 import type { GateContext, GateDecision } from './gates.ts';
 import type { KeyedOperator } from './keyed-operator.ts';
 import type { EventContext, ResultContext, Step } from './steps.ts';
@@ -16,6 +17,7 @@ export type Sink =
   | {
       readonly kind: 'queue';
       readonly queue: string;
+      readonly schema: StandardSchema | null;
       /** Null = where the value comes from. */
       readonly partition: string | ((value: unknown, context: EventContext | ResultContext) => unknown) | null;
     }

@@ -1,5 +1,7 @@
 /** How the events of a window become one value. */
 import { badArgument, shown } from '../answers.ts';
+import type { Log } from '../log.ts';
+import { parseState, stringifyState } from './state-json.ts';
 import { isPromise } from './steps.ts';
 
 export interface Reducer {
@@ -15,6 +17,16 @@ export interface Reducer {
 /** The functions of an `aggregate`, by the name of their field. */
 export type Extractors<T> = Readonly<Record<string, (value: T) => number | Promise<number>>>;
 
+/** An operation with the function that reads its input, such as `{ max: ({ cents }) => cents }`. */
+export type Aggregator<T> =
+  | { readonly sum: Extractors<T>[string] }
+  | { readonly min: Extractors<T>[string] }
+  | { readonly max: Extractors<T>[string] }
+  | { readonly avg: Extractors<T>[string] };
+
+/** The fields of an `aggregate`. A bare function is summed, unless its field is named `min`, `max` or `avg`. */
+export type Aggregators<T> = Readonly<Record<string, Aggregator<T> | Extractors<T>[string]>>;
+
 /** The result of an `aggregate`. */
 export type Aggregated<E> = { readonly [Name in keyof E]: number };
 
@@ -23,11 +35,11 @@ export function customReducer(
   initial: unknown,
   merge: ((earlier: unknown, later: unknown) => unknown) | undefined,
 ): Reducer {
-  const text = JSON.stringify(initial);
+  const text = stringifyState(initial);
   if (text === undefined) throw badArgument(`the initial value of reduce must be JSON, got ${shown(initial)}`);
   return {
     shape: 'reduce',
-    initial: () => JSON.parse(text),
+    initial: () => parseState(text),
     add: run,
     merge: merge ?? null,
     result: (accumulated) => accumulated,
@@ -38,6 +50,8 @@ interface Field {
   readonly name: string;
   readonly read: (value: unknown) => unknown;
   readonly rule: Rule;
+  /** Has the operation only if the name does not imply it, so that making a field explicit keeps the state. */
+  readonly shape: string;
 }
 
 /** What a field accumulates: a number, or for averages sum and count. */
@@ -80,14 +94,28 @@ const average: Rule = {
   result: ([total, count]) => total / count,
 };
 
-/** Fields of other names are sums. */
-const rules: Readonly<Record<string, Rule>> = { min: best(Math.min), max: best(Math.max), avg: average };
+const rules: Readonly<Record<string, Rule>> = { sum, min: best(Math.min), max: best(Math.max), avg: average };
 
-export function aggregator(extractors: Extractors<never>): Reducer {
-  const fields = Object.entries(extractors).map(([name, read]): Field => {
-    if (typeof read !== 'function') throw badArgument(`aggregate needs a function for ${name}, got ${shown(read)}`);
-    return { name, read: read as Field['read'], rule: Object.hasOwn(rules, name) ? rules[name] : sum };
-  });
+function fieldOf(name: string, given: unknown, log: Log): Field {
+  const implied = Object.hasOwn(rules, name) ? name : 'sum';
+  const isBare = typeof given === 'function';
+  const entries = Object.entries(isBare ? { [implied]: given } : (given ?? {}));
+  const [operation, read] = entries[0] ?? [];
+  if (entries.length !== 1 || !Object.hasOwn(rules, operation) || typeof read !== 'function') {
+    throw badArgument(`aggregate needs a function for ${name} under one of sum, min, max and avg, got ${shown(given)}`);
+  }
+  if (isBare && implied !== name && name !== 'count') {
+    log.warnOnce(
+      'stream.aggregate',
+      `aggregate sums the field ${name}: state the operation, as in { ${name}: { sum: fn } }, or min, max or avg`,
+    );
+  }
+  const shape = operation === implied ? name : `${operation}(${name})`;
+  return { name, read: read as Field['read'], rule: rules[operation], shape };
+}
+
+export function aggregator(aggregators: Aggregators<never>, log: Log): Reducer {
+  const fields = Object.entries(aggregators).map(([name, given]) => fieldOf(name, given, log));
   if (fields.length === 0) throw badArgument('aggregate needs at least one field, such as { count: () => 1 }');
   const add = (accumulated: number[][], index: number, number: unknown): void => {
     const { name, rule } = fields[index];
@@ -97,7 +125,7 @@ export function aggregator(extractors: Extractors<never>): Reducer {
     rule.add(accumulated[index], number);
   };
   return {
-    shape: `aggregate ${fields.map(({ name }) => name).join(' ')}`,
+    shape: `aggregate ${fields.map(({ shape }) => shape).join(' ')}`,
     initial: () => fields.map(({ rule }) => [...rule.initial]),
     add: (given, value) => {
       const accumulated = given as number[][];

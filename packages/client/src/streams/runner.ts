@@ -57,6 +57,7 @@ async function register(context: ClientContext, body: StreamBody, signal: AbortS
       if (!(error instanceof LaneError) || !error.retriable) throw error;
       const text = `stream ${body.name} waits for the broker: ${error.message}`;
       context.log.warn('stream.waits', text, { queue: body.source_queue, error: error.message });
+      await pause(failedPauseMillis, signal ?? new AbortController().signal);
     }
   }
 }
@@ -94,6 +95,7 @@ class Runner {
       : new Closer(operator, isShared(plan), store, outputs, (error) => report(error, 'flush'));
     this.#cycles = new Cycles(plan, store, outputs, this.#closer, {
       group: settings.group,
+      log: this.#context.log,
       metrics: this.#metrics,
       signal,
       report,

@@ -8,6 +8,7 @@ import { objectIn } from '../answers.ts';
 import { isLaneError } from '../errors.ts';
 import type { Transport } from '../transport.ts';
 import type { KeyState } from './key-state.ts';
+import { parseState, stringifyState } from './state-json.ts';
 
 /** Keys whose state is remembered. */
 const rememberedMax = 200_000;
@@ -50,6 +51,8 @@ export interface Committed {
 
 /** The states that one cycle reads and changes. */
 export class CycleState {
+  /** Events that this cycle dropped from a window. */
+  lateEvents = 0;
   readonly #opened = new Map<string, Opened>();
   readonly #rows: ReadonlyMap<string, Row>;
   /** JSON texts of further changes. */
@@ -64,7 +67,7 @@ export class CycleState {
     const opened = this.#opened.get(name);
     if (opened !== undefined) return opened.state;
     const { version, text } = this.#rows.get(name) as Row;
-    const state: KeyState = text === '' ? {} : JSON.parse(text);
+    const state: KeyState = text === '' ? {} : (parseState(text) as KeyState);
     this.#opened.set(name, { version, text, state });
     return state;
   }
@@ -89,7 +92,7 @@ export class CycleState {
     const rows = new Map<string, string>();
     const texts: string[] = [];
     for (const [name, { version, text, state }] of this.#opened) {
-      const after = Object.keys(state).length === 0 ? '' : JSON.stringify(state);
+      const after = Object.keys(state).length === 0 ? '' : stringifyState(state);
       if (after === text) continue;
       rows.set(name, after);
       const key = `"key":${JSON.stringify(stateStart + name)},"expect":${version}`;
@@ -125,7 +128,12 @@ export class StateStore {
 
   async #read(conditions: object): Promise<StreamState['rows']> {
     const body = { query_id: this.#queryId, ...conditions };
-    const answer = await this.#transport.send({ method: 'POST', path: '/streams/v1/state/get', body });
+    const answer = await this.#transport.send({
+      method: 'POST',
+      path: '/streams/v1/state/get',
+      body,
+      parse: JSON.parse,
+    });
     return objectIn<StreamState>(answer).rows;
   }
 
@@ -152,7 +160,8 @@ export class StateStore {
       }
     } catch (error) {
       // Together they are larger than an answer may be.
-      if (!isLaneError(error, 'bad_request') || names.length === 1) throw error;
+      if (!(isLaneError(error, 'bad_request') || isLaneError(error, 'body_too_large')) || names.length === 1)
+        throw error;
       const half = Math.ceil(names.length / 2);
       await this.#load(names.slice(0, half), into);
       await this.#load(names.slice(half), into);
@@ -179,12 +188,18 @@ export class StateStore {
     const facts = {
       query_id: this.#queryId,
       config_hash: this.#shape,
+      ...(cycle.lateEvents === 0 ? {} : { late_events: cycle.lateEvents }),
       ...(acks === null ? {} : { consumer_group: acks.group, acknowledgments: acks.items }),
     };
     const bodyText = `${JSON.stringify(facts).slice(0, -1)},"state_ops":[${texts.join(',')}],"push_items":[${pushed.join(',')}]}`;
     // Until the answer says more, the broker may have either state.
     for (const name of rows.keys()) this.#rows.delete(name);
-    const answer = await this.#transport.send({ method: 'POST', path: '/streams/v1/cycle', bodyText });
+    const answer = await this.#transport.send({
+      method: 'POST',
+      path: '/streams/v1/cycle',
+      bodyText,
+      parse: JSON.parse,
+    });
     const body = objectIn<StreamCycleDone | StreamCycleRefused>(answer);
     const changes = texts.length;
     if (!body.success) return { result: body.reason, changes };

@@ -46,7 +46,7 @@ export interface Item<Context extends EventContext | ResultContext = EventContex
 
 /** The value of a promise, or the value itself. Awaiting plain values would cost more than most functions. */
 export function isPromise(value: unknown): value is Promise<unknown> {
-  return typeof value === 'object' && value !== null && 'then' in value;
+  return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function';
 }
 
 /**

@@ -1,11 +1,13 @@
 /** `Stream`: a chain of steps on the messages of a queue. Building it sends nothing; `run` starts it. */
 import { badArgument, checkName, shown } from '../answers.ts';
+import type { Log } from '../log.ts';
 import type { Message } from '../message.ts';
+import { type OptionsOwner, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { SourceQueue } from '../pop.ts';
 import type { GateContext, GateDecision } from './gates.ts';
 import { JoinOperator, type JoinOptions, type Unmatched } from './join.ts';
 import type { Branch, Gate, Plan, Sink } from './plan.ts';
-import { type Aggregated, aggregator, customReducer, type Extractors, type Reducer } from './reducers.ts';
+import { type Aggregated, type Aggregators, aggregator, customReducer, type Reducer } from './reducers.ts';
 import type { RunOptions, StreamRun } from './run-options.ts';
 import { startStream } from './runner.ts';
 import type { EventContext, ResultContext, Step, StepFunction } from './steps.ts';
@@ -94,7 +96,8 @@ export interface StreamResults<T, Context> extends RunnableStream {
 /** Values in windows, before they are folded. */
 export interface WindowedStream<T> {
   /**
-   * Folds the values of a window into one. `initial` must be JSON, as must be what the function returns. `merge` joins two sessions
+   * Folds the values of a window into one. The accumulator may hold JSON, non-finite numbers, bigints, Dates, Sets
+   * and Maps. `merge` joins two sessions
    * that a late event connects; without it they stay apart.
    */
   reduce<Result>(
@@ -102,8 +105,8 @@ export interface WindowedStream<T> {
     initial: Result,
     merge?: (earlier: Result, later: Result) => Result,
   ): StreamResults<Result, ResultContext>;
-  /** Numbers of a window: the fields `min`, `max` and `avg` are what they say, all others are sums. */
-  aggregate<Fields extends Extractors<T>>(fields: Fields): StreamResults<Aggregated<Fields>, ResultContext>;
+  /** Sums, minimums, maximums and averages of a window: `{ largest: { max: ({ cents }) => cents } }`. */
+  aggregate<Fields extends Aggregators<T>>(fields: Fields): StreamResults<Aggregated<Fields>, ResultContext>;
 }
 
 /**
@@ -158,7 +161,7 @@ export interface Stream<T> extends StreamResults<T, EventContext> {
  * @example
  * const run = await Stream.from(client.queue<Order>('orders'))
  *   .windowTumbling({ seconds: 60 })
- *   .aggregate({ orders: () => 1 })
+ *   .aggregate({ orders: { sum: () => 1 } })
  *   .map(({ orders }, { key, windowKey }) => ({ customer: key, minute: windowKey, orders }))
  *   .to(client.queue('orders-per-minute'))
  *   .run({ queryId: 'orders-per-minute' });
@@ -210,6 +213,10 @@ class Chain {
     this.#window = window;
   }
 
+  get #log(): Log {
+    return this.#plan.branches[0].source.context.log;
+  }
+
   get shape(): string {
     return this.#plan.shape.join(' | ');
   }
@@ -253,8 +260,9 @@ class Chain {
     throw badArgument(`${name} must come before other windows, joins and gates: a stream has only one of them`);
   }
 
-  #windowed(name: string, shape: WindowShape, options: WindowOptions<never>): Chain {
+  #windowed(name: OptionsOwner, shape: WindowShape, options: WindowOptions<never>): Chain {
     this.#events(name);
+    warnOfUnknownOptions(this.#log, name, options);
     return new Chain(this.#plan, 'windowed', { shape, options });
   }
 
@@ -287,8 +295,8 @@ class Chain {
     return this.#folded('.reduce()', customReducer(run, initial, merge));
   }
 
-  aggregate(fields: Extractors<never>): Chain {
-    return this.#folded('.aggregate()', aggregator(fields));
+  aggregate(fields: Aggregators<never>): Chain {
+    return this.#folded('.aggregate()', aggregator(fields, this.#log));
   }
 
   gate(run: Gate): Chain {
@@ -307,6 +315,7 @@ class Chain {
     if (left.source.target.queue === right.source.target.queue) {
       throw badArgument('a stream cannot be joined with one of the same queue: read it once, and use a session window');
     }
+    warnOfUnknownOptions(this.#log, '.join()', options);
     const operator = new JoinOperator(options, unmatched);
     const shape = [`(${other.shape})`, operator.shape];
     const pair: Step = {
@@ -335,11 +344,16 @@ class Chain {
     return new Chain({ ...this.#plan, sink, shape: [...this.#plan.shape, shape] }, 'end');
   }
 
-  to(queue: { readonly name: string }, options: SinkOptions<never, never> = {}): Chain {
+  to(queue: { readonly name: string; source?(): SourceQueue }, options: SinkOptions<never, never> = {}): Chain {
     checkName('the name of the queue', queue?.name);
     if (queue.name === '') throw badArgument('.to() needs a queue with a name');
+    warnOfUnknownOptions(this.#log, '.to()', options);
     const partition = (options.partition ?? null) as (Sink & { kind: 'queue' })['partition'];
-    return this.#ended({ kind: 'queue', queue: queue.name, partition }, `to ${queue.name}`);
+    const { target, schema = null } = queue.source?.() ?? {};
+    if (partition === null && target?.partition) {
+      this.#log.warnOnce('stream.sink', `.to() ignores partition() of ${queue.name}: use .to(queue, { partition })`);
+    }
+    return this.#ended({ kind: 'queue', queue: queue.name, partition, schema }, `to ${queue.name}`);
   }
 
   foreach(run: StepFunction): Chain {
@@ -349,6 +363,7 @@ class Chain {
 
   async run(options: RunOptions): Promise<StreamRun> {
     if (this.#stage === 'windowed') throw badArgument('a window needs .reduce() or .aggregate() behind it');
+    warnOfUnknownOptions(this.#log, '.run()', options);
     return await startStream(this.#plan, this.shape, options);
   }
 }

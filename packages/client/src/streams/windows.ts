@@ -129,12 +129,14 @@ export class WindowOperator implements KeyedOperator {
     this.close(state, clockMs, into);
     const open = openWindows(state);
     if (this.#shape.gapMs > 0) return this.#addToSession(state, open, value, timeMs, clockMs);
-    let isTaken = false;
+    let isTaken = true;
     const reducing: Promise<void>[] = [];
     for (const startMs of windowStarts(this.#shape, timeMs)) {
       const endMs = startMs + this.#shape.sizeMs;
-      if (endMs + this.#graceMs <= clockMs && !this.#includesLate) continue;
-      isTaken = true;
+      if (endMs + this.#graceMs <= clockMs && !this.#includesLate) {
+        isTaken = false;
+        continue;
+      }
       let window = open.find(([start]) => start === startMs);
       if (window === undefined) {
         window = [startMs, endMs, this.#reducer.initial()];

@@ -1,0 +1,108 @@
+/** Warnings about options that are probably mistakes. Refusing them would break applications that run today. */
+import { closestName } from '@lanemq/protocol';
+import type { Log } from './log.ts';
+
+const expiry = ['ttl', 'ttlSeconds', 'until', 'forever'];
+const windowing = ['eventTime', 'allowedLateness', 'onLate', 'gracePeriod', 'idleFlushMs'];
+
+const optionNames = {
+  'the client': [
+    'url',
+    'urls',
+    'timeoutMillis',
+    'retryAttempts',
+    'retryDelayMillis',
+    'retry429',
+    'loadBalancingStrategy',
+    'affinityHashRing',
+    'enableFailover',
+    'healthRetryAfterMillis',
+    'bearerToken',
+    'headers',
+    'hostHeader',
+    'handleSignals',
+    'closeTimeoutMillis',
+    'logger',
+    'structuredLogs',
+    'parse',
+    'tracing',
+  ],
+  retry429: ['maxAttempts', 'baseMs', 'capMs'],
+  queue: ['schema'],
+  pushMany: ['signal'],
+  buffer: ['messageCount', 'timeMillis', 'maxSize', 'retryDelayMillis'],
+  pop: ['signal'],
+  consume: ['signal', 'onTrouble'],
+  ack: ['group', 'error'],
+  commit: ['signal', 'onDuplicate'],
+  fetch: ['offsets', 'after', 'maxBytes', 'waitMillis', 'once', 'signal'],
+  follow: ['from', 'onMissed', 'signal'],
+  due: ['from', 'until', 'limit', 'after'],
+  'a one-off timer': ['delay', 'delayMs', 'dueAt', 'transactionId'],
+  'an interval timer': ['every', 'dueAt', 'missed', 'transactionId'],
+  'a cron timer': ['cron', 'timeZone', 'missed', 'transactionId'],
+  'kv.put': [...expiry, 'expect', 'required'],
+  'kv.putIfAbsent': [...expiry, 'required'],
+  'kv.delete': ['expect', 'required'],
+  'kv.incr': [...expiry, 'min', 'max', 'required'],
+  lock: ['ttl', 'ttlSeconds', 'owner', 'autoRenew', 'renewEvery', 'retryMinMs', 'retryMaxMs'],
+  'lock.acquire': ['wait', 'signal'],
+  'locks.acquire': ['ttl', 'ttlSeconds', 'owner', 'limit'],
+  'ephemeral.push': ['partition', 'buffered', 'signal'],
+  'ephemeral.pop': [
+    'partition',
+    'group',
+    'batch',
+    'wait',
+    'timeout',
+    'timeoutMillis',
+    'commitOnDelivery',
+    'autoAck',
+    'signal',
+  ],
+  'ephemeral.ack': ['group', 'status', 'error'],
+  'ephemeral.follow': ['partition', 'from', 'onMissed', 'signal'],
+  'v1.poll': ['offset', 'after', 'until', 'limit', 'waitMillis', 'signal'],
+  'v1.consume': ['signal', 'share', 'until', 'batch', 'waitMillis', 'retryDelayMillis', 'onTrouble'],
+  '.windowTumbling()': [...windowing, 'seconds'],
+  '.windowSliding()': [...windowing, 'size', 'slide'],
+  '.windowSession()': [...windowing, 'gap'],
+  '.windowCron()': [...windowing, 'every'],
+  '.join()': ['within', 'idleFlushMs'],
+  '.to()': ['partition'],
+  '.run()': [
+    'queryId',
+    'batchSize',
+    'maxPartitions',
+    'maxWaitMillis',
+    'subscriptionMode',
+    'subscriptionFrom',
+    'conflation',
+    'reset',
+    'consumerGroup',
+    'onError',
+    'abortSignal',
+    'url',
+    'bearerToken',
+  ],
+};
+
+export type OptionsOwner = keyof typeof optionNames;
+
+export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: object | undefined): void {
+  if (typeof options !== 'object') return;
+  const known = optionNames[owner];
+  for (const name in options) {
+    if (known.includes(name) || Reflect.get(options, name) === undefined) continue;
+    const closest = closestName(name, known);
+    const hint = closest === undefined ? `its options are ${known.join(', ')}` : `did you mean ${closest}?`;
+    log.warnOnce('option.unknown', `${owner} ignores the option ${name}: ${hint}`, { option: name });
+  }
+}
+
+/** Warns of a number that as seconds is in the years 2001 to 2286, and as milliseconds in early 1970. */
+export function warnOfSeconds(log: Log, name: string, time: unknown): void {
+  if (typeof time !== 'number' || time < 1e9 || time >= 1e10) return;
+  const text = `${name} looks like Unix seconds, but is read as milliseconds, a time in 1970: multiply it by 1000`;
+  log.warnOnce('option.seconds', text, { option: name, time });
+}
