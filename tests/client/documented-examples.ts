@@ -103,7 +103,7 @@ for (const [place, run, consumes] of examples) {
   onPoll = () => void (consumes && setTimeout(() => void client.close(), 50));
   await run(client, place).catch((error: unknown) => {
     // The test's broker has no cluster whose brokers could change places.
-    if (!(error instanceof LaneError && error.message.startsWith('this broker runs alone'))) throw error;
+    if (!(error instanceof LaneError && error.message.includes('standalone'))) throw error;
   });
   await client.close();
   process.stdout.write(\`\${place}\\n\`);
