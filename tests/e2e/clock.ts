@@ -43,3 +43,9 @@ export async function eventually(look: () => Promise<boolean>, timeoutMs: number
 export function until(look: () => Promise<boolean>, what: string): Promise<void> {
   return eventually(look, 120_000, what);
 }
+
+/** Node arguments for a broker whose periodic real-time checks never run if their interval is at least `minMs`. */
+export function withoutIntervals(minMs: number): string[] {
+  const source = `const real = setInterval; globalThis.setInterval = (task, ms) => real(task, ms < ${minMs} ? ms : 1e9);`;
+  return ['--import', `data:text/javascript,${encodeURIComponent(source)}`];
+}

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { freshName, type PushResult } from './broker-client.ts';
-import { BrokerProcess } from './broker-process.ts';
-import { timed, until } from './clock.ts';
+import { BrokerProcess, type BrokerSettings } from './broker-process.ts';
+import { timed, until, withoutIntervals } from './clock.ts';
 import { hostLines, RawConnection } from './raw-connection.ts';
 import { testedShards } from './tested-shards.ts';
 
@@ -97,8 +97,9 @@ const skip =
 
 describe('bytes in flight', { skip }, () => {
   let broker: BrokerProcess;
-  const start = (waitMs: number) =>
-    BrokerProcess.pooled({
+  const start = (waitMs: number, settings: BrokerSettings = { isPooled: true }) =>
+    BrokerProcess.start({
+      ...settings,
       args: [
         ...['--max-body-bytes', String(bodyBytesMax)],
         ...['--admission-bytes', String(admissionBytes)],
@@ -155,7 +156,8 @@ describe('bytes in flight', { skip }, () => {
 
   // Contract 14.1: a request waits for room
   it('lets a push wait for room and serves it when there is some', async () => {
-    broker = await start(60_000);
+    // Otherwise the broker evicts the stalled body a second after another one starts to wait.
+    broker = await start(60_000, { nodeArgs: withoutIntervals(1000) });
     const queue = freshName('q');
     const held = await halfPush(queue);
     const waiting = broker.client.request('POST', '/api/v1/push', { bytes: pushOfBytes(queue, 100_000) });

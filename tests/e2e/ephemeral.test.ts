@@ -138,6 +138,7 @@ describe('an ephemeral queue', () => {
     await client.push(queue, [2]);
     assert.deepEqual(payloadsOf(await endsAfter(broker, 400, waiting)), [1, 2]);
     const full = client.pop(queue, '&wait=true&timeout=30000&batch=10&group=g');
+    await assertParked(broker, full);
     await client.push(queue, [3, 4, 5]);
     const result = await full;
     assert.ok(result.length >= 3, 'it does not linger once enough is there');

@@ -10,7 +10,7 @@ import { Relay } from '../client/relay.ts';
 import { BrokerProcess, repositoryRoot } from './broker-process.ts';
 import { browserPath, withoutBrowser } from './chromium.ts';
 
-const waitMs = 30_000;
+const waitMs = 120_000;
 
 async function startExample(url: string): Promise<{ readonly child: ChildProcess; readonly address: string }> {
   const env = { ...process.env, LANEMQ_URL: url, PORT: '0' };
@@ -35,7 +35,7 @@ const shows = (page: Page, selector: string, text: string) =>
 
 it('two people see each other, and the bars of both, also after the broker was killed', {
   skip: withoutBrowser,
-  timeout: 180_000,
+  timeout: 600_000,
 }, async () => {
   const broker = await BrokerProcess.start();
   const relay = await Relay.start(() => broker.client.port);

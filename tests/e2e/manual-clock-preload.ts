@@ -1,5 +1,5 @@
 /** The broker's side of `ManualClock`. Node loads it first in each thread of the broker process. */
-import { BroadcastChannel, isMainThread, threadId, type Worker } from 'node:worker_threads';
+import { BroadcastChannel, isMainThread, threadId, type Worker, workerData } from 'node:worker_threads';
 import type * as clocks from '../../packages/broker/src/system/system-clock.ts';
 import type * as schedulers from '../../packages/broker/src/system/system-scheduler.ts';
 import { brokerModule } from './broker-module.ts';
@@ -86,7 +86,8 @@ if (isMainThread) {
     channel.postMessage({ clock });
     confirm();
   });
-} else {
+} else if (workerData?.identity !== undefined) {
+  // Only shard threads use the clock. The main thread would not see the exit of the workers that they start.
   const report = (): void => channel.postMessage({ thread: threadId, applied: state });
   listen((message) => {
     if (!('clock' in message)) return;

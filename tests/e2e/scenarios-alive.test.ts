@@ -158,6 +158,6 @@ describe('what is alive', () => {
       const turns = (await metric(client, 'turns')) - turnsBefore;
       assert.deepEqual(await client.pop(queue, { group: 'g' }), []);
       assert.deepEqual(got.sort(), [...alive].sort());
-      assert.ok(turns < partitions / 100, `${turns} turns`);
+      assert.ok(turns < 50, `${turns} turns`);
     }));
 });

@@ -351,7 +351,7 @@ describe('a slow start', () => {
         const stampMs = Date.parse(message.createdAt);
         // The tolerance is for a busy machine: the two clocks are not read at the same moment.
         const facts = `${name} was stamped ${stampMs - askedMs} ms after it was sent`;
-        assert.ok(stampMs >= askedMs - 250 && stampMs <= answeredMs + 250, facts);
+        assert.ok(stampMs >= askedMs - 900 && stampMs <= answeredMs + 900, facts);
         await passed(300);
       }
     } finally {

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { freshName, type PushItem } from './broker-client.ts';
 import { BrokerProcess, sized } from './broker-process.ts';
-import { passed } from './clock.ts';
 import { endsAfter } from './long-polls.ts';
 import { clock } from './manual-clock.ts';
 
@@ -46,46 +45,36 @@ describe('fairness in the field', () => {
       let pops = 0;
       let hotDelivered = 0;
       let hotLeft = 2000;
-      let done = false;
-      const produce = async (): Promise<void> => {
-        for (let i = 0; i < quietTotal; i++) {
-          // 7919 is a prime and no divisor of the number of partitions, so every partition is chosen at most once.
-          const partition = `quiet${(i * 7919) % existing}`;
-          // Until the push is answered, the message may not be stored yet. Pops before the answer do not count.
-          const pushed = { pops: Number.POSITIVE_INFINITY, ahead: 0 };
-          pushedAt.set(partition, pushed);
-          await broker.client.push([{ queue, partition, payload: 'quiet' }]);
-          pushed.pops = pops;
-          pushed.ahead = hotCount + pushedAt.size - waits.length;
-          if (hotLeft < 1000) {
-            hotLeft += 2000;
-            await broker.client.push(hotItems());
-          }
-        }
-      };
       const work = async (): Promise<void> => {
-        while (!done) {
-          const messages = await broker.client.pop(queue, { batch: 10 });
-          pops++;
-          if (messages.length === 0) {
-            await passed(1);
+        const messages = await broker.client.pop(queue, { batch: 10 });
+        pops++;
+        for (const message of messages) {
+          if (message.data === 'hot') {
+            hotDelivered++;
+            hotLeft--;
             continue;
           }
-          for (const message of messages) {
-            if (message.data === 'hot') {
-              hotDelivered++;
-              hotLeft--;
-              continue;
-            }
-            const pushed = pushedAt.get(message.partition);
-            assert.ok(pushed !== undefined);
-            waits.push({ pops: pops - pushed.pops, ahead: pushed.ahead });
-            if (waits.length === quietTotal) done = true;
-          }
-          await broker.client.ack(messages);
+          const pushed = pushedAt.get(message.partition);
+          assert.ok(pushed !== undefined);
+          waits.push({ pops: pops - pushed.pops, ahead: pushed.ahead });
         }
+        if (messages.length > 0) await broker.client.ack(messages);
       };
-      await Promise.all([produce(), together(4, work)]);
+      // Workers go in rounds, so that a late response does not count as a wait.
+      for (let round = 0; waits.length < quietTotal; round++) {
+        assert.ok(round < 10 * quietTotal, 'quiet partitions are served');
+        if (round < quietTotal) {
+          // 7919 is a prime and no divisor of the number of partitions, so every partition is chosen at most once.
+          const partition = `quiet${(round * 7919) % existing}`;
+          await broker.client.push([{ queue, partition, payload: 'quiet' }]);
+          pushedAt.set(partition, { pops, ahead: hotCount + round + 1 - waits.length });
+        }
+        if (hotLeft < 1000) {
+          hotLeft += 2000;
+          await broker.client.push(hotItems());
+        }
+        await together(4, work);
+      }
       for (const wait of waits) {
         // At most one turn for every partition that was ready at the push, plus the pops of workers already in flight.
         assert.ok(wait.pops <= wait.ahead + 8, `waited for ${wait.pops} pops with ${wait.ahead} partitions ahead`);

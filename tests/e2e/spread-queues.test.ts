@@ -151,6 +151,7 @@ describe('a spread queue', () => {
 
   it('commits what it delivers to a waiting pop with autoAck, and loses nothing', async () => {
     const queue = await make();
+    await pop(queue, 'consumerGroup=g');
     const waiting = names.map(() => pop(queue, 'consumerGroup=g&wait=true&timeout=60000&autoAck=true'));
     await push(names.map((partition) => ({ queue, partition, payload: partition })));
     const got = (await Promise.all(waiting)).flat();
@@ -353,8 +354,9 @@ it('loses nothing and keeps every order while the broker is killed again and aga
       pushes++;
     }
   };
-  /** Payloads by lane, in the order in which they were settled. */
-  const settled = new Map(lanes.map((lane): [string, number[]] => [lane, []]));
+  /** In the order of delivery: responses to acks may overtake each other. */
+  const delivered: Message<number>[] = [];
+  const acked = new Set<Message<number>>();
   const consume = async (): Promise<void> => {
     for (;;) {
       const wasPushed = isPushed;
@@ -364,6 +366,7 @@ it('loses nothing and keeps every order while the broker is killed again and aga
       if (status === 204 && wasPushed) return;
       if (status === 204) continue;
       const { messages } = body as PopBody<number>;
+      delivered.push(...messages);
       const acknowledgments = messages.map(({ transactionId, partitionId, leaseId }) => ({
         transactionId,
         partitionId,
@@ -375,9 +378,7 @@ it('loses nothing and keeps every order while the broker is killed again and aga
       // Without an answer the messages may come again.
       const results = answer?.status === 200 ? answer.body : [];
       for (const [i, { success }] of results.entries()) {
-        const { partition, data } = messages[i] as Message<number>;
-        const seen = settled.get(partition) as number[];
-        if (success && seen.at(-1) !== data) seen.push(data);
+        if (success) acked.add(messages[i]);
       }
     }
   };
@@ -393,7 +394,8 @@ it('loses nothing and keeps every order while the broker is killed again and aga
   await clock.advanceDuring(100, Promise.all(consumers));
   await clock.advance(1100);
   await consume();
-  for (const [lane, numbers] of settled) {
+  for (const lane of lanes) {
+    const numbers = delivered.filter((each) => each.partition === lane && acked.has(each)).map(({ data }) => data);
     const sorted = [...numbers].sort((a, b) => a - b);
     assert.deepEqual(numbers, sorted, `${lane} is in order`);
   }

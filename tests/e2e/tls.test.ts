@@ -10,7 +10,7 @@ import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { serving } from '../crash/serving.ts';
 import { BrokerProcess, repositoryRoot } from './broker-process.ts';
 import { type IssuedCertificate, TestAuthority } from './certificates.ts';
-import { passed, until } from './clock.ts';
+import { passed, until, withoutIntervals } from './clock.ts';
 
 const authority = new TestAuthority();
 const ca = authority.certificate;
@@ -76,7 +76,8 @@ describe('the certificate of a running broker', () => {
       await copyFile(key, used.key);
     };
     await use(first);
-    await serving({ isPooled: true, args: tlsArgs(used) }, async (broker) => {
+    // Without the periodic check of the files, only the signal can renew the certificate.
+    await serving({ nodeArgs: withoutIntervals(5000), args: tlsArgs(used) }, async (broker) => {
       const early = await HealthClient.open(broker);
       const { certificate } = await early.health();
       const daysLeft = (Date.parse(certificate.expiresAt) - Date.now()) / 86_400_000;
