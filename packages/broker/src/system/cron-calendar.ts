@@ -22,7 +22,8 @@ export class CronCalendar implements Calendar {
     if (known !== undefined && afterMs >= known.afterMs && (known.next === null || afterMs < known.next)) {
       return known.next;
     }
-    const dates = known?.dates ?? new Cron(cron, { timezone: timeZone, paused: true });
+    // With this rule, lists and ranges of times also run exactly once across a DST change.
+    const dates = known?.dates ?? new Cron(cron, { timezone: timeZone, paused: true, fixedTimeRule: 'no-wildcard' });
     const next = dates.nextRun(new Date(afterMs))?.getTime() ?? null;
     if (known === undefined && this.#remembered.size === rememberedMax) this.#remembered.clear();
     this.#remembered.set(name, { dates, afterMs, next });

@@ -37,6 +37,15 @@ describe('dates of cron expressions', () => {
     );
   });
 
+  it('include each time of a list or range once across DST changes', () => {
+    const spring = (cron: string) => dates(cron, 'Europe/Rome', '2026-03-28T23:00Z', 2).map((date) => date.slice(8));
+    const autumn = (cron: string) => dates(cron, 'Europe/Rome', '2026-10-24T23:00Z', 2).map((date) => date.slice(8));
+    assert.deepEqual(spring('30 2,14 * * *'), ['29T01:00', '29T12:30']);
+    assert.deepEqual(autumn('0 2,14 * * *'), ['25T00:00', '25T13:00']);
+    assert.deepEqual(autumn('0 2-3 * * *'), ['25T00:00', '25T02:00']);
+    assert.deepEqual(autumn('0 * * * *'), ['25T00:00', '25T01:00']);
+  });
+
   it('are the same whatever was asked before', () => {
     const times = ['2026-05-05T10:07Z', '2026-05-05T10:01Z', '2026-05-05T10:04Z', '2026-05-05T10:05Z'].map(Date.parse);
     const found = times.map((time) => calendar.next('*/5 * * * *', 'UTC', time));
