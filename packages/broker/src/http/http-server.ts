@@ -94,7 +94,7 @@ function answerMalformed(
   const body = errorBody('bad_request', what + why);
   connection.endWith(
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Type: application/json\r\n` +
-      `Content-Length: ${body.length}\r\n\r\n${body}`,
+      `Cache-Control: no-store\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
     services.options.stopGraceMs,
   );
 }
@@ -293,7 +293,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
   });
   app.setNotFoundHandler((request, reply) => {
     const path = request.url.split('?', 1)[0];
-    return reply.code(404).type('application/json').send(noSuchRoute(path));
+    return reply.code(404).header('Cache-Control', 'no-store').type('application/json').send(noSuchRoute(path));
   });
   const { server } = app;
 

@@ -390,6 +390,8 @@ export class Exchange implements Supervised {
     if (isComing && this.#unwantedBytes > unwantedBytesMax) this.hangsUp = true;
     if (services.closing || this.hangsUp) response.shouldKeepAlive = false;
     if (this.warnings.length > 0) headers.push('LaneMQ-Warning', headerText(this.warnings));
+    // A cached pop would deliver one lease twice. Relayed responses may have the header already.
+    if (!headers.some(isCacheControl)) headers.push('Cache-Control', 'no-store');
     response.writeHead(status, headers);
     const last = pieces[pieces.length - 1] ?? null;
     if (pieces.length > 1) {
@@ -450,4 +452,8 @@ export class Exchange implements Supervised {
 /** The exchange of a call whose route takes no body. */
 export function exchangeOf(call: Call): Exchange {
   return new Exchange(call).ignoreBody();
+}
+
+function isCacheControl(field: string, index: number): boolean {
+  return index % 2 === 0 && field === 'Cache-Control';
 }
