@@ -1,5 +1,5 @@
 /** Connects the options about tokens with what checks them. */
-import type { BrokerConfig, LogLine } from './config/mod.ts';
+import { type BrokerConfig, type LogLine, optionTable } from './config/mod.ts';
 import { AuditNote, auditText, defaultCaller, type Engine } from './engine/mod.ts';
 import { type Identifier, withoutAuthentication } from './http/mod.ts';
 import type { ProviderOptions, TokenChange, TokenIdentifier } from './tokens/mod.ts';
@@ -41,6 +41,7 @@ export async function openAuthentication(
       audience: config.jwtAudience,
       clockSkewSeconds: config.jwtClockSkewSeconds,
       needsExpiry: config.jwtExpiry === 'required',
+      allowsMissingTenant: missingTenantPolicy(config, warn),
       claims: {
         roleClaims: [config.jwtRoleClaim, config.jwtRolesClaim],
         tenantClaim: config.jwtTenantClaim,
@@ -62,6 +63,19 @@ export async function openAuthentication(
     noteChanges: (engine) => identifier.tellChanges((change) => noteChange(engine, change)),
     shared: identifier,
     close: () => identifier.close(),
+  };
+}
+
+/** Warns once when a configured claim is missing: a typo in its name would put every caller in the default tenant. */
+function missingTenantPolicy({ jwtTenant, jwtTenantClaim }: BrokerConfig, warn: (text: string) => void): () => boolean {
+  if (jwtTenant === 'required') return () => false;
+  let warns = jwtTenantClaim !== optionTable.jwtTenantClaim.default;
+  return () => {
+    if (warns) {
+      warn(`a token without the claim ${jwtTenantClaim} can use the default tenant; --jwt-tenant required rejects it`);
+    }
+    warns = false;
+    return true;
   };
 }
 

@@ -12,7 +12,7 @@ export const limits = {
   tenantBytes: 36,
   transactionIdBytesMax: 65_535,
   /** Characters of a token. */
-  tokenLengthMax: 8192,
+  tokenLengthMax: 32_768,
   /** Bytes of a token's subject, which is stored with every message pushed with the token. */
   subjectBytesMax: 255,
   /** Items of one push for one partition: they are stored as one append, which is decided in one go. */

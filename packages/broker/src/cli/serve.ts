@@ -26,11 +26,24 @@ export type StartBroker = (config: BrokerConfig, log: (line: LogLine) => void) =
 
 const levels: readonly LogLevel[] = optionTable.logLevel.choices;
 
-function logTo(terminal: Terminal, level: LogLevel): (line: LogLine) => void {
-  const least = levels.indexOf(level);
+function jsonLine({ level, text }: LogLine): string {
+  return JSON.stringify({ time: new Date().toISOString(), level, message: text });
+}
+
+/** Formats the start-up line and fatal errors, which are printed at every log level. */
+function jsonTerminal(terminal: Terminal): Terminal {
+  return {
+    ...terminal,
+    out: (text) => terminal.out(jsonLine({ level: 'info', text })),
+    err: (text) => terminal.err(jsonLine({ level: 'error', text })),
+  };
+}
+
+function logTo(terminal: Terminal, { logLevel, logFormat }: BrokerConfig): (line: LogLine) => void {
+  const least = levels.indexOf(logLevel);
   return (line) => {
     if (levels.indexOf(line.level) > least) return;
-    terminal.err(`${new Date().toISOString()} ${line.level} ${line.text}`);
+    terminal.err(logFormat === 'json' ? jsonLine(line) : `${new Date().toISOString()} ${line.level} ${line.text}`);
   };
 }
 
@@ -78,27 +91,28 @@ export async function serve(
     return exitCode.usage;
   }
   const { config } = parsed;
-  const log = logTo(terminal, config.logLevel);
+  const log = logTo(terminal, config);
+  const output = config.logFormat === 'json' ? jsonTerminal(terminal) : terminal;
   for (const text of parsed.warnings) log({ level: 'warn', text });
-  const stopped = stopSignal(terminal);
+  const stopped = stopSignal(output);
   let broker: RunningBroker;
   try {
     broker = await startBroker(config, log);
   } catch (error) {
-    terminal.err(`lanemq serve: ${failureText(error)}`);
+    output.err(`lanemq serve: ${failureText(error)}`);
     return exitCode.failed;
   }
   const { reloadCertificate } = broker;
   // Without a listener the signal ends the process, as when its terminal closes.
   if (reloadCertificate !== null) process.on('SIGHUP', () => void reloadCertificate());
-  terminal.out(startUpLine(version, config, broker));
+  output.out(startUpLine(version, config, broker));
   if (parsed.sources.length > 0) log({ level: 'info', text: `options: ${parsed.sources.join(', ')}` });
   const signal = await stopped;
   log({ level: 'info', text: `${signal}: stopping` });
   try {
     await broker.stop();
   } catch (error) {
-    terminal.err(`lanemq serve: could not stop cleanly: ${failureText(error)}`);
+    output.err(`lanemq serve: could not stop cleanly: ${failureText(error)}`);
     return exitCode.failed;
   }
   log({ level: 'info', text: 'stopped' });

@@ -23,6 +23,8 @@ export const ownClaims: ClaimNames = {
 export interface TokenIdentity extends Identity {
   /** Id of a token that the broker made; null for a token of an identity provider. */
   readonly ownId: string | null;
+  /** The `kid` of the provider's public key that verified the token. */
+  readonly keyId?: string;
 }
 
 /** Latest time that a Date can hold. */
@@ -37,7 +39,7 @@ export function identityOf(claims: JWTPayload, names: ClaimNames, ownId: string 
   }
   const tenant = claimAt(claims, names.tenantClaim) ?? null;
   if (tenant !== null && typeof tenant !== 'string') return `Bad token: its ${names.tenantClaim} is not a string`;
-  const given = new Set(names.roleClaims.flatMap((name) => claimAt(claims, name)));
+  const given = new Set(names.roleClaims.flatMap((name) => rolesAt(claims, name)));
   return {
     subject: sub === undefined || sub === '' ? null : sub,
     roles: new Set(roles.filter((role) => given.has(names.roleNames[role]))),
@@ -47,12 +49,21 @@ export function identityOf(claims: JWTPayload, names: ClaimNames, ownId: string 
   };
 }
 
-function claimAt(claims: object, name: string): unknown {
-  if (Object.hasOwn(claims, name)) return (claims as Record<string, unknown>)[name];
-  let value: unknown = claims;
-  for (const part of name.split('.')) {
-    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, part)) return undefined;
-    value = (value as Record<string, unknown>)[part];
+/** Only OAuth scopes are split at spaces: a group named "former admin" must not grant `admin`. */
+function rolesAt(claims: object, name: string): unknown {
+  const value = claimAt(claims, name);
+  return typeof value === 'string' && (name === 'scope' || name === 'scp') ? value.split(' ') : value;
+}
+
+/** Follows a dotted path whose keys may contain dots, such as `kubernetes.io`. The longest key wins. */
+function claimAt(value: unknown, path: string): unknown {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const claims = value as Record<string, unknown>;
+  if (Object.hasOwn(claims, path)) return claims[path];
+  for (let dot = path.lastIndexOf('.'); dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
+    const key = path.slice(0, dot);
+    const found = Object.hasOwn(claims, key) ? claimAt(claims[key], path.slice(dot + 1)) : undefined;
+    if (found !== undefined) return found;
   }
-  return value;
+  return undefined;
 }

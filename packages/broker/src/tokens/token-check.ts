@@ -3,8 +3,9 @@ import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVeri
 import type { Refusal } from '../core/mod.ts';
 import { type ClaimNames, identityOf, ownClaims, type TokenIdentity } from './claims.ts';
 import { ownAlgorithm, ownKeyId } from './issued-tokens.ts';
+import { KeysUnavailable } from './key-set.ts';
 import type { OwnTokens } from './own-tokens.ts';
-import { KeysUnavailable, type ProviderKeys } from './provider.ts';
+import type { ProviderKeys } from './provider.ts';
 
 export interface CheckOptions {
   /** Empty = not checked, as with the audience. */
@@ -13,6 +14,8 @@ export interface CheckOptions {
   readonly clockSkewSeconds: number;
   /** False: tokens of the provider need no `exp`, and are then valid for ever. */
   readonly needsExpiry: boolean;
+  /** Decides whether a provider's token without a tenant may use the default tenant. Default: it may. */
+  readonly allowsMissingTenant?: () => boolean;
   readonly claims: ClaimNames;
 }
 
@@ -31,7 +34,6 @@ const reasons: Readonly<Record<string, string>> = {
 
 const reasonsByClaim: Readonly<Record<string, string>> = {
   iss: 'Invalid token issuer',
-  aud: 'Invalid token audience',
   nbf: 'Token not yet valid',
   exp: 'Bad token: it has no expiry (exp)',
 };
@@ -47,13 +49,12 @@ export class TokenCheck {
     this.#own = own;
     this.#provider = provider;
     this.#options = options;
-    const { issuer, audience, clockSkewSeconds, needsExpiry } = options;
+    const { issuer, clockSkewSeconds, needsExpiry } = options;
     this.#providerChecks = {
       algorithms: provider?.algorithms ?? [],
       clockTolerance: clockSkewSeconds,
       requiredClaims: needsExpiry ? ['exp'] : [],
       ...(issuer === '' ? {} : { issuer }),
-      ...(audience === '' ? {} : { audience }),
     };
   }
 
@@ -92,10 +93,19 @@ export class TokenCheck {
   async #checkForeign(token: string): Promise<TokenIdentity | string> {
     if (this.#provider === null) return 'Unknown key ID';
     const payload = await this.#verified(token, this.#provider);
-    const { iat } = payload;
+    const { audience, claims, allowsMissingTenant } = this.#options;
+    // Cognito access tokens have `client_id` in place of `aud`.
+    const { iat, aud = payload['client_id'] } = payload;
+    if (audience !== '' && ![aud].flat().includes(audience)) return 'Invalid token audience';
     const latest = Date.now() / 1000 + this.#options.clockSkewSeconds;
     if (iat !== undefined && iat > latest) return 'Token issued in the future';
-    return identityOf(payload, this.#options.claims, null);
+    const identity = identityOf(payload, claims, null);
+    if (typeof identity === 'string') return identity;
+    if (identity.tenant === null && allowsMissingTenant?.() === false) {
+      return `Bad token: it has no tenant claim (${claims.tenantClaim})`;
+    }
+    const { alg, kid } = decodeProtectedHeader(token);
+    return typeof kid !== 'string' || alg?.startsWith('HS') ? identity : { ...identity, keyId: kid };
   }
 
   async #verified(token: string, provider: ProviderKeys): Promise<JWTPayload> {

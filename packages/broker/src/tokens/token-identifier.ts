@@ -7,6 +7,7 @@ import { limits } from '@lanemq/protocol';
 import type { Refusal } from '../core/mod.ts';
 import type { Identifier, Identity } from '../http/mod.ts';
 import type { TokenIdentity } from './claims.ts';
+import type { KeySet } from './key-set.ts';
 import { OwnTokens } from './own-tokens.ts';
 import type { SharedTokens } from './peer-tokens.ts';
 import { ProviderKeys, type ProviderOptions } from './provider.ts';
@@ -26,6 +27,7 @@ const missing = refused('Authentication required');
 const several = refused('Bad token: the request has several Authorization headers');
 const malformed = refused('Bad token header');
 const expired = refused('Token has expired');
+const withdrawn = refused('Unknown key ID');
 const gone = refused(revoked);
 const tooLong = refused(`Bad token: it is longer than ${limits.tokenLengthMax} characters`);
 const busy: Refusal = {
@@ -66,6 +68,8 @@ export class TokenIdentifier implements Identifier {
   #byFields = new WeakMap<readonly string[], TokenIdentity>();
   readonly #clockSkewMs: number;
   readonly #stops: readonly (() => void)[];
+  readonly #keySet: KeySet | null;
+  #keySetChanges = 0;
   #checksRunning = 0;
 
   private constructor(
@@ -75,12 +79,13 @@ export class TokenIdentifier implements Identifier {
     warn: (text: string) => void,
   ) {
     this.#own = own;
+    this.#keySet = provider?.keySet ?? null;
     this.#check = new TokenCheck(own, provider, options);
     this.#clockSkewMs = options.clockSkewSeconds * 1000;
     const timer = setInterval(() => void this.refresh(), lookEveryMs);
     timer.unref();
     // A key that was withdrawn must not live on in remembered tokens.
-    const stopFetching = provider?.keepFresh(() => this.#forget(), warn);
+    const stopFetching = this.#keySet?.keepFresh(() => this.#forget(), warn);
     this.#stops = [() => clearInterval(timer), ...(stopFetching === undefined ? [] : [stopFetching])];
   }
 
@@ -150,12 +155,14 @@ export class TokenIdentifier implements Identifier {
   }
 
   #forget(): void {
+    this.#keySetChanges++;
     this.#remembered.clear();
     this.#byFields = new WeakMap();
   }
 
   endOf(identity: Identity): Refusal | null {
-    const { ownId, expiresAtMs } = identity as TokenIdentity;
+    const { ownId, keyId, expiresAtMs } = identity as TokenIdentity;
+    if (keyId !== undefined && this.#keySet?.has(keyId) === false) return withdrawn;
     if (ownId !== null && !this.#own.isValid(ownId)) return gone;
     const graceMs = ownId === null ? this.#clockSkewMs : 0;
     return Date.now() < expiresAtMs + graceMs ? null : expired;
@@ -166,9 +173,11 @@ export class TokenIdentifier implements Identifier {
     if (typeof token !== 'string') return token;
     if (this.#checksRunning >= checksAtOnceMax) return busy;
     this.#checksRunning++;
+    const changes = this.#keySetChanges;
     return this.#check.run(token).then((identity) => {
       this.#checksRunning--;
-      if (!('code' in identity)) this.#remember(digest, identity);
+      // The key may have been withdrawn during the check.
+      if (!('code' in identity) && changes === this.#keySetChanges) this.#remember(digest, identity);
       return identity;
     });
   }

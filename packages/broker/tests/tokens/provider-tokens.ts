@@ -13,7 +13,7 @@ export const noProvider: ProviderOptions = {
   publicKey: '',
   keySetUrl: '',
   keySetRefreshSeconds: 3600,
-  keySetTimeoutMs: 1000,
+  keySetTimeoutMs: 120_000,
   lookAgainMs: 60_000,
 };
 

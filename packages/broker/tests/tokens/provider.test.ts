@@ -1,5 +1,6 @@
 /** The set of keys of an identity provider, on a real server: keys that come and go, and a server that is away. */
 import assert from 'node:assert/strict';
+import { createPublicKey } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,7 +16,7 @@ interface Signer {
   readonly privateKey: CryptoKey;
 }
 
-async function signer(alg: 'RS256' | 'EdDSA', kid: string | null): Promise<Signer> {
+async function signer(alg: string, kid: string | null): Promise<Signer> {
   const { publicKey, privateKey } = await generateKeyPair(alg);
   return { jwk: { ...(await exportJWK(publicKey)), alg, ...(kid === null ? {} : { kid }) }, privateKey };
 }
@@ -88,6 +89,46 @@ describe('a set of keys', () => {
     });
   });
 
+  it('is not refetched for each request during an outage', async () => {
+    const key = await signer('EdDSA', 'a');
+    published = null;
+    const before = asked;
+    await withIdentifier(async (outcomeOf) => {
+      for (let i = 0; i < 20; i++) assert.match(await outcomeOf(key), /^retry/);
+    });
+    assert.equal(asked, before + 1);
+  });
+
+  it('ends cached tokens and open requests when their key is withdrawn', async (context) => {
+    const [old, unnamed, next] = await Promise.all(['old', null, 'next'].map((kid) => signer('EdDSA', kid)));
+    published = [old, unnamed];
+    const options = { ...noProvider, keySetUrl, lookAgainMs: 0 };
+    const identifier = await TokenIdentifier.open(folder, options, checks, () => undefined);
+    context.after(() => identifier.close());
+    const tokens = await Promise.all([old, unnamed, next].map(tokenOf));
+    const identify = (i: number) => identifier.identify({ rawHeaders: ['authorization', tokens[i]] });
+    const open = await identify(0);
+    assert.ok('roles' in open && 'roles' in (await identify(1)));
+    assert.equal(identifier.endOf(open), null);
+    published = [next];
+    assert.ok('roles' in (await identify(2)));
+    assert.equal(identifier.endOf(open)?.message, 'Unknown key ID');
+    for (const i of [0, 1]) assert.ok('code' in (await identify(i)));
+  });
+
+  for (const alg of ['ES256', 'ES384', 'ES512', 'PS256'] as const) {
+    it(`verifies ${alg}, as does a PEM key`, async () => {
+      const key = await signer(alg, 'a');
+      published = [key];
+      const publicKey = String(
+        createPublicKey({ key: { ...key.jwk }, format: 'jwk' }).export({ type: 'spki', format: 'pem' }),
+      );
+      for (const options of [{}, { keySetUrl: '', publicKey, algorithm: alg }]) {
+        await withIdentifier(async (outcomeOf) => assert.equal(await outcomeOf(key), 'accepted'), options);
+      }
+    });
+  }
+
   it('may have several keys without ids', async () => {
     const signers = await Promise.all([signer('RS256', null), signer('RS256', null)]);
     published = signers;
@@ -105,11 +146,14 @@ describe('a set of keys', () => {
       published = null;
       assert.equal(await outcomeOf(known), 'accepted');
     });
-    await withIdentifier(async (outcomeOf) => {
-      assert.match(await outcomeOf(known), /^retry: the keys .* cannot be fetched/);
-      published = [known];
-      assert.equal(await outcomeOf(known), 'accepted');
-    });
+    await withIdentifier(
+      async (outcomeOf) => {
+        assert.match(await outcomeOf(known), /^retry: the keys .* cannot be fetched/);
+        published = [known];
+        assert.equal(await outcomeOf(known), 'accepted');
+      },
+      { lookAgainMs: 0 },
+    );
     assert.match(warnings.join('\n'), /the JWKS cannot be fetched/);
   });
 });

@@ -108,7 +108,7 @@ describe('a hostile token', () => {
     const good = await signed(goodClaims('admin'));
     assert.equal(await reasonOf(own, good), 'accepted as the admin');
     assert.match(
-      await reasonOf(own, `Bearer ${await signed({ ...goodClaims('admin'), x: 'x'.repeat(9000) })}`),
+      await reasonOf(own, `Bearer ${await signed({ ...goodClaims('admin'), x: 'x'.repeat(33_000) })}`),
       /longer/,
     );
     assert.match(await reasonOf(own, `Bearer ${good}`, `Bearer ${good}`), /several/);
