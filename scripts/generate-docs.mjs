@@ -71,7 +71,7 @@ function optionsPage() {
 ## Broker options
 
 Options of \`lanemq serve\`. A flag overrides its environment variables, which apply in the order listed. Unknown flags and
-out-of-range values are refused. Sizes accept KiB, MiB and GiB.
+out-of-range values are refused. Sizes and durations accept [units](input-formats.md).
 
 ${optionsMarkdown()}
 ## Queue options

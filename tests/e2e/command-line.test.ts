@@ -395,12 +395,6 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.ok(!(await names()).includes('team-a'));
   });
 
-  it('refuses payloads whose integers would change', async () => {
-    const refused = await lanemq(['push', 'orders', 'a', '{"id":12345678901234567890}']);
-    assert.deepEqual([refused.code, refused.out], [2, '']);
-    assert.match(refused.err, /12345678901234567890 would lose digits/);
-  });
-
   it('ends with 3 when nobody answers', async (t) => {
     const server = createServer((socket) => socket.once('data', () => socket.destroy())).listen(0, '127.0.0.1');
     t.after(() => server.close());

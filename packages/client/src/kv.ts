@@ -6,6 +6,7 @@ import {
   type KvReason,
   type KvResult,
   limits,
+  parseDate,
 } from '@lanemq/protocol';
 import { arrayIn, badArgument, checkName, objectIn, shown } from './answers.ts';
 import type { ClientContext } from './context.ts';
@@ -97,7 +98,10 @@ const watchWaitMillis = 30_000;
 const answerMillis = 10_000;
 
 function secondsUntil(until: Date | number | string): number {
-  const seconds = Math.ceil((new Date(until).getTime() - Date.now()) / 1000);
+  const ms = typeof until === 'string' ? parseDate(until) : new Date(until).getTime();
+  if (ms === undefined)
+    throw badArgument(`until must be a valid ISO time such as '2027-03-04T09:00Z', got ${shown(until)}`);
+  const seconds = Math.ceil((ms - Date.now()) / 1000);
   if (seconds > 0) return seconds;
   throw badArgument(`until must be a time that is still to come, got ${shown(until)}`);
 }

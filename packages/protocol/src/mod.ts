@@ -154,6 +154,8 @@ export type {
   FoundOffset,
   OffsetsBody,
 } from './offsets.ts';
+export { hasTimeZone, parseDate, parseIsoTime } from './parse-time.ts';
+export { parseBoolean, parseDuration, parseSize } from './parse-values.ts';
 export type { Delivery, WireMessage } from './pop.ts';
 export type { MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
 export { queueOptionWarnings } from './queue-option-warnings.ts';

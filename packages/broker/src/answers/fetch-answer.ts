@@ -2,11 +2,13 @@
  * Answers of reads by offset, written piece by piece while the records are read. An answer consists of an opening, its
  * entries, and an end after the last entry. `isLast` is also true for the opening of an answer without entries.
  */
+
 import type { EntryError } from '@lanemq/protocol';
+import { parseIsoTime } from '@lanemq/protocol';
 import { asciiBytes, type BlockReader, type ByteWriter } from '../codec/mod.ts';
 import { type BrokerIdentity, partitionIdIndex } from '../core/mod.ts';
 import type { ChangedPartition, FoundOffset, OffsetsEntry, PartitionBounds } from '../engine/mod.ts';
-import { isoTime, parseIsoTime, type Times } from './iso-time.ts';
+import { isoTime, type Times } from './iso-time.ts';
 import { writeUuid } from './pop-answer.ts';
 
 const entriesAre = asciiBytes('{"entries":[');

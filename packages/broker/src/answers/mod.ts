@@ -1,5 +1,6 @@
 /** Turns the engine's plain values into the JSON of answers, as bytes or as values. */
 
+export { parseIsoTime } from '@lanemq/protocol';
 export { writeAckAnswer, writeAcked } from './ack-answer.ts';
 export { BlockPopWriter } from './block-pop-answer.ts';
 export { clusterMembersJson, clusterStatusJson, isReachable, type ShownCluster } from './cluster-json.ts';
@@ -51,7 +52,7 @@ export {
   seekMissingJson,
 } from './group-json.ts';
 export { healthJson, logJson } from './health-json.ts';
-export { isoTime, parseIsoTime, Times } from './iso-time.ts';
+export { isoTime, Times } from './iso-time.ts';
 export { kvChangesText, kvLostText, kvPageText, kvResultsText, kvResultText } from './kv-json.ts';
 export {
   consumersJson,

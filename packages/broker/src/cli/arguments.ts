@@ -1,7 +1,7 @@
 /** Arguments of the commands other than `serve`, whose options have a table of their own. */
 
 import { parseArgs } from 'node:util';
-import { closestName } from '@lanemq/protocol';
+import { closestName, parseBoolean } from '@lanemq/protocol';
 import { redactCredentials } from '../config/mod.ts';
 import { type ExitCode, exitCode, type Terminal } from './terminal.ts';
 
@@ -46,6 +46,14 @@ function flagFault(written: string, flags: readonly FlagFacts[]): string {
   return `unknown option ${written}${hint === undefined ? '' : `; did you mean ${hint}?`}`;
 }
 
+/** Applies `--flag`, `--flag=true` or `--flag=off`. Returns the errors. */
+function readSwitch(flag: string, text: string | undefined, values: Map<string, string>): string[] {
+  const isOn = parseBoolean(text ?? 'true');
+  if (isOn) values.set(flag, '');
+  else values.delete(flag);
+  return isOn === undefined ? [`${flag} takes no value other than true or false`] : [];
+}
+
 /** Reads flags (`--name value`, `--name=value`, bare `--name`) and operands, in any order. */
 export function readFlags(
   args: readonly string[],
@@ -67,8 +75,8 @@ export function readFlags(
       const facts = flags.find(({ flag }) => flag === `--${token.name}`);
       const { value = '' } = token;
       if (facts === undefined) errors.push(flagFault(token.rawName, flags));
-      else if (facts.value === undefined && token.value !== undefined) errors.push(`${facts.flag} takes no value`);
-      else if (facts.value !== undefined && value === '' && facts.isBareAllowed !== true) {
+      else if (facts.value === undefined) errors.push(...readSwitch(facts.flag, token.value, values));
+      else if (value === '' && facts.isBareAllowed !== true) {
         errors.push(`${facts.flag} needs a value: ${facts.value}`);
       } else values.set(facts.flag, value);
     } else if (token.kind === 'positional') {

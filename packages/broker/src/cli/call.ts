@@ -1,9 +1,11 @@
 /** Commands that call a broker: they share flags, the choice of the broker, the printer and the exit codes. */
 
-import { LaneClient, LaneError } from '@lanemq/client';
+import { LaneError } from '@lanemq/client';
+import { EncodingError } from '../config/mod.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import { readFlags, usage } from './arguments.ts';
 import type { Command } from './command.ts';
+import { ExactClient } from './exact-client.ts';
 import { parseExactly } from './exact-numbers.ts';
 import { count, type OutputFormat, outputFormats, Printer, plainText } from './printer.ts';
 import { type Target, targetOf, urlDefault } from './profiles.ts';
@@ -12,7 +14,7 @@ import { Given, UsageError } from './values.ts';
 
 /** What a command has to work with. */
 export interface Call {
-  readonly client: LaneClient;
+  readonly client: ExactClient;
   readonly target: Target;
   readonly given: Given;
   readonly printer: Printer;
@@ -81,14 +83,15 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
     run: async ({ args, environment, terminal }) => {
       const read = readFlags(args, allFlags, operands);
       if (!read.ok) return usage(facts.name, read.errors, terminal);
-      const given = new Given(read.values);
+      const given = new Given(read.values, terminal);
       try {
         const printer = new Printer(terminal, readFormat(given, terminal));
         const target = await targetOf(environment, given.text('--url'), given.text('--profile'));
         const client = clientOf(target);
         return (await run({ client, target, given, printer, terminal })) ?? exitCode.done;
       } catch (error) {
-        if (error instanceof UsageError) return usage(facts.name, [error.message], terminal);
+        if (error instanceof UsageError || error instanceof EncodingError)
+          return usage(facts.name, [error.message], terminal);
         if (!(error instanceof LaneError)) throw error;
         const advice = adviceOn(error, environment['LANEMQ_TOKEN']);
         terminal.err(`lanemq ${facts.name}: ${plainText(error.message)}${advice}`);
@@ -99,8 +102,8 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
 }
 
 /** Each call is sent once: a person or a script decides about the next try. */
-export function clientOf({ url, token }: Target, timeoutMillis?: number): LaneClient {
-  return new LaneClient({
+export function clientOf({ url, token }: Target, timeoutMillis?: number): ExactClient {
+  return new ExactClient({
     url,
     bearerToken: token,
     retryAttempts: 1,

@@ -60,7 +60,7 @@ function addressesOf(given: Given, flag: string, pattern: RegExp, example: strin
 async function create({ args, environment, terminal, tools }: Invocation): Promise<ExitCode> {
   const read = readFlags(args, createFlags);
   if (!read.ok) return usage('cluster create', read.errors, terminal);
-  const given = new Given(read.values);
+  const given = new Given(read.values, terminal);
   const credentials = given.text('--cluster-credentials') ?? environment[optionTable.clusterCredentials.variable];
   const order = {
     servers: addressesOf(given, '--cluster', optionTable.cluster.pattern, 'nats://n1:4222'),

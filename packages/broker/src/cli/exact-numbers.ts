@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 
 /** Nobody can guess it, so that no text of a message passes for a number. */
 const mark = `${randomUUID()}=`;
-const textOrNumber = /"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g;
+const textOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const marked = new RegExp(`"${mark}([^"]*)"|${mark}`, 'g');
 
 /** As `JSON.parse`, with marks. */
@@ -20,8 +20,7 @@ export function withExactNumbers(text: string): string {
   return text.replace(marked, (_, digits = '') => digits);
 }
 
-/** The first integer of a JSON text that a double cannot hold; undefined: there is none. */
-export function inexactInteger(json: string): string | undefined {
-  const tokens = json.match(textOrNumber) ?? [];
-  return tokens.find((token) => /^-?\d{16,}$/.test(token) && BigInt(token) !== BigInt(Number(token)));
+/** As `JSON.stringify`, for values from `parseExactly`. */
+export function stringifyExactly(value: unknown, indent = 0): string {
+  return withExactNumbers(JSON.stringify(value, null, indent));
 }

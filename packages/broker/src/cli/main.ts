@@ -5,11 +5,11 @@ import { access, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setFlagsFromString } from 'node:v8';
-import { secretVariables } from '../config/mod.ts';
+import { decodeLines, envFileErrors, secretVariables, variableName } from '../config/mod.ts';
 import { version } from '../version.ts';
 import type { Tools } from './command.ts';
 import { serve } from './serve.ts';
-import type { Terminal } from './terminal.ts';
+import { exitCode, type Terminal } from './terminal.ts';
 
 /** Rejects when the folder has no log: a mistyped path must not be reported as an empty log without damage. */
 async function requireDataFolder(folder: string): Promise<string> {
@@ -67,14 +67,18 @@ const terminal: Terminal = {
   columns: process.stdout.isTTY ? process.stdout.columns : null,
   ask: process.stdin.isTTY && process.stderr.isTTY ? ask : null,
   // Reading begins with the loop over the lines: a broker must not read its standard input.
-  lines: process.stdin.isTTY
-    ? null
-    : { [Symbol.asyncIterator]: () => createInterface({ input: process.stdin })[Symbol.asyncIterator]() },
+  lines: process.stdin.isTTY ? null : { [Symbol.asyncIterator]: () => decodeLines(process.stdin) },
 };
 
 // Reports of crashes list the variables of the process.
 const environment = { ...process.env };
-for (const name of secretVariables) delete process.env[name];
+for (const name of Object.keys(environment)) if (secretVariables.includes(variableName(name))) delete process.env[name];
+
+const [envFileError] = envFileErrors(process.execArgv);
+if (envFileError !== undefined) {
+  terminal.err(`lanemq: ${envFileError}`);
+  process.exit(exitCode.usage);
+}
 
 /** Modules of the broker are loaded by the commands that need them: the others answer in a third of the time. */
 const server = () => import('../server.ts');

@@ -1,6 +1,6 @@
 /** Results of commands: a table with a sentence above it for people, the API's own rows as JSON for programs. */
 
-import { withExactNumbers } from './exact-numbers.ts';
+import { stringifyExactly, withExactNumbers } from './exact-numbers.ts';
 import type { Terminal } from './terminal.ts';
 
 export const outputFormats = ['table', 'json', 'jsonl'] as const;
@@ -21,19 +21,15 @@ export function plainText(value: unknown): string {
   });
 }
 
-function cut(text: string): string {
-  return text.length <= cellCharsMax ? text : `${text.slice(0, cellCharsMax - 1)}…`;
-}
-
-function jsonText(value: unknown, indent = 0): string {
-  return withExactNumbers(JSON.stringify(value, null, indent));
+function cut(text: string, charsMax: number): string {
+  return text.length <= charsMax ? text : `${text.slice(0, charsMax - 1)}…`;
 }
 
 /** Aligned lines: figures to the right, everything else to the left. */
-export function tableLines<Row>(rows: readonly Row[], columns: Columns<Row>): string[] {
+export function tableLines<Row>(rows: readonly Row[], columns: Columns<Row>, charsMax = cellCharsMax): string[] {
   const titles = Object.keys(columns);
   const cells = rows.map((row) => Object.values(columns).map((value) => value(row)));
-  const lines = [titles, ...cells.map((line) => line.map((value) => cut(plainText(value))))];
+  const lines = [titles, ...cells.map((line) => line.map((value) => cut(plainText(value), charsMax)))];
   const widths = titles.map((_, column) => Math.max(...lines.map((line) => line[column].length)));
   const isFigure = titles.map((_, column) => cells.some((line) => typeof line[column] === 'number'));
   return lines.map((line) =>
@@ -63,22 +59,22 @@ export class Printer {
   }
 
   /** Rows under a heading. For people, nothing is printed when there are none: a sentence says so. */
-  rows<Row>(rows: readonly Row[], columns: Columns<Row>): void {
-    if (this.#format === 'json') this.#terminal.out(jsonText(rows, 2));
-    else if (this.#format === 'jsonl') for (const row of rows) this.#terminal.out(jsonText(row));
-    else if (rows.length > 0) for (const line of tableLines(rows, columns)) this.#terminal.out(line);
+  rows<Row>(rows: readonly Row[], columns: Columns<Row>, charsMax = cellCharsMax): void {
+    if (this.#format === 'json') this.#terminal.out(stringifyExactly(rows, 2));
+    else if (this.#format === 'jsonl') for (const row of rows) this.#terminal.out(stringifyExactly(row));
+    else if (rows.length > 0) for (const line of tableLines(rows, columns, charsMax)) this.#terminal.out(line);
   }
 
   /** A result that is one object: for people, the sentence that says it. */
   result(value: object, sentence: string): void {
     if (this.isForPeople) this.say(sentence);
-    else this.#terminal.out(jsonText(value, this.#format === 'json' ? 2 : 0));
+    else this.#terminal.out(stringifyExactly(value, this.#format === 'json' ? 2 : 0));
   }
 
   /** One of many results that come as time goes on: for programs always a line of JSON. */
   event(value: object, sentence: string): void {
     if (this.isForPeople) this.say(sentence);
-    else this.#terminal.out(jsonText(value));
+    else this.#terminal.out(stringifyExactly(value));
   }
 }
 

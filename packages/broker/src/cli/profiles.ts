@@ -6,7 +6,7 @@
 import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { type Environment, optionTable } from '../config/mod.ts';
+import { decodeText, EncodingError, type Environment, optionTable, redactCredentials } from '../config/mod.ts';
 import { UsageError } from './values.ts';
 
 export interface Profile {
@@ -40,8 +40,9 @@ export async function readProfiles(environment: Environment): Promise<ProfileFil
   const path = profilePath(environment);
   let text: string;
   try {
-    text = await readFile(path, 'utf8');
+    text = decodeText(await readFile(path));
   } catch (error) {
+    if (error instanceof EncodingError) throw new UsageError(`${path}: ${error.message}`);
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { current: null, profiles: {} };
     throw error;
   }
@@ -91,11 +92,18 @@ export async function targetOf(
   }
   const url = urlFlag ?? ((isNamed ? profile?.url : LANEMQ_URL || profile?.url) || urlDefault);
   const addresses = addressesOf(url);
+  // Errors would quote fragments of a malformed URL, in which a password can no longer be recognized.
+  if (url.includes('@') && !addresses.every((each) => /^https?:\/\/\S+$/i.test(each) && URL.canParse(each))) {
+    throw new UsageError(
+      `invalid broker URL ${redactCredentials(url)}: use http:// or https://, and LANEMQ_TOKEN for credentials`,
+    );
+  }
   const isProfiles = profile !== undefined && addresses.every((each) => addressesOf(profile.url).includes(each));
   const token = isProfiles && isNamed ? (profile.token ?? LANEMQ_TOKEN) : LANEMQ_TOKEN || (isProfiles && profile.token);
   return {
     url,
-    token: token || null,
+    // Also removes the byte order mark that `$(cat token.txt)` keeps.
+    token: (token || '').trim() || null,
     profile: isProfiles ? name : null,
     // Also when the address was given directly: it is the same broker.
     protected: Object.values(profiles).some(

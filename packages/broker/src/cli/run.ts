@@ -1,10 +1,11 @@
 /** The command line: finds the command, prints help, and returns the exit code. */
 
 import { closestName } from '@lanemq/protocol';
-import type { Environment } from '../config/mod.ts';
+import { cleanEnvironment, type Environment, redactUrls } from '../config/mod.ts';
 import { flagsHelp, operandsText } from './arguments.ts';
 import type { Command, Tools } from './command.ts';
 import { commands } from './commands.ts';
+import { plainText } from './printer.ts';
 import { type ExitCode, exitCode, type Terminal } from './terminal.ts';
 
 const topicTitles: Readonly<Record<Command['topic'], string>> = {
@@ -49,9 +50,17 @@ function isHelp(arg: string): boolean {
 export async function run(
   args: readonly string[],
   environment: Environment,
-  terminal: Terminal,
+  rawTerminal: Terminal,
   tools: Tools,
 ): Promise<ExitCode> {
+  // Errors quote arguments, input and names from the broker.
+  const terminal: Terminal = {
+    out: (text) => rawTerminal.out(text),
+    err: (text) => rawTerminal.err(redactUrls(text).replace(/[^\n]+/g, plainText)),
+    columns: rawTerminal.columns,
+    ask: rawTerminal.ask,
+    lines: rawTerminal.lines,
+  };
   const [first, ...rest] = args;
   if (first === undefined) {
     terminal.err(overview());
@@ -81,5 +90,5 @@ export async function run(
     terminal.out(helpOf(command));
     return exitCode.done;
   }
-  return command.run({ args: rest, environment, terminal, tools });
+  return command.run({ args: rest, environment: cleanEnvironment(environment), terminal, tools });
 }

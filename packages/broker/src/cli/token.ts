@@ -1,6 +1,7 @@
 /** `lanemq token create`, `list` and `revoke`: the tokens that a broker signs itself. */
 
 import { closestName, type Role, roles } from '@lanemq/protocol';
+import { parseInUnit } from '../config/mod.ts';
 import type { createToken, listTokens, revokeTokens, TokenRow } from '../tokens/mod.ts';
 import { type FlagFacts, flagsHelp, type OperandFacts, readFlags, usage, type Values } from './arguments.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';
@@ -103,7 +104,7 @@ function lifeOf({ expiresAt }: TokenRow): string {
 async function create(values: Values, terminal: Terminal, tools: TokenTools): Promise<ExitCode> {
   const { '--data': dataFolder = '', '--role': role = '', '--days': daysText } = Object.fromEntries(values);
   const name = values.get('--name') ?? null;
-  const days = daysText === undefined ? daysDefault : Number(daysText);
+  const days = daysText === undefined ? daysDefault : (parseInUnit(daysText, 'days') ?? Number(daysText));
   const errors: string[] = [];
   if (!roles.some((each) => each === role))
     errors.push(`--role is ${JSON.stringify(role)}, but must be ${roles.join(' or ')}`);

@@ -1,25 +1,23 @@
 /** Values of flags and operands: numbers, lengths of time and times. */
 
+import { hasTimeZone, parseDate, parseDuration } from '@lanemq/protocol';
 import type { Values } from './arguments.ts';
+import type { Terminal } from './terminal.ts';
 
 /** The command line is wrong. The message says what to write instead. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** Milliseconds of `500ms`, `30s`, `5m`, `2h` or `1d`; null: the text is no length of time. */
-function lengthMs(text: string): number | null {
-  const [, digits = '', unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? [];
-  return digits === '' ? null : Number(digits) * unitMs[unit];
-}
-
 /** Arguments of a command, with the checks that most values need. */
 export class Given {
   readonly #values: Values;
+  readonly #terminal: Terminal;
+  /** Resolved once, so that a confirmation and the action use the same instant. */
+  readonly #times = new Map<string, string>();
 
-  constructor(values: Values) {
+  constructor(values: Values, terminal: Terminal) {
+    this.#terminal = terminal;
     this.#values = values;
   }
 
@@ -45,7 +43,7 @@ export class Given {
 
   number(name: string, min: number, max: number): number | undefined {
     const text = this.#values.get(name);
-    const value = Number(text);
+    const value = text?.trim() === '' ? Number.NaN : Number(text);
     if (text === undefined || (Number.isInteger(value) && value >= min && value <= max)) {
       return text === undefined ? undefined : value;
     }
@@ -56,23 +54,37 @@ export class Given {
   duration(name: string): number | undefined {
     const text = this.#values.get(name);
     if (text === undefined) return undefined;
-    const ms = lengthMs(text);
-    if (ms !== null) return ms;
-    throw new UsageError(`${name} is ${JSON.stringify(text)}, but must be a length of time such as 30s, 5m or 2h`);
+    const ms = parseDuration(text);
+    if (ms !== undefined) return ms;
+    throw new UsageError(`${name} is ${JSON.stringify(text)}, but must be a duration such as 30s, 1h30m or 1w`);
   }
 
   /** ISO time of a moment that is given as such, or as its distance from now in the direction that the flag has. */
   time(name: string, direction: 'ago' | 'ahead'): string | undefined {
-    const text = this.#values.get(name);
-    return text === undefined ? undefined : timeOf(name, text, direction);
+    return this.has(name) ? this.requiredTime(name, direction) : undefined;
   }
-}
 
-export function timeOf(name: string, text: string, direction: 'ago' | 'ahead'): string {
-  const distance = lengthMs(text);
-  if (distance !== null) return new Date(Date.now() + (direction === 'ago' ? -distance : distance)).toISOString();
-  // Without digits for a year, `Date` makes a time of nearly any text.
-  if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text))) return new Date(text).toISOString();
-  const example = direction === 'ago' ? '2h for two hours ago' : '2h for in two hours';
-  throw new UsageError(`${name} is ${JSON.stringify(text)}, but must be an ISO time, or ${example}`);
+  requiredTime(name: string, direction: 'ago' | 'ahead'): string {
+    const time = this.#times.get(name) ?? this.#parseTime(name, direction);
+    this.#times.set(name, time);
+    return time;
+  }
+
+  #parseTime(name: string, direction: 'ago' | 'ahead'): string {
+    const text = this.required(name);
+    const distance = parseDuration(text);
+    const ms = distance === undefined ? parseDate(text) : Date.now() + (direction === 'ago' ? -distance : distance);
+    const date = new Date(ms ?? Number.NaN);
+    // 3600 is a duration without a unit, not a year.
+    if (Number.isNaN(date.getTime()) || !Number.isNaN(Number(text))) {
+      const example = direction === 'ago' ? '2h for two hours ago' : '2h for in two hours';
+      throw new UsageError(
+        `${name} is ${JSON.stringify(text)}, but must be a valid ISO time such as 2027-03-04T09:00Z, or ${example}`,
+      );
+    }
+    const time = date.toISOString();
+    if (distance === undefined && !hasTimeZone(text))
+      this.#terminal.err(`${name} ${text} has no time zone: using ${time}`);
+    return time;
+  }
 }

@@ -53,8 +53,6 @@ export interface ChoiceFacts extends CommonFacts {
   readonly kind: 'choice';
   readonly choices: readonly string[];
   readonly default: string;
-  /** Values of the alias that are called otherwise there. */
-  readonly aliasChoices?: Readonly<Record<string, string>>;
 }
 
 /** Several texts, separated by commas. */
@@ -232,7 +230,6 @@ export const optionTable = {
     flag: '--auth',
     variable: 'LANEMQ_AUTH',
     alias: 'JWT_ENABLED',
-    aliasChoices: { true: 'tokens', false: 'off' },
     choices: ['off', 'tokens'],
     default: 'off',
     meaning:

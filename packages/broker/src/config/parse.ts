@@ -8,13 +8,13 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { closestName } from '@lanemq/protocol';
+import { cleanEnvironment, type Environment } from './environment.ts';
 import { isLoopback } from './loopback.ts';
 import { bufferDefaults } from './memory-limit.ts';
 import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } from './option-table.ts';
 import { redactCredentials } from './redact.ts';
+import { decodeText, EncodingError } from './text-input.ts';
 import { type GivenValue, parseValue } from './values.ts';
-
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 export type ParsedConfig =
   | {
@@ -75,14 +75,9 @@ function readVariable(facts: OptionFacts, environment: Environment): Given | und
   for (const source of [facts.variable, facts.alias]) {
     if (source === undefined) continue;
     const text = environment[source];
-    if (text !== undefined && text !== '')
-      return { source, text: source === facts.alias ? ownName(facts, text) : text };
+    if (text !== undefined && text !== '') return { source, text };
   }
   return undefined;
-}
-
-function ownName(facts: OptionFacts, text: string): string {
-  return (facts.kind === 'choice' ? facts.aliasChoices?.[text.toLowerCase()] : undefined) ?? text;
 }
 
 /** The name of the variable that names a file, for options whose value is in one. */
@@ -101,8 +96,12 @@ function readFromFile(
   const path = flag?.text ?? environment[source];
   if (path === undefined || path === '') return undefined;
   try {
-    return { source, text: readFileSync(path, 'utf8').trim() };
+    return { source, text: decodeText(readFileSync(path)).trim() };
   } catch (error) {
+    if (error instanceof EncodingError) {
+      errors.push(`${source}: ${error.message}`);
+      return undefined;
+    }
     // Without the path: somebody may have given the secret itself.
     errors.push(`${source} must name a file that can be read (${(error as NodeJS.ErrnoException).code})`);
     return undefined;
@@ -225,15 +224,16 @@ function tokenWarnings({ auth, jwtSecret, jwtPublicKey, jwtKeySetUrl }: BrokerCo
  * Reads the options of `lanemq serve`.
  *
  * @param args arguments after the command; `--name value` or `--name=value`
- * @param environment the variables of the process
+ * @param variables the variables of the process
  * @param detectedMemoryBytes the memory limit unless an option sets one
  */
 export function parseConfig(
   args: readonly string[],
-  environment: Environment,
+  variables: Environment,
   detectedMemoryBytes = Number.POSITIVE_INFINITY,
 ): ParsedConfig {
   const errors: string[] = [];
+  const environment = cleanEnvironment(variables);
   const warnings = mistypedVariables(environment);
   const flags = readFlags(args, errors);
   const values: Record<string, GivenValue | null> = {};
@@ -251,11 +251,21 @@ export function parseConfig(
       errors.push(parsed.message);
       continue;
     }
+    if (/^(["']).*\1$/s.test(given.text))
+      warnings.push(`the quotes in ${given.source} are part of its value; docker --env-file does not remove them`);
     values[name] = parsed.value;
     explicit.add(name);
     const isHidden = isInFile(facts) || name === 'clusterCredentials';
     const shown = given.text.includes('://') ? redactCredentials(given.text) : given.text;
     sources.push(isHidden ? `${name} from ${given.source}` : `${name} ${shown} from ${given.source}`);
+  }
+  const rawFolder = variables[optionTable.dataFolder.variable];
+  if (!flags.has('dataFolder') && rawFolder?.endsWith('\r') && existsSync(rawFolder)) {
+    // Earlier releases kept the carriage return, so this directory may hold the data.
+    values['dataFolder'] = rawFolder;
+    warnings.push(
+      `using the existing data directory ${JSON.stringify(rawFolder)}, whose name ends in a carriage return: stop the broker and rename it`,
+    );
   }
   const { memoryLimitBytes, shards } = values as BrokerConfig;
   for (const [name, bytes] of bufferDefaults(memoryLimitBytes || detectedMemoryBytes, shards)) {

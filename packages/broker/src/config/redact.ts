@@ -5,3 +5,8 @@
 export function redactCredentials(argument: string): string {
   return argument.replace(/^([a-z][a-z\d+.-]*:\/\/)?.*@/is, '$1***@');
 }
+
+/** Masks the credentials of every URL in a message. */
+export function redactUrls(message: string): string {
+  return message.replace(/:\/\/\S*@/g, '://***@');
+}

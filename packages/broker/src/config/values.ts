@@ -1,5 +1,6 @@
 /** Converts option values from and to text. */
 
+import { parseBoolean, parseDuration, parseSize } from '@lanemq/protocol';
 import type { OptionFacts } from './option-table.ts';
 import { redactCredentials } from './redact.ts';
 
@@ -31,15 +32,26 @@ export function refusalText(source: string, text: string, wanted: string): strin
   return `${source} is ${JSON.stringify(redactCredentials(text))}, but must be ${wanted}${hint}`;
 }
 
-function readInteger(text: string): number | undefined {
-  return /^-?\d{1,16}$/.test(text) ? Number(text) : undefined;
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, days: 86_400_000 };
+
+/** A whole number of `unit`. A size is accepted for `bytes`, and a duration for `ms`, `s` and `days`. */
+export function parseInUnit(text: string, unit: string): number | undefined {
+  if (/^-?\d{1,16}$/.test(text)) return Number(text);
+  if (unit === 'bytes') return parseSize(text);
+  const count = (parseDuration(text) ?? Number.NaN) / unitMs[unit];
+  return Number.isInteger(count) ? count : undefined;
 }
 
-function readBytes(text: string): number | undefined {
-  const unit = byteUnits.find(({ suffix }) => text.toLowerCase().endsWith(suffix.toLowerCase()));
-  if (unit === undefined) return readInteger(text);
-  const count = readInteger(text.slice(0, -unit.suffix.length).trimEnd());
-  return count === undefined ? undefined : count * unit.bytes;
+const switchWords: Readonly<Record<string, boolean>> = { tokens: true, allowed: true, refused: false };
+
+/** Ignores case. A switch also takes any spelling of a boolean. */
+function readChoice(choices: readonly string[], text: string): string | undefined {
+  const isOn = parseBoolean(text);
+  return choices.find((choice) =>
+    isOn === undefined
+      ? choice.toLowerCase() === text.toLowerCase()
+      : (switchWords[choice] ?? parseBoolean(choice)) === isOn,
+  );
 }
 
 function readShare(text: string): number | undefined {
@@ -115,13 +127,14 @@ export function parseValue(facts: OptionFacts, source: string, text: string): Pa
     case 'integer':
     case 'bytes':
     case 'share': {
-      const read = facts.kind === 'integer' ? readInteger : facts.kind === 'bytes' ? readBytes : readShare;
-      const value = read(text.trim());
+      const value = facts.kind === 'share' ? readShare(text.trim()) : parseInUnit(text.trim(), facts.unit);
       if (value === undefined || value < facts.min || value > facts.max) return refuse(source, text, boundsText(facts));
       return accept(value);
     }
-    case 'choice':
-      return facts.choices.includes(text) ? accept(text) : refuse(source, text, boundsText(facts));
+    case 'choice': {
+      const choice = readChoice(facts.choices, text.trim());
+      return choice === undefined ? refuse(source, text, boundsText(facts)) : accept(choice);
+    }
     case 'key':
       if (text.length === facts.bytes * 2 && /^[0-9a-fA-F]*$/.test(text)) return accept(readKey(text));
       return {

@@ -48,7 +48,7 @@ describe('arguments of a command', () => {
   it('are refused with what is wrong and what was probably meant', () => {
     assert.deepEqual(errorsOf('orders', '--gruop', 'x'), ['unknown option --gruop; did you mean --group?']);
     assert.deepEqual(errorsOf('orders', '--group'), ['--group needs a value: name']);
-    assert.deepEqual(errorsOf('orders', '--dry-run=yes'), ['--dry-run takes no value']);
+    assert.deepEqual(errorsOf('orders', '--dry-run=maybe'), ['--dry-run takes no value other than true or false']);
     assert.deepEqual(errorsOf('--dry-run'), ['<queue> is required']);
   });
 });

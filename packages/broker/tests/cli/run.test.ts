@@ -117,7 +117,7 @@ describe('lanemq', () => {
       [['inspect'], /^lanemq inspect: --data <folder> is required/],
       [['inspect', '--data'], /--data needs a value/],
       [['inspect', '--data', 'x', '--jsno'], /unknown option --jsno; did you mean --json\?/],
-      [['inspect', '--data', 'x', '--json=yes'], /--json takes no value/],
+      [['inspect', '--data', 'x', '--json=maybe'], /--json takes no value/],
       [['verify', 'x'], /unexpected argument x/],
       [['backup', '--data', 'x'], /^lanemq backup: --to <folder> is required/],
       [['restore', '--from', 'x', '--to', 'y'], /^lanemq restore: unknown option --to/],

@@ -95,10 +95,10 @@ describe('the configuration of a broker', () => {
     ['--max-body-bytes', '1023'],
     ['--max-body-bytes', '97MiB'],
     ['--segment-bytes', '1e9'],
-    ['--segment-bytes', '64MB'],
+    ['--segment-bytes', '64XB'],
     ['--disk-full-share', '85'],
     ['--disk-full-share', '85%'],
-    ['--default-subscription-mode', 'New'],
+    ['--default-subscription-mode', 'newest'],
     ['--log-level', 'loud'],
     ['--data', ''],
   ]) {

@@ -7,7 +7,9 @@
  * - When another program has changed the same keys, the cycle is computed again on their new state.
  * - A message that a gate holds back stays with this program, together with those behind it.
  */
+
 import type { AckItem, StreamCycleReason, WireMessage } from '@lanemq/protocol';
+import { parseDate } from '@lanemq/protocol';
 import { withFittingErrors } from '../ack-errors.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
@@ -393,7 +395,7 @@ function payloadOf(value: unknown): unknown {
 }
 
 function timeOf(time: unknown): number {
-  const ms = time instanceof Date ? time.getTime() : typeof time === 'string' ? Date.parse(time) : time;
+  const ms = time instanceof Date ? time.getTime() : typeof time === 'string' ? parseDate(time) : time;
   if (typeof ms === 'number' && Number.isFinite(ms)) return ms;
   throw new TypeError('eventTime must return a Date, milliseconds since 1970, or an ISO time');
 }

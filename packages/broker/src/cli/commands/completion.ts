@@ -5,6 +5,7 @@ import { type FlagFacts, type OperandFacts, readFlags, type Subject, usage } fro
 import { clientOf } from '../call.ts';
 import type { Command, Invocation } from '../command.ts';
 import { targetOf } from '../profiles.ts';
+import { bashCompletions, escapeWord, splitLine } from '../shell-words.ts';
 import { exitCode } from '../terminal.ts';
 
 /** Time that the broker has for names. Somebody holds the tab key: later answers are of no use. */
@@ -12,22 +13,22 @@ const answerMsMax = 200;
 const namesMax = 100;
 
 const scripts: Readonly<Record<string, string>> = {
-  // Bash breaks words at colons and equals signs, and wants only what follows the last of them.
   bash: `_lanemq() {
-  local line="\${COMP_LINE:0:COMP_POINT}" IFS=$'\\n'
-  local word="\${line##* }"
-  COMPREPLY=($(lanemq completion candidates "$line" 2>/dev/null))
-  COMPREPLY=("\${COMPREPLY[@]#"\${word%"\${word##*[:=]}"}"}")
+  local name
+  COMPREPLY=()
+  while IFS= read -r name; do
+    COMPREPLY+=("$name")
+  done < <(lanemq completion candidates "\${COMP_LINE:0:COMP_POINT}" bash "$2" 2>/dev/null)
 }
 complete -o default -F _lanemq lanemq`,
   zsh: `#compdef lanemq
 _lanemq() {
   local -a found
-  found=("\${(@f)$(lanemq completion candidates "\${(j: :)words[1,CURRENT]}" 2>/dev/null)}")
+  found=("\${(@f)$(lanemq completion candidates "\${(j: :)words[1,CURRENT]}" zsh 2>/dev/null)}")
   compadd -- \${found:#}
 }
 compdef _lanemq lanemq`,
-  fish: `complete -c lanemq -f -a '(lanemq completion candidates (commandline -cp | string collect) 2>/dev/null)'`,
+  fish: `complete -c lanemq -f -a '(lanemq completion candidates (commandline -cp | string collect) fish 2>/dev/null)'`,
 };
 
 const operands: readonly OperandFacts[] = [
@@ -73,11 +74,12 @@ async function namesOf(client: LaneClient, subject: Subject, { queue, word }: Dr
 }
 
 async function candidates(commands: readonly Command[], line: string, { environment }: Invocation): Promise<string[]> {
-  const words = line.split(/\s+/).slice(1);
-  const word = words.pop() ?? '';
-  const [name, ...rest] = words;
+  const { words, word } = splitLine(line);
+  const [, name, ...rest] = words;
   const fitting = (names: readonly string[]) =>
-    [...new Set(names)].filter((each) => each.startsWith(word) && !/\s/.test(each)).slice(0, namesMax);
+    [...new Set(names)]
+      .filter((each) => each.startsWith(word) && !/[\p{Cc}\p{Cf}\u2028\u2029]/u.test(each))
+      .slice(0, namesMax);
   if (name === undefined) return fitting(commands.map((command) => command.name));
   const command = commands.find((each) => each.name === name);
   if (command === undefined) return [];
@@ -85,7 +87,18 @@ async function candidates(commands: readonly Command[], line: string, { environm
   const draft = draftOf(command, rest, word);
   if (draft.facts?.completes === undefined) return [];
   const client = clientOf(await targetOf(environment, undefined, undefined), answerMsMax);
-  return fitting(await namesOf(client, draft.facts.completes, draft));
+  const names = await namesOf(client, draft.facts.completes, draft);
+  // A name such as `--url=…` would become an option, however it is quoted.
+  return fitting(names.filter((each) => !each.startsWith('-')));
+}
+
+function forShell(names: string[], [, line = '', shell, replaced = '']: readonly string[]): string[] {
+  if (shell === 'bash') return bashCompletions(names, line, replaced);
+  // These two quote what they insert, except that fish leaves a leading tilde alone.
+  if (shell === 'zsh') return names;
+  if (shell === 'fish') return names.filter((name) => !name.startsWith('~'));
+  // Scripts saved from earlier releases name no shell, and may not quote.
+  return names.filter((name) => escapeWord(name) === name);
 }
 
 /** @param commands the table that the completed words come from */
@@ -103,7 +116,7 @@ export function completionCommand(commands: () => readonly Command[]): Command {
       const { args, terminal } = invocation;
       // The line to complete is a text, whatever flags are in it.
       if (args[0] === 'candidates') {
-        const found = await candidates(commands(), args[1] ?? '', invocation).catch(() => []);
+        const found = forShell(await candidates(commands(), args[1] ?? '', invocation).catch(() => []), args);
         if (found.length > 0) terminal.out(found.join('\n'));
         return exitCode.done;
       }

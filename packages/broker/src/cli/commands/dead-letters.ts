@@ -18,7 +18,11 @@ import { UsageError } from '../values.ts';
 /** One filter for listing, replaying and deleting. */
 const filterFlags: readonly FlagFacts[] = [
   { ...groupFlag, meaning: 'Filter by consumer group.' },
-  { flag: '--error', value: 'text', meaning: 'Filter by a substring of the error.' },
+  {
+    flag: '--error',
+    value: 'text',
+    meaning: 'Filter by a substring of the error, or by a cause from `dead --causes`.',
+  },
   { flag: '--from', value: 'time', meaning: 'Failed at this time or later: ISO, or 2h for two hours ago.' },
   { flag: '--to', value: 'time', meaning: 'Failed at this time or earlier.' },
 ];
@@ -33,12 +37,14 @@ function selected({ client, given }: Call): DeadLetterQueue {
   return to === undefined ? letters : letters.to(to);
 }
 
-async function showCauses({ client, given, printer }: Call): Promise<void> {
+async function showCauses({ client, given, printer, terminal }: Call): Promise<void> {
+  const ignored = ['lane', '--limit', ...filterFlags.map(({ flag }) => flag)].filter((name) => given.has(name));
+  if (ignored.length > 0) terminal.err(`warning: --causes covers the whole queue and ignores ${ignored.join(', ')}`);
   const { signatures, rowsNow, sample } = await client.admin.getDeadLetterCauses(given.required('queue'));
   printer.say(
     rowsNow === 0 ? 'there are no dead letters' : `${count(rowsNow, 'dead letter')}; causes of the newest ${sample}`,
   );
-  printer.rows(signatures, { COUNT: ({ n }) => n, CAUSE: ({ text }) => text });
+  printer.rows(signatures, { COUNT: ({ n }) => n, CAUSE: ({ text }) => text }, Number.POSITIVE_INFINITY);
 }
 
 async function showRows(call: Call): Promise<void> {

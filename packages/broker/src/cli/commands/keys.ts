@@ -1,13 +1,14 @@
 /** Keys with values: list, get, set, delete and watch. */
 
-import { type KvChange, type KvExpiry, LaneError } from '@lanemq/client';
-import type { KvList } from '@lanemq/protocol';
+import { type KvChange, LaneError } from '@lanemq/client';
+import type { KvList, KvOperationBody } from '@lanemq/protocol';
 import type { OperandFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, isWanted, limitFlag } from '../call.ts';
+import { parseJson } from '../json-input.ts';
 import { age, count } from '../printer.ts';
+import { escapeWord } from '../shell-words.ts';
 import { type ExitCode, exitCode } from '../terminal.ts';
 import { type Given, UsageError } from '../values.ts';
-import { payloadOf } from './messages.ts';
 
 type KeyRow = KvList['rows'][number];
 
@@ -40,7 +41,7 @@ async function listKeys({ client, given, printer }: Call, namespace: string): Pr
     after: given.text('--after') ?? null,
     limit: given.number('--limit', 1, 1000) ?? 100,
   });
-  const more = nextAfter === null ? '' : `, and there are more: --after ${nextAfter}`;
+  const more = nextAfter === null ? '' : `, and there are more: --after ${escapeWord(nextAfter)}`;
   printer.say(rows.length === 0 ? `${namespace} has no such keys` : `${count(rows.length, 'key')}${more}`);
   printer.rows(rows, {
     KEY: ({ key }: KeyRow) => key,
@@ -93,11 +94,13 @@ export const get = callCommand({
   },
 });
 
-function expiryOf(given: Given): KvExpiry {
+function expiryOf(given: Given): Pick<KvOperationBody, 'ttlSeconds' | 'forever'> {
   const [ttlMs, until] = [given.duration('--ttl'), given.time('--until', 'ahead')];
-  const choices: KvExpiry[] = [
+  const leftMs = until === undefined ? undefined : Date.parse(until) - Date.now();
+  if (leftMs !== undefined && leftMs <= 0) throw new UsageError(`--until must be in the future, got ${until}`);
+  const choices = [
     ...(ttlMs === undefined ? [] : [{ ttlSeconds: Math.max(1, Math.ceil(ttlMs / 1000)) }]),
-    ...(until === undefined ? [] : [{ until }]),
+    ...(leftMs === undefined ? [] : [{ ttlSeconds: Math.ceil(leftMs / 1000) }]),
     ...(given.has('--forever') ? [{ forever: true } as const] : []),
   ];
   if (choices.length === 1) return choices[0];
@@ -120,7 +123,11 @@ export const set = callCommand({
   run: async ({ client, given, printer, terminal }) => {
     const [namespace, key, text] = [given.required('namespace'), given.required('key'), given.required('value')];
     const expect = given.number('--expect', 0, Number.MAX_SAFE_INTEGER);
-    const result = await client.kv.put(namespace, key, given.has('--text') ? text : payloadOf(text), {
+    const result = await client.putExactly({
+      op: 'put',
+      ns: namespace,
+      key,
+      value: given.has('--text') ? text : parseJson(text),
       ...expiryOf(given),
       ...(expect === undefined ? {} : { expect }),
     });

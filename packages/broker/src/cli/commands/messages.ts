@@ -1,86 +1,12 @@
-/** Messages: push, pop, ack; look at them without taking them. */
+/** Messages: pop, ack; look at them without taking them. */
 
-import type { Ackable, Message, PushEntry, PushResult } from '@lanemq/client';
+import type { Ackable, Message } from '@lanemq/client';
 import type { PeekRecord } from '@lanemq/protocol';
-import { type Call, callCommand, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
-import { inexactInteger } from '../exact-numbers.ts';
+import { callCommand, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
+import { type InputRecord, jsonRecords, parseJson } from '../json-input.ts';
 import { count } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
-
-/** Lines that one request pushes. */
-const linesPerPush = 500;
-
-/**
- * Value of a JSON text. @throws UsageError when it is none, or has an integer that a double cannot hold: it would be stored as
- * another one.
- */
-export function payloadOf(text: string): unknown {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    throw new UsageError(`${JSON.stringify(text.slice(0, 60))} is no JSON: --text pushes it as a text`);
-  }
-  const integer = inexactInteger(text);
-  if (integer === undefined) return value;
-  throw new UsageError(`${integer} would lose digits: write it as a text, "${integer}"`);
-}
-
-async function* payloads({ given, terminal }: Call): AsyncGenerator<unknown> {
-  const read = given.has('--text') ? (text: string) => text : payloadOf;
-  const payload = given.text('payload');
-  if (payload !== undefined) yield read(payload);
-  else if (terminal.lines === null) throw new UsageError('give a payload, or one on each line of the standard input');
-  else for await (const line of terminal.lines) if (line !== '') yield read(line);
-}
-
-export const push = callCommand({
-  name: 'push',
-  topic: 'messages',
-  summary: 'Push one message, or one per line of standard input.',
-  details: 'Success means the messages are durable. Retrying with the same --id is idempotent.',
-  operands: [
-    queueOperand,
-    { ...laneOperand, required: true, meaning: 'Lane (partition key), such as a customer ID.' },
-    { name: 'payload', meaning: 'JSON payload. Default: one per line of standard input.' },
-  ],
-  flags: [
-    { flag: '--text', meaning: 'Treat payloads as strings, not JSON.' },
-    {
-      flag: '--id',
-      value: 'text',
-      meaning: 'Deduplication key (transactionId). Later lines get their number appended.',
-    },
-    { flag: '--delay', value: 'time', meaning: 'Delivery delay, such as 10m.' },
-  ],
-  run: async (call) => {
-    const { client, given, printer } = call;
-    const lane = client.queue(given.required('queue')).partition(given.required('lane'));
-    const [id, delayMs] = [given.text('--id'), given.duration('--delay')];
-    const results: PushResult[] = [];
-    let entries: PushEntry<unknown>[] = [];
-    let pushed = 0;
-    const send = async () => {
-      if (entries.length > 0) results.push(...(await lane.pushMany(entries)));
-      entries = [];
-    };
-    for await (const value of payloads(call)) {
-      const transactionId = id === undefined || pushed === 0 ? id : `${id}-${pushed}`;
-      pushed++;
-      entries.push({
-        value,
-        ...(transactionId === undefined ? {} : { transactionId }),
-        ...(delayMs === undefined ? {} : { delayMs }),
-      });
-      if (entries.length === linesPerPush) await send();
-    }
-    await send();
-    const known = results.filter(({ status }) => status === 'duplicate').length;
-    printer.say(`${count(results.length - known, 'message')} stored${known > 0 ? `, ${known} known already` : ''}`);
-    if (!printer.isForPeople) printer.rows(results, {});
-  },
-});
 
 export const pop = callCommand({
   name: 'pop',
@@ -122,16 +48,12 @@ export const pop = callCommand({
 
 const ackStatuses = ['completed', 'failed', 'retry', 'dlq'] as const;
 
-function ackable(line: string): Ackable {
-  let message: Partial<Ackable> | null = null;
-  try {
-    // The payload is not sent back, whatever its numbers are.
-    message = JSON.parse(line);
-  } catch {
-    // The error below tells what was expected.
-  }
-  if (typeof message?.partitionId === 'string' && typeof message.transactionId === 'string') return message as Ackable;
-  throw new UsageError(`${line.slice(0, 60)} is no message as \`lanemq pop\` prints it`);
+/** The messages in a line of `lanemq pop`, or in the array of `lanemq pop -o json`. */
+function ackables({ text, line }: InputRecord): Ackable[] {
+  const messages = [parseJson(text, line)].flat() as (Partial<Ackable> | null)[];
+  if (messages.every((each) => typeof each?.partitionId === 'string' && typeof each.transactionId === 'string'))
+    return messages as Ackable[];
+  throw new UsageError(`line ${line}: expected a message as \`lanemq pop\` prints it`);
 }
 
 export const ack = callCommand({
@@ -149,7 +71,7 @@ export const ack = callCommand({
     const status = ackStatuses.find((each) => each === text);
     if (status === undefined) throw new UsageError(`--status is ${text}, but must be ${ackStatuses.join(', ')}`);
     const messages: Ackable[] = [];
-    for await (const line of terminal.lines) if (line !== '') messages.push(ackable(line));
+    for await (const record of jsonRecords(terminal.lines)) messages.push(...ackables(record));
     const error = given.text('--error');
     const { results, success } = await client.ack(messages, status, error === undefined ? {} : { error });
     const refused = results.filter((row) => !row.success);

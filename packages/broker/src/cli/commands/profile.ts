@@ -1,5 +1,6 @@
 /** `lanemq profile`: names for brokers, with address and token. */
 
+import { redactCredentials } from '../../config/mod.ts';
 import { readFlags, usage } from '../arguments.ts';
 import { outputFlag, readFormat } from '../call.ts';
 import type { Command } from '../command.ts';
@@ -34,7 +35,8 @@ function changed(
   const { [name]: old, ...others } = file.profiles;
   if (action === 'save') {
     const url = given.text('--url') ?? (environment['LANEMQ_URL'] || urlDefault);
-    if (!/^https?:\/\//.test(url)) throw new UsageError(`--url must begin with http:// or https://, got ${url}`);
+    if (!/^https?:\/\//.test(url))
+      throw new UsageError(`--url must begin with http:// or https://, got ${redactCredentials(url)}`);
     const profile = { url, token: environment['LANEMQ_TOKEN'] || null, protected: given.has('--protected') };
     return { current: file.current ?? name, profiles: { ...others, [name]: profile } };
   }
@@ -55,7 +57,7 @@ export const profile: Command = {
   run: async ({ args, environment, terminal }) => {
     const read = readFlags(args, flags, operands);
     if (!read.ok) return usage('profile', read.errors, terminal);
-    const given = new Given(read.values);
+    const given = new Given(read.values, terminal);
     try {
       const printer = new Printer(terminal, readFormat(given, terminal));
       const action = given.text('action') ?? 'list';
@@ -66,7 +68,7 @@ export const profile: Command = {
       }
       const rows = Object.entries(file.profiles).map(([name, { url, token, protected: isProtected }]) => ({
         name,
-        url,
+        url: redactCredentials(url),
         hasToken: token !== null,
         protected: isProtected,
         current: name === file.current,

@@ -1,8 +1,10 @@
 /** Queues and groups: list, configure, delete. */
 
 import { type ConsumerList, type GroupRow, LaneError, type QueueOptionChanges, type QueueRow } from '@lanemq/client';
-import { closestName, queueOptionTable } from '@lanemq/protocol';
+import { closestName, parseBoolean, queueOptionTable } from '@lanemq/protocol';
+import { parseInUnit } from '../../config/mod.ts';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, limitFlag, queueOperand } from '../call.ts';
+import { effectiveOptions } from '../effective-options.ts';
 import { count, lengthText } from '../printer.ts';
 import { UsageError } from '../values.ts';
 
@@ -86,7 +88,14 @@ export const groups = callCommand({
 
 const optionRows: Readonly<Record<string, { readonly type: string; readonly default: unknown }>> = queueOptionTable;
 
-/** Reads `leaseTime=60`; `leaseTime=` resets the option. */
+function timeUnitOf(option: string): string {
+  if (['retryDelay', 'minPopWaitTime'].includes(option)) return 'ms';
+  return option.endsWith('Seconds') || ['leaseTime', 'ttl', 'delayedProcessing', 'windowBuffer'].includes(option)
+    ? 's'
+    : '';
+}
+
+/** Reads `leaseTime=60` or `leaseTime=1m`; `leaseTime=` resets the option. */
 function optionChange(text: string): [string, string | number | boolean | null] {
   const equals = text.indexOf('=');
   const name = equals < 0 ? text : text.slice(0, equals);
@@ -99,20 +108,24 @@ function optionChange(text: string): [string, string | number | boolean | null] 
   if (value === '') return [name, null];
   const { type } = optionRows[name];
   if (type === 'text') return [name, value];
-  const read = { true: true, false: false }[value] ?? (type === 'boolean' ? undefined : Number(value));
-  if (read === undefined || Number.isNaN(read)) {
-    throw new UsageError(
-      `${name} is ${JSON.stringify(value)}, but must be ${type === 'boolean' ? 'true or false' : 'a number'}`,
-    );
-  }
-  return [name, read];
+  if (type === 'integer' && value.trim() !== '' && Number.isFinite(Number(value))) return [name, Number(value)];
+  const unit = timeUnitOf(name);
+  const read = type === 'boolean' || name === 'spread' ? parseBoolean(value) : parseInUnit(value, unit);
+  if (read !== undefined) return [name, read];
+  const number =
+    unit === '' ? 'a number' : `a number of whole ${unit === 's' ? 'seconds' : 'milliseconds'}, such as 90 or 7d`;
+  throw new UsageError(
+    `${name} is ${JSON.stringify(value)}, but must be ${type === 'boolean' ? 'true or false' : number}`,
+  );
 }
 
 export const configure = callCommand({
   name: 'configure',
   topic: 'queues',
   summary: 'Show or change queue options; a change creates the queue if needed.',
-  details: 'docs/reference/options.md describes the options. `NAME=` without a value resets one.',
+  details:
+    'docs/reference/options.md describes the options. `NAME=` without a value resets one.\n' +
+    'The table shows the values in effect; JSON output has them in `effective`.',
   operands: [queueOperand, { name: 'name=value', repeats: true, meaning: 'Options to change. Default: show them.' }],
   run: async ({ client, given, printer, terminal }) => {
     const queue = given.required('queue');
@@ -125,17 +138,15 @@ export const configure = callCommand({
       ? await client.admin.getQueue(queue, { partitionsLimit: 1 })
       : await client.queue(queue).configure(Object.fromEntries(changes) as QueueOptionChanges);
     for (const warning of 'warnings' in rest ? (rest.warnings ?? []) : []) terminal.err(`warning: ${warning}`);
-    const rows = Object.entries(options).map(([option, value]) => ({
-      option,
-      value,
-      set: setOptions.includes(option),
-    }));
-    if (!printer.isForPeople) printer.result({ queue, options, setOptions }, '');
+    const rows = effectiveOptions(options, setOptions);
+    const effective = Object.fromEntries(rows.map(({ option, value }) => [option, value]));
+    if (!printer.isForPeople) printer.result({ queue, options, setOptions, effective }, '');
     else
       printer.rows(rows, {
         OPTION: (row) => row.option,
         VALUE: (row) => row.value,
         SET: (row) => (row.set ? 'set' : ''),
+        NOTE: (row) => row.note,
       });
   },
 });

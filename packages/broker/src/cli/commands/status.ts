@@ -2,8 +2,10 @@
 
 import type { GroupRow, QueueRow } from '@lanemq/client';
 import type { WhoAmI } from '@lanemq/protocol';
+import { redactCredentials } from '../../config/mod.ts';
 import { callCommand } from '../call.ts';
 import { count, lengthText } from '../printer.ts';
+import { escapeWord } from '../shell-words.ts';
 import { exitCode } from '../terminal.ts';
 import { withReaders } from './queues.ts';
 
@@ -14,7 +16,7 @@ interface Concern {
 }
 
 function ofGroup({ name, queueName, members, totalLag, maxTimeLag, failing, paused, pausedAt }: GroupRow): Concern[] {
-  const command = `lanemq lanes ${queueName} --group ${name}`;
+  const command = `lanemq lanes ${escapeWord(queueName)} --group ${escapeWord(name)}`;
   const place = `group ${name} on ${queueName}`;
   if (paused) return [{ concern: `${place} is paused since ${pausedAt}`, command }];
   const failures = failing === null ? [] : [{ concern: failing.text, command }];
@@ -26,11 +28,14 @@ function ofGroup({ name, queueName, members, totalLag, maxTimeLag, failing, paus
 function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
   const concerns: Concern[] = [];
   if (paused === true) {
-    concerns.push({ concern: `queue ${name} is paused since ${pausedAt}`, command: `lanemq resume ${name}` });
+    concerns.push({
+      concern: `queue ${name} is paused since ${pausedAt}`,
+      command: `lanemq resume ${escapeWord(name)}`,
+    });
   }
   if (messages.deadLetter > 0) {
     const concern = `${count(messages.deadLetter, 'dead letter')} in ${name}`;
-    concerns.push({ concern, command: `lanemq dead ${name} --causes` });
+    concerns.push({ concern, command: `lanemq dead ${escapeWord(name)} --causes` });
   }
   return concerns;
 }
@@ -53,13 +58,16 @@ export const status = callCommand({
       concerns.unshift({ concern: 'the disk is over its watermark: pushes are refused', command: 'df -h' });
     }
     const behind = withReaders(queues, groups).reduce((sum, row) => sum + (row.behind ?? 0), 0);
-    const state = `lanemq ${health.lanemq} at ${target.url} is ${health.status}`;
+    const state = `lanemq ${health.lanemq} at ${redactCredentials(target.url)} is ${health.status}`;
     const figures = `${count(overview.queues, 'queue')}, ${count(overview.partitions, 'lane')}, ${count(behind, 'message')} pending`;
     const needs = concerns.length === 0 ? 'no alerts' : `${count(concerns.length, 'alert')}`;
     // Each lane fails with one message; the overview of the broker does not count them.
     const failed = groups.reduce((sum, { failing }) => sum + (failing?.lanes ?? 0), 0);
     const messages = { ...overview.messages, failed };
-    printer.result({ url: target.url, ...health, ...overview, messages, concerns }, `${state}: ${figures}; ${needs}`);
+    printer.result(
+      { url: redactCredentials(target.url), ...health, ...overview, messages, concerns },
+      `${state}: ${figures}; ${needs}`,
+    );
     if (printer.isForPeople) {
       printer.rows(concerns, { ALERT: (row) => row.concern, DETAILS: (row) => row.command });
     }

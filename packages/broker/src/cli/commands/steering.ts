@@ -4,7 +4,7 @@ import type { QueueBuilder, SeekTarget } from '@lanemq/client';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
 import { count } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
-import { timeOf, UsageError } from '../values.ts';
+import { UsageError } from '../values.ts';
 
 const requiredGroup = { ...groupFlag, required: true };
 const requiredLane = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
@@ -70,7 +70,7 @@ function seekTarget({ given }: Call): SeekTarget {
   const end = until === undefined ? {} : { until };
   if (text === 'beginning') return { toBeginning: true, ...end };
   if (/^\d+$/.test(text)) return { offset: given.number('--to', 0, Number.MAX_SAFE_INTEGER) ?? 0, ...end };
-  return { timestamp: timeOf('--to', text, 'ago'), ...end };
+  return { timestamp: given.requiredTime('--to', 'ago'), ...end };
 }
 
 export const seek = callCommand({

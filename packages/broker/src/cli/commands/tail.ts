@@ -2,7 +2,7 @@
 
 import type { FetchedRecord, QueueBuilder } from '@lanemq/client';
 import { callCommand, laneOperand, limitFlag, queueOperand } from '../call.ts';
-import { timeOf, UsageError } from '../values.ts';
+import { type Given, UsageError } from '../values.ts';
 
 /** Pause when nothing was read. */
 const pauseMs = 300;
@@ -65,12 +65,13 @@ class Follower {
 
 const pause = () => new Promise((resolve) => setTimeout(resolve, pauseMs));
 
-async function* follow(queue: QueueBuilder, lane: string | undefined, from: string): AsyncGenerator<Found> {
+async function* follow(queue: QueueBuilder, given: Given): AsyncGenerator<Found> {
+  const [lane, from] = [given.text('lane'), given.text('--from') ?? 'end'];
   const isOffset = /^\d+$/.test(from);
   if (isOffset && lane === undefined) throw new UsageError('--from can be an offset only when a lane is named');
   // The broker's clock decides, not this machine's.
   const start = async () =>
-    from === 'end' ? (await queue.changedSince(new Date())).safeTime : timeOf('--from', from, 'ago');
+    from === 'end' ? (await queue.changedSince(new Date())).safeTime : given.requiredTime('--from', 'ago');
   let since = from === 'beginning' || isOffset ? null : await start();
   const follower = new Follower(queue, since);
   if (lane !== undefined && isOffset) follower.beginAt(lane, Number(from));
@@ -106,7 +107,7 @@ export const tail = callCommand({
   run: async ({ client, given, printer }) => {
     let left = given.number('--limit', 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
     const queue = client.queue(given.required('queue'));
-    for await (const record of follow(queue, given.text('lane'), given.text('--from') ?? 'end')) {
+    for await (const record of follow(queue, given)) {
       const { ts, partition, offset, payload } = record;
       printer.event(record, `${ts}  ${partition}  ${offset}  ${JSON.stringify(payload)}`);
       if (--left === 0) return;

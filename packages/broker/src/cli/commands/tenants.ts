@@ -1,8 +1,16 @@
 /** Tenants: what they use and may use; deleting one. */
 
-import { closestName, type QuotaBody, type QuotaName, type TenantRow, type TenantUse } from '@lanemq/protocol';
+import {
+  closestName,
+  parseSize,
+  type QuotaBody,
+  type QuotaName,
+  type TenantRow,
+  type TenantUse,
+} from '@lanemq/protocol';
 import { type Call, callCommand, destroyFlags, isWanted, limitFlag } from '../call.ts';
 import { count } from '../printer.ts';
+import { escapeWord } from '../shell-words.ts';
 import { UsageError } from '../values.ts';
 
 /** What each quota limits; null: a rate, which the broker does not tell. */
@@ -36,7 +44,7 @@ async function listTenants({ client, given, printer }: Call): Promise<void> {
     after: given.text('--after'),
     limit: given.number('--limit', 1, 1000) ?? 100,
   });
-  const more = nextAfter === null ? '' : `, and there are more: --after ${nextAfter}`;
+  const more = nextAfter === null ? '' : `, and there are more: --after ${escapeWord(nextAfter)}`;
   printer.say(`${count(rows.length, 'tenant')}${more}`);
   printer.rows(rows, {
     TENANT: ({ tenant }: TenantRow) => tenant,
@@ -76,8 +84,10 @@ function quotaChange(text: string): [QuotaName, number | null] {
     );
   }
   if (value === '') return [quota, null];
-  if (value !== undefined && Number.isSafeInteger(Number(value)) && Number(value) >= 0) return [quota, Number(value)];
-  throw new UsageError(`${quota} must be a whole number, as in ${quota}=1000; 0 is no limit`);
+  const isSize = quota.endsWith('Bytes');
+  const limit = (isSize ? parseSize(value ?? '') : undefined) ?? Number(value);
+  if (Number.isSafeInteger(limit) && limit >= 0) return [quota, limit];
+  throw new UsageError(`${quota} must be a whole number, as in ${quota}=${isSize ? '20GB' : 1000}; 0 is no limit`);
 }
 
 export const quota = callCommand({

@@ -390,6 +390,8 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
   }
 
   #receivedText(body: Uint8Array): void {
+    // A byte order mark becomes whitespace, which keeps the byte offsets in errors correct.
+    if (body[0] === 0xef && body[1] === 0xbb && body[2] === 0xbf) body.fill(0x20, 0, 3);
     const { audit } = this.caller;
     if (audit !== undefined && body.length > 0) audit.request = notedBody(body);
     const fault = this.faultOf(body);

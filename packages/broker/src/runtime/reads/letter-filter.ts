@@ -1,9 +1,20 @@
 import type { BrokerState, DeadLetterRecord } from '../../core/mod.ts';
 import type { LetterFilter } from '../../engine/mod.ts';
+import { foldError } from './letter-causes.ts';
 
 /** True when the filter looks at more than the group, so that every dead letter must be compared. */
 export function isFiltering({ partition, error, fromUs, toUs }: LetterFilter): boolean {
   return (partition ?? error ?? fromUs ?? toUs ?? null) !== null;
+}
+
+/** Matches a substring of the error, or a cause as it is listed: with placeholders, and control characters escaped. */
+function matchesError(error: string, wanted: string): boolean {
+  if (error.includes(wanted)) return true;
+  if (error === '') return wanted === foldError(error);
+  if (!/<|\\u/.test(wanted)) return false;
+  const cause = wanted.replace(/\\u([\da-f]{4})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16)));
+  // Only the whole cause matches: a purge must not reach the other causes that contain it.
+  return foldError(error) === cause;
 }
 
 /** Compares a dead letter with a filter; not its queue and its group, which select lists of their own. */
@@ -11,7 +22,7 @@ export function matchesFilter(state: BrokerState, row: DeadLetterRecord, filter:
   const { partition = null, error = null, fromUs = null, toUs = null } = filter;
   if (fromUs !== null && row.stampUs < fromUs) return false;
   if (toUs !== null && row.stampUs > toUs) return false;
-  if (error !== null && !row.error.includes(error)) return false;
+  if (error !== null && !matchesError(row.error, error)) return false;
   if (partition === null) return true;
   if (row.partition !== undefined) return row.partition === partition;
   const slot = state.slotOf(row.pid);

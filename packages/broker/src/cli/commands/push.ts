@@ -1,0 +1,99 @@
+/** `lanemq push`: one message, or a streaming import that can be resumed. */
+
+import { LaneError, type PushResult } from '@lanemq/client';
+import type { NewMessage } from '@lanemq/protocol';
+import { type Call, callCommand, laneOperand, queueOperand } from '../call.ts';
+import { jsonRecords, parseJson, textRecords } from '../json-input.ts';
+import { count } from '../printer.ts';
+import { UsageError } from '../values.ts';
+
+const batchMessagesMax = 500;
+/** Keeps a request below the 1 MB body limit that is common in proxies. */
+const batchBytesMax = 512 * 1024;
+const progressInterval = 10_000;
+
+interface Batch {
+  readonly items: readonly NewMessage[];
+  /** The input line after the batch. */
+  readonly nextLine: number;
+}
+
+async function* batches({ given, terminal }: Call, fromLine: number): AsyncGenerator<Batch> {
+  const [id, delayMs, isText] = [given.text('--id'), given.duration('--delay'), given.has('--text')];
+  const message = (text: string, index: number, line?: number): NewMessage => ({
+    queue: given.required('queue'),
+    partition: given.required('lane'),
+    payload: isText ? text : parseJson(text, line),
+    ...(id === undefined ? {} : { transactionId: index === 0 ? id : `${id}-${index}` }),
+    ...(delayMs === undefined ? {} : { delayMs }),
+  });
+  if (given.has('payload')) return yield { items: [message(given.required('payload'), 0)], nextLine: 1 };
+  if (terminal.lines === null) throw new UsageError('give a payload, or one on each line of the standard input');
+  const items: NewMessage[] = [];
+  let [index, bytes, nextLine] = [-1, 0, fromLine];
+  for await (const { text, line, lastLine } of (isText ? textRecords : jsonRecords)(terminal.lines)) {
+    // Skipped messages count, so that a resumed import generates the same ids.
+    index++;
+    if (lastLine < fromLine) continue;
+    const size = Buffer.byteLength(text);
+    if (items.length > 0 && bytes + size > batchBytesMax) yield { items: items.splice(0), nextLine };
+    bytes = (items.length === 0 ? 0 : bytes) + size;
+    items.push(message(text, index, line));
+    nextLine = lastLine + 1;
+    if (items.length === batchMessagesMax) yield { items: items.splice(0), nextLine };
+  }
+  if (items.length > 0) yield { items, nextLine };
+}
+
+async function pushAll(call: Call): Promise<undefined> {
+  const { client, given, printer, terminal } = call;
+  let resumeLine = given.number('--from-line', 1, Number.MAX_SAFE_INTEGER) ?? 1;
+  let [sent, known] = [0, 0];
+  const summary = () => `${count(sent - known, 'message')} stored${known > 0 ? `, ${known} known already` : ''}`;
+  // Only a JSON array has to wait for the end.
+  const collected: PushResult[] | null = given.text('--output') === 'json' ? [] : null;
+  try {
+    for await (const { items, nextLine } of batches(call, resumeLine)) {
+      const results = await client.pushExactly(items);
+      resumeLine = nextLine;
+      sent += results.length;
+      known += results.filter(({ status }) => status === 'duplicate').length;
+      if (collected !== null) collected.push(...results);
+      else if (!printer.isForPeople) printer.rows(results, {});
+      if (sent % progressInterval < results.length) terminal.err(`lanemq push: ${summary()} so far`);
+    }
+  } catch (error) {
+    const mayRepeat = error instanceof LaneError && error.outcomeUnknown && !given.has('--id');
+    const risk = mayRepeat ? ` (up to ${batchMessagesMax} messages may then be stored twice)` : '';
+    if (sent > 0)
+      terminal.err(`lanemq push: ${summary()}; fix the error below, then resume with --from-line ${resumeLine}${risk}`);
+    throw error;
+  }
+  printer.say(summary());
+  if (collected !== null) printer.rows(collected, {});
+}
+
+export const push = callCommand({
+  name: 'push',
+  topic: 'messages',
+  summary: 'Push one message, or one per line of standard input.',
+  details:
+    'Success means the messages are durable. Retrying with the same --id is idempotent.\n' +
+    'Input is JSON Lines or pretty-printed JSON, in UTF-8 or UTF-16. Numbers keep every digit.',
+  operands: [
+    queueOperand,
+    { ...laneOperand, required: true, meaning: 'Lane (partition key), such as a customer ID.' },
+    { name: 'payload', meaning: 'JSON payload. Default: one per line of standard input.' },
+  ],
+  flags: [
+    { flag: '--text', meaning: 'Treat payloads as strings, not JSON.' },
+    {
+      flag: '--id',
+      value: 'text',
+      meaning: 'Deduplication key (transactionId). Later lines get their number appended.',
+    },
+    { flag: '--delay', value: 'time', meaning: 'Delivery delay, such as 10m.' },
+    { flag: '--from-line', value: 'number', meaning: 'Resume an import at this line of standard input.' },
+  ],
+  run: pushAll,
+});

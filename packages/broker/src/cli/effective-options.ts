@@ -1,0 +1,42 @@
+/** Queue options as they apply. The API lists Queen MQ's defaults, some of which have no effect until they are set. */
+
+import { limits, type QueueOptionName, type QueueOptions } from '@lanemq/protocol';
+
+export interface EffectiveOption {
+  readonly option: string;
+  /** Under the retry policy `backoff`, the default of LaneClient. */
+  readonly value: unknown;
+  readonly set: boolean;
+  readonly note: string;
+}
+
+type Effects = Partial<Record<QueueOptionName, readonly [value: unknown, note: string]>>;
+
+export function effectiveOptions(options: QueueOptions, setOptions: readonly string[]): EffectiveOption[] {
+  const byPolicy = (backoff: number, immediate: number) =>
+    [backoff, backoff === immediate ? '' : `${immediate} with retry policy immediate (HTTP, Queen clients)`] as const;
+  const unlessSet: Effects = {
+    ttl: [0, 'no TTL'],
+    leaseTime: byPolicy(limits.leaseSecondsDefault, options.leaseTime),
+    retryLimit: byPolicy(limits.backoffRetriesMax, options.retryLimit),
+    retryDelay: byPolicy(options.retryDelay, 0),
+    maxDeliveries: [0, `at most ${limits.lostLeasesMax} expired leases with retry policy backoff`],
+  };
+  const overridden: Effects = {};
+  for (const name of ['retentionSeconds', 'completedRetentionSeconds'] as const) {
+    if (options[name] > 0 && !options.retentionEnabled)
+      overridden[name] = [0, `${options[name]} once retentionEnabled is true`];
+  }
+  if (options.deadLetterQueue !== options.dlqAfterMaxRetries) {
+    const name = options.deadLetterQueue ? 'dlqAfterMaxRetries' : 'deadLetterQueue';
+    overridden[name] = [true, 'off only if both deadLetterQueue and dlqAfterMaxRetries are false'];
+  }
+  const leaseTime = setOptions.includes('leaseTime') ? options.leaseTime : limits.leaseSecondsDefault;
+  if (options.maxLeaseSeconds > 0 && leaseTime > options.maxLeaseSeconds)
+    overridden.leaseTime = [options.maxLeaseSeconds, `${leaseTime}, capped by maxLeaseSeconds`];
+  return (Object.keys(options) as QueueOptionName[]).map((option) => {
+    const set = setOptions.includes(option);
+    const [value, note] = overridden[option] ?? (set ? undefined : unlessSet[option]) ?? [options[option], ''];
+    return { option, value, set, note };
+  });
+}
