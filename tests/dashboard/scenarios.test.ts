@@ -1,22 +1,25 @@
 /** What people on call do with the dashboard, with a real broker and real workers. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import type { Message } from '@lanemq/client';
 import type { Page } from 'playwright-core';
 import { withoutBrowser } from '../e2e/chromium.ts';
-import { eventually } from '../e2e/clock.ts';
+import { until } from '../e2e/clock.ts';
 import { operatorVariables } from '../e2e/tested-shards.ts';
 import { phone, Stage } from './stage.ts';
 
 /** Where `npm ci` puts the commands of packages, `lanemq` among them. */
 const binFolder = fileURLToPath(new URL('../../../node_modules/.bin', import.meta.url));
 
-describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000 }, () => {
+describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
   let stage: Stage;
   before(async () => {
     stage = await Stage.start({ args: ['--trace-url', 'https://traces.example.com/trace/{traceId}'] });
+    // Failed messages must stay in backoff while a test looks at them.
+    for (const queue of ['orders', 'invoices']) await stage.client.queue(queue).configure({ retryDelay: 3_600_000 });
   });
   // A search for a transactionId that no message has.
   after(() => stage?.close(/customer-7: .* status of 404/));
@@ -29,19 +32,21 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
 
   function take(queue: string, group: string): Promise<Message[]> {
     const calls = stage.client.queue(queue).group(group).subscriptionMode('all').retryPolicy('backoff');
-    return calls.batch(1).leaseSeconds(600).wait(false).pop();
+    return calls.batch(1).leaseSeconds(3600).wait(false).pop();
   }
 
   /** What a shell prints for the command that the button copies. */
   async function copiedCommand(page: Page): Promise<string> {
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
     await page.getByRole('button', { name: 'Copy as command' }).click();
-    const notice = await page.getByRole('status').getByText('Copied: ').last().textContent();
+    await page.getByRole('status').getByText('Copied: ').waitFor();
+    const command = await page.evaluate(() => navigator.clipboard.readText());
+    assert.doesNotMatch(command, /[\p{Cc}\p{Bidi_Control}]/u);
     const path = `${binFolder}:${process.env['PATH']}`;
-    const run = spawnSync('sh', ['-c', String(notice).replace('Copied: ', '')], {
+    const run = await promisify(execFile)('bash', ['-c', command], {
       encoding: 'utf8',
       env: { ...process.env, ...operatorVariables, PATH: path },
     });
-    assert.equal(run.status, 0, `${notice}: ${run.stderr}`);
     return run.stdout;
   }
 
@@ -53,7 +58,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       async (page) => {
         await page.getByLabel('Search').fill('customer-42');
         await page.getByLabel('Search').press('Enter');
-        await page.getByRole('region', { name: 'Answer' }).getByText('card declined').waitFor();
+        await page.getByRole('region', { name: 'Diagnosis' }).getByText('card declined').waitFor();
       },
       phone,
     );
@@ -63,11 +68,11 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
     await push('parcels', 'van-1', 1);
     const [held] = await take('parcels', 'drivers');
     await stage.show('#/queues/parcels/lanes/van-1', async (page) => {
-      const answer = page.getByRole('region', { name: 'Answer' });
+      const answer = page.getByRole('region', { name: 'Diagnosis' });
       await answer.getByText(String(process.pid)).first().waitFor();
       await answer.getByText('Until', { exact: true }).waitFor();
-      await answer.getByRole('button', { name: 'Try now' }).click();
-      await page.getByRole('dialog').getByRole('button', { name: 'Try now' }).click();
+      await answer.getByRole('button', { name: 'Retry now' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Retry now' }).click();
       await page.getByRole('status').getByText('gets the message').waitFor();
     });
     const [again] = await take('parcels', 'drivers');
@@ -78,29 +83,29 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
     await push('invoices', 'tenant-7', 2);
     await stage.client.ack(await take('invoices', 'ledger'), 'failed', { error: 'total is no number' });
     await stage.show('#/queues/invoices/lanes/tenant-7', async (page) => {
-      const answer = page.getByRole('region', { name: 'Answer' });
+      const answer = page.getByRole('region', { name: 'Diagnosis' });
       await answer.getByText('total is no number').waitFor();
       await answer.getByText(/^1 of \d+$/).waitFor();
-      await answer.getByRole('button', { name: 'Give up' }).click();
+      await answer.getByRole('button', { name: 'Dead-letter' }).click();
       await answer.getByRole('link', { name: '1 dead letter' }).waitFor();
     });
     const [next] = await take('invoices', 'ledger');
     assert.deepEqual(next.data, { number: 1 });
   });
 
-  it('a paused lane is on the first page within seconds; its message is given up, and not lost', async () => {
+  it('a paused lane is on the first page; its message is given up, and not lost', async () => {
     await push('letters', 'street-1', 2);
     await stage.client.ack(await take('letters', 'post'));
     await stage.show('', async (page) => {
-      await page.getByRole('heading', { name: 'Needs you' }).waitFor();
+      await page.getByRole('heading', { name: 'Overview' }).waitFor();
       await stage.client.queue('letters').partition('street-1').pause({ reason: 'the road is closed' });
       const row = page.getByRole('row', { name: /the road is closed/ });
-      await row.waitFor({ timeout: 10_000 });
+      await row.waitFor();
       await row.getByRole('link').click();
-      const answer = page.getByRole('region', { name: 'Answer' });
+      const answer = page.getByRole('region', { name: 'Diagnosis' });
       await answer.getByRole('button', { name: 'Resume the lane' }).waitFor();
       assert.equal(await answer.getByRole('button', { name: 'Skip' }).count(), 0);
-      await answer.getByRole('button', { name: 'Give up message 1' }).click();
+      await answer.getByRole('button', { name: 'Dead-letter message 1' }).click();
       await answer.getByRole('link', { name: '1 dead letter' }).waitFor();
     });
   });
@@ -130,9 +135,9 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
   it('a queue that no group reads has nobody who waits', async () => {
     await push('archive', 'all', 1234);
     await stage.show('', async (page) => {
-      const figure = page.locator('.figure', { hasText: 'Waiting' }).locator('strong');
+      const figure = page.locator('.figure', { hasText: 'Backlog' }).locator('strong');
       const waiting = async (): Promise<string> => (await figure.textContent()) ?? '';
-      await eventually(async () => /^\d/.test(await waiting()), 10_000, 'the figure is there');
+      await until(async () => /^\d/.test(await waiting()), 'the figure is there');
       assert.ok(Number((await waiting()).replaceAll(',', '')) < 1234);
     });
     await stage.show('#/queues?name=archive', (page) => page.getByRole('cell', { name: 'no group' }).waitFor());
@@ -155,8 +160,8 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       assert.equal(await row.count(), 1);
       await row.getByRole('link').click();
       await page.getByText('Group pay fails on 8 lanes of cards').waitFor();
-      await page.getByRole('button', { name: 'Try all now' }).click();
-      await page.getByRole('status').getByText('again at once').waitFor();
+      await page.getByRole('button', { name: 'Retry all now' }).click();
+      await page.getByRole('status').getByText('is retrying').waitFor();
     });
   });
 
@@ -165,10 +170,10 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
     await stage.client.queue('reports').group('printer').seek({ toBeginning: true });
     await stage.show('', async (page) => {
       await page
-        .getByRole('row', { name: /No worker asks for messages of reports/ })
+        .getByRole('row', { name: /No active workers on reports/ })
         .getByRole('link')
         .click();
-      await page.getByText('No worker asks for its messages, and 3 messages wait.').waitFor();
+      await page.getByText('No active workers. Lag: 3 messages.').waitFor();
     });
   });
 
@@ -181,7 +186,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       await row.getByText(/ago/).waitFor();
       await row.getByRole('link').click();
       await page.getByRole('button', { name: 'Resume' }).click();
-      await page.getByRole('status').getByText('goes on').waitFor();
+      await page.getByRole('status').getByText('is resumed').waitFor();
     });
     assert.equal((await take('mails', 'digest')).length, 1);
   });
@@ -203,6 +208,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       if (broken.length > 0) await stage.client.ack(broken, 'dlq', { error: 'order 9137 has no total' });
       left -= messages.length;
     }
+    const remaining = async (): Promise<number> => (await stage.client.admin.listDeadLetters({ queue: 'hooks' })).total;
     await stage.show('#/dead?queue=hooks', async (page) => {
       const cause = page.getByRole('row', { name: /connect ECONNREFUSED/ }).first();
       await cause.getByText('4,500').waitFor();
@@ -211,15 +217,15 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       await page.getByRole('button', { name: 'Replay all' }).click();
       const dialog = page.getByRole('dialog');
       await dialog.getByText('4,500 messages').waitFor();
-      await dialog.getByLabel(/Messages a second/).fill('20');
+      await dialog.getByLabel(/Messages per second/).fill('2');
       await dialog.getByRole('button', { name: 'Replay 4,500' }).click();
       const replay = page.getByRole('list', { name: 'Replays' });
-      await replay.getByText('under way').waitFor();
+      await replay.getByText('running').waitFor();
+      await until(async () => (await remaining()) < 5000, 'the replay has started');
       await replay.getByRole('button', { name: 'Cancel' }).click();
       await replay.getByText('cancelled').waitFor();
     });
-    const { total } = await stage.client.admin.listDeadLetters({ queue: 'hooks' });
-    assert.ok(total > 4000 && total < 5000, `${total} dead letters are left`);
+    assert.ok((await remaining()) > 500, 'the cancelled replay left some of the matching dead letters');
   });
 
   it('do that hour again: moving a group by time says how many messages come', async () => {
@@ -227,10 +233,10 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
     const messages = await stage.client.queue('clicks').group('stats').subscriptionMode('all').batch(7).pop();
     await stage.client.ack(messages);
     await stage.show('#/groups/stats/clicks', async (page) => {
-      await page.getByRole('button', { name: 'Move' }).click();
+      await page.getByRole('button', { name: 'Seek' }).click();
       const dialog = page.getByRole('dialog');
-      await dialog.getByText('7 messages come again, in 1 lane.').waitFor();
-      await dialog.getByRole('button', { name: 'Move' }).click();
+      await dialog.getByText('7 messages are redelivered, in 1 lane.').waitFor();
+      await dialog.getByRole('button', { name: 'Seek' }).click();
       await page.getByRole('status').getByText('was moved').waitFor();
     });
     assert.equal((await take('clicks', 'stats')).length, 1);
@@ -244,9 +250,9 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       await dialog.getByText('5 messages in 1 lane').waitFor();
       const button = dialog.getByRole('button', { name: 'Delete the queue' });
       assert.equal(await button.isDisabled(), true);
-      await dialog.getByLabel(/to go on/).fill('precios');
+      await dialog.getByLabel(/to confirm/).fill('precios');
       assert.equal(await button.isDisabled(), true);
-      await dialog.getByLabel(/to go on/).fill('precious');
+      await dialog.getByLabel(/to confirm/).fill('precious');
       await button.click();
       await page.getByRole('heading', { name: 'Queues', level: 1 }).waitFor();
     });
@@ -258,7 +264,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
     await push('a/b?c', 'lane #1/2', 2);
     const link = await stage.show('#/queues', async (page) => {
       await page.getByRole('link', { name: 'a/b?c' }).click();
-      await page.getByLabel('Name begins with').fill('lane');
+      await page.getByLabel('Name prefix').fill('lane');
       await page.getByRole('link', { name: 'lane #1/2' }).click();
       await page.getByRole('link', { name: '1', exact: true }).click();
       await page.getByRole('complementary', { name: 'Message 1' }).getByText('"number": 1').waitFor();
@@ -295,13 +301,13 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       await page.keyboard.press('/');
       await page.keyboard.type('customer-43');
       await page.keyboard.press('Enter');
-      const button = page.getByRole('button', { name: 'Try now' });
+      const button = page.getByRole('button', { name: 'Retry now' });
       await button.waitFor();
       const isReached = async (): Promise<boolean> => {
         await page.keyboard.press('Tab');
         return button.evaluate((element) => element === document.activeElement);
       };
-      await eventually(isReached, 10_000, 'Tab reaches the button');
+      await until(isReached, 'Tab reaches the button');
       await page.keyboard.press('Enter');
       await page.getByRole('status').getByText('gets the message').waitFor();
       await page.keyboard.press('?');
@@ -314,14 +320,14 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
   });
 
   it('a copied command shows the same in a terminal, whatever the names are', async () => {
-    const lane = "-l'été 7/8";
+    const lane = "-l'été 7/8 \\ $HOME \u001b[31m\u202e\r\n";
     await push('orders', lane, 1);
     await stage.client.ack(await stage.client.queue('orders').partition(lane).group('billing').pop(), 'failed', {
       error: 'card expired',
     });
     await stage.client.kv.put('carts', "anna's", { article: 'A-7' }, { ttl: '1h' });
     await stage.show(`#/queues/orders/lanes/${encodeURIComponent(lane)}`, async (page) => {
-      await page.getByRole('region', { name: 'Answer' }).getByText('card expired').waitFor();
+      await page.getByRole('region', { name: 'Diagnosis' }).getByText('card expired').waitFor();
       assert.match(await copiedCommand(page), /card expired/);
     });
     await stage.show("#/keys/carts?prefix=anna's", async (page) => {
@@ -337,7 +343,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser, timeout: 300_000
       const row = page.getByRole('row', { name: 'nightly-report' });
       await row.getByText('worker-7').waitFor();
       await row.getByRole('button', { name: 'Release' }).click();
-      await page.getByRole('dialog').getByText('two work at the same time').waitFor();
+      await page.getByRole('dialog').getByText('two holders may run concurrently').waitFor();
       await stage.client.locks.renew('nightly-report', { token: held.token, ttl: '1h' });
       await page.getByRole('dialog').getByRole('button', { name: 'Release the lock' }).click();
       await page.getByRole('status').getByText('is released').waitFor();

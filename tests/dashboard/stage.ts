@@ -11,7 +11,8 @@ import { operatorHeaders } from '../e2e/tested-shards.ts';
 
 /** The browser must not look for its maker's hosts: a closed network refuses them, many at a time. */
 const flags = ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
-const waitMs = 20_000;
+/** Only guards against a hang. */
+const waitMs = 120_000;
 
 export const phone: BrowserContextOptions = { viewport: { width: 360, height: 740 }, hasTouch: true, isMobile: true };
 

@@ -9,7 +9,7 @@ import { after, before, describe, it } from 'node:test';
 import type { AxeResults } from 'axe-core';
 import type { Page } from 'playwright-core';
 import { withoutBrowser } from '../e2e/chromium.ts';
-import { eventually } from '../e2e/clock.ts';
+import { until } from '../e2e/clock.ts';
 import { phone, Stage } from './stage.ts';
 
 /** Links, and a text that is there when the view has its figures. */
@@ -53,17 +53,17 @@ async function faults(page: Page): Promise<string[]> {
   return width > 0 ? [`it is ${width} px too wide`, ...found] : found;
 }
 
-describe('the views of the dashboard', { skip: withoutBrowser, timeout: 600_000 }, () => {
+describe('the views of the dashboard', { skip: withoutBrowser }, () => {
   let stage: Stage;
   let source: string;
   before(async () => {
     source = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
     stage = await Stage.start();
     const orders = stage.client.queue<{ order: number }>('orders');
-    await orders.configure({ retryLimit: 5 });
+    await orders.configure({ retryLimit: 5, retryDelay: 3_600_000 });
     const lanes = ['customer-42', 'customer-42', 'customer-7', 'customer-8'];
     await orders.pushMany(lanes.map((partition) => ({ partition, value: { order: 9137 } })));
-    const billing = orders.group('billing').subscriptionMode('all').batch(1).leaseSeconds(600);
+    const billing = orders.group('billing').subscriptionMode('all').batch(1).leaseSeconds(3600);
     await stage.client.ack(await billing.partition('customer-42').pop(), 'failed', { error: 'card declined' });
     await stage.client.ack(await billing.partition('customer-7').pop(), 'dlq', { error: 'no such customer' });
     await billing.partition('customer-8').pop();
@@ -96,8 +96,12 @@ describe('the views of the dashboard', { skip: withoutBrowser, timeout: 600_000 
           // The policy of the page lets no text be run as a script, so the debugger does.
           await page.evaluate(source);
           for (const [link, text] of views) {
-            await page.evaluate((hash) => {
+            // The previous view may contain the same text, so wait for the frame that replaces it.
+            await page.evaluate(async (hash) => {
+              if (location.hash === hash) return;
               location.hash = hash;
+              await new Promise((resolve) => addEventListener('hashchange', resolve, { once: true }));
+              await new Promise(requestAnimationFrame);
             }, link);
             await page.locator('main').getByText(text).first().waitFor();
             found.push(...(await faults(page)).map((fault) => `${link}: ${fault}`));
@@ -132,13 +136,14 @@ describe('the views of the dashboard', { skip: withoutBrowser, timeout: 600_000 
         const isDrawn = (): Promise<boolean> =>
           tracks.evaluate((element, rule) => {
             const { width, height } = element as HTMLCanvasElement;
+            if (height === 0) return false;
             const pixels =
               (element as HTMLCanvasElement).getContext('2d')?.getImageData(0, 0, width, height).data ?? [];
             for (let i = 0; i < pixels.length; i += 4)
               if (`${pixels[i]},${pixels[i + 1]},${pixels[i + 2]}` === rule) return true;
             return false;
           }, expected.rule);
-        await eventually(isDrawn, 10_000, 'the tracks are drawn');
+        await until(isDrawn, 'the tracks are drawn');
       };
       await stage.show('', use, { colorScheme: system });
     });

@@ -2,6 +2,7 @@
 import { useEffect, useRef } from 'preact/hooks';
 import { tokenWanted } from '../live/broker.ts';
 import { answeredAt, isReached } from '../live/poller.ts';
+import { escapeControls } from '../parts/control-characters.ts';
 import { exactTime } from '../parts/time.tsx';
 import { viewOf } from '../views/table-of-views.tsx';
 import { CopyCommand } from './command.tsx';
@@ -14,6 +15,7 @@ import { Search } from './search.tsx';
 import { clock, light } from './settings.ts';
 import { SignIn } from './sign-in.tsx';
 
+const themeNames = { auto: 'system', day: 'light', night: 'dark' } as const;
 const nextLight = { auto: 'day', day: 'night', night: 'auto' } as const;
 
 function EntryLink({ entry, isCurrent }: { readonly entry: Entry; readonly isCurrent: boolean }) {
@@ -62,7 +64,7 @@ function Rail() {
             light.value = nextLight[light.value];
           }}
         >
-          Light: {light.value}
+          Theme: {themeNames[light.value]}
         </button>
         <button
           type="button"
@@ -71,7 +73,7 @@ function Rail() {
             clock.value = clock.value === 'UTC' ? 'local' : 'UTC';
           }}
         >
-          Clock: {clock.value}
+          Time zone: {clock.value}
         </button>
         <button type="button" class="plain shortcuts" onClick={showKeys}>
           Shortcuts
@@ -87,8 +89,8 @@ function Age() {
   const at = answeredAt.value;
   return (
     <p class="age" role="alert">
-      The broker does not answer.
-      {at !== null && ` What you see is from ${exactTime(new Date(at).toISOString())}.`}
+      The broker is not responding.
+      {at !== null && ` Showing data from ${exactTime(new Date(at).toISOString())}.`}
     </p>
   );
 }
@@ -98,7 +100,7 @@ export function App() {
   const { title, content } = viewOf(place.value);
   const isFirst = useRef(true);
   useEffect(() => {
-    document.title = `${title} · LaneMQ`;
+    document.title = `${escapeControls(title)} · LaneMQ`;
     // A reader of the screen begins with the new view, as after loading a page.
     if (!isFirst.current) main.current?.focus({ preventScroll: true });
     if (!isFirst.current) scrollTo(0, 0);
@@ -109,7 +111,7 @@ export function App() {
   return (
     <>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
-        Skip to the view
+        Skip to content
       </button>
       <Rail />
       <div class="page">

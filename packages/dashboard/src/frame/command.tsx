@@ -11,7 +11,11 @@ export function CopyCommand() {
     say(`Copied: ${command}`);
   };
   return (
-    <button type="button" class="copy" onClick={() => void copy()}>
+    <button
+      type="button"
+      class="copy"
+      onClick={() => void copy().catch((error: Error) => say(`Not copied: ${error.message}`))}
+    >
       Copy as command
     </button>
   );

@@ -2,6 +2,7 @@
 import { type ReadonlySignal, signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
+import { escapeControls } from '../parts/control-characters.ts';
 import { refusal } from './notices.tsx';
 
 interface Question {
@@ -61,7 +62,7 @@ function OpenDialog({ title, body, button, typed, run }: Question) {
         {body}
         {name !== null && (
           <label>
-            Type <code>{name}</code> to go on
+            Type <code>{name}</code> to confirm
             <input
               name="typed"
               autocomplete="off"
@@ -80,7 +81,11 @@ function OpenDialog({ title, body, button, typed, run }: Question) {
           <button type="button" onClick={close}>
             Cancel
           </button>
-          <button type="submit" class="main" disabled={isBusy || (name !== null && text !== name)}>
+          <button
+            type="submit"
+            class="main"
+            disabled={isBusy || (name !== null && escapeControls(text) !== escapeControls(name))}
+          >
             {button}
           </button>
         </footer>

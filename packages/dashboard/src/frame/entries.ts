@@ -9,11 +9,11 @@ export interface Entry {
 }
 
 export const dailyEntries: readonly Entry[] = [
-  { name: 'Now', path: '' },
+  { name: 'Overview', path: '' },
   { name: 'Queues', path: 'queues' },
   { name: 'Groups', path: 'groups' },
-  { name: 'Dead', path: 'dead' },
-  { name: 'Due', path: 'due' },
+  { name: 'DLQ', path: 'dead' },
+  { name: 'Delayed', path: 'due' },
 ];
 
 /** Operators see all tenants, and the others their own, if they have one. */

@@ -41,7 +41,7 @@ function KeyList() {
             letters.value = event.currentTarget.checked ? 'on' : 'off';
           }}
         />
-        Single characters are keys
+        Enable single-key shortcuts
       </label>
     </>
   );

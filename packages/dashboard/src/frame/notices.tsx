@@ -46,7 +46,7 @@ export async function act<Answer>(
     say(typeof done === 'string' ? done : done(answer), undo === null ? null : () => undo(answer));
   } catch (error) {
     refusal.value = (error as Error).message;
-    say(`Not done: ${refusal.value}`);
+    say(`Failed: ${refusal.value}`);
   }
   // A view reads what it shows when it appears.
   if (isDone && next !== null) go(next);

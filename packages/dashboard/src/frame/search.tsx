@@ -106,9 +106,7 @@ export function Search() {
       {hits !== null && (
         <div class="hits">
           {hits.length === 0 && (
-            <p class="quiet">
-              Nothing is called so. Lanes are found by their whole name. Press Enter to look for a transactionId.
-            </p>
+            <p class="quiet">No matches. Lanes match by full name only. Press Enter to search for a transactionId.</p>
           )}
           <ul>
             {hits.map(({ link, kind, name, within }) => (

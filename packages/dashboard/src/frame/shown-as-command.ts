@@ -1,4 +1,5 @@
 /** What a view shows, as a line for a shell: a command of `lanemq`, or curl where it has none. */
+import { controlCharacters } from '../parts/control-characters.ts';
 import type { Place } from './place.ts';
 
 /** A command of `lanemq`: its words, and its flags with their values; true for flags that have none. */
@@ -72,9 +73,16 @@ function requestPath({ path: [view, first, second, third], query }: Place): stri
   }
 }
 
-/** A word that a shell passes on as it is. An apostrophe ends a quoted word, so it stands outside of the quotes. */
+/** Spells out the UTF-8 bytes of a character as `$'\x1b'`, which bash and zsh decode. */
+function byteEscapes(character: string): string {
+  if (character === '\0') throw new Error('a shell argument cannot contain a NUL character');
+  return `$'${encodeURIComponent(character).replaceAll('%', '\\x')}'`;
+}
+
+/** Quotes a shell argument. Apostrophes and backslashes go outside the quotes, where all shells treat them alike. */
 function quoted(word: string): string {
-  return /^[\w./:=@%+,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  if (/^(?!=)[\w./:=@%+,-]+$/.test(word)) return word;
+  return `'${word.replace(/['\\]/g, "'\\$&'").replace(controlCharacters, (each) => `'${byteEscapes(each)}'`)}'`;
 }
 
 /** The line for the view at `place`. Both programs take the token from the variable LANEMQ_TOKEN. */

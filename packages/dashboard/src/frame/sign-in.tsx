@@ -10,7 +10,7 @@ export function SignIn() {
   return (
     <main class="sign-in">
       <form onSubmit={submit}>
-        <h1>This broker asks for a token</h1>
+        <h1>This broker requires a token</h1>
         <p>{tokenWanted.value}</p>
         <label>
           Token
@@ -18,7 +18,7 @@ export function SignIn() {
         </label>
         <p class="quiet">It is kept in this tab, until you close it.</p>
         <button type="submit" class="main">
-          Go on
+          Sign in
         </button>
       </form>
     </main>

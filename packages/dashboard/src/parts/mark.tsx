@@ -64,10 +64,10 @@ export function stateOfStanding({ verdict, reasons }: LaneStanding): State {
 }
 
 export const byPeekState: Readonly<Record<PeekState, { readonly state: State; readonly word: string }>> = {
-  consumed: { state: 'settled', word: 'settled' },
-  leased: { state: 'leased', word: 'with a worker' },
-  held: { state: 'retrying', word: 'waits for a retry' },
-  delayed: { state: 'due', word: 'waits for its time' },
+  consumed: { state: 'settled', word: 'acked' },
+  leased: { state: 'leased', word: 'leased' },
+  held: { state: 'retrying', word: 'retrying' },
+  delayed: { state: 'due', word: 'delayed' },
   cancelled: { state: 'cancelled', word: 'cancelled' },
   ready: { state: 'ready', word: 'ready' },
 };

@@ -19,8 +19,8 @@ export function messageState(
   { group, head, deadLetters }: GroupPlace,
 ): { readonly state: State; readonly word: string } {
   const found = states.find((each) => each.group === group)?.state ?? 'ready';
-  if (found === 'consumed' && deadLetter && deadLetters !== 0) return { state: 'dead', word: 'given up' };
+  if (found === 'consumed' && deadLetter && deadLetters !== 0) return { state: 'dead', word: 'dead-lettered' };
   // Messages behind one that waits for its retry wait for that one alone.
-  if (found === 'held' && offset !== head) return { state: 'ready', word: 'in line' };
+  if (found === 'held' && offset !== head) return { state: 'ready', word: 'queued' };
   return byPeekState[found];
 }

@@ -72,11 +72,11 @@ export function Table<Row>({ title, rows, keyOf, columns, empty, beside }: Facts
                 {columns.map(({ name, kind, cell }, index) =>
                   index === 0 ? (
                     <th key={name} scope="row" class={kind} data-name={name} {...roles.name}>
-                      {cell(row)}
+                      <div>{cell(row)}</div>
                     </th>
                   ) : (
                     <td key={name} class={kind} data-name={name} {...roles.cell}>
-                      {cell(row)}
+                      <div>{cell(row)}</div>
                     </td>
                   ),
                 )}

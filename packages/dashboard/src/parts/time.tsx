@@ -71,6 +71,6 @@ export function fieldTime(millis: number): string {
 /** The point in time that somebody typed into such a field. @throws Error when the field is not filled in. */
 export function typedTime(field: FormDataEntryValue | null): Date {
   const time = new Date(clock.value === 'UTC' ? `${field}Z` : String(field));
-  if (Number.isNaN(time.getTime())) throw new Error('Fill in date and time.');
+  if (Number.isNaN(time.getTime())) throw new Error('Enter a date and time.');
   return time;
 }

@@ -35,14 +35,14 @@ export function BrokerView() {
   };
   const report = async (): Promise<void> => {
     await copyText(JSON.stringify({ page: location.hash, health: state, metrics }, null, 2));
-    say('The report is copied. It has figures and versions, and no names or payloads.');
+    say('Report copied. It contains metrics and versions, but no names or payloads.');
   };
   return (
     <>
       <Heading title={state === undefined ? 'Broker' : `The broker is ${state.status}`}>
         <Allowed right="admin">
           <a class="button" href={linkTo(['changes'])}>
-            Who changed what
+            Audit log
           </a>
         </Allowed>
         <button type="button" onClick={() => void report()}>
@@ -50,7 +50,7 @@ export function BrokerView() {
         </button>
         {caller?.authentication === true && (
           <button type="button" onClick={() => signIn(null)}>
-            Forget the token
+            Sign out
           </button>
         )}
       </Heading>
@@ -58,12 +58,12 @@ export function BrokerView() {
       {state?.detail !== undefined && state.detail !== '' && <p class="sentence">{state.detail}</p>}
       {caller?.authentication === true && (
         <p>
-          You are {caller.subject ?? 'somebody without a name'}, with the role {caller.roles.join(', ') || 'none'}.
+          Signed in as {caller.subject ?? 'an unnamed user'}, with the role {caller.roles.join(', ') || 'none'}.
         </p>
       )}
       <dl class="figures">
         <Figure name="Version" value={state?.lanemq} />
-        <Figure name="Runs for" value={shown('uptime', duration)} />
+        <Figure name="Uptime" value={shown('uptime', duration)} />
         <Figure name="Memory" value={shown('memory.rss', size)} />
         <Figure
           name="Disk"
@@ -76,7 +76,7 @@ export function BrokerView() {
         <Figure name="Connections" value={shown('http.openConnections', count)} />
       </dl>
       <Table
-        title="All figures"
+        title="All metrics"
         rows={numbers}
         keyOf={({ name }) => name}
         columns={[
@@ -87,7 +87,7 @@ export function BrokerView() {
             cell: ({ value }) => (Number.isInteger(value) ? count(value) : value.toFixed(2)),
           },
         ]}
-        empty="The broker tells none."
+        empty="No metrics available."
       />
     </>
   );

@@ -22,17 +22,17 @@ export function ChangesView() {
   const actions = ['queue', 'group', 'partition', 'lane', 'deadLetter', 'tenant', 'broker', 'token', 'access'];
   return (
     <>
-      <Heading title="Changes" />
+      <Heading title="Audit log" />
       <Failure of={log} />
       <Table
-        title="Who changed what"
+        title="Audit log"
         rows={log.value.value?.entries}
         keyOf={({ id }) => id}
         beside={
           <label class="filter">
-            <span class="unseen">What was changed</span>
+            <span class="unseen">Entries</span>
             <select value={action ?? ''} onChange={(event) => changeQuery({ action: event.currentTarget.value })}>
-              <option value="">Everything</option>
+              <option value="">All actions</option>
               {actions.map((each) => (
                 <option key={each}>{each}</option>
               ))}
@@ -42,7 +42,7 @@ export function ChangesView() {
         columns={[
           { name: 'Action', cell: ({ action: done }: AuditEntry) => done },
           { name: 'When', cell: ({ at }) => <Time at={at} /> },
-          { name: 'Who', cell: ({ subject, address }) => subject ?? address ?? 'not known' },
+          { name: 'Who', cell: ({ subject, address }) => subject ?? address ?? 'unknown' },
           { name: 'Outcome', cell: ({ outcome, reason }) => <span title={reason ?? ''}>{outcome}</span> },
           { name: 'Effect', cell: effectsText },
           {
@@ -51,7 +51,7 @@ export function ChangesView() {
             cell: ({ method, path, request }) => <code class="glimpse">{`${method} ${path} ${request ?? ''}`}</code>,
           },
         ]}
-        empty="Nothing was changed or deleted."
+        empty="No entries."
       />
     </>
   );

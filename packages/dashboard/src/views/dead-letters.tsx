@@ -44,7 +44,7 @@ export function DeadLettersView() {
     <>
       <Heading title="Dead letters" />
       <Failure of={queues} />
-      {withDead?.length === 0 && queue === undefined && <p class="empty">None. No group has given up a message.</p>}
+      {withDead?.length === 0 && queue === undefined && <p class="empty">No dead letters.</p>}
       {withDead !== undefined && withDead.length > 0 && (
         <nav class="tabs" aria-label="Queues with dead letters">
           {withDead.map(({ name, messages }) => (
@@ -116,7 +116,7 @@ function OfQueue(filter: Filter) {
             ),
           },
           { name: 'Group', cell: ({ consumerGroup: group }) => groupName(group) },
-          { name: 'Given up', cell: ({ failedAt }) => <Time at={failedAt} /> },
+          { name: 'Failed', cell: ({ failedAt }) => <Time at={failedAt} /> },
           { name: 'Error', kind: 'text', cell: ({ errorMessage }) => errorMessage || '–' },
           {
             name: 'Replay',
@@ -144,7 +144,7 @@ function Causes({ causes }: { readonly causes: DeadLetterCauses | undefined }) {
       rows={causes.signatures}
       keyOf={({ text }) => text}
       columns={[
-        { name: 'Error', kind: 'text', cell: ({ text }) => text || 'no text' },
+        { name: 'Error', kind: 'text', cell: ({ text }) => text || 'no error message' },
         { name: 'Messages', kind: 'figure', cell: ({ n }) => count(n) },
         {
           name: 'Share',
@@ -204,11 +204,11 @@ async function askToRedrive(filter: Filter): Promise<void> {
     body: (
       <>
         <p>
-          <strong>{counted(matched, 'message')}</strong> {matched === 1 ? 'goes' : 'go'} back to the groups that gave
-          them up, the oldest first: {wordsOf(filter)}.
+          <strong>{counted(matched, 'message')}</strong> {matched === 1 ? 'goes' : 'go'} back to the consumer groups
+          that failed, oldest first: {wordsOf(filter)}.
         </p>
         <label>
-          Messages a second, empty for as fast as it goes
+          Messages per second (empty for no limit)
           <input type="number" name="pace" min={1} value={gentlePace} />
         </label>
       </>
@@ -220,7 +220,7 @@ async function askToRedrive(filter: Filter): Promise<void> {
           const { id } = await lettersOf(filter).redrive(pace > 0 ? { perSecond: pace } : {});
           begun.value = [id, ...begun.value];
         },
-        `The replay of ${counted(matched, 'message')} has begun.`,
+        `The replay of ${counted(matched, 'message')} has started.`,
       );
     },
   });
@@ -235,7 +235,7 @@ async function askToDelete(filter: Filter): Promise<void> {
     body: (
       <p>
         <strong>{counted(matched, 'message')}</strong> that {matched === 1 ? 'was' : 'were'} never handled{' '}
-        {matched === 1 ? 'is' : 'are'} deleted for good: {wordsOf(filter)}.
+        {matched === 1 ? 'is' : 'are'} permanently deleted: {wordsOf(filter)}.
       </p>
     ),
     run: () =>
@@ -258,7 +258,7 @@ function Redrives() {
 }
 
 const stateWords: Readonly<Record<Redrive['state'], string>> = {
-  running: 'under way',
+  running: 'running',
   done: 'done',
   cancelled: 'cancelled',
   failed: 'ended early',
@@ -277,7 +277,12 @@ function Progress({ id }: { readonly id: string }) {
       {state === 'running' ? (
         <button
           type="button"
-          onClick={() => void act(() => broker.value.admin.cancelRedrive(id), 'Cancelled. What was moved stays moved.')}
+          onClick={() =>
+            void act(
+              () => broker.value.admin.cancelRedrive(id),
+              'Cancelled. Messages already replayed are not affected.',
+            )
+          }
         >
           Cancel
         </button>

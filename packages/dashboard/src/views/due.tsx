@@ -18,8 +18,8 @@ const pageSize = 100;
 
 function move({ queue, id, dueAt, partition, offset }: DueMessage): void {
   ask({
-    title: `Another time for message ${offset} of ${partition}`,
-    button: 'Move',
+    title: `Reschedule message ${offset} of ${partition}`,
+    button: 'Reschedule',
     body: (
       <label>
         Due
@@ -30,7 +30,7 @@ function move({ queue, id, dueAt, partition, offset }: DueMessage): void {
       const at = typedTime(fields.get('at')).toISOString();
       return act(
         () => client.value.queue(queue).moveDue(id, { dueAt: at }),
-        'The message has another time.',
+        'The message is rescheduled.',
         () => client.value.queue(queue).moveDue(id, { dueAt }),
       );
     },
@@ -80,7 +80,7 @@ function Timers() {
         { name: 'Fires', cell: ({ deliverAt }) => <Time at={deliverAt} /> },
         { name: 'Last error', kind: 'text', cell: ({ lastError }) => lastError ?? '–' },
         {
-          name: 'Change',
+          name: 'Actions',
           cell: (timer) => (
             <Allowed right="read-write">
               <button type="button" onClick={() => cancelTimer(timer)}>
@@ -101,7 +101,7 @@ export function DueView() {
   const { messages, waiting = 0 } = due.value.value ?? {};
   return (
     <>
-      <Heading up={queue === undefined ? [] : [['All queues', linkTo(['due'])]]} title="Due later" />
+      <Heading up={queue === undefined ? [] : [['All queues', linkTo(['due'])]]} title="Delayed messages" />
       <Failure of={due} />
       <Table
         title={messages === undefined ? 'Messages' : `${counted(waiting, 'message')} in all queues`}
@@ -121,12 +121,12 @@ export function DueView() {
           { name: 'Due', cell: ({ dueAt }) => <Time at={dueAt} /> },
           { name: 'Pushed', cell: ({ createdAt }) => <Time at={createdAt} /> },
           {
-            name: 'Change',
+            name: 'Actions',
             cell: (message) => (
               <Allowed right="read-write">
                 <span class="buttons">
                   <button type="button" onClick={() => move(message)}>
-                    Move …
+                    Reschedule …
                   </button>
                   <button type="button" onClick={() => cancel(message)}>
                     Cancel …
@@ -136,7 +136,7 @@ export function DueView() {
             ),
           },
         ]}
-        empty="No message waits for its time."
+        empty="No delayed messages."
       />
       <Timers />
     </>

@@ -18,9 +18,9 @@ function dropped({ drops }: EphemeralQueueRow): number {
 
 function askToEmpty({ queue, depth }: EphemeralQueueRow): void {
   ask({
-    title: `Empty ${queue}`,
+    title: `Purge ${queue}`,
     button: 'Drop its messages',
-    body: <p>{counted(depth, 'message')} will be gone for all groups. The options of the queue stay.</p>,
+    body: <p>{counted(depth, 'message')} will be deleted for all groups. The queue keeps its options.</p>,
     run: () =>
       act(
         () => client.value.ephemeral.reset(queue),
@@ -41,7 +41,7 @@ export function EphemeralView() {
         title={`In memory: ${size(found?.cellBytes ?? 0)}`}
         rows={found?.queues.filter(({ queue }) => queue.includes(text)).sort((a, b) => b.depth - a.depth)}
         keyOf={({ queue }) => queue}
-        beside={<Filter label="Part of the name" value={text} change={(name) => changeQuery({ name })} />}
+        beside={<Filter label="Filter by name" value={text} change={(name) => changeQuery({ name })} />}
         columns={[
           { name: 'Queue', cell: ({ queue }: EphemeralQueueRow) => queue },
           { name: 'Messages', kind: 'figure', cell: ({ depth }) => count(depth) },
@@ -50,17 +50,17 @@ export function EphemeralView() {
           { name: 'Followers', kind: 'figure', cell: ({ followers }) => count(followers) },
           { name: 'Dropped', kind: 'figure', cell: (row) => count(dropped(row)) },
           {
-            name: 'Change',
+            name: 'Actions',
             cell: (row) => (
               <Allowed right="read-write">
                 <button type="button" onClick={() => askToEmpty(row)}>
-                  Empty …
+                  Purge …
                 </button>
               </Allowed>
             ),
           },
         ]}
-        empty={text === '' ? 'There are none. The first push to one makes it.' : 'No ephemeral queue is called so.'}
+        empty={text === '' ? 'No ephemeral queues. The first push creates one.' : 'No matching ephemeral queues.'}
       />
     </>
   );

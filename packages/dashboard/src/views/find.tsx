@@ -20,18 +20,18 @@ export function FindView({ text }: { readonly text: string }) {
       <Heading title={text} isName />
       <Failure of={found} />
       <Table
-        title="Found"
+        title="Results"
         rows={hits}
         keyOf={({ link }) => link}
         columns={[
           { name: 'Name', cell: ({ link, name }) => <RowLink to={link}>{name}</RowLink> },
-          { name: 'What', cell: ({ kind, within }) => (within === null ? kind : `${kind} in ${within}`) },
+          { name: 'Resource', cell: ({ kind, within }) => (within === null ? kind : `${kind} in ${within}`) },
           { name: 'State', kind: 'text', cell: (hit) => (hit.kind === 'lane' ? <Answer hit={hit} /> : null) },
         ]}
         empty={
           <>
-            Nothing is called so. Lanes are found by their whole name; a <a href={linkTo(['queues'])}>queue</a> searches
-            its lanes by the beginning of their names.
+            No matches. Lanes match by full name only; open a <a href={linkTo(['queues'])}>queue</a> to search its lanes
+            by prefix.
           </>
         }
       />
@@ -64,7 +64,7 @@ function Transactions({ text }: { readonly text: string }) {
         { name: 'Queue', cell: ({ queue }) => queue },
         { name: 'Pushed', cell: ({ createdAt }) => <Time at={createdAt} /> },
       ]}
-      empty="None of the newest 10,000 messages has it. Older ones are found in their lane: open that, and type the transactionId there."
+      empty="No match in the newest 10,000 messages. For an older message, open its lane and search there."
     />
   );
 }

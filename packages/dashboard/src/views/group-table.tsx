@@ -15,7 +15,7 @@ export function standingOf({ paused, queuePaused, members, totalLag }: GroupRow)
     return totalLag === 0
       ? { state: 'settled', word: 'caught up, no worker' }
       : { state: 'unattended', word: 'no worker' };
-  return totalLag === 0 ? { state: 'settled', word: 'caught up' } : { state: 'leased', word: 'at work' };
+  return totalLag === 0 ? { state: 'settled', word: 'caught up' } : { state: 'leased', word: 'active' };
 }
 
 interface Facts {
@@ -51,7 +51,7 @@ export function GroupTable({ title, groups, showsQueue, empty }: Facts) {
           },
         },
         {
-          name: 'Behind',
+          name: 'Lag',
           kind: 'figure',
           cell: ({ totalLag, lagIsExact }) => `${lagIsExact ? '' : 'at least '}${count(totalLag)}`,
         },

@@ -34,8 +34,8 @@ async function askToDelete({ group, queue }: Facts): Promise<void> {
     typed: signal(unread > 0 ? groupName(group) : null),
     body: (
       <p>
-        The group forgets where it is in {counted(partitions, 'lane')}. It has not read {counted(unread, 'message')}.
-        The messages stay, and so do the other groups.
+        The group loses its position in {counted(partitions, 'lane')}. It has not read {counted(unread, 'message')}. The
+        messages stay, and so do the other groups.
       </p>
     ),
     run: () =>
@@ -51,7 +51,7 @@ async function askToDelete({ group, queue }: Facts): Promise<void> {
 async function tryAllNow({ group, queue }: Facts): Promise<void> {
   await act(
     () => broker.value.admin.tryAllNow(group, queue),
-    ({ lanes }) => `${groupName(group)} gets the messages of ${counted(lanes, 'lane')} again at once.`,
+    ({ lanes }) => `${groupName(group)} is retrying ${counted(lanes, 'lane')} now.`,
   );
 }
 
@@ -83,11 +83,11 @@ export function GroupView({ group, queue }: Facts) {
           )}
           {row !== undefined && row.failing !== null && (
             <button type="button" onClick={() => void tryAllNow({ group, queue })}>
-              Try all now
+              Retry all now
             </button>
           )}
           <button type="button" onClick={() => askToSeek({ group, queue, lane: null })}>
-            Move …
+            Seek …
           </button>
         </Allowed>
         <Allowed right="admin">
@@ -117,7 +117,7 @@ export function GroupView({ group, queue }: Facts) {
             </span>
           </p>
           <dl class="figures">
-            <Figure name="Behind" value={`${row.lagIsExact ? '' : '≥ '}${count(row.totalLag)}`} unit="messages" />
+            <Figure name="Lag" value={`${row.lagIsExact ? '' : '≥ '}${count(row.totalLag)}`} unit="messages" />
             <Figure name="In" value={count(row.partitionsWithLag)} unit="lanes" />
             <Figure name="Oldest" value={row.maxTimeLag === 0 ? '–' : duration(row.maxTimeLag)} />
             <Figure name="Workers" value={consumers.value.value && count(consumers.value.value.total)} />
@@ -129,16 +129,16 @@ export function GroupView({ group, queue }: Facts) {
         rows={consumers.value.value?.consumers}
         keyOf={({ consumer, address }) => `${consumer} ${address}`}
         columns={[
-          { name: 'Worker', cell: ({ consumer, address }: ConsumerRow) => consumer ?? address ?? 'not known' },
+          { name: 'Worker', cell: ({ consumer, address }: ConsumerRow) => consumer ?? address ?? 'unknown' },
           { name: 'Since', cell: ({ since }) => <Time at={since} /> },
-          { name: 'Waits', kind: 'figure', cell: ({ waiting }) => count(waiting) },
+          { name: 'Long polls', kind: 'figure', cell: ({ waiting }) => count(waiting) },
           {
-            name: 'Holds',
+            name: 'Leased lanes',
             kind: 'text',
             cell: ({ lanes, leasedLanes }) => <Held {...{ queue, group, lanes, leasedLanes }} />,
           },
         ]}
-        empty="Nobody waits for messages of this group, or has any."
+        empty="No active workers."
       />
       <LaneTable queue={queue} group={group} />
     </>
@@ -146,9 +146,9 @@ export function GroupView({ group, queue }: Facts) {
 }
 
 function sentenceOf(members: number, behind: number): string {
-  if (behind === 0) return 'It has settled every message.';
-  if (members === 0) return `No worker asks for its messages, and ${counted(behind, 'message')} wait.`;
-  return `It is at work, with ${counted(behind, 'message')} to go.`;
+  if (behind === 0) return 'All messages are acked.';
+  if (members === 0) return `No active workers. Lag: ${counted(behind, 'message')}.`;
+  return `Active. Lag: ${counted(behind, 'message')}.`;
 }
 
 interface HeldFacts extends Facts, Pick<ConsumerRow, 'lanes' | 'leasedLanes'> {}

@@ -14,7 +14,7 @@ export function GroupsView() {
         title="By age of the oldest message"
         groups={groups.value.value}
         showsQueue
-        empty="There are none. A group is known from its first pop on."
+        empty="No consumer groups. The first pop creates one."
       />
     </>
   );

@@ -44,7 +44,7 @@ export function KeysView() {
           { name: 'Keys', kind: 'figure', cell: ({ keys }) => count(keys) },
           { name: 'Memory', kind: 'figure', cell: ({ bytes }) => size(bytes) },
         ]}
-        empty="Nobody has stored a key."
+        empty="No keys."
       />
     </>
   );
@@ -75,7 +75,7 @@ export function KeysOfNamespace({ namespace, open }: Facts) {
         beside={
           <span class="filters">
             <Filter
-              label="Key begins with"
+              label="Key prefix"
               value={prefix}
               change={(text) => changeQuery({ prefix: text, after: undefined })}
             />
@@ -98,9 +98,9 @@ export function KeysOfNamespace({ namespace, open }: Facts) {
           },
           { name: 'Value', kind: 'text', cell: ({ key }) => <code class="glimpse">{texts.get(key)}</code> },
           { name: 'Written', cell: ({ updatedAt }) => <Time at={updatedAt} /> },
-          { name: 'Ends', cell: ({ expiresAt }) => (expiresAt === null ? 'never' : <Time at={expiresAt} />) },
+          { name: 'Expires', cell: ({ expiresAt }) => (expiresAt === null ? 'never' : <Time at={expiresAt} />) },
         ]}
-        empty={prefix === '' ? 'The namespace has no keys.' : 'No key begins so.'}
+        empty={prefix === '' ? 'The namespace has no keys.' : 'No matching keys.'}
       />
       {open !== undefined && <KeyDrawer key={open} {...{ namespace, name: open, query }} />}
     </>
@@ -141,7 +141,7 @@ function KeyDrawer({ namespace, name, query }: DrawerFacts) {
               </dd>
             </div>
             <div>
-              <dt>Ends</dt>
+              <dt>Expires</dt>
               <dd>{row.expiresAt === null ? 'never' : <Time at={row.expiresAt} />}</dd>
             </div>
             <div>
@@ -168,12 +168,12 @@ function askToDelete(namespace: string, { key, version }: Key, next: string): vo
   ask({
     title: `Delete the key ${key}`,
     button: 'Delete the key',
-    body: <p>Programs then find it missing. This cannot be undone. A key that was written meanwhile is kept.</p>,
+    body: <p>This cannot be undone. The key is kept if it has changed since it was loaded.</p>,
     run: () =>
       act(
         async () => {
           const { applied } = await broker.value.kv.delete(namespace, key, { expect: version });
-          if (!applied) throw new Error('the key was written meanwhile. Look at it again');
+          if (!applied) throw new Error('the key has changed. Review it and try again');
         },
         `The key ${key} is deleted.`,
         null,

@@ -21,21 +21,21 @@ function tryNow({ queue, lane, standing: { group, reasons } }: Facts): void {
   const run = (): Promise<boolean> =>
     act(
       () => broker.value.admin.tryNow(group, queue, lane),
-      `The next worker of ${groupName(group)} that asks gets the message.`,
+      `The next worker of ${groupName(group)} that polls gets the message.`,
     );
   const lease = reasons.find((reason) => reason.kind === 'leased');
   if (lease === undefined) {
     void run();
     return;
   }
-  const holder = lease.consumer ?? lease.address ?? 'A worker that is not known';
+  const holder = lease.consumer ?? lease.address ?? 'An unknown worker';
   ask({
     title: 'Give the message to another worker',
-    button: 'Try now',
+    button: 'Retry now',
     body: (
       <p>
-        {holder} has it, and may still be at it: then two workers handle it at the same time. Go on if that worker is
-        gone, or if handling the message twice does no harm.
+        {holder} holds the lease and may still be processing the message. Continue only if that worker has stopped or
+        the handler is idempotent.
       </p>
     ),
     run,
@@ -51,7 +51,7 @@ async function giveUp({ queue, lane, standing: { group } }: Facts, head: number)
       await admin.giveUp(group, queue, lane, { offset: head });
       return { partitionId, transactionId: records[0]?.transactionId ?? '' };
     },
-    `${groupName(group)} gave up message ${head}: it is a dead letter, and the lane goes on.`,
+    `Message ${head} is dead-lettered for ${groupName(group)}.`,
     ({ partitionId, transactionId }) => admin.retryMessage(partitionId, transactionId),
   );
 }
@@ -61,7 +61,7 @@ async function skipDamaged({ queue, lane, standing: { group } }: Facts, { from, 
   const calls = client.value.queue(queue).group(group).partition(lane);
   await act(
     () => calls.seek({ offset: to + 1 }),
-    `${groupName(group)} goes on with message ${count(to + 1)}.`,
+    `${groupName(group)} continues with message ${count(to + 1)}.`,
     () => calls.seek({ offset: from }),
   );
 }
@@ -102,7 +102,7 @@ function Buttons(facts: Facts) {
       )}
       {isHeld && (
         <button type="button" class="main" onClick={() => tryNow(facts)}>
-          Try now
+          Retry now
         </button>
       )}
       {damaged && (
@@ -112,11 +112,11 @@ function Buttons(facts: Facts) {
       )}
       {head !== null && !isDue && !damaged && (
         <button type="button" onClick={() => void giveUp(facts, head)}>
-          Give up message {count(head)}
+          Dead-letter message {count(head)}
         </button>
       )}
       <button type="button" onClick={() => askToSeek({ group, queue, lane })}>
-        Move …
+        Seek …
       </button>
       {!isPaused && (
         <button type="button" onClick={() => askToPause({ queue, lane })}>

@@ -12,9 +12,9 @@ import { count, groupName } from '../parts/words.ts';
 const lanesShown = 10;
 const lanesFound = 50;
 const sorts = [
-  ['stuck', 'Stand still'],
-  ['leased', 'With workers'],
-  ['waiting', 'Next in line'],
+  ['stuck', 'Stuck'],
+  ['leased', 'Leased'],
+  ['waiting', 'Ready'],
 ] as const;
 
 interface Facts {
@@ -53,7 +53,7 @@ export function LaneTable({ queue, group }: Facts) {
               ))}
             </select>
           </label>
-          <Filter label="Name begins with" value={prefix} change={(text) => changeQuery({ lane: text })} />
+          <Filter label="Name prefix" value={prefix} change={(text) => changeQuery({ lane: text })} />
         </span>
       }
       columns={[
@@ -79,9 +79,9 @@ export function LaneTable({ queue, group }: Facts) {
           kind: 'text',
           cell: ({ standing }) => (standing === null ? 'No group reads it.' : <Sentence text={standing.text} />),
         },
-        { name: 'Behind', kind: 'figure', cell: ({ standing }) => (standing === null ? '–' : count(standing.behind)) },
+        { name: 'Lag', kind: 'figure', cell: ({ standing }) => (standing === null ? '–' : count(standing.behind)) },
       ]}
-      empty={prefix === '' ? 'None at this moment.' : 'No lane begins so.'}
+      empty={prefix === '' ? 'None at this moment.' : 'No matching lanes.'}
     />
   );
 }

@@ -71,7 +71,7 @@ function Answers({ queue, lane, group, why }: Pick<Facts, 'queue' | 'lane' | 'gr
       <section class="answer">
         <p class="sentence">
           <Mark state="unattended" />
-          <span>No group reads this queue. {counted(why.nextOffset - why.logStart, 'message')} wait in the lane.</span>
+          <span>No group reads this queue. {counted(why.nextOffset - why.logStart, 'message')} in the lane.</span>
         </p>
       </section>
     );
@@ -80,7 +80,7 @@ function Answers({ queue, lane, group, why }: Pick<Facts, 'queue' | 'lane' | 'gr
   const others = why.groups.filter((standing) => standing !== first);
   return (
     <>
-      <section class="answer" aria-label="Answer">
+      <section class="answer" aria-label="Diagnosis">
         <p class="sentence">
           <Mark state={stateOfStanding(first)} />
           <span>
@@ -113,9 +113,9 @@ function Details({ queue, standing }: { readonly queue: string; readonly standin
   const rows: [string, preact.ComponentChildren][] = [
     ['Group', <a href={groupLink(group, queue)}>{groupName(group)}</a>],
   ];
-  if (first !== undefined && 'consumer' in first) rows.push(['Worker', first.consumer ?? first.address ?? 'not known']);
+  if (first !== undefined && 'consumer' in first) rows.push(['Worker', first.consumer ?? first.address ?? 'unknown']);
   if (first?.since != null) rows.push(['Since', <Time at={first.since} />]);
-  if (first?.until != null) rows.push([first.kind === 'retrying' ? 'Next try' : 'Until', <Time at={first.until} />]);
+  if (first?.until != null) rows.push([first.kind === 'retrying' ? 'Next retry' : 'Until', <Time at={first.until} />]);
   if (first?.kind === 'retrying') {
     rows.push([
       'Failures',
@@ -123,7 +123,7 @@ function Details({ queue, standing }: { readonly queue: string; readonly standin
     ]);
   }
   if (oldestAt !== null) rows.push(['Pushed', <Time at={oldestAt} />]);
-  if (behind > 0) rows.push(['Behind it', counted(behind, 'message')]);
+  if (behind > 0) rows.push(['Queued behind it', counted(behind, 'message')]);
   return (
     <dl class="details">
       {rows.map(([name, value]) => (
@@ -176,7 +176,7 @@ function Messages({ queue, lane, start, why, open }: MessagesFacts) {
         keyOf={({ id }) => id}
         columns={columns}
         empty={
-          why.nextOffset === why.logStart ? 'Retention has removed all messages of this lane.' : 'None from here on.'
+          why.nextOffset === why.logStart ? 'Retention has removed all messages of this lane.' : 'No more messages.'
         }
         beside={
           <span class="pages">

@@ -19,7 +19,7 @@ function later<Views extends object>(file: () => Promise<Views>): LaterViews<Vie
     try {
       loaded.value = await file();
     } catch {
-      failure.value = 'A part of the page could not be loaded. After an update of the broker, load the page again.';
+      failure.value = 'Part of the page failed to load. Reload the page if the broker was upgraded.';
     }
   };
   const Later = ({ show }: Facts<Views>) => {

@@ -33,12 +33,12 @@ function askToRelease(held: HeldSlot, name: string): void {
     body: (
       <>
         <p>
-          <strong>{owner}</strong> has held it for <Lasting since={held.since} />. Whoever is next in line gets it at
-          once.
+          <strong>{owner}</strong> has held it for <Lasting since={held.since} />. The next waiting client acquires it
+          immediately.
         </p>
         <p>
-          {owner} is not stopped: if it is still at work, two work at the same time until it notices. Release the lock
-          when you know that the holder is gone.
+          {owner} is not stopped, so two holders may run concurrently. Release the lock only if you know that the holder
+          is gone.
         </p>
       </>
     ),
@@ -64,7 +64,7 @@ export function Locks() {
         title={page?.nextAfter == null ? 'Locks' : `Locks: the first ${pageSize}`}
         rows={page?.locks}
         keyOf={({ name, slot }) => `${name}#${slot}`}
-        beside={<Filter label="Lock begins with" value={prefix} change={(text) => changeQuery({ lock: text })} />}
+        beside={<Filter label="Lock prefix" value={prefix} change={(text) => changeQuery({ lock: text })} />}
         columns={[
           {
             name: 'Lock',
@@ -79,7 +79,7 @@ export function Locks() {
           { name: 'Since', cell: ({ since }) => <Time at={since} /> },
           { name: 'Until', cell: ({ expiresAt }) => (expiresAt === null ? 'released' : <Time at={expiresAt} />) },
           {
-            name: 'Change',
+            name: 'Actions',
             cell: (held) => (
               <Allowed right="read-write">
                 <button
@@ -92,7 +92,7 @@ export function Locks() {
             ),
           },
         ]}
-        empty={prefix === '' ? 'Nobody holds a lock.' : 'No lock that is held begins so.'}
+        empty={prefix === '' ? 'No locks are held.' : 'No matching locks.'}
       />
     </>
   );

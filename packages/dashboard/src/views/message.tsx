@@ -73,7 +73,7 @@ export function MessageDrawer({ queue, lane, offset }: Facts) {
       {record !== undefined && page !== undefined && (
         <Traces partitionId={page.partitionId} transactionId={record.transactionId} />
       )}
-      {record?.payloadAvailable === false && <p>The payload is encrypted, and the broker has no key that fits.</p>}
+      {record?.payloadAvailable === false && <p>The payload is encrypted, and the broker has no matching key.</p>}
       {text !== undefined && record?.payloadAvailable !== false && <Payload {...{ queue, lane, text }} />}
     </Drawer>
   );
@@ -113,8 +113,8 @@ function Removed({ queue, lane, offset }: Facts) {
   return (
     <>
       <p>
-        Retention has removed this message from its lane. {groupName(letter.consumerGroup)} had given it up{' '}
-        <Time at={letter.failedAt} />: {letter.errorMessage || 'without an error text'}.
+        Retention has removed this message from its lane. {groupName(letter.consumerGroup)} dead-lettered it{' '}
+        <Time at={letter.failedAt} />: {letter.errorMessage || 'without an error message'}.
       </p>
       <Payload queue={queue} lane={lane} text={letter.text} />
     </>

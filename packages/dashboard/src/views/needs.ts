@@ -80,7 +80,7 @@ function unattended(groups: readonly GroupRow[]): Need[] {
       link: groupLink(name, queueName),
       state: 'unattended',
       name: groupName(name),
-      text: `No worker asks for messages of ${queueName}. ${counted(totalLag, 'message')} wait.`,
+      text: `No active workers on ${queueName}. Lag: ${counted(totalLag, 'message')}.`,
       since: new Date(Date.now() - maxTimeLag * 1000).toISOString(),
     }));
 }
@@ -107,7 +107,7 @@ function pauses({ groups, queues, lagging, rankings }: Facts): Need[] {
       .filter(({ paused }) => paused)
       .map(({ queue_name, partition_name, oldest_unconsumed_at }) => {
         const link = laneLink(queue_name, partition_name);
-        const text = `The lane is paused in ${queue_name}, and messages wait.`;
+        const text = `The lane is paused in ${queue_name} and has a backlog.`;
         return [link, { link, name: partition_name, text, since: oldest_unconsumed_at }];
       }),
   );
@@ -133,7 +133,7 @@ function deadLetters({ queues, newestDead }: Facts): Need[] {
         link: linkTo(['dead'], { queue: name }),
         state: 'dead',
         name,
-        text: `${counted(messages.deadLetter, 'message was', 'messages were')} given up${last}.`,
+        text: `${counted(messages.deadLetter, 'message was', 'messages were')} dead-lettered${last}.`,
         since: newest?.failedAt ?? null,
       };
     });
@@ -142,7 +142,7 @@ function deadLetters({ queues, newestDead }: Facts): Need[] {
 function disk({ diskShare }: Facts): Need[] {
   if (diskShare < diskShareMax) return [];
   const text = `It is ${percent(diskShare)} full. A full disk refuses pushes.`;
-  return [{ link: linkTo(['broker']), state: 'due', name: 'The disk', text, since: null }];
+  return [{ link: linkTo(['broker']), state: 'due', name: 'Disk', text, since: null }];
 }
 
 export function needsOf(facts: Facts): Need[] {

@@ -1,6 +1,5 @@
-/** The first view: lanes moving, four figures, and what needs somebody. */
-import type { GroupRow, Health } from '@lanemq/protocol';
-import { useState } from 'preact/hooks';
+/** The overview: alerts, key metrics and lane activity. */
+import type { GroupRow } from '@lanemq/protocol';
 import { linkTo } from '../frame/place.ts';
 import { brokerUrl } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
@@ -11,7 +10,7 @@ import { Mark } from '../parts/mark.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Sentence, Time } from '../parts/time.tsx';
-import { count, rate } from '../parts/words.ts';
+import { count, counted, rate } from '../parts/words.ts';
 import { type Need, needsOf } from './needs.ts';
 import { Tracks } from './tracks.tsx';
 
@@ -20,8 +19,6 @@ const laggingMillis = 10_000;
 const pointsShown = 60;
 
 export function NowView() {
-  // Who looks at a phone was called: what needs him comes first.
-  const [isNarrow] = useState(() => matchMedia('(max-width: 600px)').matches);
   const queues = useQueues();
   const groups = useGroups();
   const stuck = useStuckLanes();
@@ -44,12 +41,12 @@ export function NowView() {
     : undefined;
   const list = (
     <Table
-      title="Needs you"
+      title={needs?.length ? counted(needs.length, 'alert') : 'Alerts'}
       rows={needs}
       keyOf={({ link, state }) => `${state} ${link}`}
       columns={[
         {
-          name: 'What',
+          name: 'Resource',
           cell: ({ link, state, name }: Need) => (
             <span class="state">
               <Mark state={state} /> <RowLink to={link}>{name}</RowLink>
@@ -59,28 +56,20 @@ export function NowView() {
         { name: 'Why', kind: 'text', cell: ({ text }) => <Sentence text={text} /> },
         { name: 'When', cell: ({ since }) => <Time at={since} /> },
       ]}
-      empty="Nothing needs you."
+      empty="No alerts."
     />
   );
   return (
     <>
       <header class="heading">
-        <h1>{titleOf(needs, health.value.value)}</h1>
+        <h1>{health.value.value?.detail || 'Overview'}</h1>
       </header>
       <Failure of={queues} />
-      {isNarrow && list}
-      <Tracks rankings={stuck.value.value ?? []} />
+      {list}
       <Figures groups={groups.value.value} />
-      {!isNarrow && list}
+      <Tracks rankings={stuck.value.value ?? []} />
     </>
   );
-}
-
-function titleOf(needs: readonly Need[] | undefined, health: Health | undefined): string {
-  if (health !== undefined && health.detail !== undefined && health.detail !== '') return health.detail;
-  if (needs === undefined) return 'Now';
-  if (needs.length === 0) return 'Nothing needs you';
-  return needs.length === 1 ? 'One thing needs you' : `${count(needs.length)} things need you`;
 }
 
 function Figures({ groups }: { readonly groups: readonly GroupRow[] | undefined }) {
@@ -97,21 +86,21 @@ function Figures({ groups }: { readonly groups: readonly GroupRow[] | undefined 
       <Figure
         name="Pushed"
         value={rates && rate(rates.pushed)}
-        unit="a second"
+        unit="per second"
         past={past.map(({ pushed }) => pushed)}
         to={linkTo(['queues'])}
       />
       <Figure
-        name="Settled"
+        name="Acked"
         value={rates && rate(rates.settled)}
-        unit="a second"
+        unit="per second"
         past={past.map(({ completed }) => completed)}
         to={linkTo(['groups'])}
       />
       <Figure
-        name="Waiting"
+        name="Backlog"
         value={waiting === undefined ? undefined : count(waiting)}
-        unit="for their groups"
+        unit="across groups"
         past={past.map(({ pending }) => pending)}
         to={linkTo(['groups'])}
       />
@@ -159,9 +148,9 @@ function Beginning() {
   return (
     <>
       <header class="heading">
-        <h1>The broker is ready, and empty</h1>
+        <h1>No queues yet</h1>
       </header>
-      <p>Push a message, take it as the group billing, and look here:</p>
+      <p>Push a message and pop it as the consumer group billing:</p>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: lines that are wider than the box are scrolled by keys */}
       <pre tabIndex={0}>
         {`B=${api}

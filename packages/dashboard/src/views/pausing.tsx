@@ -23,7 +23,7 @@ function callsOf({ queue, lane, group }: PauseTarget) {
 }
 
 const endings = [
-  ['', 'until somebody resumes it'],
+  ['', 'until resumed'],
   ['15', 'for 15 minutes'],
   ['60', 'for an hour'],
   ['480', 'for 8 hours'],
@@ -32,7 +32,7 @@ const endings = [
 export function resume(target: PauseTarget): Promise<boolean> {
   return act(
     () => callsOf(target).resume(),
-    `${nameOf(target)} goes on.`,
+    `${nameOf(target)} is resumed.`,
     () => callsOf(target).pause(),
   );
 }
@@ -43,9 +43,9 @@ export function askToPause(target: PauseTarget): void {
     button: 'Pause',
     body: (
       <>
-        <p>Pushes go on, and messages that workers have stay with them. Nothing new is delivered.</p>
+        <p>Delivery stops. Pushes are still accepted, and current leases remain valid.</p>
         <label>
-          How long
+          Duration
           <select name="minutes">
             {endings.map(([minutes, text]) => (
               <option key={minutes} value={minutes}>
@@ -55,7 +55,7 @@ export function askToPause(target: PauseTarget): void {
           </select>
         </label>
         <label>
-          Why, for whoever finds it
+          Reason
           <input name="reason" maxLength={100} autocomplete="off" />
         </label>
         <label>

@@ -63,7 +63,7 @@ function edit(detail: QueueDetail): void {
       if (Object.keys(changes).length === 0) return true;
       return act(
         () => client.value.queue(queue).configure(changes),
-        ({ warnings = [] }) => ['The options are in force.', ...warnings].join(' '),
+        ({ warnings = [] }) => ['Options saved.', ...warnings].join(' '),
         () => client.value.queue(queue).configure(before as QueueOptionChanges),
       );
     },
@@ -74,7 +74,7 @@ export function QueueOptions({ detail }: { readonly detail: QueueDetail }) {
   const { setOptions = [], options } = detail;
   return (
     <Table
-      title="Options that were set"
+      title="Configured options"
       rows={names.filter((name) => setOptions.includes(name))}
       keyOf={(name) => name}
       beside={

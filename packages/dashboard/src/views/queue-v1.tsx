@@ -48,7 +48,7 @@ export function QueueV1View({ namespace, queue, partition, open }: Facts) {
       {row?.active === false && (
         <p class="sentence">
           <Mark state="paused" />
-          <span>Disabled: programs can neither add nor read messages. It keeps what it has.</span>
+          <span>Disabled: clients cannot enqueue or poll. Existing messages are retained.</span>
         </p>
       )}
       {row !== undefined && (
@@ -85,13 +85,13 @@ function Buttons({ row: { namespace, queue, active, depth } }: { readonly row: Q
   const calls = () => client.value.v1(namespace).queue(queue);
   const purge = (): void =>
     ask({
-      title: `Empty ${queue}`,
+      title: `Purge ${queue}`,
       button: 'Delete the messages',
       typed: signal(queue),
       body: (
         <p>
-          <strong>{counted(depth, 'message')}</strong> that nobody has committed {depth === 1 ? 'is' : 'are'} deleted
-          for good.
+          <strong>{counted(depth, 'message')}</strong> not yet committed {depth === 1 ? 'is' : 'are'} permanently
+          deleted.
         </p>
       ),
       run: () =>
@@ -107,7 +107,7 @@ function Buttons({ row: { namespace, queue, active, depth } }: { readonly row: Q
       typed: signal(queue),
       body: (
         <p>
-          The queue and its <strong>{counted(depth, 'message')}</strong> are deleted for good.
+          The queue and its <strong>{counted(depth, 'message')}</strong> are permanently deleted.
         </p>
       ),
       run: () => act(() => calls().delete(), `The queue ${queue} is deleted.`, null, linkTo(['v1'])),
@@ -185,7 +185,7 @@ function Messages({ namespace, queue, partition, open }: MessagesFacts) {
           },
           { name: 'Id', cell: ({ id }) => <code>{id}</code> },
         ]}
-        empty="None from here on."
+        empty="No more messages."
       />
       {open !== undefined && page !== undefined && (
         <Drawer

@@ -45,7 +45,7 @@ async function askToDelete(queue: string): Promise<void> {
           <strong>
             {counted(messages, 'message')} in {counted(partitions, 'lane')}
           </strong>{' '}
-          and {counted(deadLetters, 'dead letter')} are deleted for good.
+          and {counted(deadLetters, 'dead letter')} are permanently deleted.
         </p>
         {unread.length > 0 && (
           <ul>
@@ -71,8 +71,8 @@ function timeToEmpty(points: readonly SeriesPoint[]): { readonly value: string; 
   if (last === undefined || last === first) return { value: '–', unit: 'not known yet' };
   if (last.pending === 0) return { value: 'now', unit: '' };
   const perMinute = (first.pending - last.pending) / (recent.length - 1);
-  if (perMinute <= 0) return { value: '–', unit: 'not at this pace' };
-  return { value: duration((last.pending / perMinute) * 60), unit: 'at this pace' };
+  if (perMinute <= 0) return { value: '–', unit: 'not at this rate' };
+  return { value: duration((last.pending / perMinute) * 60), unit: 'at this rate' };
 }
 
 export function QueueView({ queue }: { readonly queue: string }) {
@@ -107,17 +107,17 @@ export function QueueView({ queue }: { readonly queue: string }) {
         <p class="sentence">
           <Mark state="paused" />
           <span>
-            Paused <Time at={shown.pausedAt} />. Nothing is delivered to anybody.
+            Paused <Time at={shown.pausedAt} />. Delivery is stopped for all groups.
           </span>
         </p>
       )}
       {shown !== undefined && readers !== undefined && <Figures {...{ shown, readers, points }} />}
-      {points.length > 1 && <Chart title="The last hour, messages a minute" points={points} lines={lines} />}
+      {points.length > 1 && <Chart title="Messages per minute, last hour" points={points} lines={lines} />}
       <GroupTable
         title="Groups"
         groups={readers}
         showsQueue={false}
-        empty="No group reads this queue. A group is known from its first pop on."
+        empty="No consumer groups. The first pop creates one."
       />
       <LaneTable queue={queue} />
       {shown !== undefined && <QueueOptions detail={shown} />}
@@ -137,13 +137,13 @@ function Figures({ shown, readers, points }: FiguresFacts) {
   return (
     <dl class="figures">
       <Figure
-        name="Behind"
+        name="Lag"
         value={isRead ? count(Math.max(...readers.map(({ totalLag }) => totalLag))) : '–'}
         unit={isRead ? 'messages' : 'no group reads it'}
         past={points.map(({ pending }) => pending)}
       />
       <Figure name="Caught up in" {...timeToEmpty(points)} />
-      <Figure name="Kept" value={count(totals.total)} unit={size(retainedBytes)} />
+      <Figure name="Retained" value={count(totals.total)} unit={size(retainedBytes)} />
       <Figure name="Dead letters" value={count(totals.deadLetter)} to={linkTo(['dead'], { queue: name })} />
     </dl>
   );

@@ -36,7 +36,7 @@ export function QueuesV1View() {
         title={missing === 0 ? 'Queues, the longest wait first' : `Queues of the first ${namespacesMax} namespaces`}
         rows={rows}
         keyOf={({ namespace, queue }) => `${namespace}/${queue}`}
-        beside={<Filter label="Part of the name" value={text} change={(name) => changeQuery({ name })} />}
+        beside={<Filter label="Filter by name" value={text} change={(name) => changeQuery({ name })} />}
         columns={[
           {
             name: 'Queue',
@@ -57,7 +57,7 @@ export function QueuesV1View() {
           },
           { name: 'Messages', kind: 'figure', cell: ({ depth }) => count(depth) },
         ]}
-        empty={text === '' ? 'There are none. Programs create them by /queue/v1.' : 'No queue is called so.'}
+        empty={text === '' ? 'No queues. Create one through the /queue/v1 API.' : 'No matching queues.'}
       />
     </>
   );

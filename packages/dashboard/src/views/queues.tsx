@@ -66,7 +66,7 @@ function create(): void {
     ),
     run: (fields) => {
       const name = String(fields.get('name'));
-      return act(() => client.value.queue(name).create(), `The queue ${name} is there.`, null, queueLink(name));
+      return act(() => client.value.queue(name).create(), `The queue ${name} was created.`, null, queueLink(name));
     },
   });
 }
@@ -95,7 +95,7 @@ export function QueuesView() {
         title={rows === undefined ? 'Queues' : `${count(rows.length)} of ${count(all?.length ?? 0)}`}
         rows={rows?.slice(0, rowsMax)}
         keyOf={({ queue }) => queue.id}
-        beside={<Filter label="Part of the name" value={text} change={(text) => changeQuery({ name: text })} />}
+        beside={<Filter label="Filter by name" value={text} change={(text) => changeQuery({ name: text })} />}
         columns={[
           {
             name: 'Queue',
@@ -109,7 +109,7 @@ export function QueuesView() {
           },
           { name: 'Lanes', kind: 'figure', cell: ({ queue }) => count(queue.partitions) },
           {
-            name: 'Pushed a second',
+            name: 'Pushed per second',
             kind: 'figure',
             cell: ({ pushedPerSecond }) => (pushedPerSecond === null ? '–' : rate(pushedPerSecond)),
           },
@@ -118,10 +118,10 @@ export function QueuesView() {
             kind: 'figure',
             cell: ({ waitSeconds }) => (waitSeconds === 0 ? '–' : duration(waitSeconds)),
           },
-          { name: 'Behind', kind: 'figure', cell: ({ behind }) => (behind === null ? 'no group' : count(behind)) },
+          { name: 'Lag', kind: 'figure', cell: ({ behind }) => (behind === null ? 'no group' : count(behind)) },
           { name: 'Dead letters', kind: 'figure', cell: ({ queue }) => count(queue.messages.deadLetter) },
         ]}
-        empty={text === '' ? 'There are none. The first push to a queue creates it.' : 'No queue is called so.'}
+        empty={text === '' ? 'There are none. The first push to a queue creates it.' : 'No matching queues.'}
       />
     </>
   );

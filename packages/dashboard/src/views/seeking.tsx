@@ -35,7 +35,7 @@ function targetOf(fields: FormData): SeekTarget {
 function textOf({ repeated, skipped, partitions }: SeekCount): string {
   if (repeated + skipped === 0) return 'The group is there already.';
   const parts = [
-    ...(repeated > 0 ? [`${counted(repeated, 'message')} ${repeated === 1 ? 'comes' : 'come'} again`] : []),
+    ...(repeated > 0 ? [`${counted(repeated, 'message')} ${repeated === 1 ? 'is' : 'are'} redelivered`] : []),
     ...(skipped > 0
       ? [`${count(skipped)} that the group has not read ${skipped === 1 ? 'is' : 'are'} never delivered to it`]
       : []),
@@ -62,8 +62,8 @@ export function askToSeek(place: Place): void {
     }
   };
   ask({
-    title: `Move ${groupName(group)} in ${lane ?? `all lanes of ${queue}`}`,
-    button: 'Move',
+    title: `Seek ${groupName(group)} in ${lane ?? `all lanes of ${queue}`}`,
+    button: 'Seek',
     typed,
     body: (
       <fieldset
@@ -76,14 +76,14 @@ export function askToSeek(place: Place): void {
           <input type="datetime-local" name="time" aria-label="Time" value={fieldTime(Date.now() - hour)} />
         </label>
         <label class="choice">
-          <input type="radio" name="to" value="beginning" /> the oldest that is kept
+          <input type="radio" name="to" value="beginning" /> the oldest retained
         </label>
         <label class="choice">
           <input type="radio" name="to" value="end" /> the next one that is pushed
         </label>
         {lane !== null && (
           <label class="choice">
-            <input type="radio" name="to" value="offset" /> number{' '}
+            <input type="radio" name="to" value="offset" /> at offset{' '}
             <input type="number" name="offset" aria-label="Offset" min={0} value={0} />
           </label>
         )}

@@ -66,7 +66,7 @@ function ofQueuesV1([, namespace, queue, partition, open]: readonly string[]): S
 export function viewOf({ path, query }: Place): ShownView {
   switch (path[0]) {
     case undefined:
-      return { title: 'Now', content: <NowView /> };
+      return { title: 'Overview', content: <NowView /> };
     case 'queues':
       return ofQueue(path, query);
     case 'groups':
@@ -74,7 +74,7 @@ export function viewOf({ path, query }: Place): ShownView {
     case 'dead':
       return { title: 'Dead letters', content: <Later show={({ DeadLettersView }) => <DeadLettersView />} /> };
     case 'due':
-      return { title: 'Due later', content: <Later show={({ DueView }) => <DueView />} /> };
+      return { title: 'Delayed messages', content: <Later show={({ DueView }) => <DueView />} /> };
     case 'keys':
       return ofKeys(path);
     case 'ephemeral':
@@ -86,12 +86,12 @@ export function viewOf({ path, query }: Place): ShownView {
     case 'more':
       return { title: 'More', content: <Later show={({ MoreView }) => <MoreView />} /> };
     case 'changes':
-      return { title: 'Changes', content: <Later show={({ ChangesView }) => <ChangesView />} /> };
+      return { title: 'Audit log', content: <Later show={({ ChangesView }) => <ChangesView />} /> };
     case 'broker':
       return { title: 'Broker', content: <Later show={({ BrokerView }) => <BrokerView />} /> };
     case 'find':
       return { title: query['text'] ?? 'Search', content: <FindView text={query['text'] ?? ''} /> };
     default:
-      return { title: 'Not found', content: <Heading title="There is no such view" /> };
+      return { title: 'Not found', content: <Heading title="Page not found" /> };
   }
 }

@@ -30,15 +30,15 @@ const quotaTable: Readonly<Record<QuotaName, QuotaFacts>> = {
   maxQueues: { name: 'Queues', use: 'queues', text: count },
   maxPartitions: { name: 'Lanes', use: 'partitions', text: count },
   maxGroups: { name: 'Groups', use: 'groups', text: count },
-  maxPositions: { name: 'Positions of groups', use: 'positions', text: count },
+  maxPositions: { name: 'Cursors', use: 'positions', text: count },
   maxBytes: { name: 'Stored', use: 'bytes', text: size },
   maxKeyBytes: { name: 'Keys', use: 'keyBytes', text: size },
   maxTimers: { name: 'Timers', use: 'timers', text: count },
   maxEphemeralQueues: { name: 'Ephemeral queues', use: 'ephemeralQueues', text: count },
   maxEphemeralBytes: { name: 'Ephemeral memory', use: 'ephemeralBytes', text: size },
-  maxParkedPolls: { name: 'Waiting requests', use: 'parkedPolls', text: count },
-  maxMessagesPerSecond: { name: 'Messages a second', use: null, text: count },
-  maxEphemeralMessagesPerSecond: { name: 'Ephemeral messages a second', use: null, text: count },
+  maxParkedPolls: { name: 'Long polls', use: 'parkedPolls', text: count },
+  maxMessagesPerSecond: { name: 'Messages per second', use: null, text: count },
+  maxEphemeralMessagesPerSecond: { name: 'Ephemeral messages per second', use: null, text: count },
 };
 const quotas = Object.keys(quotaTable) as QuotaName[];
 /** Those with a column in the list. The drawer has all. */
@@ -81,7 +81,7 @@ export function TenantsView({ open }: { readonly open: string | undefined }) {
       <Heading title={isOperator ? 'Tenants' : 'Your tenant'} />
       <Failure of={list} />
       <Table
-        title={isOperator ? 'What they use' : 'What it uses'}
+        title={isOperator ? 'Usage' : 'Usage'}
         rows={page?.tenants}
         keyOf={({ tenant }) => tenant}
         beside={
@@ -184,7 +184,7 @@ function askForQuotas({ tenant, quota, exceptions }: TenantRow): void {
     button: 'Save',
     body: (
       <>
-        <p>An empty field follows the options of the broker. 0 is no limit. Sizes are in bytes.</p>
+        <p>Leave a field empty for the broker default. 0 means no limit. Sizes are in bytes.</p>
         {quotas.map((name) => (
           <label key={name}>
             {quotaTable[name].name}
@@ -207,7 +207,7 @@ function askForQuotas({ tenant, quota, exceptions }: TenantRow): void {
       const before = quotas.map((name) => [name, exceptions.includes(name) ? quota[name] : null]);
       return act(
         () => broker.value.admin.setQuota({ tenant, ...Object.fromEntries(typed) }),
-        'The quotas are in force.',
+        'Quotas saved.',
         () => broker.value.admin.setQuota({ tenant, ...Object.fromEntries(before) }),
       );
     },
@@ -224,7 +224,7 @@ function askToDelete({ tenant, use }: TenantRow, next: string): void {
         <strong>
           {counted(use.messages, 'message')} in {counted(use.queues, 'queue')}
         </strong>{' '}
-        and all its keys are deleted for good. Its programs are refused from the first moment.
+        and all its keys are permanently deleted. Its clients lose access immediately.
       </p>
     ),
     run: () => act(() => broker.value.admin.deleteTenant(tenant), `The tenant ${tenant} is deleted.`, null, next),

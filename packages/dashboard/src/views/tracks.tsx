@@ -7,6 +7,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { laneLink } from '../frame/place.ts';
 import { light } from '../frame/settings.ts';
 import { useLive } from '../live/poller.ts';
+import { Mark, type State } from '../parts/mark.tsx';
 import { count, groupName } from '../parts/words.ts';
 import { type Track, TrackModel } from './track-model.ts';
 import { TrackPainter, trackHeight } from './track-painter.ts';
@@ -21,6 +22,16 @@ const frameMillis = 33;
 const stillMillis = 5000;
 /** Events come every two seconds and are shown that much later, so that they do not come in bursts. */
 const delayMillis = 2500;
+
+const legend: readonly (readonly [State, string])[] = [
+  ['ready', 'Ready'],
+  ['leased', 'Leased'],
+  ['retrying', 'Retrying'],
+  ['due', 'Delayed'],
+  ['paused', 'Paused'],
+  ['unattended', 'No worker'],
+  ['dead', 'Dead letter'],
+];
 
 let lastSequence: number | undefined;
 
@@ -77,26 +88,42 @@ export function Tracks({ rankings }: { readonly rankings: readonly LaneRanking[]
       stop();
     };
   }, []);
-  const size = model.tracks.length;
+  // Tracks fill from the top and are never vacated, so the used ones keep their rows on the canvas.
+  const used = shown.filter((track) => track !== null);
   return (
-    <section class="tracks" aria-label="Lanes moving" style={{ height: `${size * trackHeight}px` }}>
-      <ul>
-        {shown.map((track, index) => (
-          <li key={index}>
-            {track !== null && (
+    <section class="activity" aria-label="Lane activity">
+      <header>
+        <h2>Lane activity</h2>
+        <ul aria-label="Legend">
+          {legend.map(([state, name]) => (
+            <li key={state} class="state">
+              <Mark state={state} /> {name}
+            </li>
+          ))}
+        </ul>
+      </header>
+      <p class="quiet">
+        {used.length === 0
+          ? 'No recent activity.'
+          : 'Messages arrive from the right, wait at the bar for their consumer group, and leave when acked.'}
+      </p>
+      <div class="tracks" style={{ height: `${used.length * trackHeight}px` }}>
+        <ul>
+          {used.map((track, index) => (
+            <li key={index}>
               <a href={laneLink(track.queue, track.partition, track.group)}>
                 {track.partition} <span class="quiet">{groupName(track.group)}</span>
               </a>
-            )}
-          </li>
-        ))}
-      </ul>
-      <canvas ref={canvas} />
-      <ol aria-hidden="true">
-        {shown.map((track, index) => (
-          <li key={index}>{track?.behind != null && track.behind > 0 ? `+${count(track.behind)}` : ''}</li>
-        ))}
-      </ol>
+            </li>
+          ))}
+        </ul>
+        <canvas ref={canvas} />
+        <ol aria-hidden="true">
+          {used.map((track, index) => (
+            <li key={index}>{track.behind !== null && track.behind > 0 ? `+${count(track.behind)}` : ''}</li>
+          ))}
+        </ol>
+      </div>
     </section>
   );
 }
