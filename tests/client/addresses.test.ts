@@ -107,8 +107,8 @@ test('the log says what an address answered, or that it did not answer', async (
     urls.push(...servers.map(({ url }) => url));
     await client.queue('q').push(1);
   });
-  assert.match(String(lines[0]), new RegExp(`${urls[1]} answered with status 503; .*: the leader was lost$`));
-  assert.match(String(lines[1]), new RegExp(`${urls[2]} does not answer; `));
+  assert.match(String(lines[0]), new RegExp(`${urls[1]} returned status 503; .*: the leader was lost$`));
+  assert.match(String(lines[1]), new RegExp(`${urls[2]} is not responding; `));
 });
 
 test('4xx and an abort move nobody to another address', async () => {
@@ -191,7 +191,7 @@ test('a logger gets text, or objects when it asks for them; one that lacks a met
   const options = { url: server.url, retryAttempts: 1, logger };
   assert.deepEqual(await new Queen(options).queue('q').wait(false).pop(), []);
   assert.deepEqual(await new Queen({ ...options, structuredLogs: true }).queue('q').wait(false).pop(), []);
-  assert.match(String(entries[0]), /^lanemq: a pop of q failed: no answer/);
+  assert.match(String(entries[0]), /^lanemq: a pop of q failed: no response/);
   const { event, queue, code } = entries[1] as Record<string, string>;
   assert.deepEqual([event, queue, code], ['pop.failed', 'q', 'network']);
   await assert.rejects(new LaneClient(options).queue('q').wait(false).pop(), { code: 'network' });

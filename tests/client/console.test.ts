@@ -79,7 +79,7 @@ function assertLines(lines: readonly string[], expected: readonly RegExp[]): voi
 }
 
 test('a handler that throws, and the dead letter in the end', async () => {
-  const begins = /^lanemq: group billing is new on queue said-orders and begins with the 1 messages that are there/;
+  const begins = /^lanemq: group billing is new on queue said-orders and starts with the backlog of 1 message\./;
   await client.queue('said-orders').configure({ retryLimit: 1, retryDelay: 0 });
   await client.queue('said-orders').partition('customer-42').push({ order: 9137 });
   const program = (more: string) => `
@@ -87,8 +87,8 @@ test('a handler that throws, and the dead letter in the end', async () => {
     await consumer.consume(() => { throw new Error('card declined'); }${more});`;
   assertLines(await heardFromProcess(program('')), [
     begins,
-    /^lanemq: the handler of group billing of said-orders threw on customer-42 #0, attempt 1: card declined\. The message comes again, and its lane waits for it$/,
-    /^lanemq: the handler of group billing of said-orders threw on customer-42 #0, attempt 2: card declined\. The message has no retries left and is a dead letter now; its lane goes on\. See client\.queue\('said-orders'\)\.dlq\('billing'\)\.get\(\)$/,
+    /^lanemq: the handler of group billing of said-orders threw on customer-42 #0, attempt 1: card declined\. The message will be retried, and its lane waits for it$/,
+    /^lanemq: the handler of group billing of said-orders threw on customer-42 #0, attempt 2: card declined\. The message has no retries left and is a dead letter now; its lane continues\. See client\.queue\('said-orders'\)\.dlq\('billing'\)\.get\(\)$/,
   ]);
 });
 
@@ -104,8 +104,8 @@ test('a handler that throws after a freeze, when another worker has finished its
       throw new Error('too late');
     });`;
   const text = (await heard(program)).join('\n');
-  assert.match(text, /too late\. Its lease had ended: another worker may have the message, or have finished it$/m);
-  assert.doesNotMatch(text, /comes again when/);
+  assert.match(text, /too late\. Its lease had expired: another worker may have the message, or have finished it$/m);
+  assert.doesNotMatch(text, /redelivered when/);
 });
 
 test('a group that begins behind messages, and a queue that does not exist', async () => {
@@ -114,7 +114,7 @@ test('a group that begins behind messages, and a queue that does not exist', asy
   const consume = (queue: string, group: string) =>
     `await client.queue('${queue}').group('${group}').idleMillis(200).consume(() => {});`;
   assertLines(await heard(consume('said-backlog', 'late')), [
-    /^lanemq: group late is new on queue said-backlog and begins with what comes next: the 120 messages that are there are not delivered to it\. .*subscriptionMode\('all'\).*seek\(\{ toBeginning: true \}\)$/,
+    /^lanemq: group late is new on queue said-backlog and skips the backlog of 120 messages\. .*subscriptionMode\('all'\).*seek\(\{ toBeginning: true \}\)$/,
   ]);
   // The group is known by now, and the hint was already given.
   assertLines(await heard(consume('said-backlog', 'late')), []);
@@ -123,7 +123,7 @@ test('a group that begins behind messages, and a queue that does not exist', asy
       `await client.queue('said-backlog').group('all').subscriptionMode('all').limit(120).consume(() => {});`,
     ),
     [
-      /^lanemq: group all is new on queue said-backlog and begins with the 120 messages that are there, from the beginning\. .* spelled right\?$/,
+      /^lanemq: group all is new on queue said-backlog and starts with the backlog of 120 messages\. .* check its name$/,
     ],
   );
   assertLines(await heard(consume('said-baklog', 'late')), [
@@ -140,18 +140,18 @@ test('a pop and a consumer by labels of a group that begins behind messages', as
   const pop = (group: string, more = '') =>
     `for (let i = 0; i < 2; i++) await client.queue('said-mails').group('${group}')${more}.wait(false).pop();`;
   assertLines(await heard(pop('popping')), [
-    /^lanemq: group popping is new on queue said-mails and begins with what comes next: the 30 messages that are there are not/,
+    /^lanemq: group popping is new on queue said-mails and skips the backlog of 30 messages/,
   ]);
   assertLines(await heard(pop('popping')), []);
   const all = pop('popping-all', `.subscriptionMode('all')`);
   assertLines(await heard(all), [
-    /^lanemq: group popping-all is new on queue said-mails and begins with the 30 messages/,
+    /^lanemq: group popping-all is new on queue said-mails and starts with the backlog of 30 messages/,
   ]);
   assertLines(await heard(all), []);
   const consume = (label: string) =>
     `await client.queue('').namespace('${label}').group('sorting').idleMillis(200).consume(() => {});`;
   assertLines(await heard(consume('said-post')), [
-    /^lanemq: group sorting is new on queue said-letters, said-mails and begins with what comes next: the 60 messages/,
+    /^lanemq: group sorting is new on queue said-letters, said-mails and skips the backlog of 60 messages/,
   ]);
   assertLines(await heard(consume('said-post')), []);
   assertLines(await heard(consume('said-pots')), [
@@ -179,10 +179,7 @@ test('a push that no broker answers is sent again for half a minute, says so, an
       .catch((error) => console.error(error.code, time.paths.length, time.elapsedMs)));`;
   const url = `http://127.0.0.1:${await closedPort()}`;
   const [repeated, patient] = await heard(program('LaneClient'), url);
-  assert.match(
-    repeated,
-    /^lanemq: POST \/api\/v1\/push is sent again for half a minute before it fails: .*ECONNREFUSED/,
-  );
+  assert.match(repeated, /^lanemq: POST \/api\/v1\/push is retried for half a minute before it fails: .*ECONNREFUSED/);
   const [, tries, millis] = /^network (\d+) (.*)$/.exec(patient) ?? [];
   assert.ok(Number(tries) >= 3 && Number(millis) > 24_000, patient);
   // Programs written for queen-mq have three attempts.
@@ -197,7 +194,7 @@ test('a group of one partition is new there once, whether or not it is registere
   const pop = (group: string, partition = 'p') =>
     `await client.queue('said-lane').partition('${partition}').group('${group}').wait(false).pop();`;
   assertLines(await heard(pop('pinned')), [
-    /^lanemq: group pinned is new on queue said-lane, partition p, and begins .* the 2 messages .*\.partition\('p'\)\.group/,
+    /^lanemq: group pinned is new on queue said-lane, partition p, and skips the backlog of 2 messages.*\.partition\('p'\)\.group/,
   ]);
   await client.ack(await lane.group('settled').subscriptionMode('all').pop());
   await lane.push(4);
@@ -212,7 +209,7 @@ test('an ack that comes after the end of its lease', async () => {
     await new Promise((resolve) => setTimeout(resolve, 1500));
     await client.ack(messages);`;
   assertLines(await heard(program), [
-    /^lanemq: the ack 'completed' of message \S+ of group __QUEUE_MODE__ was refused: invalid or expired lease\. When a lease ends .*client\.renew/,
+    /^lanemq: the ack 'completed' of message \S+ of group __QUEUE_MODE__ was refused: invalid or expired lease\. When a lease expires .*client\.renew/,
   ]);
 });
 
@@ -271,7 +268,7 @@ test('what a handler threw is told with its causes, on the console and in the de
       /^AggregateError ECONNREFUSED \(connect ECONNREFUSED ::1:5432; 7\)$/,
     ],
     [`throw new TypeError('')`, /^TypeError$/],
-    [`throw ''`, /^an empty text was thrown$/],
+    [`throw ''`, /^an empty string was thrown$/],
     [`throw {}`, /^an object without a message was thrown$/],
     [`const error = new Error('a ring'); error.cause = error; throw error`, /^a ring$/],
   ] as const;
@@ -310,7 +307,7 @@ test('addresses that are different brokers, and not the addresses of one', async
 
 test('buffered messages that are lost with the process', async () => {
   const push = `await client.queue('said-buffer').buffer().push(1);`;
-  const lost = /^lanemq: 1 buffered messages of said-buffer had no answer from the broker before the end/;
+  const lost = /^lanemq: 1 buffered message of said-buffer may be lost/;
   assertLines(await heardFromProcess(`${push} process.exit(0);`), [lost]);
   // Buffered messages are sent when the program ends by itself or closes its client.
   assertLines(await heard(push), []);
@@ -331,8 +328,8 @@ test('a broker out of reach, once, and that it answers again', async (t) => {
     ${virtualTime}
     await time.during(new LaneClient({ url, retryAttempts: 1 }).queue('q').idleMillis(6000).consume(() => {}));`;
   assertLines(await heard(program, server.url), [
-    /^lanemq: the consumer of q gets no answer from the broker and keeps asking: [^/?]*$/,
-    /^lanemq: the consumer of q is answered again$/,
+    /^lanemq: the consumer of q gets no response from the broker and keeps retrying: [^/?]*$/,
+    /^lanemq: the consumer of q has reconnected$/,
   ]);
 });
 
@@ -341,7 +338,7 @@ test('each warning that a configure answers', async (t) => {
   const server = await ScriptedServer.start((_seen, response) => answer(response, 200, { configured: true, warnings }));
   t.after(() => server[Symbol.asyncDispose]());
   assertLines(await heard(`await client.queue('q').configure({ retentionSeconds: 5 });`, server.url), [
-    /^lanemq: the options of q are in force, but: retentionSeconds does nothing without retentionEnabled$/,
+    /^lanemq: the options of q were applied, but: retentionSeconds does nothing without retentionEnabled$/,
     /^lanemq: .*: another$/,
   ]);
 });
@@ -366,7 +363,7 @@ test('what of a request did nothing, once', async (t) => {
   t.after(() => server[Symbol.asyncDispose]());
   const program = `for (let i = 0; i < 3; i++) await client.queue('q').dlq().from('2026-01-31T12:00:00Z').get();`;
   assertLines(await heard(program, server.url), [
-    /^lanemq: the broker says of GET \/api\/v1\/dlq: the parameter from does nothing here$/,
+    /^lanemq: broker warning for GET \/api\/v1\/dlq: the parameter from does nothing here$/,
   ]);
 });
 
@@ -376,7 +373,7 @@ test('lines of a kind that would flood the console are counted; a logger gets al
   const consume = `.queue('said-flood').limit(20).each().consume(() => { throw new Error('no'); });`;
   const lines = await heardFromProcess(`performance.now = () => 0; await client${consume}`);
   assert.equal(lines.length, 5, lines.join('\n'));
-  assert.match(lines[4], /more of this kind are only counted/);
+  assert.match(lines[4], /similar messages are suppressed/);
   const logger = `{ info() {}, error() {}, warn: (entry) => console.error(entry.event, entry.error) }`;
   const logged = await heard(`await new LaneClient({ url, structuredLogs: true, logger: ${logger} })${consume}`);
   assert.deepEqual(logged, Array(20).fill('handler.threw no'));

@@ -161,7 +161,7 @@ test('a database that is away for a while makes no dead letters, and keeps the o
   assert.ok(pipeline.notes.every(({ what, event }) => what !== 'throw' || event === 0));
   assert.match(
     pipeline.errors[0],
-    /^lanemq: the handler of group billing of away-database threw on customer-\d #0, attempt 1: the database is away\. The message comes again, and its lane waits for it$/,
+    /^lanemq: the handler of group billing of away-database threw on customer-\d #0, attempt 1: the database is away\. The message will be retried, and its lane waits for it$/,
   );
 });
 

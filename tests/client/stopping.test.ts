@@ -63,7 +63,7 @@ describe('a worker that gets SIGTERM', { concurrency: 4 }, () => {
     const { signal, said, log } = await stopWorker({ queue: 'busy', handleMs: 0, neverEnds: true });
     assert.equal(said.at(-1), 'cleaned up');
     assert.equal(signal, 'SIGTERM');
-    assert.match(log, /SIGTERM ends the process: the program still had something to do/);
+    assert.match(log, /SIGTERM ends the process: the application was still running/);
   });
 
   it('returns the message of a handler that heeds its signal', async () => {

@@ -143,7 +143,7 @@ for (const kind of ['keys', 'timers'] as const) {
     const isUnknown = (error: unknown) => {
       assert.ok(error instanceof LaneError && !(error instanceof TransactionError));
       assert.deepEqual([error.code, error.outcomeUnknown, error.retriable], ['outcome_unknown', true, false]);
-      assert.match(error.message, /may have been done/);
+      assert.match(error.message, /may have committed/);
       return isRefused('rejected_ack')(error.cause);
     };
     try {

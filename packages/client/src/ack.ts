@@ -113,8 +113,8 @@ function warnOfRefused(
   const who = group === null ? '' : ` of group ${group}`;
   const more = refused.length === 1 ? '' : ` and ${refused.length - 1} more`;
   const text =
-    `the ack '${status}' of message ${transactionId}${who}${more} was refused: ${error}. When a lease ends before its ack, the ` +
-    'message comes again, here or to another worker: client.renew(message) keeps it longer';
+    `the ack '${status}' of message ${transactionId}${who}${more} was refused: ${error}. When a lease expires ` +
+    'before its ack, the message is redelivered: client.renew(message) extends the lease';
   client.log.warn('ack.refused', text, { group, transactionId, partitionId, error });
 }
 

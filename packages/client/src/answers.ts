@@ -6,14 +6,14 @@ import type { Answer } from './transport.ts';
 export function arrayIn<Row>(answer: Answer, value: unknown, length?: number): Row[] {
   if (Array.isArray(value) && (length === undefined || value.length === length)) return value;
   const expected = length === undefined ? 'a list' : `a list of ${length}`;
-  const message = `the answer does not hold ${expected} where the contract has one`;
+  const message = `invalid response: expected ${expected}`;
   throw new LaneError({ code: 'bad_answer', status: answer.status, message });
 }
 
 /** The body of an answer as an object. @throws LaneError `bad_answer` when the body is none. */
 export function objectIn<Shape>(answer: Answer): Shape {
   if (typeof answer.body === 'object' && answer.body !== null) return answer.body as Shape;
-  throw new LaneError({ code: 'bad_answer', status: answer.status, message: 'the answer is not a JSON object' });
+  throw new LaneError({ code: 'bad_answer', status: answer.status, message: 'the response is not a JSON object' });
 }
 
 /**
@@ -28,7 +28,7 @@ export function pathSegment(name: string): string {
   } catch {
     // Half of a surrogate pair: there is no UTF-8 for it.
   }
-  throw badArgument(`the name ${JSON.stringify(name)} cannot stand in a path`);
+  throw badArgument(`the name ${JSON.stringify(name)} cannot be used in a path`);
 }
 
 /** Query such as `?a=1&b=2`, without undefined and null values; empty when no value is left. */

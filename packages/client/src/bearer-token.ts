@@ -50,7 +50,7 @@ export class BearerToken {
       this.#token = await ask();
       return this.#token;
     } catch (cause) {
-      const message = `the function that gives the token failed: ${cause instanceof Error ? cause.message : String(cause)}`;
+      const message = `the bearerToken function failed: ${cause instanceof Error ? cause.message : String(cause)}`;
       throw new LaneError({ code: 'no_token', message, cause });
     }
   }

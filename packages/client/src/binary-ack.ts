@@ -42,7 +42,7 @@ export function binaryAck(
 /** Reads the binary answer to an ack of these items. @throws RangeError when it has another form or length. */
 export function readAcked(bytes: Uint8Array, items: readonly AckItem[]): AckResult[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (view.getUint32(0, true) !== ackedMagic) throw new RangeError('the answer to an ack has an unknown form');
+  if (view.getUint32(0, true) !== ackedMagic) throw new RangeError('invalid ack response');
   return items.map(({ transactionId }, index) => {
     const flags = view.getUint8(4 + index);
     return {

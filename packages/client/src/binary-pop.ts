@@ -19,7 +19,7 @@ type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] };
  */
 export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown): Partial<Delivery> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (view.getUint32(0, true) !== magic) throw new RangeError('the answer to a pop has an unknown form');
+  if (view.getUint32(0, true) !== magic) throw new RangeError('invalid pop response');
   let at = 8 + view.getUint32(4, true);
   const others = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Omit<Delivery, 'messages'>;
   const { leaseId, consumerGroup } = others;

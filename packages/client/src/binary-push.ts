@@ -101,7 +101,7 @@ class PushBody {
 /** Reads the binary answer to a push of these items. @throws RangeError when it is cut off. */
 export function readPushed(bytes: Uint8Array, items: readonly OutgoingItem[]): PushResult[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (view.getUint32(0, true) !== pushedMagic) throw new RangeError('the answer to a push has an unknown form');
+  if (view.getUint32(0, true) !== pushedMagic) throw new RangeError('invalid push response');
   const results: PushResult[] = [];
   let at = 8;
   for (let runs = view.getUint32(4, true); runs > 0; runs--) {

@@ -1,6 +1,8 @@
 /** Base class of the clients: all calls that do not belong to one queue. Subclasses add `queue()`. */
 /// <reference lib="esnext.disposable" preserve="true" />
+
 import type { AckStatus, GroupDeletion, GroupStart } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import {
   type Ackable,
   type AckContext,
@@ -60,7 +62,9 @@ export abstract class BrokerClient {
     // Work that was cut off never ends, and nothing that waits for it comes about.
     if (!hadWork || this.#running.size > 0) return null;
     return (signal, seconds) => {
-      const text = `${signal} ends the process: the program still had something to do ${seconds} s after the client was closed. A program with a handler of its own for ${signal} may take longer`;
+      const text =
+        `${signal} ends the process: the application was still running ${seconds} s after the client closed. ` +
+        `Install your own ${signal} handler to allow more time`;
       this.context.log.warn('program.cut', text, { signal });
     };
   };
@@ -286,7 +290,7 @@ export abstract class BrokerClient {
     signalHandlers.remove(this.#closeOnSignal);
     exitListeners.delete(this.#sayWhatIsLost);
     if (left === 0) return;
-    throw new LaneError({ code: 'closed', message: `${left} buffered messages could not be sent in time` });
+    throw new LaneError({ code: 'closed', message: `${counted(left, 'buffered message')} could not be sent in time` });
   }
 
   /** Resolves when no work is running, or the time is over. */

@@ -9,7 +9,9 @@
  *   only that message is given up, and its push is told;
  * - at `maxSize` messages an add waits for room, so memory is bounded while the broker is unreachable.
  */
+
 import type { PushResult } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { BUFFER_DEFAULTS } from './defaults.ts';
 import { isLaneError, LaneError } from './errors.ts';
 import { startTimer } from './host.ts';
@@ -236,7 +238,9 @@ class MessageBuffer {
   sayWhatIsLost(): void {
     const messages = this.#entries.length;
     if (messages === 0) return;
-    const text = `${messages} buffered messages of ${this.#queue} had no answer from the broker before the end and are probably lost`;
+    const text =
+      `${counted(messages, 'buffered message')} of ${this.#queue} may be lost: the broker did not respond before ` +
+      'shutdown';
     this.#log.error('buffer.lost', text, { queue: this.#queue, messages });
   }
 
@@ -310,7 +314,7 @@ class MessageBuffer {
     if (nowMs - this.#saidWaitingAtMs < waitingSaidEveryMillis) return;
     this.#saidWaitingAtMs = nowMs;
     const messages = this.#entries.length;
-    const text = `${messages} buffered messages of ${this.#queue} wait for the broker: ${error}`;
+    const text = `waiting for the broker to accept ${counted(messages, 'buffered message')} of ${this.#queue}: ${error}`;
     this.#log.warn('buffer.waits', text, { queue: this.#queue, messages, error });
   }
 

@@ -13,8 +13,8 @@ type OnTrouble = (error: unknown, messages: readonly WireMessage[]) => void;
 
 /** What becomes of a failed message that this consumer could not settle. */
 const fates = {
-  lost: 'Its lease had ended: another worker may have the message, or have finished it',
-  untold: 'The broker could not be told: the message comes again when its lease has ended',
+  lost: 'Its lease had expired: another worker may have the message, or have finished it',
+  untold: 'The nack could not be sent: the message is redelivered when its lease expires',
 } as const;
 
 const unansweredEveryMillis = 30_000;
@@ -43,19 +43,21 @@ export class ConsumerVoice {
     const isDead = ({ result }: FailedMessage) => typeof result === 'object' && result.dlq === true;
     const again = failed.filter((each) => !isDead(each));
     for (const { message, error } of failed.filter(isDead)) {
-      const text = `${this.#threwOn(message)}: ${error}. The message has no retries left and is a dead letter now; its lane goes on. ${this.#howToSeeIt()}`;
+      const text =
+        `${this.#threwOn(message)}: ${error}. The message has no retries left and is a dead letter now; its lane ` +
+        `continues. ${this.#howToSeeIt()}`;
       this.#context.log.error('message.dead', text, this.#facts(message, error));
     }
     if (again.length === 0 || this.#onTrouble !== undefined) return;
     const [{ message, error, result }] = again;
-    const next = typeof result === 'string' ? fates[result] : 'The message comes again, and its lane waits for it';
+    const next = typeof result === 'string' ? fates[result] : 'The message will be retried, and its lane waits for it';
     this.#warnOfHandler(message, again.length, error, next);
   }
 
   /** A handler threw, and the program acks by itself but has no `onError`. */
   leftUnacked(error: unknown, [message, ...others]: readonly WireMessage[]): void {
     if (this.#onTrouble !== undefined) return;
-    const next = 'The program acks by itself: unless it does, the message comes again when its lease ends';
+    const next = 'Acks are manual: without one, the message is redelivered when its lease expires';
     this.#warnOfHandler(message, others.length + 1, errorText(error), next);
   }
 
@@ -66,7 +68,7 @@ export class ConsumerVoice {
       return;
     }
     const [message] = messages;
-    const text = `${name} of ${this.#who()} threw on ${this.#place(message)}: ${errorText(error)}. The message is acked all the same`;
+    const text = `${name} of ${this.#who()} threw on ${this.#place(message)}: ${errorText(error)}. The message is acked anyway`;
     this.#context.log.warn('callback.threw', text, this.#facts(message, errorText(error)));
   }
 
@@ -85,8 +87,10 @@ export class ConsumerVoice {
   /** The client has closed without waiting longer for a handler. The lease of its messages ends in so many seconds. */
   cutOff([message, ...others]: readonly WireMessage[], seconds: number): void {
     const more = others.length === 0 ? '' : ` and ${others.length} more`;
-    const again = Number.isFinite(seconds) ? `in ${seconds} s, when its lease has ended` : 'when its lease has ended';
-    const text = `the handler of ${this.#who()} is cut off at ${this.#place(message)}${more}: the client closes, and has waited long enough (closeTimeoutMillis). The message comes again ${again}`;
+    const again = Number.isFinite(seconds) ? `in ${seconds} s, when its lease expires` : 'when its lease expires';
+    const text =
+      `the handler of ${this.#who()} is cut off at ${this.#place(message)}${more}: the client timed out while ` +
+      `closing (closeTimeoutMillis). The message is redelivered ${again}`;
     this.#context.log.warn('handler.cut', text, {
       ...this.#subject(),
       partition: message.partition,
@@ -102,7 +106,7 @@ export class ConsumerVoice {
     }
     const [message, ...others] = messages;
     const more = others.length === 0 ? '' : ` and ${others.length} more`;
-    const text = `${this.#who()}, ${this.#place(message)}${more}: ${reason.message}. Messages without an ack come again, here or at another worker`;
+    const text = `${this.#who()}, ${this.#place(message)}${more}: ${reason.message}. Unacked messages are redelivered`;
     this.#context.log.warn('lease.lost', text, this.#facts(message, reason.message));
   }
 
@@ -127,8 +131,8 @@ export class ConsumerVoice {
     this.#saidAtMs = nowMs;
     const seconds = Math.round((nowMs - this.#unansweredSinceMs) / 1000);
     const since = seconds === 0 ? '' : ` for ${seconds} s`;
-    const got = error.status === 0 ? 'no answer' : `status ${error.status}`;
-    const text = `${this.#who()} gets ${got} from the broker${since} and keeps asking: ${reasonText(error)}`;
+    const got = error.status === 0 ? 'no response' : `status ${error.status}`;
+    const text = `${this.#who()} gets ${got} from the broker${since} and keeps retrying: ${reasonText(error)}`;
     this.#context.log.warn('consumer.unanswered', text, { ...this.#subject(), error: error.message });
   }
 
@@ -136,7 +140,7 @@ export class ConsumerVoice {
     if (this.#unansweredSinceMs === null) return;
     this.#unansweredSinceMs = null;
     this.#saidAtMs = Number.NEGATIVE_INFINITY;
-    this.#context.log.warn('consumer.answered', `${this.#who()} is answered again`, this.#subject());
+    this.#context.log.warn('consumer.answered', `${this.#who()} has reconnected`, this.#subject());
   }
 
   #warnOfHandler(message: WireMessage, count: number, error: string, next: string): void {

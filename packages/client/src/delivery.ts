@@ -17,7 +17,7 @@ export class GiveBack extends Error {
   readonly isBegun: boolean;
 
   constructor(isBegun: boolean) {
-    super('the message goes back');
+    super('the message is released');
     this.isBegun = isBegun;
   }
 }

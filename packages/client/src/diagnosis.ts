@@ -171,7 +171,7 @@ export class Diagnosis {
     const index = objectIn<DeadLetterPage>(answer).messages.findIndex((row) => row.id === id);
     const text = index < 0 ? null : textAt(answer.text, ['messages', index, 'data']);
     if (text !== null) return text;
-    throw new LaneError({ code: 'not_found', status: 404, message: `the message is no dead letter any more` });
+    throw new LaneError({ code: 'not_found', status: 404, message: 'the message is no longer a dead letter' });
   }
 
   /**

@@ -142,7 +142,7 @@ export class Ephemeral {
     const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
     if (unknown !== undefined) {
       throw badArgument(
-        `an ephemeral queue has no option ${unknown}: there are ${Object.keys(optionNames).join(', ')}`,
+        `an ephemeral queue has no option ${unknown}: expected one of ${Object.keys(optionNames).join(', ')}`,
       );
     }
     return objectIn(await this.#send({ method: 'POST', path: `${root}/configure`, body: { queue, options } }));
@@ -361,7 +361,7 @@ export class Ephemeral {
     } catch (error) {
       if (!(error instanceof LaneError) || error.status !== 404 || error.code === EPHEMERAL_QUEUE_NOT_FOUND)
         throw error;
-      const message = 'the broker, or a proxy before it, has no ephemeral queues';
+      const message = 'the broker, or a proxy in front of it, does not support ephemeral queues';
       throw new LaneError({ code: EPHEMERAL_UNSUPPORTED, status: 404, message, cause: error });
     }
   }

@@ -7,31 +7,31 @@ import type { SchemaIssue } from './schema.ts';
 
 /** Codes for failures that no answer of the broker reports. */
 export const clientErrorTable = {
-  network: { retriable: true, meaning: 'No answer: the connection could not be made or broke.' },
-  deadline: { retriable: true, meaning: 'No complete answer within the time limit of the request.' },
-  no_token: { retriable: true, meaning: 'The function that gives the token failed; nothing was sent.' },
-  aborted: { retriable: false, meaning: 'The signal of the caller fired before the answer came.' },
+  network: { retriable: true, meaning: 'The connection failed or was lost.' },
+  deadline: { retriable: true, meaning: 'The request timed out.' },
+  no_token: { retriable: true, meaning: 'The bearerToken function failed; nothing was sent.' },
+  aborted: { retriable: false, meaning: 'The call was aborted by its signal.' },
   closed: { retriable: false, meaning: 'The client was closed.' },
-  bad_answer: { retriable: false, meaning: 'The answer is not of the shape that the contract gives.' },
-  http_error: { retriable: false, meaning: 'An error status without a code of the broker; a proxy may have answered.' },
+  bad_answer: { retriable: false, meaning: 'The response has an unexpected format.' },
+  http_error: { retriable: false, meaning: 'An HTTP error without a broker error code, possibly from a proxy.' },
   items_refused: { retriable: false, meaning: 'A push was processed, but some of its items were not stored.' },
-  rolled_back: { retriable: false, meaning: 'Nothing of a transaction was done; the reason of the error says why.' },
+  rolled_back: { retriable: false, meaning: 'The transaction was rolled back; see reason.' },
   lease_lost: {
     retriable: false,
-    meaning: 'A lease ended before its messages were settled, so that they come again; or a lock was lost.',
+    meaning: 'A lease expired before its messages were acked, or a lock was lost.',
   },
   LOCK_NOT_HELD: { retriable: false, meaning: 'A guard needs a lock that is held, and it is not.' },
   bad_payload: { retriable: false, meaning: 'A payload does not pass the schema of the queue.' },
   conflation_unsupported: {
     retriable: false,
-    meaning: 'Conflation was asked for and the broker does not say that it is in force.',
+    meaning: 'Conflation was requested, but the broker did not confirm it.',
   },
   ephemeral_unsupported: {
     retriable: false,
-    meaning: 'The broker, or a proxy before it, has no ephemeral queues.',
+    meaning: 'The broker, or a proxy in front of it, does not support ephemeral queues.',
   },
-  removed: { retriable: false, meaning: 'The call has no route any more; the text names what to use.' },
-  bad_argument: { retriable: false, meaning: 'The call cannot be sent as it was written; nothing was sent.' },
+  removed: { retriable: false, meaning: 'The route was removed; the message names its replacement.' },
+  bad_argument: { retriable: false, meaning: 'Invalid arguments; nothing was sent.' },
 } as const satisfies Record<string, { retriable: boolean; meaning: string }>;
 
 /** `error.code` when a declared conflation is not echoed by the broker. */

@@ -109,7 +109,7 @@ export class Lease {
   #doubtfulAtMs: number;
   #renewalDueAtMs: number;
   /** Why the lease was not renewed, for the message about its loss. */
-  #unrenewed = 'no renewal was answered';
+  #unrenewed = 'no renewal was confirmed';
 
   constructor(context: ClientContext, terms: LeaseTerms) {
     this.#context = context;
@@ -173,7 +173,7 @@ export class Lease {
 
   /** Tells the running handlers that the client closes without them. */
   hurry(): void {
-    const message = 'the client closes, and the time of the handler is nearly over';
+    const message = 'the client is closing, and the handler is about to time out';
     for (const handling of this.#handlings) handling.lose(new LaneError({ code: 'closed', message }));
   }
 
@@ -306,7 +306,7 @@ export class Lease {
     if (renewedMillis !== null) {
       this.#renewalDueAtMs = sentAtMs + this.#intervalMillis;
       this.#unrenewed =
-        lengthMillis < renewedMillis ? 'its queue limits leases (maxLeaseSeconds)' : 'no renewal was answered';
+        lengthMillis < renewedMillis ? 'its queue limits leases (maxLeaseSeconds)' : 'no renewal was confirmed';
     }
     this.#endsAtMs = sentAtMs + lengthMillis;
     this.#doubtfulAtMs = sentAtMs + lengthMillis / 2;

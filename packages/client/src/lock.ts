@@ -44,7 +44,7 @@ export type LockLossReason = 'renew' | 'guard' | 'expired';
 const lossTexts: Readonly<Record<LockLossReason, string>> = {
   renew: 'the broker did not renew it',
   guard: 'a transaction found another holder',
-  expired: 'its time is over, and no renewal was answered',
+  expired: 'it expired, and no renewal was confirmed',
 };
 
 /** Longest wait of one request. */
@@ -102,7 +102,7 @@ export class Lock {
     const lifetimeMillis = this.ttlSeconds * 1000;
     this.#renewMillis = renewEvery === undefined ? lifetimeMillis / 3 : durationMillis('renewEvery', renewEvery);
     if (this.#renewMillis <= 0 || this.#renewMillis >= lifetimeMillis) {
-      throw badArgument('renewEvery must be shorter than the lifetime of the lock, and longer than nothing');
+      throw badArgument('renewEvery must be shorter than the lifetime of the lock, and longer than zero');
     }
     checkLockText('owner', this.owner);
     checkLockLimit(limit);

@@ -39,7 +39,7 @@ export interface LockSlot {
 export function checkLockText(what: string, text: unknown): void {
   const isText = typeof text === 'string' && text !== '' && !/\p{Cc}|\p{Surrogate}/u.test(text);
   if (isText && new TextEncoder().encode(text).length <= limits.lockNameBytesMax) return;
-  const form = `a text of 1 to ${limits.lockNameBytesMax} bytes without control characters`;
+  const form = `a string of 1 to ${limits.lockNameBytesMax} bytes without control characters`;
   throw badArgument(`${what} must be ${form}, got ${shown(text)}`);
 }
 
@@ -51,7 +51,7 @@ function checkName(name: unknown): void {
 /** @throws LaneError `bad_argument` unless the options have one lifetime. */
 export function lockSeconds(lifetime: LockLifetime): number {
   const given = ['ttl', 'ttlSeconds'].filter((name) => Object.hasOwn(lifetime ?? {}, name));
-  if (given.length !== 1) throw badArgument('a lock takes one of ttl and ttlSeconds: it ends unless it is renewed');
+  if (given.length !== 1) throw badArgument('a lock takes one of ttl and ttlSeconds: it expires unless it is renewed');
   const seconds = 'ttl' in lifetime ? durationSeconds('ttl', lifetime.ttl) : Math.ceil(lifetime.ttlSeconds);
   if (seconds >= 1 && seconds <= limits.kvTtlSecondsMax) return seconds;
   throw badArgument(`a lock is held for at least a second, got ${shown(Object.values(lifetime)[0])}`);
@@ -219,7 +219,7 @@ export class Locks {
   async releaseAll(): Promise<void> {
     const releases = [...this.#held].map(async (lock) => {
       if (lock.isWorking) {
-        const text = `the function that runs with the lock ${lock.name} has not ended: the lock is not released, and ends by itself`;
+        const text = `the function that runs with the lock ${lock.name} has not ended: the lock is not released, and will expire`;
         this.log.warn('lock.release', text, { lock: lock.name });
         return;
       }
@@ -232,7 +232,7 @@ export class Locks {
   /** @internal Releases a lock; a failure is only logged. */
   async releaseQuietly(lock: Lock): Promise<void> {
     await lock.release().catch((error: unknown) => {
-      const text = `the lock ${lock.name} could not be released and ends by itself: ${errorText(error)}`;
+      const text = `the lock ${lock.name} could not be released and will expire: ${errorText(error)}`;
       this.log.warn('lock.release', text, { lock: lock.name, error: errorText(error) });
     });
   }

@@ -1,4 +1,5 @@
 /** Log of events that no call reports: a handler that threw, a lost lease, an unreachable address. */
+import { counted } from '@lanemq/protocol';
 import { LaneError } from './errors.ts';
 import { environmentVariable } from './host.ts';
 
@@ -109,11 +110,11 @@ export class Log {
       // Kinds contain names of queues, and there may be very many of those.
       if (window === undefined && windows.size >= kindsMax) windows.clear();
       windows.set(kind, { endsAtMs: nowMs + windowMillis, lines: 1, hidden: 0 });
-      return hidden === 0 ? '' : ` (${hidden} more of this kind were not shown)`;
+      return hidden === 0 ? '' : ` (${counted(hidden, 'similar message')} suppressed)`;
     }
     window.lines += 1;
     if (window.lines <= linesPerWindow)
-      return window.lines < linesPerWindow ? '' : ' (for 10 s, more of this kind are only counted)';
+      return window.lines < linesPerWindow ? '' : ' (similar messages are suppressed for 10 s)';
     window.hidden += 1;
     return null;
   }
@@ -147,7 +148,7 @@ interface ErrorFacts {
  * a missing message. Never empty.
  */
 export function errorText(error: unknown, depth = causeDepthMax): string {
-  if (typeof error !== 'object' || error === null) return String(error).trim() || 'an empty text was thrown';
+  if (typeof error !== 'object' || error === null) return String(error).trim() || 'an empty string was thrown';
   const { message, name, code, errors, cause } = error as ErrorFacts;
   const said = typeof message === 'string' ? message.trim() : '';
   let text = said || [name, code].filter(Boolean).join(' ') || 'an object without a message was thrown';

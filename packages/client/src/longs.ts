@@ -18,6 +18,6 @@ export function longIn(answer: Answer, value: unknown): bigint {
   if (typeof value === 'string' && /^-?\d+$/.test(value)) return BigInt(value);
   // A server that does not know the parameter sends numbers, which are exact below 2^53.
   if (Number.isSafeInteger(value)) return BigInt(value as number);
-  const message = 'the answer does not hold an exact integer where the contract has one';
+  const message = 'invalid response: expected an exact integer';
   throw new LaneError({ code: 'bad_answer', status: answer.status, message });
 }

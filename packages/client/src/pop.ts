@@ -138,7 +138,7 @@ export async function readMessage<T>(
 function checkConflation(context: ClientContext, target: PopTarget, body: Partial<Delivery>, status: number): void {
   if (body.conflation === true) return;
   if (body.conflationConflict !== true) {
-    const message = 'conflation was asked for, and the broker does not say that it is in force';
+    const message = 'conflation was requested, but the broker did not confirm it';
     throw new LaneError({ code: 'conflation_unsupported', status, message });
   }
   const { queue, group } = target;

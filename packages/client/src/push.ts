@@ -174,12 +174,12 @@ export function outgoingItem(
   } catch (error) {
     throw new LaneError({
       code: 'bad_argument',
-      message: `the pushed value has no JSON form: ${errorText(error)}`,
+      message: `the pushed value is not JSON-serializable: ${errorText(error)}`,
       cause: error,
     });
   }
   if (payloadText !== undefined) return { item, payloadText, hasGeneratedId: transactionId === undefined };
-  throw badArgument(`the pushed value has no JSON form: ${typeof payload}`);
+  throw badArgument(`the pushed value is not JSON-serializable: ${typeof payload}`);
 }
 
 /** An item as it travels. */
@@ -226,7 +226,7 @@ export async function report(
   const stored = pushed.filter(({ result }) => isStored(result));
   const refused = pushed.filter(({ result }) => !isStored(result) && result?.status !== 'duplicate');
   if (duplicates.length > 0 && callbacks.onDuplicate !== undefined) {
-    const message = `${duplicates.length} of ${results.length} pushed items were known already`;
+    const message = `${duplicates.length} of ${results.length} pushed items were duplicates`;
     await callbacks.onDuplicate(duplicates, new LaneError({ code: 'items_refused', message, results }));
   }
   if (refusal !== null) await callbacks.onError?.(refused, refusal);

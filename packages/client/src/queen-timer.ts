@@ -84,7 +84,7 @@ abstract class TimerFactsBuilder<Self> {
    */
   payload(payload: unknown): Self {
     const text = payload instanceof Uint8Array ? payload : JSON.stringify(payload);
-    if (text === undefined) throw badArgument('the payload of a timer has no JSON form');
+    if (text === undefined) throw badArgument('the payload of a timer is not JSON-serializable');
     return this.with({ payload: base64Of(text) });
   }
 

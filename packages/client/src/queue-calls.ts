@@ -746,7 +746,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body });
     const made: QueueConfiguration = objectIn(answer);
     for (const warning of made.warnings ?? []) {
-      const text = `the options of ${this.name} are in force, but: ${warning}`;
+      const text = `the options of ${this.name} were applied, but: ${warning}`;
       this.context.log.warn('queue.options', text, { queue: this.name, warning });
     }
     return made;

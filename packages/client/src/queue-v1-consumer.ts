@@ -8,7 +8,9 @@
  * - Polls begin behind a message instead of behind a seq, so a page may end anywhere, however many messages share a
  *   seq.
  */
+
 import type * as Json from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { badArgument } from './answers.ts';
 import { atLeast } from './client-options.ts';
 import type { ClientContext } from './context.ts';
@@ -113,7 +115,9 @@ class ConsumerV1<T> {
   leave(): void {
     const queue = this.#queue.name;
     for (const { partition, seq } of this.#open) {
-      const text = `the handler of ${queue}/${partition} is cut off at seq ${seq}: the client closes, and has waited long enough (closeTimeoutMillis). The message comes again with the next poll`;
+      const text =
+        `the handler of ${queue}/${partition} is cut off at seq ${seq}: the client timed out while closing ` +
+        '(closeTimeoutMillis). The message is redelivered with the next poll';
       this.#context.log.warn('handler.cut', text, { queue, partition, seq: String(seq) });
     }
   }
@@ -122,7 +126,8 @@ class ConsumerV1<T> {
     const partitions = await this.#untilAnswered((signal) => this.#queue.partitions({ signal }));
     if (partitions === null) return;
     const { worker, of } = this.#options.share ?? { worker: 1, of: 1 };
-    if (worker > partitions) throw badArgument(`there is nothing for worker ${worker}: ${partitions} partitions`);
+    if (worker > partitions)
+      throw badArgument(`there is nothing for worker ${worker}: ${counted(partitions, 'partition')}`);
     const loops: Promise<void>[] = [];
     for (let partition = worker - 1; partition < partitions; partition += of) loops.push(this.#loop(partition));
     const failed = (await Promise.allSettled(loops)).find((result) => result.status === 'rejected');
@@ -219,13 +224,17 @@ class ConsumerV1<T> {
     const queue = this.#queue.name;
     const facts = { queue, partition: message?.partition ?? null, error: errorText(error) };
     if (message === null) {
-      const got = error instanceof LaneError && error.status !== 0 ? `status ${error.status}` : 'no answer';
-      const text = `the consumer of ${queue} gets ${got} from the broker and asks again: ${error instanceof LaneError ? reasonText(error) : facts.error}`;
+      const got = error instanceof LaneError && error.status !== 0 ? `status ${error.status}` : 'no response';
+      const text =
+        `the consumer of ${queue} gets ${got} from the broker and is retrying: ` +
+        `${error instanceof LaneError ? reasonText(error) : facts.error}`;
       this.#context.log.warn('consumer.unanswered', text, facts);
       return;
     }
     const { partition, seq } = message;
-    const text = `the handler of ${queue}/${partition} threw on seq ${seq}: ${facts.error}. The message comes again, and its partition waits for it`;
+    const text =
+      `the handler of ${queue}/${partition} threw on seq ${seq}: ${facts.error}. The message will be retried, and ` +
+      'its partition waits for it';
     this.#context.log.warn('handler.threw', text, { ...facts, seq: String(seq) });
   }
 }

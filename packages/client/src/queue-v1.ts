@@ -1,6 +1,8 @@
 /** Namespaces and queues of queue/v1. Integers of 64 bits are bigints. */
+
 import type * as Json from '@lanemq/protocol';
 import type { EnqueueResult, QueueV1Description, QueueV1Row } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { arrayIn, objectIn, pathSegment, queryOf } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { isLaneError, LaneError } from './errors.ts';
@@ -180,7 +182,7 @@ export class QueueV1<T = unknown> {
     const { partitions } = settings;
     const found = await this.describe();
     if (partitions === undefined || partitions === found.partitions) return found;
-    const message = `the queue ${this.name} has ${found.partitions} partitions, not ${partitions}, and keeps them`;
+    const message = `the queue ${this.name} has ${counted(found.partitions, 'partition')}, not ${partitions}, and keeps them`;
     throw new LaneError({ code: 'conflict', message });
   }
 

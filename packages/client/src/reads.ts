@@ -187,11 +187,11 @@ function checkFetch(
   }
   for (const [name, offset] of Object.entries(offsets)) {
     if (!Number.isSafeInteger(offset) || offset < 0) {
-      throw badArgument(`offsets["${name}"] must be a whole number from 0 on, got ${offset}`);
+      throw badArgument(`offsets["${name}"] must be a non-negative integer, got ${offset}`);
     }
   }
   if (!Number.isSafeInteger(maxBytes) || maxBytes < 1) {
-    throw badArgument(`maxBytes must be a whole number from 1 on, got ${maxBytes}`);
+    throw badArgument(`maxBytes must be a positive integer, got ${maxBytes}`);
   }
 }
 

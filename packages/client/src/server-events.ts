@@ -65,7 +65,7 @@ async function* eventsOfOneConnection(
     const call = { method: 'GET', path, headers, isStream: true, signal: connection.signal } as const;
     const { body, status } = await transport.send(call);
     if (!(body instanceof ReadableStream)) {
-      throw new LaneError({ code: 'bad_answer', status, message: 'the answer is no stream of events' });
+      throw new LaneError({ code: 'bad_answer', status, message: 'the response is not an event stream' });
     }
     const reader = (body as ReadableStream<Uint8Array>).getReader();
     const decoder = new TextDecoder();

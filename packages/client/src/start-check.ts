@@ -4,7 +4,9 @@
  * - the group is new and skips the messages that are there;
  * - the group is new, perhaps for a spelling mistake, and gets all messages that are there once more.
  */
+
 import type { FoundOffset, GroupOnQueue, Health, QueueDetail, QueueRow } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { arrayIn, objectIn, pathSegment } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { isLaneError, LaneError } from './errors.ts';
@@ -126,8 +128,8 @@ function warnOfAll(
 ): void {
   const { messages, where } = sumOf(unseen, partition);
   const text =
-    `group ${group} is new on queue ${where} and begins with the ${messages} messages that are there, from the beginning. ` +
-    'If it is not meant to be new: is its name spelled right?';
+    `group ${group} is new on queue ${where} and starts with the backlog of ${counted(messages, 'message')}. If ` +
+    'it should already exist, check its name';
   context.log.warn('group.begins', text, { queue: unseen[0].name, group, messages });
 }
 
@@ -141,8 +143,8 @@ function warnOfSkipped(
   const queue = skipped[0].name;
   const pinned = partition === null ? '' : `.partition('${partition}')`;
   const text =
-    `group ${group} is new on queue ${where} and begins with what comes next: the ${messages} messages that are there are ` +
-    "not delivered to it. A new group gets them when subscriptionMode('all') stands before its consume() or pop(); this one gets " +
-    `them after client.queue('${queue}')${pinned}.group('${group}').seek({ toBeginning: true })`;
+    `group ${group} is new on queue ${where} and skips the backlog of ${counted(messages, 'message')}. A new ` +
+    "group gets the backlog when subscriptionMode('all') precedes its consume() or pop(); this one gets the " +
+    `backlog after client.queue('${queue}')${pinned}.group('${group}').seek({ toBeginning: true })`;
   context.log.warn('group.begins', text, { queue, group, messages });
 }

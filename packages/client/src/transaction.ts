@@ -61,7 +61,7 @@ export class TransactionError extends LaneError {
 
   /** @internal */
   constructor(result: TransactionRolledBack, outcomeUnknown = false, hint = '') {
-    const more = outcomeUnknown ? '. An earlier try may have been done: its answer was lost' : hint;
+    const more = outcomeUnknown ? '. An earlier attempt may have committed: its response was lost' : hint;
     super({ code: 'rolled_back', message: result.error + more, status: 200, outcomeUnknown });
     this.reason = result.reason;
     this.result = result;
@@ -420,11 +420,14 @@ export class Transaction {
 }
 
 const duplicateHint =
-  ". All that it pushes was stored before, as in a replay: commit({ onDuplicate: 'ack' }) then settles its messages and goes on";
+  ". All that it pushes was stored before, as in a replay: commit({ onDuplicate: 'ack' }) then acks its " +
+  'messages and continues';
 
 function refusalOf(answer: TransactionRolledBack, { mayBeDone }: TransactionOperations, hint = ''): LaneError {
   const refusal = new TransactionError(answer, mayBeDone, hint);
   if (!mayBeDone) return refusal;
-  const message = `the transaction may have been done: the answer to an earlier try was lost, and the last try was refused (${answer.reason})`;
+  const message =
+    'the transaction may have committed: the response to an earlier attempt was lost, and the last attempt was ' +
+    `refused (${answer.reason})`;
   return new LaneError({ code: 'outcome_unknown', message, status: 200, outcomeUnknown: true, cause: refusal });
 }

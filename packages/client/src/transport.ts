@@ -7,7 +7,9 @@
  * the broker, reads and most changes are idempotent. Other calls are marked `repeatable: false`, and are repeated only
  * while it is certain that nothing was done.
  */
+
 import type { ErrorBody, ErrorBodyV1, ErrorCode, PushResult } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { AddressCheck } from './address-check.ts';
 import { BearerToken } from './bearer-token.ts';
 import type { ClientSettings } from './client-options.ts';
@@ -191,7 +193,7 @@ export class Transport {
           refusals += 1;
           if (refusals >= this.#refusalsMax(call) || call.retries429?.(error) === false) throw error;
           if (refusals % refusalsPerWord === 0) {
-            const text = `${nameOf(call)} was refused ${refusals} times and is sent again: ${error.message}`;
+            const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
             this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
           }
           await this.#pause(this.#refusalPauseMillis(refusals, error.retryAfterSeconds), call.signal);
@@ -222,13 +224,13 @@ export class Transport {
   #markDown(endpoint: Endpoint, error: LaneError): void {
     if (this.#endpoints.count === 1) return;
     this.#endpoints.markDown(endpoint);
-    const fault = error.status === 0 ? 'does not answer' : `answered with status ${error.status}`;
+    const fault = error.status === 0 ? 'is not responding' : `returned status ${error.status}`;
     const text = `${endpoint.url} ${fault}; trying the other addresses: ${reasonText(error)}`;
     this.log.warn('address.down', text, { url: endpoint.url, error: error.message });
   }
 
   #sayItIsRepeated(call: Call, error: LaneError): void {
-    const text = `${nameOf(call)} is sent again for half a minute before it fails: ${reasonText(error)}`;
+    const text = `${nameOf(call)} is retried for half a minute before it fails: ${reasonText(error)}`;
     this.log.warn('call.repeated', text, { path: call.path, error: error.message });
   }
 
@@ -318,13 +320,13 @@ export class Transport {
     } catch (error) {
       if (error instanceof LaneError) throw error;
       if (late) {
-        const message = `no complete answer to ${nameOf(call)} within ${timeoutMillis} ms`;
+        const message = `no complete response to ${nameOf(call)} within ${timeoutMillis} ms`;
         throw new LaneError({ code: 'deadline', message, cause: error });
       }
       this.#throwIfEnded(call.signal, true);
       throw new LaneError({
         code: 'network',
-        message: `no answer to ${nameOf(call)}: ${networkReason(error)}`,
+        message: `no response to ${nameOf(call)}: ${networkReason(error)}`,
         cause: error,
       });
     } finally {
@@ -338,7 +340,7 @@ export class Transport {
   #passOnWarning(call: Call, warning: string | null): void {
     if (warning === null || this.#warnings.has(warning) || this.#warnings.size >= warningsMax) return;
     this.#warnings.add(warning);
-    const text = `the broker says of ${nameOf(call)}: ${warning}`;
+    const text = `broker warning for ${nameOf(call)}: ${warning}`;
     this.log.warn('call.warning', text, { path: call.path, warning });
   }
 
@@ -412,7 +414,7 @@ async function readAnswer(
     try {
       return { status, headers, body: form.read(bytes, parse), text: '' };
     } catch (cause) {
-      const message = `the answer with status ${status} cannot be read: ${errorText(cause)}`;
+      const message = `the response with status ${status} cannot be read: ${errorText(cause)}`;
       throw new LaneError({ code: 'bad_answer', status, message, cause });
     }
   }
@@ -421,7 +423,7 @@ async function readAnswer(
   if (text === '') return { status, headers, body: null, text };
   const body = parsedOrUndefined(text, parse);
   if (body === undefined) {
-    const message = `the answer with status ${status} is not JSON`;
+    const message = `the response with status ${status} is not JSON`;
     throw new LaneError({ code: 'bad_answer', status, message });
   }
   return { status, headers, body, text };

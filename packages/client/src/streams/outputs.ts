@@ -94,6 +94,6 @@ function storedText(value: unknown): string {
   const payload = value instanceof Message ? value.data : value;
   const isPlain = typeof payload === 'object' && payload !== null && !Array.isArray(payload);
   const text = JSON.stringify(isPlain ? payload : { value: payload ?? null });
-  if (text === undefined) throw new TypeError('a value of the stream has no JSON');
+  if (text === undefined) throw new TypeError('a stream value is not JSON-serializable');
   return text;
 }

@@ -100,7 +100,7 @@ export interface RunSettings extends Required<Pick<RunOptions, 'batchSize' | 'ma
 
 function atLeastOne(name: string, value: number): number {
   if (Number.isSafeInteger(value) && value >= 1) return value;
-  throw badArgument(`${name} must be a whole number from 1 on, got ${shown(value)}`);
+  throw badArgument(`${name} must be a positive integer, got ${shown(value)}`);
 }
 
 /** @throws LaneError `bad_argument`. */

@@ -32,7 +32,7 @@ const failedPauseMillis = 500;
 export async function startStream(plan: Plan, shape: string, options: RunOptions): Promise<StreamRun> {
   const settings = readRunOptions(options);
   if (plan.operator?.idleFlushMs === 0 && isShared(plan)) {
-    throw badArgument('behind keyBy only idle flushes close a window: idleFlushMs must be above 0');
+    throw badArgument('after keyBy only idle flushes close a window: idleFlushMs must be above 0');
   }
   const { context, target } = plan.branches[0].source;
   const body = {
@@ -210,9 +210,9 @@ class Runner {
     const where = partition === undefined ? '' : ` of partition ${partition}`;
     const what = {
       pop: 'messages could not be read',
-      function: `a function threw for a message${where}, which comes again`,
+      function: `a function threw for a message${where}, which will be retried`,
       commit: `a cycle${where} was not committed`,
-      flush: 'windows to which nothing comes could not be closed, and are tried again',
+      flush: 'idle windows could not be closed; retrying',
     }[phase];
     const text = `stream ${this.#settings.queryId}: ${what}: ${errorText(error)}`;
     const facts = { queue: this.#readers[0].source.target.queue, error: errorText(error) };

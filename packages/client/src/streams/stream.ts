@@ -225,7 +225,7 @@ class Chain {
     const name = `.${kind}()`;
     if (this.#stage === 'end') throw badArgument(`${name} must come before .to() and .foreach()`);
     if (this.#stage === 'windowed')
-      throw badArgument(`${name} cannot stand between a window and its reduce or aggregate`);
+      throw badArgument(`${name} cannot come between a window and its reduce or aggregate`);
     checkFunction(name, run);
     const plan = this.#plan;
     const step: Step = { kind, run };
@@ -340,7 +340,7 @@ class Chain {
 
   #ended(sink: Sink, shape: string): Chain {
     if (this.#stage === 'end') throw badArgument('.to() and .foreach() end a stream: it has only one of them');
-    if (this.#stage === 'windowed') throw badArgument('a window needs .reduce() or .aggregate() behind it');
+    if (this.#stage === 'windowed') throw badArgument('a window needs .reduce() or .aggregate() after it');
     return new Chain({ ...this.#plan, sink, shape: [...this.#plan.shape, shape] }, 'end');
   }
 
@@ -362,7 +362,7 @@ class Chain {
   }
 
   async run(options: RunOptions): Promise<StreamRun> {
-    if (this.#stage === 'windowed') throw badArgument('a window needs .reduce() or .aggregate() behind it');
+    if (this.#stage === 'windowed') throw badArgument('a window needs .reduce() or .aggregate() after it');
     warnOfUnknownOptions(this.#log, '.run()', options);
     return await startStream(this.#plan, this.shape, options);
   }

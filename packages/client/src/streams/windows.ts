@@ -59,7 +59,7 @@ function positive(name: string, seconds: unknown): number {
 
 function notNegative(name: string, value: unknown): number {
   if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return value;
-  throw badArgument(`${name} must be a number from 0 on, got ${shown(value)}`);
+  throw badArgument(`${name} must be a non-negative number, got ${shown(value)}`);
 }
 
 const fixed = { firstMs: 0, gapMs: 0 };
@@ -72,7 +72,8 @@ export function tumbling(seconds: number): WindowShape {
 export function sliding(size: number, slide: number): WindowShape {
   const sizeMs = positive('size', size);
   const slideMs = positive('slide', slide);
-  if (sizeMs % slideMs !== 0) throw badArgument(`size must be a multiple of slide: ${size} is none of ${slide}`);
+  if (sizeMs % slideMs !== 0)
+    throw badArgument(`size must be a multiple of slide: ${size} is not a multiple of ${slide}`);
   return { name: `sliding ${sizeMs} by ${slideMs} ms`, idleFlushMs: 5000, sizeMs, slideMs, ...fixed };
 }
 
