@@ -85,7 +85,7 @@ describe('a worker that gets SIGTERM', { concurrency: 4 }, () => {
     const { signal, said, log } = await stopWorker({ queue: 'cut', handleMs: 600_000, closeTimeoutMillis: 1000 });
     assert.deepEqual(said, ['begun', 'signal: closed']);
     assert.equal(signal, 'SIGTERM');
-    const [, seconds] = /handler of group g of cut is cut off at a #0: .* comes again in (\d+) s/.exec(log) ?? [];
+    const [, seconds] = /handler of group g of cut is cut off at a #0: .* is redelivered in (\d+) s/.exec(log) ?? [];
     assert.ok(Number(seconds) > 0 && Number(seconds) <= 60, log);
     assert.deepEqual(await client.queue('cut').group('g').wait(false).pop(), []);
   });

@@ -218,7 +218,7 @@ describe('an ephemeral queue', () => {
       ['GET', `/pop?queue=q&group=${'g'.repeat(513)}`, undefined, /group must be/],
       ['POST', '/ack', { queue: 'q', acks: [{}] }, /acks\[0\] has no id/],
       ['POST', '/ack', { queue: 'q', acks: [{ id: 'x', status: 'done' }] }, /completed, failed, retry/],
-      ['POST', '/configure', { queue: 'q', options: { ttl: 5 } }, /ttl.* there are maxBytes/],
+      ['POST', '/configure', { queue: 'q', options: { ttl: 5 } }, /ttl.* expected one of maxBytes/],
       ['POST', '/configure', { queue: 'q', options: { maxLength: 1.5 } }, /maxLength must be a whole number/],
       ['POST', '/configure', { queue: 'q', options: { leaseSeconds: 0 } }, /1 to 86400/],
       ['POST', '/configure', { queue: 'q', options: { policy: 'drop' } }, /reject or dropOldest/],
