@@ -29,8 +29,25 @@ const extended = [
 /** Exceptions to `extended`. */
 const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
 
-/** Files that the extended suite runs a second time, on brokers with three shards. */
-const alsoOnShards = ['tests/e2e/', 'tests/crash/kill', 'tests/crash/transaction'];
+/** Files that the extended suite runs a second time, on brokers with three shards, beside the `-on-shards` files. */
+const alsoOnShards = [
+  'tests/e2e/behaviours',
+  'tests/e2e/command-line',
+  'tests/e2e/contract-browse',
+  'tests/e2e/contract-locks',
+  'tests/e2e/contract-queues',
+  'tests/e2e/contract-reads',
+  'tests/e2e/dead-letters',
+  'tests/e2e/due',
+  'tests/e2e/ephemeral',
+  'tests/e2e/groups',
+  'tests/e2e/queue-v1',
+  'tests/e2e/streams',
+  'tests/e2e/timers',
+  'tests/client/consume',
+  'tests/crash/kill',
+  'tests/crash/transaction',
+];
 
 /** Tests that are not run with several shards, by the beginning of their paths, and why. */
 const oneShardFiles = {

@@ -166,7 +166,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   'whose disk says "synced" without syncing': { seeds: [453], hooks: { disk: lyingDisk } },
 
   'that answers before its log is durable': {
-    seeds: [3],
+    seeds: [16],
     hooks: {
       store: ({ log }) => {
         Object.defineProperty(log, 'durableSequence', { get: () => log.nextSequence - 1 });
@@ -227,7 +227,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that commits one record too many, live and in replay alike': {
-    seeds: [170],
+    seeds: [1],
     plants: [
       withCursors((state, record) => {
         const slot = state.slotOf(record.pid);
@@ -305,7 +305,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that now and then wakes nobody when a partition is ready': {
-    seeds: [8],
+    seeds: [5],
     concerns: ({ features }) => features.longPolls,
     plants: [
       replaced(Waiters.prototype, 'rowReady', (original) => {
