@@ -2,7 +2,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { AckStatus, GroupDeletion, GroupStart } from '@lanemq/protocol';
-import { counted } from '@lanemq/protocol';
+import { counted, parseBoolean } from '@lanemq/protocol';
 import {
   type Ackable,
   type AckContext,
@@ -95,7 +95,7 @@ export abstract class BrokerClient {
       acks: new AckSender(transport, conventions.usesBinaryForms),
       buffers: new BufferManager((items, signal) => producer.sendBatch(items, signal), log, this.#watchBuffers),
       leases: new LeaseBook(),
-      autopilotDefault: !['off', 'false', '0'].includes(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? ''),
+      autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
       said: new Set(),
       track: (stop, late) => this.#track({ stop, late }),
     };

@@ -1,5 +1,5 @@
 /** Log of events that no call reports: a handler that threw, a lost lease, an unreachable address. */
-import { counted } from '@lanemq/protocol';
+import { counted, parseBoolean } from '@lanemq/protocol';
 import { LaneError } from './errors.ts';
 import { environmentVariable } from './host.ts';
 
@@ -29,7 +29,7 @@ export const silent: Logger = { info: () => {}, warn: () => {}, error: () => {} 
 
 /** The console when the variable `QUEEN_CLIENT_LOG` is `true`, else no log: programs for `queen-mq` expect this. */
 export function quietLogger(): Logger {
-  return environmentVariable('QUEEN_CLIENT_LOG') === 'true' ? console : silent;
+  return parseBoolean(environmentVariable('QUEEN_CLIENT_LOG') ?? '') === true ? console : silent;
 }
 
 /** The options of a client that concern its log. */
