@@ -175,11 +175,15 @@ describe('command-line input', { skip: isOverTls }, () => {
     }
   });
 
-  it('reads profiles saved as UTF-16', async () => {
+  it('reads profiles saved as UTF-16, and names an unreadable file', async () => {
     await mkdir(join(home, 'lanemq'), { recursive: true });
     const profiles = { saved: { url: broker.url, token: null } };
     await writeFile(join(home, 'lanemq/config.json'), `\ufeff${JSON.stringify({ profiles })}`, 'utf16le');
     assert.equal((await lanemq('queues --profile saved')).code, 0);
+    await rm(join(home, 'lanemq/config.json'));
+    await mkdir(join(home, 'lanemq/config.json'));
+    assert.match((await lanemq('queues')).err, /cannot read .*config.json: EISDIR/);
+    await rm(join(home, 'lanemq'), { recursive: true });
   });
 
   it('completes names so that Bash reads them literally', { skip: withoutBash }, async () => {

@@ -6,7 +6,7 @@
 import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { decodeText, EncodingError, type Environment, optionTable, redactCredentials } from '../config/mod.ts';
+import { decodeText, type Environment, optionTable, redactCredentials } from '../config/mod.ts';
 import { UsageError } from './values.ts';
 
 export interface Profile {
@@ -42,9 +42,8 @@ export async function readProfiles(environment: Environment): Promise<ProfileFil
   try {
     text = decodeText(await readFile(path));
   } catch (error) {
-    if (error instanceof EncodingError) throw new UsageError(`${path}: ${error.message}`);
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { current: null, profiles: {} };
-    throw error;
+    throw new UsageError(`cannot read ${path}: ${(error as Error).message}`);
   }
   const file = parsed(text);
   if (file === null) throw new UsageError(`${path} is not a valid profiles file: fix or delete it`);
