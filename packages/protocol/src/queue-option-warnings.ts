@@ -73,7 +73,7 @@ const rules: readonly Rule[] = [
       : null,
   ({ retryDelay }) =>
     retryDelay > 0 && retryDelay <= suspiciousMs
-      ? `retryDelay is in milliseconds: ${retryDelay} is very short; for ${retryDelay} s send ${retryDelay * 1000}`
+      ? `retryDelay is in milliseconds: ${retryDelay} is hardly a wait; for ${retryDelay} s send ${retryDelay * 1000}`
       : null,
   ({ deadLetterQueue, dlqAfterMaxRetries }) =>
     deadLetterQueue !== dlqAfterMaxRetries
