@@ -103,14 +103,14 @@ function secondsUntil(until: Date | number | string): number {
     throw badArgument(`until must be a valid ISO time such as '2027-03-04T09:00Z', got ${shown(until)}`);
   const seconds = Math.ceil((ms - Date.now()) / 1000);
   if (seconds > 0) return seconds;
-  throw badArgument(`until must be a time that is still to come, got ${shown(until)}`);
+  throw badArgument(`until must be in the future, got ${shown(until)}`);
 }
 
 /** The fields of an operation that say how long the key stays. */
 function expiryFields(expiry: KvExpiry): Pick<KvOperationBody, 'ttlSeconds' | 'forever'> {
   const given = ['ttlSeconds', 'ttl', 'until', 'forever'].filter((name) => Object.hasOwn(expiry ?? {}, name));
   if (given.length !== 1) {
-    throw badArgument('a write takes one of ttlSeconds, ttl, until and forever, which says how long the key stays');
+    throw badArgument('a write takes one of ttlSeconds, ttl, until and forever to set its expiry');
   }
   if ('ttlSeconds' in expiry) return { ttlSeconds: expiry.ttlSeconds };
   if ('ttl' in expiry) return { ttlSeconds: durationSeconds('ttl', expiry.ttl) };
@@ -133,10 +133,10 @@ function checkValue(value: unknown): void {
   try {
     text = JSON.stringify(value);
   } catch (error) {
-    const message = `the value has no JSON form: ${errorText(error)}`;
+    const message = `the value is not JSON-serializable: ${errorText(error)}`;
     throw new LaneError({ code: 'bad_argument', message, cause: error });
   }
-  if (text === undefined) throw badArgument('a put needs a value that has a JSON form; null is one');
+  if (text === undefined) throw badArgument('a put needs a JSON-serializable value, which may be null');
 }
 
 /** The bodies of operations, which calls of their own and transactions send alike. */
