@@ -2,7 +2,6 @@
  * One shard of a cluster as one of its brokers sees it: connects the member, which follows the shared log, with the shard, which decides when it is this
  * broker's turn, and tells HTTP who decides.
  */
-import { createHmac } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { TokenExchange } from './authentication.ts';
 import { ClusterMember, type MemberParts } from './cluster/member.ts';
@@ -19,6 +18,7 @@ import type {
   KnownNode,
   NodeFacts,
 } from './engine/mod.ts';
+import { fingerprintOf } from './key-check.ts';
 import { FolderLender } from './lent-folder.ts';
 import { copyFromCluster } from './peer-folder.ts';
 import { reportSync } from './replica-sync.ts';
@@ -58,11 +58,6 @@ export interface ClusterParts extends Omit<MemberParts, 'options' | 'mayClaim' |
   readonly shard: number;
   /** The data folder, with its place on this machine. */
   readonly dataDisk: NodeDisk;
-}
-
-/** Tells whether two brokers have the same key, and nothing else of it. */
-function fingerprintOf(key: BrokerConfig['encryptionKey']): string {
-  return key === null ? '' : createHmac('sha256', key).update('key of a cluster').digest('hex').slice(0, 16);
 }
 
 export class ClusterSide implements ClusterView {

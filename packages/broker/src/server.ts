@@ -18,6 +18,7 @@ import { StateReplay } from './folder/state-replay.ts';
 import { leaveCluster } from './fork-history.ts';
 import { FurtherShards, firstShardOf } from './further-shards.ts';
 import { buildHttpServer, servePages } from './http/mod.ts';
+import { checkKey, refuseWrongKey, rememberKey } from './key-check.ts';
 import { type OpenSharedLog, openJetStream } from './open-shared-log.ts';
 import type { SharedLog } from './ports/mod.ts';
 import { Shard } from './runtime/mod.ts';
@@ -80,12 +81,14 @@ export async function startBroker(
   const disk = new NodeDisk(location);
   const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ level, text });
   if (await needsMigration(disk, await createHasher(0, 0))) {
-    await (await import('./migration/migrate.ts')).migrateDataFolder(location, say);
+    const { migrateDataFolder } = await import('./migration/migrate.ts');
+    await migrateDataFolder(location, say, undefined, (staged) => checkKey(staged, config, say));
   }
   if (config.newLog === 'refused' && !(await holdsLog(disk))) throw new NoLog(location);
   await disk.makeFolder('');
   await refuseForeignFolder(disk);
   await refuseFewerShards(disk, config.shards);
+  await refuseWrongKey(location, config, say);
   if (config.cluster.length === 0 && (await leaveCluster(location)))
     say(
       'warn',
@@ -144,6 +147,7 @@ export async function startBroker(
     // A member of a cluster opens the folder by itself, and follows.
     store = cluster === null ? await folder.open() : null;
     if (store !== null) refuseTenantsElsewhere(store.state.tenants, config.shards);
+    await rememberKey(disk, config, say);
     authentication = await openAuthentication(config, location, log);
     if (config.shards > 1) {
       threads = new ShardThreads({ config, location, instance, openConnections, answerMemory, log });

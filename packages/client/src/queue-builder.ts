@@ -173,7 +173,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
       .filter((key) => messageOptionNames.includes(key))
       .join(', ');
     const meant = Array.isArray(value) ? `pushMany([{ value, ${keys} }, …])` : `push(value, { ${keys} })`;
-    const text = `the value pushed to ${this.name} is stored as it stands, and its ${keys} has no effect. Was ${meant} meant? To keep pushing envelopes, use import { Queen as LaneClient }.`;
+    const text = `the value pushed to ${this.name} is stored as it stands, and its ${keys} has no effect. Was ${meant} meant? To keep pushing envelopes, use import { Queen as LaneClient } from '@lanemq/client' or 'lanemq/client'.`;
     this.context.log.warn('push.envelope', text, { queue: this.name });
   }
 }

@@ -25,15 +25,25 @@ const originalFolder = 'pre-migration';
  * Resolves false when there is nothing to migrate. Rejects as `Disk.lock` does, and with code EMIGRATION.
  *
  * @param packBytes size of the packed segments that it writes
+ * @param check gets the converted directory before the commit, and cancels the migration by rejecting
  */
-export async function migrateDataFolder(folder: string, log: Say, packBytes = 32 * 1024 * 1024): Promise<boolean> {
+export async function migrateDataFolder(
+  folder: string,
+  log: Say,
+  packBytes = 32 * 1024 * 1024,
+  check?: (staged: NodeDisk) => Promise<void>,
+): Promise<boolean> {
   const disk = new NodeDisk(folder);
   const hasher = await createHasher(0, 0);
   if (!(await needsMigration(disk, hasher))) return false;
   const lock = await disk.lock();
   try {
     if (await hasLegacyLayout(disk, hasher)) {
-      await stage(disk, hasher, packBytes, log);
+      const staged = await stage(disk, hasher, packBytes, log);
+      await check?.(staged).catch(async (error: unknown) => {
+        await removeStaged(disk);
+        throw error;
+      });
       await disk.makeFolder(originalFolder);
       await move(disk, segmentFolder, '', originalFolder);
     }
@@ -46,7 +56,7 @@ export async function migrateDataFolder(folder: string, log: Say, packBytes = 32
   return true;
 }
 
-async function stage(disk: NodeDisk, hasher: Hasher, packBytes: number, log: Say): Promise<void> {
+async function stage(disk: NodeDisk, hasher: Hasher, packBytes: number, log: Say): Promise<NodeDisk> {
   if ((await disk.list(originalFolder)).length > 0) {
     throw new MigrationFailed(disk, `${originalFolder}/ holds the files of an earlier migration: move it away first`);
   }
@@ -57,6 +67,7 @@ async function stage(disk: NodeDisk, hasher: Hasher, packBytes: number, log: Say
     const stateHash = await convert(await LegacyLog.open(disk, hasher), target, packBytes, log).then(hashState);
     const { queues, partitions, messages } = (await verifyConverted(target, hasher, stateHash)).tenants.default;
     log('info', `verified ${queues} queues and tables, ${partitions} partitions, ${messages} messages`);
+    return target;
   } catch (error) {
     await removeStaged(disk);
     throw new MigrationFailed(disk, (error as Error).message, { cause: error });

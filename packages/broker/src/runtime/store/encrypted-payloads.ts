@@ -1,0 +1,57 @@
+/** Finds the encrypted payloads that a store retains. */
+import { type BlockReader, recordFlag } from '../../codec/mod.ts';
+import type { Scheduler } from '../../ports/mod.ts';
+import type { Store } from './store.ts';
+import { StoreAccess, StoreDamage } from './store-access.ts';
+
+export interface EncryptedPayload {
+  readonly kind: 'message' | 'dead letter' | 'timer';
+  readonly queue: { readonly name: string; readonly tenant: number };
+  readonly bytes: Uint8Array;
+}
+
+/** Yields one payload per block, since a block is written with one key. Likely places come first. The store must be idle. */
+export async function* encryptedPayloads(store: Store, scheduler: Scheduler): AsyncGenerator<EncryptedPayload> {
+  const { state } = store;
+  const { deadLetters, partitions, queueByNumber, timers } = state;
+  const access = new StoreAccess(store, scheduler);
+  for (const row of timers.all()) {
+    if (!timers.isEncrypted(row)) continue;
+    const value = { ...timers.payloadOf(row), at: 0 };
+    const bytes = new Uint8Array(value.length);
+    if ((await access.readValues([value], bytes).catch(skipDamage)) !== null)
+      yield { kind: 'timer', queue: timers.queueOf(row), bytes };
+  }
+  // A queue keeps its encrypted messages when encryption is turned off.
+  const queues = [...queueByNumber.values()].sort(
+    (a, b) => Number(b.options.encryptionEnabled) - Number(a.options.encryptionEnabled),
+  );
+  for (const queue of queues) {
+    for (const slot of queue.slots.subarray(0, queue.slotCount)) {
+      for (let offset = partitions.logStart[slot]; offset < partitions.nextOffset[slot]; ) {
+        const block = await access.readBlock(slot, partitions.pid[slot], offset).catch(skipDamage);
+        const bytes = ciphertextAt(block, offset);
+        if (bytes !== null) yield { kind: 'message', queue, bytes };
+        offset = block === null ? offset + 1 : block.firstOffset + block.count;
+      }
+    }
+  }
+  for (const { pid, offset } of deadLetters.all()) {
+    const slot = state.slotOf(pid);
+    if (slot < 0) continue;
+    const bytes = ciphertextAt(await access.readBlock(slot, pid, offset).catch(skipDamage), offset);
+    if (bytes !== null) yield { kind: 'dead letter', queue: state.queueOfSlot(slot), bytes };
+  }
+}
+
+function ciphertextAt(block: BlockReader | null, offset: number): Uint8Array | null {
+  if (block === null) return null;
+  block.select(offset - block.firstOffset);
+  return (block.flags & recordFlag.encrypted) === 0 ? null : block.bytes.subarray(block.payloadStart, block.payloadEnd);
+}
+
+/** Damaged data says nothing about the key. */
+function skipDamage(error: unknown): null {
+  if (error instanceof StoreDamage) return null;
+  throw error;
+}
