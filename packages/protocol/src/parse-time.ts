@@ -34,8 +34,10 @@ export function parseIsoTime(text: string): number | undefined {
 const months = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
 const yearFirst = /^(\d{4}|[+-]\d{6})(?:[-/.](\d\d?)(?:[-/.](\d\d?))?)?(?!\d)/;
 
-/** Year, month and day, if the year comes first or the month is named. */
+/** Year, month and day, if the year comes first, the month is named, or the day cannot be the month. */
 function calendarDay(text: string): readonly number[] | undefined {
+  const [, first, second, last] = (/^(\d\d?)[-/.](\d\d?)[-/.](\d{4})/.exec(text) ?? []).map(Number);
+  if (last !== undefined) return second > 12 || second === first ? [last, first, second] : undefined;
   const month = months.findIndex((name) => text.replace(/\(.*/, '').toLowerCase().includes(name)) + 1;
   if (month === 0)
     return yearFirst

@@ -27,6 +27,7 @@ describe('value parsers', () => {
     ];
     for (const text of [...iso, '2027/03/04 00:00 UTC', new Date(ms).toUTCString(), new Date(ms).toString()])
       assert.equal(parseDate(text), ms, text);
+    assert.equal(parseDate('12/25/2027'), new Date(2027, 11, 25).getTime());
     assert.equal(parseDate('2027-03-04T09:00'), new Date(2027, 2, 4, 9).getTime());
   });
 

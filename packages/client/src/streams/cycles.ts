@@ -294,8 +294,8 @@ export class Cycles {
     const { operator } = this.#plan;
     if (operator === null || operator.eventTime === null) return this.#foldAt(cycle, item, lane, storedMs, storedMs);
     const time = operator.eventTime(item.value, item.context);
-    if (!isPromise(time)) return this.#foldAt(cycle, item, lane, storedMs, timeOf(time));
-    return time.then((settled) => this.#foldAt(cycle, item, lane, storedMs, timeOf(settled)));
+    if (!isPromise(time)) return this.#foldAt(cycle, item, lane, storedMs, timeOf(time, this.#host.log));
+    return time.then((settled) => this.#foldAt(cycle, item, lane, storedMs, timeOf(settled, this.#host.log)));
   }
 
   #foldAt(
@@ -394,8 +394,19 @@ function payloadOf(value: unknown): unknown {
   return value instanceof Message ? value.data : value;
 }
 
-function timeOf(time: unknown): number {
-  const ms = time instanceof Date ? time.getTime() : typeof time === 'string' ? parseDate(time) : time;
+/** Refusing a doubtful date would stop a running stream, so it is read as JavaScript reads it. */
+function guessedTime(text: string, log: Log): number {
+  log.warnOnce('stream.date', 'eventTime returned an ambiguous or impossible date: return an ISO time or a Date');
+  return Date.parse(text);
+}
+
+function timeOf(time: unknown, log: Log): number {
+  const ms =
+    time instanceof Date
+      ? time.getTime()
+      : typeof time === 'string'
+        ? (parseDate(time) ?? guessedTime(time, log))
+        : time;
   if (typeof ms === 'number' && Number.isFinite(ms)) return ms;
   throw new TypeError('eventTime must return a Date, milliseconds since 1970, or an ISO time');
 }
