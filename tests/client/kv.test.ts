@@ -166,3 +166,15 @@ it('keys of a real broker', async () => {
     await broker.dispose();
   }
 });
+
+it('a call on a key does not overtake an earlier put of it', async (t) => {
+  const broker = await BrokerProcess.start();
+  t.after(() => broker.dispose());
+  const { kv } = new LaneClient(broker.url);
+  const expiry = { ttl: '1h' };
+  const put = (key, value) => kv.put('overtaking', key, value, expiry);
+  const [, , counted] = await Promise.all([put('a', 5), put('a', 10), kv.incr('overtaking', 'a', 1, expiry)]);
+  const [, deleted] = await Promise.all([put('b', 10), kv.delete('overtaking', 'b')]);
+  const [, read] = await Promise.all([put('c', 10), kv.get('overtaking', 'c')]);
+  assert.deepEqual([counted.value, deleted.applied, read.value], [11, true, 10]);
+});

@@ -184,6 +184,8 @@ export function isRepeatable({ op, expect }: KvOperationBody): boolean {
 export class KeyValue {
   readonly #transport: Transport;
   readonly #track: ClientContext['track'] | undefined;
+  /** The latest unfinished merged put of each key. It leaves at the end of the turn, so later calls would overtake it. */
+  readonly #puts = new Map<string, Promise<unknown>>();
   /** Items are operations as JSON. */
   readonly #merger = new Merger<string, KvResult>({
     itemsMax: limits.kvOperationsMax,
@@ -447,13 +449,22 @@ export class KeyValue {
 
   async #one(operation: KvOperationBody): Promise<KvResult> {
     const { op, ns, key } = operation;
+    const name = `${ns} ${key}`;
+    const isMergedPut = op === 'put' && isRepeatable(operation);
+    if (!isMergedPut && this.#puts.has(name)) await Promise.allSettled([this.#puts.get(name)]);
     // Other writes cannot be retried, and other reads would share one limit on the size of the response.
-    if ((op === 'get' || op === 'put') && isRepeatable(operation)) {
+    if (op === 'get' || isMergedPut) {
       checkName('the namespace', ns);
       const text = JSON.stringify(operation);
       // The broker refuses a request that writes a key twice.
-      const ids = op === 'put' ? [`${ns} ${key}`] : [];
-      return (await this.#merger.send(op, { items: [text], size: text.length, ids }))[0];
+      const ids = isMergedPut ? [name] : [];
+      const sent = this.#merger.send(op, { items: [text], size: text.length, ids, keys: ids });
+      if (isMergedPut) this.#puts.set(name, sent);
+      try {
+        return (await sent)[0];
+      } finally {
+        if (this.#puts.get(name) === sent) this.#puts.delete(name);
+      }
     }
     const outcome = await this.run([operation]);
     // An operation that is sent alone is never `required`.

@@ -67,6 +67,7 @@ async function pushAll(call: Call): Promise<undefined> {
     const risk = mayRepeat ? ` (up to ${batchMessagesMax} messages may then be stored twice)` : '';
     if (sent > 0)
       terminal.err(`lanemq push: ${summary()}; fix the error below, then resume with --from-line ${resumeLine}${risk}`);
+    else if (!(error instanceof LaneError)) terminal.err('lanemq push: no messages were stored');
     throw error;
   }
   printer.say(summary());
