@@ -31,6 +31,8 @@ export interface MergedRoute<Item, Result> {
   readonly itemsMax: number;
   /** Requests in flight per channel. */
   readonly requestsMax: number;
+  /** Sends a burst as two requests, so that the broker works on one while the application prepares the other. */
+  readonly isPipelined?: boolean;
   /** Resolves with one result per item. */
   readonly send: (items: readonly Item[], options: RequestOptions) => Promise<Result[]>;
   /** True for a result that another call with the same key may have caused: its call is sent again alone. */
@@ -55,6 +57,8 @@ interface Pending<Item, Result> {
 
 /** At most 768 KiB as UTF-8, below nginx's default body limit of 1 MiB. */
 const sizeMax = 256 * 1024;
+/** Fewer calls do not pay for a request of their own. */
+const pipelinedCallsMin = 32;
 /** Bounds the search for calls that can overtake blocked ones. */
 const skippedMax = 2048;
 /** 429 codes that a part of the request might not get. */
@@ -89,6 +93,7 @@ class Channel<Item, Result extends object> {
   /** One listener per signal, however many calls share it. */
   readonly #bySignal = new Map<AbortSignal, { calls: Set<Pending<Item, Result>>; listener: () => void }>();
   #requests = 0;
+  #callsInFlight = 0;
   #sequence = 0;
   /** Calls with a lower sequence number have waited through a full series of 429 responses. */
   #overdueBefore = 0;
@@ -167,7 +172,9 @@ class Channel<Item, Result extends object> {
     const takenIds = new Set<string>();
     const isBlocked = (key: string) => this.#keysInFlight.has(key) || skippedKeys.has(key);
     const isTaken = (id: string) => takenIds.has(id);
-    const { itemsMax } = this.#route;
+    const { itemsMax, isPipelined } = this.#route;
+    const half = Math.ceil((this.#waiting.length + this.#callsInFlight) / 2);
+    const splitAt = isPipelined && half >= pipelinedCallsMin ? half : -1;
     let callsMax = itemsMax;
     let items = 0;
     let size = 0;
@@ -185,6 +192,8 @@ class Channel<Item, Result extends object> {
       size += pending.call.size;
       callsMax = Math.min(callsMax, pending.callsMax);
       if (batch.length > 0 && (items > itemsMax || size > sizeMax || batch.length >= callsMax)) break;
+      // With a common key, the second request would have to wait for the first.
+      if (batch.length === splitAt && !batch.some(({ call }) => shareKey(call, pending.call))) break;
       for (const id of ids) takenIds.add(id);
       batch.push(pending);
     }
@@ -202,6 +211,7 @@ class Channel<Item, Result extends object> {
     const isOverdue = batch[batch.length - 1].sequence < this.#overdueBefore;
     const retries429 = (error: LaneError) => !isOverdue && (batch.length === 1 || !isAboutContent(error));
     this.#requests += 1;
+    this.#callsInFlight += batch.length;
     try {
       this.#deliver(batch, await this.#route.send(items, { signal: this.#signalOf(batch), retries429 }));
     } catch (error) {
@@ -216,6 +226,7 @@ class Channel<Item, Result extends object> {
         this.#expire(sentBefore, error);
     }
     this.#requests -= 1;
+    this.#callsInFlight -= batch.length;
     for (const pending of batch) {
       pending.onAbort = null;
       for (const key of pending.call.keys ?? none) this.#keysInFlight.delete(key);

@@ -21,6 +21,7 @@ export class Producer {
   readonly #merger = new Merger<OutgoingItem, PushResult>({
     itemsMax: 1000,
     requestsMax: 8,
+    isPipelined: true,
     send: (items, options) => this.#request(items, options),
     knownResult: (item) => this.#storedResult(item),
   });
