@@ -20,7 +20,7 @@ export interface Load {
 type Workload = (load: Load) => Promise<() => Promise<Work>>;
 
 const concurrency = 100;
-const pacedSeconds = 3;
+const pacedSeconds = 2;
 
 async function push({ queue, messages, payload }: Load, inFlight: number, partitions = messages): Promise<Work> {
   let next = 0;
@@ -79,7 +79,7 @@ function paced(perSecond: number): Workload {
 
 export const workloads: Readonly<Record<string, Workload>> = {
   'push, 100 in flight': async (load) => () => push(load, concurrency),
-  'push, one at a time': async (load) => () => push({ ...load, messages: Math.ceil(load.messages / 5) }, 1),
+  'push, one at a time': async (load) => () => push(load, 1),
   'consume, empty handler': backlog('consume'),
   'consume, 10 ms handler': backlog('consume', () => sleep(10)),
   'consume, 200 partitions': backlog('consume', undefined, 200),

@@ -16,14 +16,16 @@ type Results = Record<string, number | null>;
 
 interface Contender {
   readonly system: SystemName;
-  round(workload: string): Promise<Results>;
+  round(workload: string, messages: number): Promise<Results>;
   end(): Promise<void>;
 }
 
-/** One more round before these warms up. */
+const warmUpRounds = 2;
 const rounds = 3;
+/** Each round is sized by the rate of the one before, so that fast and slow systems run equally long. */
+const roundSeconds = 1.5;
 
-async function start(system: SystemName, options: BenchOptions, messages: number): Promise<Contender> {
+async function start(system: SystemName, options: BenchOptions): Promise<Contender> {
   const folder = mkdtempSync(join(options.folder, 'sdk-'));
   const server = await (system === 'LaneMQ' ? BenchBroker.start({ ...options, folder }) : RedisServer.start(folder));
   const app = fork(new URL('../application/app.js', import.meta.url));
@@ -33,7 +35,7 @@ async function start(system: SystemName, options: BenchOptions, messages: number
   const { payloadBytes } = options;
   return {
     system,
-    async round(workload) {
+    async round(workload, messages) {
       app.send({ system, port: server.port, serverPid: server.pid, workload, messages, payloadBytes } satisfies Round);
       return (await once(app, 'message'))[0];
     },
@@ -60,22 +62,26 @@ export const sdkComparison: BenchCase = {
   id: 'sdk',
   async run(options: BenchOptions): Promise<CaseFigures> {
     if (!hasRedis) throw new Error('this case needs redis-server in PATH');
-    const messages = options.messages ?? 20_000;
     const names = chosen(Object.keys(systems) as SystemName[], options.only);
-    const contenders = await Promise.all(names.map((system) => start(system, options, messages)));
+    const contenders = await Promise.all(names.map((system) => start(system, options)));
     const table: Record<string, number | string>[] = [];
     for (const workload of chosen(Object.keys(workloads), options.only)) {
       const results = contenders.map((): Results[] => []);
-      for (let round = 0; round <= rounds; round++) {
-        for (const [i, contender] of contenders.entries()) results[i].push(await contender.round(workload));
+      for (let round = 0; round < warmUpRounds + rounds; round++) {
+        for (const [i, contender] of contenders.entries()) {
+          const messages = options.messages ?? Math.ceil((results[i].at(-1)?.['msg/s'] ?? 2000) * roundSeconds);
+          results[i].push(await contender.round(workload, messages));
+        }
       }
-      table.push(...contenders.map(({ system }, i) => ({ workload, system, ...medians(results[i].slice(1)) })));
+      table.push(
+        ...contenders.map(({ system }, i) => ({ workload, system, ...medians(results[i].slice(warmUpRounds)) })),
+      );
     }
     for (const contender of contenders) await contender.end();
     return {
       name: 'sdk',
       question: 'public clients with default settings, median of the rounds',
-      shape: { messages, payloadBytes: options.payloadBytes, rounds },
+      shape: { messages: options.messages ?? `for ${roundSeconds} s`, payloadBytes: options.payloadBytes, rounds },
       phases: [],
       table,
       facts: {},
