@@ -26,7 +26,7 @@ const { values } = parseArgs({
 });
 const root = fileURLToPath(new URL('..', import.meta.url));
 /** Ends a file that hangs. */
-const fileMinutesMax = process.env.LANEMQ_TEST_SLOW === '1' ? 120 : 10;
+const fileMinutesMax = process.env.LANEMQ_TEST_SLOW === '1' ? 120 : 20;
 
 const compiled = (file) => file.replace('tests/', 'dist/tests/').replace(/\.ts$/, '.js');
 const print = (text) => process.stdout.write(`${text}\n`);

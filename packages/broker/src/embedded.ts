@@ -73,6 +73,7 @@ async function startEmbedded(
     const broker = await startServer({ ...config, dataFolder }, filtered, openSharedLog);
     let stopped: Promise<void> | undefined;
     const stop = (): Promise<void> => {
+      // biome-ignore lint/nursery/noMisusedPromises: `finally` awaits the promise of its callback.
       stopped ??= broker.stop().finally(cleanUp);
       return stopped;
     };
