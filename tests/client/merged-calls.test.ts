@@ -65,6 +65,14 @@ test('pushes of one turn share a request without a timer, and each gets its own 
   assert.deepEqual(await stored(), upTo(101));
 });
 
+test('a burst goes as two requests, unless the second would wait for the first', async () => {
+  await Promise.all(upTo(100).map((n) => queue.partition(`p${n}`).push(n)));
+  assert.equal(proxy.count('/push'), 2);
+  await Promise.all(upTo(100).map((n) => queue.push(n)));
+  assert.equal(proxy.count('/push'), 3);
+  assert.deepEqual(await stored(), upTo(100));
+});
+
 test('a slow request holds back only its own partitions', async () => {
   const release = hold();
   const first = queue.push(0);
