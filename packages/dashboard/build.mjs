@@ -53,6 +53,16 @@ const writeFiles = {
   },
 };
 
+/** No page consumes, and a bundler cannot drop the methods of a class: this keeps the SDK's consumer loop out. */
+const withoutConsumer = {
+  name: 'without-consumer',
+  setup(builder) {
+    builder.onLoad({ filter: /client[\\/]dist[\\/]consumer\.js$/ }, () => ({
+      contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
+    }));
+  },
+};
+
 const options = {
   absWorkingDir: here,
   entryPoints: { main: 'src/main.tsx', style: 'src/style/main.css', icon: 'src/icon.svg' },
@@ -72,7 +82,7 @@ const options = {
   metafile: true,
   write: false,
   logLevel: 'warning',
-  plugins: [writeFiles],
+  plugins: [withoutConsumer, writeFiles],
 };
 
 if (process.argv.includes('--watch')) await (await context(options)).watch();
