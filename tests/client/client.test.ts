@@ -139,7 +139,7 @@ test('a single ack tells of its message, and the group is that of the message', 
 });
 
 test('a queue is created with the defaults, configured, listed and deleted', async () => {
-  const queue = freshQueue();
+  const queue = client.queue(freshQueue().name);
   const created = await queue.namespace('shop').task('mail').config({ retryLimit: 7 }).create();
   assert.deepEqual([created.options.retryLimit, created.options.leaseTime], [7, 300]);
   assert.equal((await queue.configure({ leaseTime: 30 })).options.retryLimit, 7);
@@ -300,8 +300,8 @@ test('a message with a time waits, is listed, moved and cancelled', async () => 
     [second.message_id],
   );
   assert.deepEqual(await lane.wait(false).pop(), []);
-  assert.equal((await queue.cancelDue(first.message_id)).cancelled, true);
+  assert.equal((await client.queue(queue.name).cancelDue(first.message_id)).cancelled, true);
   assert.equal((await lane.moveDue(second.transaction_id, { delayMs: 0 })).changed, true);
   assert.deepEqual(numbers(await lane.pop()), [2, 3]);
-  await assert.rejects(lane.cancelDue(second.transaction_id), { code: 'not_waiting', status: 409 });
+  await assert.rejects(client.queue(queue.name).cancelDue(second.message_id), { code: 'not_waiting', status: 409 });
 });

@@ -504,7 +504,8 @@ export class Admin extends Inventory {
    * await client.admin.deleteConsumerGroupForQueue('reports', 'orders');
    */
   deleteConsumerGroupForQueue(group: string, queue: string, deleteMetadata = true): Promise<GroupDeletion> {
-    return deleteGroup(this.context.transport, group, queue, deleteMetadata);
+    // A missing queue must not mean all queues.
+    return deleteGroup(this.context.transport, group, queue ?? '', deleteMetadata);
   }
 
   /**

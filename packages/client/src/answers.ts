@@ -24,7 +24,7 @@ export function objectIn<Shape>(answer: Answer): Shape {
  */
 export function pathSegment(name: string): string {
   try {
-    if (name !== '' && name !== '.' && name !== '..') return encodeURIComponent(name);
+    if (name != null && name !== '' && name !== '.' && name !== '..') return encodeURIComponent(name);
   } catch {
     // Half of a surrogate pair: there is no UTF-8 for it.
   }

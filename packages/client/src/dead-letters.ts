@@ -9,10 +9,14 @@ import type {
   ReplayResult,
   ShownRedrive,
 } from '@lanemq/protocol';
-import { arrayIn, objectIn, pathSegment, queryOf } from './answers.ts';
+import { arrayIn, badArgument, objectIn, pathSegment, queryOf } from './answers.ts';
+import { checkGroupFilter, checkScope, refuseWidening } from './builder-scope.ts';
 import type { ClientContext } from './context.ts';
 import type { Conventions } from './conventions.ts';
+import { refuseUnknownOptions } from './option-warnings.ts';
+import type { QueueSettings } from './queue-calls.ts';
 import { type StandardSchema, validated } from './schema.ts';
+import { snapshot } from './snapshot.ts';
 
 /** Destination of a replayed message; queue and partition default to its own. */
 export interface ReplayTarget {
@@ -52,14 +56,19 @@ export interface RedriveOptions {
 }
 
 interface PageSettings {
-  readonly limit: number;
+  /** null: not set. */
+  readonly limit: number | null;
   readonly offset: number;
   readonly error: string | null;
   readonly from: string | null;
   readonly to: string | null;
 }
 
-const firstPage: PageSettings = { limit: 100, offset: 0, error: null, from: null, to: null };
+type Selection = Pick<PageSettings, 'error' | 'from' | 'to'> & {
+  readonly queue: string;
+  readonly consumerGroup: string | null;
+  readonly partition: string | null;
+};
 
 /**
  * The dead letters of a queue, or of one group on it. Made by `queue(name).dlq(group?)`.
@@ -71,22 +80,21 @@ const firstPage: PageSettings = { limit: 100, offset: 0, error: null, from: null
 export class DeadLetterQueue<T = unknown> {
   readonly #context: ClientContext;
   readonly #queue: string;
-  readonly #partition: string | null;
-  readonly #group: string | null;
+  readonly #settings: QueueSettings;
   readonly #schema: StandardSchema | null;
   readonly #page: PageSettings;
 
   /** @internal */
   constructor(
     context: ClientContext,
-    place: { readonly queue: string; readonly partition: string | null; readonly group: string | null },
+    queue: string,
+    settings: QueueSettings,
     schema: StandardSchema | null,
-    page: PageSettings = firstPage,
+    page: PageSettings = { limit: null, offset: 0, error: null, from: null, to: null },
   ) {
     this.#context = context;
-    this.#queue = place.queue;
-    this.#partition = place.partition;
-    this.#group = place.group;
+    this.#queue = queue;
+    this.#settings = settings;
     this.#schema = schema;
     this.#page = page;
   }
@@ -150,12 +158,10 @@ export class DeadLetterQueue<T = unknown> {
    * const { messages, total } = await client.queue<Order>('orders').dlq('billing').get();
    */
   async get(): Promise<DeadLetterPage<T>> {
-    const query = queryOf({
-      queue: this.#queue,
-      consumerGroup: this.#group,
-      partition: this.#partition,
-      ...this.#page,
-    });
+    const { limit, offset } = this.#page;
+    const rule = { call: 'dlq().get()', ignores: ['limit'], effect: 'call it after dlq()' } as const;
+    if (limit === null) checkScope(this.#context, this.#settings, rule);
+    const query = queryOf({ ...(await this.#selection('dlq().get()', false)), limit: limit ?? 100, offset });
     const answer = await this.#context.transport.send({ method: 'GET', path: `/api/v1/dlq${query}` });
     const page = objectIn<DeadLetterPage<T>>(answer);
     const messages: DeadLetter<T>[] = [];
@@ -189,12 +195,16 @@ export class DeadLetterQueue<T = unknown> {
   }
 
   /**
-   * Deletes these dead letters, of all pages, and resolves with their number.
+   * Deletes all dead letters that match, and resolves with their number.
+   *
+   * @throws LaneError `bad_argument` after `limit()` or `offset()`, which it cannot honour.
    *
    * @example
    * const purged = await client.queue('orders').dlq('billing').error('timeout').purge();
    */
-  async purge(): Promise<number> {
+  purge(): Promise<number>;
+  async purge(options?: object): Promise<number> {
+    refuseUnknownOptions('purge', options);
     return (await this.#purge<{ deleted: number }>(false)).deleted;
   }
 
@@ -209,9 +219,8 @@ export class DeadLetterQueue<T = unknown> {
   }
 
   async #purge<Answer>(dryRun: boolean): Promise<Answer> {
-    const { error, from, to } = this.#page;
-    const place = { queue: this.#queue, consumerGroup: this.#group, partition: this.#partition };
-    const query = queryOf({ ...place, error, from, to, ...(dryRun ? { dryRun } : {}) });
+    this.#refusePage('purge()', 'it deletes all that match');
+    const query = queryOf({ ...(await this.#selection('purge()', true)), ...(dryRun ? { dryRun } : {}) });
     return objectIn<Answer>(await this.#context.transport.send({ method: 'DELETE', path: `/api/v1/dlq${query}` }));
   }
 
@@ -229,7 +238,8 @@ export class DeadLetterQueue<T = unknown> {
    * Makes the broker replay many dead letters, each to the group that gave it up, oldest failure first. Resolves when
    * the redrive has begun; `client.admin.getRedrive` tells its progress. Sent once.
    *
-   * @throws LaneError `retry` when too many redrives run already.
+   * @throws LaneError `retry` when too many redrives run already, `bad_argument` after `limit()` or `offset()` unless
+   * `max` is given.
    *
    * @example
    * const { id } = await client.queue('orders').dlq('billing').redrive({ max: 100 });
@@ -239,15 +249,35 @@ export class DeadLetterQueue<T = unknown> {
   }
 
   async #redrive<Answer>(options: RedriveOptions, dryRun: boolean): Promise<Answer> {
-    const { error, from, to } = this.#page;
-    const place = { queue: this.#queue, consumerGroup: this.#group, partition: this.#partition };
-    const body: RedriveBody = { error, from, to, ...options, ...place, dryRun };
+    refuseUnknownOptions('redrive', options);
+    if (options.max === undefined) this.#refusePage('redrive()', 'it replays all that match, up to its option max');
+    const given = Object.fromEntries(Object.entries(snapshot(options)).filter(([, value]) => value !== null));
+    const body: RedriveBody = { ...(await this.#selection('redrive()', true)), ...given, dryRun };
     const call = { method: 'POST', path: '/api/v1/dlq/redrive', body, repeatable: dryRun } as const;
     return objectIn<Answer>(await this.#context.transport.send(call));
   }
 
+  #refusePage(call: string, effect: string): void {
+    if ((this.#page.limit ?? this.#settings.limit) === null && this.#page.offset === 0) return;
+    refuseWidening(this.#context, `${call} cannot honour limit() and offset(): ${effect}`);
+  }
+
+  async #selection(call: string, isDestructive: boolean): Promise<Selection> {
+    const { error, from, to } = this.#page;
+    const { group, partition, namespace, task } = this.#settings;
+    const queue = this.#queue;
+    if (queue === '' && (namespace ?? task) !== null)
+      throw badArgument(`${call} needs the name of a queue, not a label`);
+    if (isDestructive && [error, from, to].includes(undefined as never)) {
+      refuseWidening(this.#context, `${call} got undefined in error(), from() or to(), which would match everything`);
+    }
+    const effect = 'it applies to dead letters whether they match or not';
+    await checkGroupFilter(this.#context, queue, this.#settings, { call, effect, isDestructive });
+    return { queue, consumerGroup: group, partition, error, from, to };
+  }
+
   #with(changes: Partial<PageSettings>): DeadLetterQueue<T> {
-    const place = { queue: this.#queue, partition: this.#partition, group: this.#group };
-    return new DeadLetterQueue<T>(this.#context, place, this.#schema, { ...this.#page, ...changes });
+    const page = { ...this.#page, ...changes };
+    return new DeadLetterQueue<T>(this.#context, this.#queue, this.#settings, this.#schema, page);
   }
 }

@@ -90,6 +90,12 @@ export class Log {
     this.warn(event, text, facts);
   }
 
+  /** A warning about lost data. Without a logger of the application, it reaches the console even from `Queen`. */
+  alert(event: string, text: string): void {
+    if (this.#windows === null || this.#logger !== silent) this.warn(event, text, {});
+    else new Log(undefined, this.#structured, console).warn(event, text, {});
+  }
+
   error(event: string, text: string, facts: LogFacts): void {
     this.#write('error', event, text, facts);
   }

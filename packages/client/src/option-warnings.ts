@@ -1,5 +1,6 @@
 /** Warnings about options that are probably mistakes. Refusing them would break applications that run today. */
 import { closestName } from '@lanemq/protocol';
+import { badArgument } from './answers.ts';
 import type { Log } from './log.ts';
 
 const expiry = ['ttl', 'ttlSeconds', 'until', 'forever'];
@@ -100,6 +101,24 @@ export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: obj
     const hint = closest === undefined ? `its options are ${known.join(', ')}` : `did you mean ${closest}?`;
     log.warnOnce('option.unknown', `${owner} ignores the option ${name}: ${hint}`, { option: name });
   }
+}
+
+/** Calls that would destroy more without an option such as `dryRun` or `partition`. */
+const destructiveOptionNames = {
+  delete: ['force'],
+  purge: [],
+  redrive: ['error', 'from', 'to', 'max', 'perSecond', 'destination', 'toAllGroups'],
+} satisfies Record<string, readonly string[]>;
+
+/** @throws LaneError `bad_argument` */
+export function refuseUnknownOptions(call: keyof typeof destructiveOptionNames, options: object | undefined): void {
+  const known: readonly string[] = destructiveOptionNames[call];
+  const [unknown] =
+    Object.entries(options ?? {}).find(([name, value]) => value !== undefined && !known.includes(name)) ?? [];
+  if (unknown === undefined) return;
+  throw badArgument(
+    `${call}() has no option ${unknown}${known.length > 0 ? `, only ${known.join(', ')}` : ''}. Nothing was changed`,
+  );
 }
 
 /** Warns of a number that as seconds is in the years 2001 to 2286, and as milliseconds in early 1970. */

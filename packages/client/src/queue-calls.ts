@@ -20,6 +20,7 @@ import type {
 } from '@lanemq/protocol';
 import { badArgument, checkName, objectIn, pathSegment, shown } from './answers.ts';
 import type { BufferOptions } from './buffer.ts';
+import { checkGroupFilter, checkScope, deletingOptions, type ScopeRule } from './builder-scope.ts';
 import { atLeast } from './client-options.ts';
 import {
   type BatchHandler,
@@ -38,11 +39,11 @@ import { changeDue, type DueFilter, type DueTime, listDue } from './due.ts';
 import { LaneError } from './errors.ts';
 import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
 import { filtersUnsupported, requireFilters, withConditions } from './filters.ts';
-import { type PauseTerms, type SeekTarget, seekGroup, setFilter, setPaused } from './groups.ts';
+import { deleteGroup, type PauseTerms, type SeekTarget, seekGroup, setFilter, setPaused } from './groups.ts';
 import type { Message } from './message.ts';
 import { type HeldMessage, messageStream } from './message-stream.ts';
 import { CallbackOperation, ConsumeOperation } from './operations.ts';
-import { warnOfSeconds, warnOfUnknownOptions } from './option-warnings.ts';
+import { refuseUnknownOptions, warnOfSeconds, warnOfUnknownOptions } from './option-warnings.ts';
 import {
   type AutopilotChoice,
   type PopSettings,
@@ -64,6 +65,7 @@ import {
   followPartition,
 } from './reads.ts';
 import { type StandardSchema, validated } from './schema.ts';
+import { snapshot } from './snapshot.ts';
 import { checkStart } from './start-check.ts';
 
 /** How `configure` treats options that the call does not name. */
@@ -116,6 +118,11 @@ export interface QueueSettings extends PopSettings, ConsumeSettings {
   readonly buffer: BufferOptions | null;
 }
 
+const noOptions = {};
+const wholeGroup = 'it applies to every partition of the group';
+const everyMessage = 'it applies to messages whether they match or not';
+const everyGroup = 'it changes the message for every group';
+
 function initialSettings({ autopilotDefault: autopilot, conventions }: ClientContext): QueueSettings {
   return {
     ...CONSUME_DEFAULTS,
@@ -125,7 +132,7 @@ function initialSettings({ autopilotDefault: autopilot, conventions }: ClientCon
     group: null,
     namespace: null,
     task: null,
-    options: {},
+    options: noOptions,
     where: null,
     buffer: null,
     batch: 0,
@@ -196,7 +203,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * await client.queue('orders').config({ leaseTime: 30 }).create();
    */
   config(options: QueueOptionChanges & ReadingOptions): this {
-    return this.changed({ options: { ...this.settings.options, ...options } });
+    return this.changed({ options: { ...this.settings.options, ...snapshot(options) } });
   }
 
   /**
@@ -265,6 +272,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   async replaceFilter(): Promise<GroupFilterSet> {
     const { group, where } = this.settings;
     if (group === null || where === null) throw badArgument('call group(…) and where(…) before replaceFilter()');
+    this.checkScope({ call: 'replaceFilter()', ignores: ['partition'], effect: wholeGroup, isDestructive: true });
     await requireFilters(this.context);
     return await setFilter(this.context.transport, group, { queue: this.name, where });
   }
@@ -289,6 +297,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     warnOfUnknownOptions(this.context.log, 'readFrom', options);
     const from = [sources].flat().map((source) => {
       if (!(source instanceof QueueCalls)) throw badArgument(`a source must be client.queue(…), got ${shown(source)}`);
+      source.checkScope({ call: 'readFrom()', ignores: ['group', 'limit'], effect: 'it reads the whole source' });
       const { partition } = source.settings;
       const where = [...(source.settings.where ?? []), ...(this.settings.where ?? [])];
       if (partition !== null) where.push({ field: 'partition', op: '=', value: partition });
@@ -499,9 +508,11 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
-   * Changes options of the queue; creates the queue when it does not exist.
+   * Changes options of the queue; creates the queue when it does not exist. Options apply to the whole queue, so after
+   * `partition()`, `group()` or `where()` this warns, as does {@link create}.
    *
-   * @throws LaneError `bad_request` when an option is out of its bounds.
+   * @throws LaneError `bad_request` when an option is out of its bounds, `bad_argument` for an option that deletes
+   * messages after one of those three. (`Queen` only warns.)
    *
    * @example
    * await client.queue('orders').configure({ leaseTime: 60 });
@@ -515,20 +526,35 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
-   * Deletes the queue with its partitions, groups and dead letters. Deleting a missing queue is no error.
+   * Deletes the queue with its partitions, groups and dead letters. After `group()`, deletes only that group from the
+   * queue. Deleting what does not exist is no error. (`Queen`: always deletes the queue, and warns.)
    *
    * @throws LaneError `has_readers` if other queues read it or link to its messages. With `force`, they lose them.
+   * `bad_argument` after `partition()`, or after a `where()` that is not the group's filter.
    *
    * @example
    * await client.queue('scratch').create();
+   * await client.queue('scratch').group('reports').delete();
    * await client.queue('scratch').delete();
    */
   delete(options?: { readonly force?: boolean }): CallbackOperation<QueueDeletion> {
-    const path = () =>
-      `/api/v1/resources/queues/${pathSegment(this.name)}${options?.force === true ? '?force=true' : ''}`;
-    return new CallbackOperation(async () =>
-      objectIn(await this.context.transport.send({ method: 'DELETE', path: path() })),
-    );
+    const { context, name: queue, settings } = this;
+    const group = context.conventions.isOutspoken ? settings.group : null;
+    const given = { ...options };
+    return new CallbackOperation(async () => {
+      refuseUnknownOptions('delete', given);
+      const effect = group === null ? 'it deletes the whole queue' : 'it deletes the whole group';
+      const rule = { call: 'delete()', effect, isDestructive: true };
+      if (group === null) {
+        this.checkScope({ ...rule, ignores: ['partition', 'group', 'where'] });
+        const path = `/api/v1/resources/queues/${pathSegment(queue)}${given.force === true ? '?force=true' : ''}`;
+        return objectIn(await context.transport.send({ method: 'DELETE', path }));
+      }
+      this.checkScope({ ...rule, ignores: ['partition'] });
+      await checkGroupFilter(context, queue, settings, rule);
+      const existed = (await deleteGroup(context.transport, group, queue, true)).queues.length > 0;
+      return { deleted: existed, existed, queue };
+    });
   }
 
   /**
@@ -567,6 +593,11 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   async popResult(options: CallOptions = {}): Promise<PopResult<Out>> {
     const { signal } = options;
     warnOfUnknownOptions(this.context.log, 'pop', options);
+    const { limit, batch, commitOnDelivery } = this.settings;
+    if (limit !== null && (batch <= 0 || batch > limit)) {
+      this.checkScope({ call: 'pop()', ignores: ['limit'], effect: 'use batch()', isDestructive: commitOnDelivery });
+    }
+    this.#warnOfUnsentConfig();
     await checkStart(this.context, this.#target(), this.settings, signal);
     const pop = () =>
       popUntil(signal, this.settings.wait, (stop) => popMessages(this.context, this.#target(), this.settings, stop));
@@ -623,6 +654,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * }
    */
   messages(options: ConsumeOptions = {}): AsyncIterableIterator<HeldMessage<Out>> {
+    const effect = 'it leases one message at a time';
+    this.checkScope({ call: 'messages()', ignores: ['concurrency', 'commitOnDelivery'], effect });
     const one = this.changed({ each: true, concurrency: 1, commitOnDelivery: false });
     return messageStream<Out>((handler, signal) => one.#job(handler, { ...options, signal }, {}), options.signal);
   }
@@ -667,7 +700,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
-   * The first record of each partition at or after a time: epoch milliseconds or ISO.
+   * The first record of each partition at or after a time: epoch milliseconds or ISO. An entry's partition defaults to
+   * the one that `partition()` named.
    *
    * @example
    * const places = await client.queue('orders').fetchOffsets([{ partition: 'customer-42', timestamp: Date.now() - 60_000 }]);
@@ -675,8 +709,12 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   fetchOffsets(
     entries: readonly { readonly partition?: string; readonly timestamp: number | string }[],
   ): Promise<FoundOffset[]> {
+    this.checkScope({ call: 'fetchOffsets()', ignores: ['where'], effect: everyMessage });
     for (const { timestamp } of entries) warnOfSeconds(this.context.log, 'timestamp', timestamp);
-    return fetchOffsets(this.context.transport, this.name, entries);
+    const placed = entries.map(({ partition = this.settings.partition ?? undefined, timestamp }) =>
+      partition === undefined ? { timestamp } : { partition, timestamp },
+    );
+    return fetchOffsets(this.context.transport, this.name, placed);
   }
 
   /**
@@ -689,6 +727,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { partitions } = await client.queue('orders').changedSince(Date.now() - 60_000);
    */
   changedSince(since?: Date | number | string): Promise<ChangedPartitions> {
+    this.checkScope({ call: 'changedSince()', ignores: ['partition', 'where'], effect: 'it lists the whole queue' });
     warnOfSeconds(this.context.log, 'the time of changedSince', since);
     return changedSince(this.context.transport, this.name, since);
   }
@@ -700,8 +739,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { total } = await client.queue('orders').dlq('billing').get();
    */
   dlq(group?: string): DeadLetterQueue<Out> {
-    const { partition, group: named } = this.settings;
-    return new DeadLetterQueue<Out>(this.context, { queue: this.name, partition, group: group ?? named }, this.schema);
+    const settings = { ...this.settings, group: group ?? this.settings.group };
+    return new DeadLetterQueue<Out>(this.context, this.name, settings, this.schema);
   }
 
   /**
@@ -716,7 +755,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   async seek(target: SeekTarget): Promise<SeekResult> {
     const { group, partition } = this.settings;
     if (group === null) throw badArgument('a seek needs a group: call group(name) first');
-    return await seekGroup(this.context, group, this.name, partition, target);
+    const sent = snapshot(target);
+    await this.#checkGroupFilter('seek()', true);
+    return await seekGroup(this.context, group, this.name, partition, sent);
   }
 
   /**
@@ -730,8 +771,10 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * await orders.pause({ by: 'anna', reason: 'the bank is closed', until: new Date(Date.now() + 3_600_000) });
    * await orders.resume();
    */
-  pause(terms: PauseTerms = {}): Promise<PauseResult> {
-    return setPaused(this.context.transport, this.#target(), terms);
+  async pause(terms: PauseTerms = {}): Promise<PauseResult> {
+    const sent = snapshot(terms);
+    await this.#checkGroupFilter('pause()', false);
+    return await setPaused(this.context.transport, this.#target(), sent);
   }
 
   /**
@@ -740,8 +783,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * @example
    * await client.queue('orders').partition('customer-42').resume();
    */
-  resume(): Promise<PauseResult> {
-    return setPaused(this.context.transport, this.#target(), null);
+  async resume(): Promise<PauseResult> {
+    await this.#checkGroupFilter('resume()', false);
+    return await setPaused(this.context.transport, this.#target(), null);
   }
 
   /**
@@ -752,6 +796,11 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    */
   due(filter: DueFilter = {}): Promise<DuePage> {
     warnOfUnknownOptions(this.context.log, 'due', filter);
+    this.checkScope({
+      call: 'due()',
+      ignores: ['where', 'limit'],
+      effect: 'it selects by partition and by its argument',
+    });
     return listDue(this.context.transport, this.name, this.settings.partition, filter);
   }
 
@@ -765,8 +814,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { message_id: id } = await orders.push({ orderId: 9137 }, { delayMs: 60_000 });
    * await orders.moveDue(id, { delayMs: 1000 });
    */
-  moveDue(id: string, time: DueTime): Promise<DueChange> {
-    return changeDue(this.context.transport, this.name, this.settings.partition, id, time);
+  async moveDue(id: string, time: DueTime): Promise<DueChange> {
+    this.checkScope({ call: 'moveDue()', ignores: ['group'], effect: everyGroup });
+    return await changeDue(this.context.transport, this.name, this.settings.partition, id, time);
   }
 
   /**
@@ -777,8 +827,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { message_id: id } = await orders.push({ orderId: 9137 }, { delayMs: 60_000 });
    * await orders.cancelDue(id);
    */
-  cancelDue(id: string): Promise<DueChange> {
-    return changeDue(this.context.transport, this.name, this.settings.partition, id, null);
+  async cancelDue(id: string): Promise<DueChange> {
+    this.checkScope({ call: 'cancelDue()', ignores: ['group', 'where'], effect: everyGroup, isDestructive: true });
+    return await changeDue(this.context.transport, this.name, this.settings.partition, id, null);
   }
 
   /**
@@ -793,6 +844,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const { context, schema, settings } = this;
     const { buffer } = settings;
     const made = attempt(make);
+    this.#warnOfUnsentConfig();
     const came = buffer === null ? () => {} : context.buffers.expect();
     return new PushOperation<Result>(async (callbacks) => {
       let outgoing: readonly OutgoingItem[];
@@ -825,6 +877,20 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     });
   }
 
+  /** @internal Reports the settings that a call on this builder cannot honour. */
+  checkScope(rule: ScopeRule): void {
+    checkScope(this.context, this.settings, rule);
+  }
+
+  #checkGroupFilter(call: string, isDestructive: boolean): Promise<void> {
+    return checkGroupFilter(this.context, this.name, this.settings, { call, effect: everyMessage, isDestructive });
+  }
+
+  #warnOfUnsentConfig(): void {
+    if (this.settings.options === noOptions || this.context.said.has(`configured ${this.name}`)) return;
+    this.context.log.warnOnce('setting.ignored', `config() of ${this.name} has no effect until create() is called`);
+  }
+
   #refuseFilter(call: string): void {
     if (this.settings.where !== null) throw badArgument(`${call}() cannot filter: use a group or a reading queue`);
   }
@@ -834,8 +900,16 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     settings: ConfigureSettings & { readonly namespace: string | null; readonly task: string | null },
   ): Promise<QueueConfiguration> {
     const { where } = this.settings;
+    const deleting = deletingOptions(options);
+    this.checkScope({
+      call: 'configuring a queue',
+      ignores: options.from == null ? ['partition', 'group', 'where'] : ['partition', 'group'],
+      effect: `${deleting.length > 0 ? `${deleting.join(' and ')} can delete messages, and ` : ''}options apply to all of ${this.name}`,
+      isDestructive: deleting.length > 0,
+    });
+    this.context.said.add(`configured ${this.name}`);
     const filter = options.from != null && where !== null ? { where } : {};
-    const body: ConfigureBody = { queue: this.name, options: { ...filter, ...options }, ...settings };
+    const body: ConfigureBody = snapshot({ queue: this.name, options: { ...filter, ...options }, ...settings });
     if (options.from != null) await requireFilters(this.context);
     const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body });
     const made: QueueConfiguration = objectIn(answer);
@@ -854,6 +928,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   ): ConsumerJob<Out> {
     const { context, schema, settings } = this;
     warnOfUnknownOptions(this.context.log, 'consume', options);
+    this.#warnOfUnsentConfig();
     return { context, target: this.#target(), pop: settings, settings, schema, handler, callbacks, options };
   }
 

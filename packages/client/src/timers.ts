@@ -225,7 +225,7 @@ export async function listTimers(
 /**
  * Timers: messages that are pushed later; made by `client.timers`. A timer is named by its queue and a key of your choice, and
  * can be scheduled anew or cancelled under that name until it fires. It outlives restarts of the broker.
- * On a spread queue the partition is part of the name, so `cancel` and `get` need `queue.partition(…)`.
+ * With `queue.partition(…)`, `cancel` and `get` find only a timer of that partition. On a spread queue they need it.
  */
 export class Timers {
   readonly #transport: Transport;
@@ -290,16 +290,17 @@ export class Timers {
   }
 
   /**
-   * All timers of a queue that have not fired yet, in the order of their keys, page by page.
+   * All timers of a queue, or of its named partition, that have not fired yet, in the order of their keys, page by page.
    *
    * @example
    * for await (const { timerKey, deliverAt } of client.timers.list(client.queue('reminders'))) console.log(timerKey, deliverAt);
    */
   async *list<In>(queue: AnyQueue<In>): AsyncGenerator<TimerRow, void, undefined> {
+    const partition = partitionOf(queue);
     let after: string | null = null;
     do {
       const page: TimerPage = await listTimers(this.#transport, queue.name, { after });
-      yield* page.rows;
+      yield* page.rows.filter((row) => partition === null || row.partition === partition);
       after = page.nextAfter;
     } while (after !== null);
   }
@@ -311,6 +312,7 @@ export class Timers {
    * const reminders = await client.timers.count(client.queue('reminders'), 'order-');
    */
   async count<In>(queue: AnyQueue<In>, prefix = ''): Promise<number> {
+    queue.checkScope({ call: 'timers.count()', ignores: ['partition'], effect: 'it counts the whole queue' });
     const query = queryOf({ mode: 'count', prefix: prefix || null });
     const path = `/api/v1/timers/${pathSegment(queue.name)}${query}`;
     return objectIn<TimerCount>(await this.#transport.send({ method: 'GET', path })).count;

@@ -194,6 +194,7 @@ export {
 export {
   decideSwitches,
   decideTimers,
+  findTimer,
   partitionRequired,
   promisedId,
   storedTimerKey,

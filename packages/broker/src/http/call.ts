@@ -51,5 +51,7 @@ export interface Route {
   readonly target: Target;
   /** True: the answer is a stream of events. */
   readonly isEndless?: boolean;
+  /** The query parameters that narrow the change. Others of that kind are refused: see ignored-scope.ts. */
+  readonly scopes?: readonly string[];
   readonly handler: Handler;
 }

@@ -42,6 +42,10 @@ export function reading(row: OpenRow): Route {
   return { ...row, audit: 'reading' };
 }
 
+export function narrowedBy(scopes: readonly string[], row: Route): Route {
+  return { ...row, scopes };
+}
+
 /** The route, whose answer is a stream of events without an end. */
 export function endless(row: Route): Route {
   return { ...row, isEndless: true };

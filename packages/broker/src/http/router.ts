@@ -18,6 +18,7 @@ import type { ClientResponse } from './exchange/client-response.ts';
 import { announcedBytes, exchangeOf, unwantedBytesMax } from './exchange/exchange.ts';
 import { originForm } from './exchange/request-target.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
+import { ignoredScope } from './ignored-scope.ts';
 import { ack } from './messages/ack-route.ts';
 import { PopExchange, pop } from './messages/pop-route.ts';
 import { push } from './messages/push-route.ts';
@@ -262,6 +263,8 @@ function dispatchPath(services: Services, request: ClientRequest, response: Clie
  */
 function run(visit: Visit, route: Route): void {
   const reason = route.audit !== 'reading' ? visit.services.admission.refuseUnmarked(visit.request) : null;
-  if (reason === null) enter(visit, route);
-  else refuseForeign(anonymousCall(visit), reason);
+  const ignored = ignoredScope(route, visit.query);
+  if (reason !== null) refuseForeign(anonymousCall(visit), reason);
+  else if (ignored !== null) exchangeByPath(anonymousCall(visit)).fail('bad_request', ignored);
+  else enter(visit, route);
 }

@@ -119,7 +119,7 @@ import {
 import { setSwitches, showSwitches } from './operators/switch-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from './operators/tenant-routes.ts';
 import { recordTrace, traceNames, tracesByName, tracesOfMessage } from './operators/trace-routes.ts';
-import { bodyRoute, endless, noted, reading, route, traffic } from './route-row.ts';
+import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from './route-row.ts';
 import {
   claimStreamPartitions,
   deleteStream,
@@ -156,7 +156,7 @@ export const routes: readonly Route[] = [
   noted('queue.configure', bodyRoute('POST', '/api/v1/configure', 'read-write', configuredQueue, configure)),
   route('GET', queues, 'read-only', 'all', listQueues),
   route('GET', `${queues}/*`, 'read-only', 'all', queueDetail),
-  noted('queue.delete', route('DELETE', `${queues}/*`, 'admin', deletedQueue, deleteQueue)),
+  narrowedBy(['dryRun'], noted('queue.delete', route('DELETE', `${queues}/*`, 'admin', deletedQueue, deleteQueue))),
   route('GET', `${queues}/*/depth`, 'read-only', 'all', queueDepth),
   route('GET', `${queues}/*/sizes`, 'read-only', 'all', queueSizes),
   noted('queue.pause', bodyRoute('POST', `${queues}/*/pause`, 'read-write', 'all', pause('queue'))),
@@ -176,9 +176,9 @@ export const routes: readonly Route[] = [
   route('GET', `${groups}/lagging`, 'read-only', 'all', listLagging),
   bodyRoute('POST', `${groups}/positions`, 'read-only', 'all', readPositions),
   route('GET', `${groups}/*`, 'read-only', 'all', describeGroup),
-  noted('group.delete', route('DELETE', `${groups}/*`, 'admin', 'all', deleteGroup)),
+  narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*`, 'admin', 'all', deleteGroup))),
   noted('group.seek', bodyRoute('POST', `${groups}/*/subscription`, 'read-write', 'all', startGroupFrom)),
-  noted('group.delete', route('DELETE', `${groups}/*/queues/*`, 'admin', 'all', deleteGroup)),
+  narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*/queues/*`, 'admin', 'all', deleteGroup))),
   noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/seek`, 'read-write', 'all', seekGroup)),
   noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/partitions/*/seek`, 'read-write', 'all', seekGroup)),
   route('GET', `${groups}/*/queues/*/progress`, 'read-only', 'all', showProgress),
@@ -217,7 +217,10 @@ export const routes: readonly Route[] = [
   noted('deadLetter.delete', route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress)),
   noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replay)),
   route('GET', '/api/v1/dlq', 'read-only', 'all', listDeadLetters),
-  noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters)),
+  narrowedBy(
+    ['queue', 'consumerGroup', 'partition', 'dryRun'],
+    noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters)),
+  ),
   noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
   noted('deadLetter.redrive', bodyRoute('POST', '/api/v1/dlq/redrive', 'read-write', 'all', redrive)),
   route('GET', '/api/v1/dlq/redrive', 'read-only', 'all', listRedrives),
@@ -253,7 +256,7 @@ export const routes: readonly Route[] = [
   route('GET', '/api/v1/timers', 'read-only', 'all', listAllTimers),
   route('GET', '/api/v1/timers/*', 'read-only', 'all', listTimers),
   route('GET', '/api/v1/timers/*/**', 'read-only', timerShard, peekTimer),
-  traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer)),
+  narrowedBy(['partition'], traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
 
   noted('stream.register', bodyRoute('POST', '/streams/v1/queries', 'read-write', changedStream, registerStream)),
   route('GET', '/streams/v1/queries', 'read-only', 'all', listStreams),

@@ -1,9 +1,11 @@
 /** `Stream`: a chain of steps on the messages of a queue. Building it sends nothing; `run` starts it. */
 import { badArgument, checkName, shown } from '../answers.ts';
+import type { ScopeRule } from '../builder-scope.ts';
 import type { Log } from '../log.ts';
 import type { Message } from '../message.ts';
 import { type OptionsOwner, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { SourceQueue } from '../pop.ts';
+import { QueueCalls } from '../queue-calls.ts';
 import type { GateContext, GateDecision } from './gates.ts';
 import { JoinOperator, type JoinOptions, type Unmatched } from './join.ts';
 import type { Branch, Gate, Plan, Sink } from './plan.ts';
@@ -176,6 +178,7 @@ export const Stream = {
   from<T>(queue: StreamedQueue<T>): Stream<Message<T>> {
     checkName('the name of the queue', queue.name);
     if (queue.name === '') throw badArgument('a stream reads one queue, and needs its name');
+    if (queue instanceof QueueCalls) queue.checkScope(streamScope);
     const source: SourceQueue = queue.source();
     const branch: Branch = { source, steps: [] };
     const plan: Plan = {
@@ -191,6 +194,12 @@ export const Stream = {
 };
 
 /** The function of a join. */
+const streamScope: ScopeRule = {
+  call: 'Stream.from()',
+  ignores: ['group', 'batch', 'partitions', 'concurrency', 'limit', 'idleMillis', 'autoAck', 'commitOnDelivery'],
+  effect: 'a stream takes its settings from run()',
+};
+
 type PairFunction = (left: unknown, right: unknown, context: unknown) => unknown;
 
 /** What may come next. */

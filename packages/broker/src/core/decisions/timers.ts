@@ -24,7 +24,7 @@ import { TimerTextWriter } from './timer-texts.ts';
 export interface TimerName {
   readonly queue: string;
   readonly timerKey: string;
-  /** Part of the name on a spread queue. */
+  /** Part of the name on a spread queue. On others, a cancel or read finds only a timer of this partition. */
   readonly partition?: string | undefined;
 }
 
@@ -49,6 +49,16 @@ export function storedTimerKey(
   if (partition === undefined) return partitionRequired(name);
   const bytes = encoder.encode(partition);
   return partitionElsewhere(state, queue, bytes, 0, bytes.length) ?? scopedTimerKey(timerKey, partition);
+}
+
+/** The row of a timer; −1 if there is none, or it is for another partition than the one named. */
+export function findTimer(
+  { state, tenant }: DecisionContext,
+  { queue, partition }: TimerName,
+  storedKey: string,
+): number {
+  const row = state.timers.find(tenant, queue, storedKey);
+  return row < 0 || partition === undefined || state.timers.partitionOf(row) === partition ? row : -1;
 }
 
 export interface TimerSchedule extends TimerName {
@@ -128,7 +138,7 @@ export function planTimers(
     const target = findQueue(context, queue);
     if (target?.route && operation.op !== 'cancel') return readingQueueRefusal(target);
     if (operation.op === 'cancel') {
-      const row = state.timers.find(tenant, queue, stored);
+      const row = findTimer(context, operation, stored);
       const status = row < 0 ? 'absent' : 'cancelled';
       const txn = row < 0 ? operation.txn : state.timers.txnOf(row);
       outcomes.push({ queue, timerKey, status, txn, messageId: null, dueUs: 0 });

@@ -93,14 +93,20 @@ export const configureEphemeral = withBody(configureBody, bodyOptions, (exchange
 });
 
 /** POST /api/v1/ephemeral/reset */
-export const resetEphemeral = withBody(field.object({ queue: ephemeralName }), bodyOptions, (exchange, { queue }) => {
-  const { engine, supervisor } = exchange.services;
-  supervisor.handedOver(exchange);
-  engine.ephemeral.reset(
-    queue,
-    replyWith(exchange, (outcome: Omit<EphemeralReset, 'queue'>) => jsonAnswer(200, { queue, ...outcome })),
-  );
-});
+export const resetEphemeral = withBody(
+  field.object({ queue: ephemeralName }),
+  bodyOptions,
+  (exchange, { queue }, sent) => {
+    const scope = ['partition', 'group', 'dryRun'].find((name) => sent[name]);
+    if (scope !== undefined) throw new BadBody(`a reset empties the whole queue, and has no field ${scope}`);
+    const { engine, supervisor } = exchange.services;
+    supervisor.handedOver(exchange);
+    engine.ephemeral.reset(
+      queue,
+      replyWith(exchange, (outcome: Omit<EphemeralReset, 'queue'>) => jsonAnswer(200, { queue, ...outcome })),
+    );
+  },
+);
 
 /** DELETE /api/v1/ephemeral/queue/{queue} */
 export function deleteEphemeral(call: Call): void {

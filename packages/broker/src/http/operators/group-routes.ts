@@ -219,6 +219,11 @@ export const startGroupFrom = withBody(subscriptionBody, groupOptions, (exchange
     replaceFilter(exchange, group, body);
     return;
   }
+  if (sent['queue'] != null || sent['partition'] != null) {
+    throw new BadBody(
+      'subscriptionTimestamp applies to all queues of the group: use a seek for one queue or partition',
+    );
+  }
   exchange.services.supervisor.handedOver(exchange);
   exchange.queues.groups.startFrom(
     group,

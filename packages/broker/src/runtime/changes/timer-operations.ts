@@ -3,6 +3,7 @@ import type { SentTimerOperation, SentTimerSchedule } from '../../codec/mod.ts';
 import {
   decideSwitches,
   decideTimers,
+  findTimer,
   type Refusal,
   type SwitchesRecord,
   storedTimerKey,
@@ -141,7 +142,7 @@ export class TimerOperations implements TimerEngine {
     const decide = (): Found | Refusal => {
       const key = storedTimerKey(context, name);
       if (typeof key !== 'string') return key;
-      const row = timers.find(context.tenant, name.queue, key);
+      const row = findTimer(context, name, key);
       return { timer: row < 0 ? null : timerView(this.#session, row), row };
     };
     const placesOf = ({ row }: Found) => (row < 0 ? [] : [timers.payloadOf(row)]);
