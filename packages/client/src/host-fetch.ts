@@ -3,11 +3,12 @@
  * the address of the URL. Supports only what this client needs: whole bodies and answers, aborts.
  */
 import { badArgument } from './answers.ts';
+import { builtinModule, decoded } from './content-encoding.ts';
 
 interface NodeResponse {
   readonly statusCode?: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  on(event: 'data', listener: (chunk: Uint8Array) => void): unknown;
+  on(event: 'data', listener: (chunk: Uint8Array<ArrayBuffer>) => void): unknown;
   on(event: 'end', listener: () => void): unknown;
   on(event: 'error', listener: (error: Error) => void): unknown;
 }
@@ -34,11 +35,9 @@ export interface FetchInit {
   readonly signal: AbortSignal;
 }
 
-type BuiltinModules = { readonly getBuiltinModule?: (name: string) => unknown };
-
 /** @throws LaneError `bad_argument` where there is no such HTTP client: in browsers, and in Node before 20.16. */
 export function hostFetch(): (url: string, init: FetchInit) => Promise<Response> {
-  const getModule = (globalThis as { readonly process?: BuiltinModules }).process?.getBuiltinModule;
+  const getModule = builtinModule;
   if (getModule === undefined) throw badArgument('hostHeader needs Node 20.16 or newer');
   return (url, init) => send(getModule(url.startsWith('https:') ? 'node:https' : 'node:http') as NodeHttp, url, init);
 }
@@ -47,10 +46,8 @@ function send(http: NodeHttp, url: string, { method, headers, body, signal }: Fe
   return new Promise((resolve, reject) => {
     const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body;
     const length = bytes === undefined ? {} : { 'content-length': String(bytes.length) };
-    const request = http.request(url, { method, headers: { ...headers, ...length } }, (response) => {
-      const status = response.statusCode ?? 0;
-      resolve(new Response(status === 204 ? null : bodyOf(response), { status, headers: headersOf(response) }));
-    });
+    const options = { method, headers: { 'accept-encoding': 'identity', ...headers, ...length } };
+    const request = http.request(url, options, (response) => resolve(responseOf(response)));
     signal.addEventListener('abort', () => request.destroy(new Error('aborted')), { once: true });
     // As with fetch, the cause holds the details of the failure.
     request.on('error', (error) => reject(new TypeError('fetch failed', { cause: error })));
@@ -58,7 +55,19 @@ function send(http: NodeHttp, url: string, { method, headers, body, signal }: Fe
   });
 }
 
-function bodyOf(response: NodeResponse): ReadableStream<Uint8Array> {
+async function responseOf(response: NodeResponse): Promise<Response> {
+  const status = response.statusCode ?? 0;
+  const init = { status, headers: headersOf(response) };
+  const body = bodyOf(response);
+  if ([204, 205, 304].includes(status)) return new Response(null, init);
+  const isEmpty = response.headers['content-length'] === '0';
+  return new Response(
+    await decoded(body, String((!isEmpty && response.headers['content-encoding']) || ''), status),
+    init,
+  );
+}
+
+function bodyOf(response: NodeResponse): ReadableStream<Uint8Array<ArrayBuffer>> {
   return new ReadableStream({
     start(controller) {
       response.on('data', (chunk) => controller.enqueue(chunk));

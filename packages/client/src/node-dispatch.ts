@@ -2,6 +2,8 @@
  * Sends requests straight to the undici dispatcher behind Node's `fetch`, skipping the web streams that make up most of
  * the cost of `fetch`. Proxies, CAs and mocks installed with `setGlobalDispatcher` apply, as does undici instrumentation.
  */
+import { decoded } from './content-encoding.ts';
+import { isProcess } from './host.ts';
 import type { FetchInit } from './host-fetch.ts';
 
 /** The part of `Response` that the client reads. */
@@ -27,9 +29,8 @@ interface Dispatcher {
 }
 
 const dispatcherKey = Symbol.for('undici.globalDispatcher.1');
-const redirects: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 /** Request headers that `fetch` acts on or removes. */
-const fetchHeaders: ReadonlySet<string> = new Set(['accept-encoding', 'content-length', 'host']);
+const fetchHeaders: readonly string[] = ['accept-encoding', 'host'];
 const decoder = new TextDecoder();
 let inspected: unknown;
 let isNodeFetch = false;
@@ -46,17 +47,21 @@ function nodeDispatcher(): Dispatcher | undefined {
   return isNodeFetch ? (globalThis as { [dispatcherKey]?: Dispatcher })[dispatcherKey] : undefined;
 }
 
-/** Like `fetch`, for responses that are read whole. Uses `fetch` itself wherever the two would differ. */
+/** Leaves redirects to the caller, except in a browser, which hides their target. */
+export function plainFetch(url: string, init: FetchInit): Promise<HttpResponse> {
+  return fetch(url, isProcess && !('document' in globalThis) ? { ...init, redirect: 'manual' } : init);
+}
+
+/**
+ * Like {@link plainFetch}, for responses that are read whole, and uses it wherever the two would differ. Header names
+ * must be in lower case.
+ */
 export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
   const dispatcher = nodeDispatcher();
-  if (dispatcher === undefined) return fetch(url, init);
+  if (dispatcher === undefined || fetchHeaders.some((name) => name in init.headers)) return plainFetch(url, init);
   const { origin, pathname, search, username, password } = new URL(url);
-  if (username !== '' || password !== '') return fetch(url, init);
-  const headers: Record<string, string> = { accept: '*/*', 'user-agent': 'node' };
-  for (const [name, value] of Object.entries(init.headers)) {
-    if (fetchHeaders.has(name.toLowerCase())) return fetch(url, init);
-    headers[name.toLowerCase()] = String(value).trim();
-  }
+  if (username !== '' || password !== '') return plainFetch(url, init);
+  const headers = { accept: '*/*', 'accept-encoding': 'identity', 'user-agent': 'node', ...init.headers };
   const { method, body = null, signal } = init;
   return new Promise((resolve, reject) => {
     let response: BufferedResponse | undefined;
@@ -80,7 +85,7 @@ export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
         onHeaders(status, fields) {
           if (status < 200) return true;
           response = new BufferedResponse(status, fields);
-          resolve(redirects.has(status) ? fetch(url, init) : response);
+          resolve(response);
           return true;
         },
         onData(chunk) {
@@ -113,7 +118,8 @@ class BufferedResponse implements HttpResponse {
   async text(): Promise<string> {
     const error = await this.#ended;
     if (error !== null) throw error;
-    return decoder.decode(this.chunks.length === 1 ? this.chunks[0] : await this.arrayBuffer());
+    const isPlain = this.chunks.length === 1 && this.headers.get('content-encoding') === null;
+    return decoder.decode(isPlain ? this.chunks[0] : await this.arrayBuffer());
   }
 
   async arrayBuffer(): Promise<ArrayBuffer> {
@@ -125,15 +131,19 @@ class BufferedResponse implements HttpResponse {
       bytes.set(chunk, at);
       at += chunk.length;
     }
-    return bytes.buffer;
+    const encoding = this.headers.get('content-encoding');
+    if (encoding === null || at === 0) return bytes.buffer;
+    return await new Response(await decoded(new Blob([bytes]).stream(), encoding, this.status)).arrayBuffer();
   }
 }
 
-/** `fields` alternates names and values; `name` is in lower case. */
+/** `fields` alternates names and values; `name` is in lower case. Repeated headers are joined, as in `fetch`. */
 function headerOf(fields: readonly NodeBuffer[], name: string): string | null {
+  let found: string | null = null;
   for (let at = 0; at < fields.length; at += 2) {
     if (fields[at].length !== name.length || fields[at].toString('latin1').toLowerCase() !== name) continue;
-    return fields[at + 1].toString('latin1');
+    const value = fields[at + 1].toString('latin1');
+    found = found === null ? value : `${found}, ${value}`;
   }
-  return null;
+  return found;
 }

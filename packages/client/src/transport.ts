@@ -11,18 +11,21 @@
 import type { ErrorBody, ErrorBodyV1, ErrorCode, PushResult } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import { AddressCheck } from './address-check.ts';
+import { badArgument } from './answers.ts';
 import { BearerToken } from './bearer-token.ts';
 import type { ClientSettings } from './client-options.ts';
 import type { Conventions } from './conventions.ts';
 import { CLIENT_DEFAULTS } from './defaults.ts';
 import { type Endpoint, Endpoints } from './endpoints.ts';
 import { afterLostAnswer, LaneError, type LaneErrorCode } from './errors.ts';
-import { startTimer } from './host.ts';
+import { checkedHeaders } from './header-values.ts';
+import { afterTurn, startTimer } from './host.ts';
 import { type FetchInit, hostFetch } from './host-fetch.ts';
 import { errorText, type Log, networkReason, reasonText } from './log.ts';
 import { type LongPoll, LongPolls } from './long-poll.ts';
-import { fastFetch, type HttpResponse } from './node-dispatch.ts';
+import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
+import { follow, isRedirect, type Send } from './redirects.ts';
 
 /** A binary form of an answer. */
 export interface BinaryForm {
@@ -96,6 +99,8 @@ const retryDelayMillisMax = 30_000;
 const patienceMillis = 30_000;
 const patientDelayMillisMax = 5000;
 const probeTimeoutMillis = 2000;
+/** Shorter than the keep-alive timeout of any server. */
+const unpolledMillisMax = 250;
 const warningsMax = 100;
 /** A warning is logged after every so many 429 answers in a row. */
 const refusalsPerWord = 10;
@@ -109,7 +114,7 @@ export class Transport {
   readonly #endpoints: Endpoints;
   readonly #token: BearerToken;
   readonly #longPolls = new LongPolls();
-  readonly #fetch: (url: string, init: FetchInit) => Promise<HttpResponse>;
+  readonly #fetch: Send;
   /**
    * Requests and pauses under way, each with its own controller: one signal for all would collect a listener for each.
    */
@@ -118,6 +123,10 @@ export class Transport {
   /** Warnings of the broker that were logged. */
   readonly #warnings = new Set<string>();
   #isClosed = false;
+  /** The client's headers, once a request has checked them. */
+  #headers: Readonly<Record<string, string>> | undefined;
+  /** The event loop has read its sockets since this time. */
+  #polledSinceMs = Number.NEGATIVE_INFINITY;
 
   constructor(settings: ClientSettings, log: Log, { isOutspoken, isPatient }: Conventions) {
     warnOfUnknownOptions(log, 'the client', settings.given);
@@ -152,14 +161,14 @@ export class Transport {
   async send(call: Call): Promise<Answer> {
     const tries: Tries = { hasLostAnswer: false };
     try {
-      const answer = await this.#sendRepeatedly(call, tries);
+      const answer = await this.#sendRepeatedly(call, bodyOf(call), tries);
       return tries.hasLostAnswer ? { ...answer, isAfterLostAnswer: true } : answer;
     } catch (error) {
       throw tries.hasLostAnswer && error instanceof LaneError ? afterLostAnswer(error) : error;
     }
   }
 
-  async #sendRepeatedly(call: Call, tries: Tries): Promise<Answer> {
+  async #sendRepeatedly(call: Call, body: FetchInit['body'], tries: Tries): Promise<Answer> {
     const { enableFailover } = this.#settings;
     const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
     const isPatient = this.#isPatient && call.callerRepeats !== true;
@@ -176,9 +185,16 @@ export class Transport {
       try {
         const given = this.#token.current();
         token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
+        const sentAtMs = performance.now();
+        // While the event loop was blocked, the server may have closed an idle connection. A request that is written to
+        // it has an unknown outcome.
+        if (sentAtMs - this.#polledSinceMs > unpolledMillisMax) await socketsPolled();
         const answer = await (call.longPoll === undefined
-          ? this.#sendOnce(call, endpoint, token)
-          : this.#longPolls.send(call, call.longPoll, (poll) => this.#sendOnce(poll, endpoint, token)));
+          ? this.#sendOnce(call, body, endpoint, token)
+          : this.#longPolls.send(call, call.longPoll, (poll) =>
+              this.#sendOnce(poll, poll === call ? body : bodyOf(poll), endpoint, token),
+            ));
+        this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
         return answer;
@@ -295,23 +311,28 @@ export class Transport {
     }
   }
 
-  async #sendOnce(call: Call, endpoint: Endpoint, token: string | null): Promise<Answer> {
+  async #sendOnce(call: Call, body: FetchInit['body'], endpoint: Endpoint, token: string | null): Promise<Answer> {
     this.#throwIfEnded(call.signal);
     const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
     const stop = new AbortController();
     let late = false;
-    const timer = startTimer(() => {
-      late = true;
-      stop.abort();
-    }, timeoutMillis);
+    const giveUp = () => {
+      late = this.#active.has(stop);
+      if (late) stop.abort();
+    };
+    // After a blocked event loop, timers run before a response that has arrived is read.
+    const timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
     const onAbort = () => stop.abort();
     const cut = call.cut ?? call.signal;
     cut?.addEventListener('abort', onAbort, { once: true });
     this.#active.add(stop);
     let isStreaming = false;
     try {
-      const send = call.isStream === true && !this.#settings.setsHost ? fetch : this.#fetch;
-      const response = await send(endpoint.url + call.path, this.#requestOf(call, endpoint.url, token, stop.signal));
+      const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
+      const url = endpoint.url + call.path;
+      const init = this.#requestOf(call, body, endpoint.url, token, stop.signal);
+      let response = await send(url, init);
+      if (isRedirect(response)) response = await follow(send, url, init, response);
       isStreaming = call.isStream === true && response.ok;
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
@@ -345,18 +366,16 @@ export class Transport {
   }
 
   #headersWith(url: string, token: string | null): Record<string, string> {
-    const { headers, basicAuth } = this.#settings;
-    const authorization = token === null ? basicAuth.get(url) : `Bearer ${token}`;
-    return authorization === undefined ? { ...headers } : { ...headers, authorization };
+    this.#headers ??= checkedHeaders(this.#settings.headers);
+    const authorization = token === null ? this.#settings.basicAuth.get(url) : `Bearer ${token}`;
+    return authorization === undefined ? { ...this.#headers } : { ...this.#headers, authorization };
   }
 
-  #requestOf(call: Call, url: string, token: string | null, signal: AbortSignal): FetchInit {
+  #requestOf(call: Call, body: FetchInit['body'], url: string, token: string | null, signal: AbortSignal): FetchInit {
     const headers = { ...this.#headersWith(url, token), ...call.headers };
     if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
-    if (call.bodyBytes !== undefined) return { method: call.method, headers, body: call.bodyBytes, signal };
-    const body = call.body === undefined ? call.bodyText : JSON.stringify(call.body);
     if (body === undefined) return { method: call.method, headers, signal };
-    headers['content-type'] = 'application/json';
+    if (typeof body === 'string') headers['content-type'] = 'application/json';
     return { method: call.method, headers, body, signal };
   }
 
@@ -366,7 +385,8 @@ export class Transport {
       const signal = AbortSignal.timeout(probeTimeoutMillis);
       // A gateway may ask for the token here, too.
       const headers = this.#headersWith(url, this.#token.held);
-      const response = await this.#fetch(`${url}/health`, { method: 'GET', headers, signal });
+      const init = { method: 'GET', headers, signal };
+      const response = await follow(this.#fetch, `${url}/health`, init, await this.#fetch(`${url}/health`, init));
       const text = await response.text();
       return response.ok
         ? ((parsedOrUndefined(text) as { readonly instance?: string } | null | undefined) ?? {})
@@ -375,6 +395,20 @@ export class Transport {
       return null;
     }
   }
+}
+
+/** Made once, so that every try sends what the arguments were at the call. */
+function bodyOf(call: Call): FetchInit['body'] {
+  try {
+    return call.bodyBytes ?? (call.body === undefined ? call.bodyText : JSON.stringify(call.body));
+  } catch (error) {
+    throw badArgument(`the body of ${nameOf(call)} cannot be written as JSON: ${errorText(error)}`);
+  }
+}
+
+/** Takes two turns, since the current one may be past its I/O phase. */
+function socketsPolled(): Promise<void> {
+  return new Promise((resolve) => afterTurn(() => afterTurn(resolve)));
 }
 
 /** Resolves after `millis`; rejects with the code `aborted` as soon as the signal fires. */
