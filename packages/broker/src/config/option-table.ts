@@ -728,7 +728,7 @@ export const optionTable = {
     default: 16 * kiB,
     min: 4 * kiB,
     max: miB,
-    meaning: 'Maximum size of the request line and headers; larger requests get 431.',
+    meaning: 'Maximum size of the request line and headers, without the filter of a pop; larger requests get 431.',
   },
   maxParkedPops: {
     kind: 'integer',

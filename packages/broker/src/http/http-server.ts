@@ -15,6 +15,7 @@ import type { Engine, Siblings } from '../engine/mod.ts';
 import { endWaitsInTime } from './access/ended-waits.ts';
 import { Connection, type DirectServer } from './exchange/connection.ts';
 import { BrokerRequest, dropBody, errorBody, unwantedBytesMax } from './exchange/exchange.ts';
+import { filterBytesMax, isHeadTooLarge } from './exchange/head-limit.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
 import { type ShardServer, serveShard } from './forwarding/shard-server.ts';
 import { openHealthPort } from './operators/health-port.ts';
@@ -91,6 +92,14 @@ function answerMalformed(
   );
 }
 
+function refuseLargeHead({ counters, options }: Services, response: ServerResponse): void {
+  counters.malformedRequests++;
+  const limit = `the URL and headers exceed ${options.maxHeaderBytes} bytes (--max-header-bytes)`;
+  const body = errorBody('bad_request', `${STATUS_CODES[431]}: ${limit}`);
+  const headers = { Connection: 'close', 'Content-Type': 'application/json', 'Cache-Control': 'no-store' };
+  response.writeHead(431, { ...headers, 'Content-Length': body.length }).end(body);
+}
+
 function handle(services: Services, request: BrokerRequest, response: ServerResponse): boolean {
   try {
     return dispatch(services, request, response);
@@ -133,7 +142,7 @@ function createNodeServer(services: Services, connections: WeakMap<Socket, Conne
   const settings = {
     IncomingMessage: BrokerRequest,
     ServerResponse,
-    maxHeaderSize: options.maxHeaderBytes,
+    maxHeaderSize: options.maxHeaderBytes + filterBytesMax,
     requestTimeout: options.receiveTimeoutMs,
     headersTimeout: options.receiveTimeoutMs / 4,
     keepAliveTimeout: options.keepAliveMs,
@@ -145,6 +154,10 @@ function createNodeServer(services: Services, connections: WeakMap<Socket, Conne
   server.maxConnections = options.maxConnections;
   server.timeout = 0;
   const run = (request: BrokerRequest, response: ServerResponse<BrokerRequest>): void => {
+    if (isHeadTooLarge(request, options.maxHeaderBytes)) {
+      refuseLargeHead(services, response);
+      return;
+    }
     if (handle(services, request, response)) return;
     if (request.awaitsContinue) response.writeContinue();
     if (services.closing) response.setHeader('Connection', 'close');
