@@ -206,6 +206,19 @@ export function filtersCompile(sales: QueueBuilder<Sale>, orders: QueueBuilder<O
   // @ts-expect-error: the value is missing
   sales.where('data.id', '=');
 
+  const pods = client.queue<{ labels: { 'app.kind': 'web' | 'db' }; 'a.b': { '': { n: number }[] } }>('pods');
+  pods.where('data.labels["app.kind"]', '=', 'web').where(`data['a.b'][""].0.n`, '>', 1);
+  pods.where('headers["a.b"]', 'prefix', 'x');
+  void pods.readFrom(pods, { partitionBy: 'data.labels["app.kind"]' });
+  // @ts-expect-error: not a value of the key
+  pods.where('data.labels["app.kind"]', '=', 'cache');
+  // @ts-expect-error: misspelt key
+  pods.where('data.labels["app.knid"]', 'exists');
+  // @ts-expect-error: the dot would start another step
+  pods.where('data.labels.app.kind', 'exists');
+  // @ts-expect-error: misspelt key
+  void pods.readFrom(pods, { partitionBy: 'data.labels["app.knid"]' });
+
   void orders.readFrom(sales, { partitionBy: 'data.address.city' });
   void orders.readFrom([sales, orders], { partitionBy: 'same', start: 'all' });
   void client.queue('untyped').readFrom([sales, client.queue<number>('numbers')], { partitionBy: 'headers.a' });

@@ -32,18 +32,56 @@ type Child<T, Key extends string> = unknown extends T
       ? never
       : T[(Key | (Key extends `${infer Index extends number}` ? Index : never)) & keyof T];
 
-type At<T, Path extends string> = Path extends `${infer Key}.${infer Rest}`
-  ? At<AsJson<Child<T, Key>>, Rest>
+type Dotted<T, Path extends string> = Path extends `${infer Key}.${infer Rest}`
+  ? Dotted<AsJson<Child<T, Key>>, Rest>
   : AsJson<Child<T, Path>>;
+
+/** Follows what comes after a closing bracket. */
+type After<T, Rest extends string> = Rest extends ''
+  ? T
+  : Rest extends `.${infer Path}`
+    ? At<T, Path>
+    : Rest extends `[${string}`
+      ? At<T, Rest>
+      : never;
+
+/** The first key in brackets, with the path before and after it. */
+type Split<Path extends string> = Path extends `${infer Head}[${infer Tail}`
+  ? Tail extends `"${infer Key}"]${infer Rest}`
+    ? [Head, Key, Rest]
+    : Tail extends `'${infer Key}']${infer Rest}`
+      ? [Head, Key, Rest]
+      : null
+  : null;
+
+type Parent<T, Head extends string> = Head extends '' ? T : Dotted<T, Head>;
+
+/** A key with an escape is not checked. */
+type At<T, Path extends string> =
+  Split<Path> extends [infer Head extends string, infer Key extends string, infer Rest extends string]
+    ? Key extends `${string}${'\\' | "''"}${string}`
+      ? unknown
+      : After<AsJson<Child<Parent<T, Head>, Key>>, Rest>
+    : Dotted<T, Path>;
 
 type Keys<T> = T extends FilterValue ? never : T extends readonly unknown[] ? '0' : keyof T & string;
 
-/** The paths that exist where `Path` goes wrong, for completion and error messages. */
-type Alternatives<T, Path extends string> = Path extends `${infer Key}.${infer Rest}`
+type Step<Key extends string> = Key extends '' | `${string}.${string}` ? `["${Key}"]` : `.${Key}`;
+
+/** The steps that exist where `Path` goes wrong. */
+type Steps<T, Path extends string> = Path extends `${infer Key}.${infer Rest}`
   ? [Keys<At<T, Key>>] extends [never]
-    ? Keys<T>
-    : `${Key}.${Alternatives<At<T, Key>, Rest>}`
-  : Keys<T>;
+    ? Step<Keys<T>>
+    : `.${Key}${Steps<At<T, Key>, Rest>}`
+  : Step<Keys<T>>;
+
+/** The paths that exist where `Path` goes wrong, for completion and error messages. */
+type Alternatives<T, Path extends string> =
+  Steps<T, Path extends `${infer Head}[${string}` ? `${Head}.` : Path> extends infer Found
+    ? Found extends `.${infer Field}`
+      ? Field
+      : never
+    : never;
 
 interface Fields<T> {
   readonly queue: string;
@@ -52,8 +90,10 @@ interface Fields<T> {
   readonly data: T;
 }
 
+type HeaderField = `headers.${string}` | `headers["${string}"]` | `headers['${string}']`;
+
 /** The JSON type of a field in messages with the payload `T`; `never` if there is no such field. */
-export type FieldValue<T, Field extends string> = Field extends `headers.${string}` ? string : At<Fields<T>, Field>;
+export type FieldValue<T, Field extends string> = Field extends HeaderField ? string : At<Fields<T>, Field>;
 
 /** `Field` if messages with the payload `T` can have it. */
 export type FilterField<T, Field extends string> = [FieldValue<T, Field>] extends [never]
@@ -72,7 +112,7 @@ export type FilterTest<Value> =
   | [op: 'prefix' | '!prefix', value: Ordered<Literal<Value>> & string];
 
 /** Options of `readFrom`, for sources with the payload `T`. */
-export interface ReadFromOptions<T = unknown, Field extends string = `data.${string}` | `headers.${string}`> {
+export interface ReadFromOptions<T = unknown, Field extends string = `data${'.' | '['}${string}` | HeaderField> {
   /** The string or number field that names the partition; messages without it are skipped. Default `same`. */
   readonly partitionBy?:
     | 'same'

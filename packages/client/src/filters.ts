@@ -1,5 +1,5 @@
 /** Validates filters, and detects brokers that would ignore them. */
-import { type FilterCondition, FilterError, parseFilter } from '@lanemq/protocol';
+import { type FilterCondition, FilterError, filterText, parseFilter } from '@lanemq/protocol';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { newTransactionId } from './transaction-id.ts';
@@ -12,6 +12,12 @@ export function withConditions(earlier: readonly FilterCondition[] | null, filte
   } catch (cause) {
     throw cause instanceof FilterError ? new LaneError({ code: 'bad_where', message: cause.message, cause }) : cause;
   }
+}
+
+/** The `where` of a pop. A URL cannot carry an unpaired surrogate, which JSON escapes. */
+export function filterParameter(conditions: readonly FilterCondition[]): string {
+  const text = filterText(conditions);
+  return /\p{Cs}/u.test(text) ? JSON.stringify(conditions) : text;
 }
 
 const supported = new WeakSet<ClientContext>();

@@ -1,12 +1,12 @@
 /** Pops: requests for messages, and their answers. */
-import { binaryForms, type Delivery, type FilterCondition, filterText, type WireMessage } from '@lanemq/protocol';
+import { binaryForms, type Delivery, type FilterCondition, type WireMessage } from '@lanemq/protocol';
 import { sendAcks } from './ack.ts';
 import { arrayIn, badArgument, objectIn, pathSegment } from './answers.ts';
 import { readPopped } from './binary-pop.ts';
 import type { ClientContext } from './context.ts';
 import type { RetryPolicy } from './conventions.ts';
 import { isLaneError, LaneError } from './errors.ts';
-import { filtersUnsupported, requireFilters } from './filters.ts';
+import { filterParameter, filtersUnsupported, requireFilters } from './filters.ts';
 import { isProcess, programName } from './host.ts';
 import { hasNoMessages, waitInQuery } from './long-poll.ts';
 import { Message } from './message.ts';
@@ -146,6 +146,12 @@ async function sendFiltered(context: ClientContext, target: PopTarget, call: Cal
   try {
     return await context.transport.send(call);
   } catch (error) {
+    if (error instanceof LaneError && (error.status === 414 || error.status === 431)) {
+      const { code, status, outcomeUnknown } = error;
+      const advice = 'raise that limit, or shorten the filter';
+      const message = `a proxy or an older broker refused the pop's URL of ${call.path.length} bytes: ${advice}`;
+      throw new LaneError({ code, status, message, outcomeUnknown, cause: error });
+    }
     if (!isLaneError(error, 'queue_not_found')) throw error;
     // Other pops create their queue, so that a consumer can start before its producer.
     await context.transport.send({ ...shared, method: 'POST', path: '/api/v1/configure', body: { queue } });
@@ -236,7 +242,7 @@ function popQuery(
   else if (settings.retryPolicy !== null) query.set('retryPolicy', settings.retryPolicy);
   if (tellsLease) query.set('tellLease', 'true');
   if (settings.continues !== undefined) query.set('continues', settings.continues);
-  if (settings.where !== null) query.set('where', filterText(settings.where));
+  if (settings.where !== null) query.set('where', filterParameter(settings.where));
   if (settings.conflation) query.set('conflation', 'true');
   if (autopilot && !bothSet) query.set('autopilot', 'true');
   return query;

@@ -1,4 +1,16 @@
 /** Message filters: their text and JSON forms. */
+import {
+  type FieldPath,
+  fieldToken,
+  fitsDots,
+  keyFault,
+  normalField,
+  pathOf,
+  pathStepsMax,
+  pathText,
+  readField,
+  unquoted,
+} from './field-paths.ts';
 
 /** A literal in a filter. */
 export type FilterValue = string | number | boolean | null;
@@ -10,7 +22,7 @@ export type FilterOperator = (typeof operators)[number] | '==' | '<>';
 
 /** One condition. A message without the field never matches, and types are not coerced. */
 export interface FilterCondition {
-  /** `queue`, `partition`, `transactionId`, `headers.<name>`, `data` or `data.<path>`. */
+  /** `queue`, `partition`, `transactionId`, `headers.<name>`, `data` or `data.<path>`, such as `data.labels["app.kind"]`. */
   readonly field: string;
   /** The comparison. */
   readonly op: FilterOperator;
@@ -27,7 +39,7 @@ export type Filter =
 export const filterLimits = {
   conditions: 16,
   listValues: 64,
-  pathSteps: 16,
+  pathSteps: pathStepsMax,
   /** Of the text form. */
   characters: 16_384,
   sources: 16,
@@ -51,11 +63,8 @@ export class FilterError extends Error {
 
 /** Why a field name is invalid; null if it is valid. */
 export function filterFieldFault(field: string): string | null {
-  if (/^(queue|partition|transactionId|data|headers\..+)$/s.test(field)) return null;
-  const [root, ...path] = field.split('.');
-  if (root !== 'data') return 'expected queue, partition, transactionId, headers.<name>, data or data.<path>';
-  if (path.includes('')) return 'the path has an empty step';
-  return path.length > filterLimits.pathSteps ? `the path has more than ${filterLimits.pathSteps} steps` : null;
+  const path = readField(field);
+  return typeof path === 'string' ? path : null;
 }
 
 const operatorFault = `expected one of the operators ${operators.join(', ')}`;
@@ -83,7 +92,8 @@ function valueFault(op: FilterOperator, value: unknown): string | null {
   return typeof value === 'number' ? null : `${op} needs a number or a string`;
 }
 
-function conditionOf(field: string, op: FilterOperator, value: unknown): FilterCondition {
+function conditionOf(path: FieldPath, op: FilterOperator, value: unknown): FilterCondition {
+  const field = normalField(path);
   return op === 'exists' ? { field, op } : { field, op, value: value as FilterValue };
 }
 
@@ -93,14 +103,15 @@ function readCondition(sent: unknown, index: number): FilterCondition {
   };
   if (index === filterLimits.conditions) fail(tooMany);
   const named = (sent ?? {}) as Partial<FilterCondition>;
-  const [field, sentOp, value, ...rest]: unknown[] = Array.isArray(sent) ? sent : [named.field, named.op, named.value];
+  const [field, sentOp, given, ...rest]: unknown[] = Array.isArray(sent) ? sent : [named.field, named.op, named.value];
   if (typeof field !== 'string' || rest.length > 0) return fail('expected {field, op, value} or [field, op, value]');
   const op = operatorOf(sentOp) ?? fail(operatorFault);
-  const fault = filterFieldFault(field) ?? valueFault(op, value);
-  return fault === null ? conditionOf(field, op, value) : fail(fault);
+  const path = readField(field);
+  if (typeof path === 'string') return fail(path);
+  const value: unknown = Array.isArray(given) ? [...given] : given;
+  const fault = valueFault(op, value);
+  return fault === null ? conditionOf(path, op, value) : fail(fault);
 }
-
-const bareField = /[^\s=!<>()[\],'"`]+/y;
 
 class TextParser {
   readonly #text: string;
@@ -137,15 +148,17 @@ class TextParser {
 
   #condition(): FilterCondition {
     const fieldAt = this.#at;
-    const field = this.#quoted('`') ?? this.#take(bareField) ?? '';
-    const fieldFault = filterFieldFault(field);
-    if (fieldFault !== null) this.#fail(fieldFault, fieldAt);
+    const dotted = this.#quoted('`');
+    const field = dotted ?? this.#take(fieldToken) ?? '';
+    const path = readField(field, dotted !== null || !field.includes('['));
+    if (typeof path === 'string') return this.#fail(path, fieldAt);
+    if (this.#text[this.#at] === '[') this.#fail(keyFault);
     const opAt = this.#at;
     const op = operatorOf(this.#take(/!?[a-z]+|[=!<>]+/iy)) ?? this.#fail(operatorFault, opAt);
     const valueAt = this.#at;
     const value = op === 'exists' ? undefined : op === 'in' ? this.#list() : this.#value();
     const fault = valueFault(op, value);
-    return fault === null ? conditionOf(field, op, value) : this.#fail(fault, valueAt);
+    return fault === null ? conditionOf(path, op, value) : this.#fail(fault, valueAt);
   }
 
   #list(): FilterValue[] {
@@ -165,30 +178,25 @@ class TextParser {
   }
 
   #quoted(quote: string): string | null {
-    const text = this.#text;
-    if (text[this.#at] !== quote) return null;
-    let value = '';
-    for (let at = this.#at + 1; at < text.length; at++) {
-      if (text[at] === quote && text[at + 1] !== quote) {
-        this.#at = at;
-        this.#take(/./y);
-        return value;
-      }
-      if (text[at] === quote || text[at] === '\\') at++;
-      value += text.charAt(at);
-    }
-    return this.#fail('the quote is not closed');
+    if (this.#text[this.#at] !== quote) return null;
+    const literal = this.#take(
+      new RegExp(String.raw`${quote}([^${quote}\\]|\\.|${quote}{2})*${quote}(?!${quote})`, 'sy'),
+    );
+    if (literal !== null) return unquoted(literal);
+    const hint = this.#text.includes(`\\${quote}`, this.#at) ? ': write a backslash before a quote as \\\\' : '';
+    return this.#fail(`the quote is not closed${hint}`);
   }
 }
 
 /** Validates a {@link Filter} and returns its conditions. Text that starts with `[` is read as JSON. Throws {@link FilterError}. */
 export function parseFilter(filter: unknown): FilterCondition[] {
   if (typeof filter === 'string') {
+    if (filter.trimStart().startsWith('[')) return parseFilter(parseJson(filter));
     if (filter.length > filterLimits.characters) throw new FilterError(tooLong, filterLimits.characters);
-    return filter.trimStart().startsWith('[') ? parseFilter(parseJson(filter)) : new TextParser(filter).conditions();
+    return new TextParser(filter).conditions();
   }
   if (!Array.isArray(filter) || filter.length === 0) throw new FilterError('expected text or a non-empty array', 0);
-  const conditions = filter.map(readCondition);
+  const conditions = Array.from(filter, readCondition);
   if (filterText(conditions).length > filterLimits.characters) throw new FilterError(tooLong, 0);
   return conditions;
 }
@@ -210,11 +218,17 @@ function valueText(value: FilterCondition['value']): string {
   return typeof value === 'string' ? quoted(value, "'") : String(value);
 }
 
+/** Uses brackets only where it must, since every broker reads backticks. */
+function fieldText(path: FieldPath): string {
+  if (!fitsDots(path)) return pathText(path);
+  const dotted = path.join('.');
+  return /[\s=!<>()[\],'"`]/.test(dotted) ? quoted(dotted, '`') : dotted;
+}
+
 /** The canonical text of parsed conditions. Equal filters have equal texts. */
 export function filterText(conditions: readonly FilterCondition[]): string {
   const texts = conditions.map(({ field, op, value }) => {
-    bareField.lastIndex = 0;
-    const name = bareField.exec(field)?.[0] === field ? field : quoted(field, '`');
+    const name = fieldText(pathOf(field));
     return op === 'exists' ? `${name} exists` : `${name} ${op} ${valueText(value)}`;
   });
   return texts.join(' and ');

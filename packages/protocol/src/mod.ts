@@ -69,6 +69,7 @@ export type {
   MissedEvent,
 } from './ephemeral.ts';
 export { type ErrorBody, type ErrorBodyV1, type ErrorCode, type ErrorFacts, errorTable } from './errors.ts';
+export { isBracketField, normalField, pathOf, readField, shownField } from './field-paths.ts';
 export {
   type Filter,
   type FilterCondition,

@@ -1,7 +1,7 @@
 /** Answers about queues and their partitions. */
 
 import type * as Json from '@lanemq/protocol';
-import { type QueueOptions, queueOptionWarnings } from '@lanemq/protocol';
+import { type QueueOptions, queueOptionWarnings, shownField } from '@lanemq/protocol';
 import type {
   ConfiguredQueue,
   DeleteQueueOutcome,
@@ -177,8 +177,11 @@ function routeJson({ from, partitionBy, catchUp, readers, holders }: RouteView, 
     oldestUs === undefined ? facts : { ...facts, oldestUnconsumedAt: times?.textOrNull(oldestUs) ?? null };
   const progress = { catchingUp: catchUp !== null, ...(catchUp && { catchUp }) };
   return {
-    from,
-    partitionBy,
+    from: from.map((source) => ({
+      ...source,
+      conditions: source.conditions.map((each) => ({ ...each, field: shownField(each.field) })),
+    })),
+    partitionBy: shownField(partitionBy),
     group: null,
     ...progress,
     readers: readers.map(readerJson),

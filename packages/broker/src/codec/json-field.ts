@@ -6,6 +6,7 @@ import { textOf } from './utf8.ts';
 
 const encoder = new TextEncoder();
 const blank = 32;
+const notUtf8 = Uint8Array.of(0xff);
 
 export interface PathStep {
   readonly name: string;
@@ -15,7 +16,9 @@ export interface PathStep {
 }
 
 export function pathStep(name: string): PathStep {
-  return { name, bytes: encoder.encode(name), index: /^(0|[1-9]\d*)$/.test(name) ? Number(name) : -1 };
+  // JSON has an unpaired surrogate only as an escape. The encoder would turn it into U+FFFD, which is another key.
+  const bytes = /\p{Cs}/u.test(name) ? notUtf8 : encoder.encode(name);
+  return { name, bytes, index: /^(0|[1-9]\d*)$/.test(name) ? Number(name) : -1 };
 }
 
 /** Whether the string that was skipped last has an escape. */

@@ -292,6 +292,7 @@ export {
   writeIdBytes,
 } from './ids.ts';
 export type { JsonKind } from './json-kinds.ts';
+export { hasBracketPath } from './links/bracket-routes.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
 export type { Conditions } from './links/link-records.ts';

@@ -389,6 +389,7 @@ export const recordType = {
   hold: json<HoldRecord>(47),
   backfill: json<BackfillRecord>(53),
   pin: json<PinRecord>(54),
+  bracketRoute: json<RouteRecord>(55),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */

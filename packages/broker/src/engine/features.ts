@@ -18,6 +18,8 @@ export const features = [
   'placements',
   // Reads blocks with links, and the records `route`, `hold`, `backfill` and `pin`.
   'links',
+  // Reads the record `bracketRoute`.
+  'bracket-paths',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -1,6 +1,6 @@
 /** Snapshots of the state: loads the newest usable one, and builds the next one from it and the log. */
 import { createHasher, type Hasher } from '../codec/mod.ts';
-import { BrokerState, StateLoader, saveState, stateFormat } from '../core/mod.ts';
+import { BrokerState, hasBracketPath, StateLoader, saveState, stateFormat } from '../core/mod.ts';
 import type { BuiltSnapshot, Disk, LogAddress } from '../ports/mod.ts';
 import { LogDamage } from '../storage/segments/log-damage.ts';
 import { readLog } from '../storage/segments/log-reader.ts';
@@ -28,15 +28,18 @@ export const roomForRows = 1 << 20;
 const migratedFormat = 4;
 /** Format 4 with optional sections that release 63253c20 cannot read. Only a state that needs one of them gets it. */
 const extendedFormat = 5;
+/** Format 5 with a route that has a bracket path. */
+const bracketFormat = 6;
 
-function formatOf({ identity, links, tenants }: BrokerState): number {
+function formatOf({ identity, links, queueByNumber, tenants }: BrokerState): number {
+  for (const { route } of queueByNumber.values()) if (route && hasBracketPath(route.record)) return bracketFormat;
   if (tenants.lastEpoch > 0 || links.isUsed) return extendedFormat;
   return identity.legacyIdsBeforeUs === undefined ? stateFormat : migratedFormat;
 }
 
 /** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
 export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
-  if (![stateFormat, migratedFormat, extendedFormat].includes(meta.format)) {
+  if (![stateFormat, migratedFormat, extendedFormat, bracketFormat].includes(meta.format)) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);

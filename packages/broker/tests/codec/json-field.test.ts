@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { filterText, parseFilter } from '@lanemq/protocol';
+import { filterText, parseFilter, pathOf } from '@lanemq/protocol';
 import { fieldAt, findField, pathStep } from '../../src/codec/json-field.ts';
 import { predicateOf } from '../../src/core/links/predicates.ts';
 
@@ -9,7 +9,7 @@ function matches(json: string, filter: string): boolean {
   const bytes = Buffer.from(`[${json}9,"a":1]`);
   const end = 1 + Buffer.byteLength(json);
   return parseFilter(filter).every((condition) => {
-    const at = findField(bytes, 1, end, condition.field.split('.').slice(1).map(pathStep));
+    const at = findField(bytes, 1, end, pathOf(condition.field).slice(1).map(pathStep));
     return at >= 0 && predicateOf(condition).test(fieldAt(bytes, at, end));
   });
 }

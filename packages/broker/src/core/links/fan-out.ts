@@ -17,8 +17,8 @@ export interface PlannedLinks {
 }
 
 export interface FanOut {
-  /** False while a member of the cluster cannot read links. */
-  isSupported(): boolean;
+  /** False while a member of the cluster lacks the feature. */
+  isSupported(feature: 'links' | 'bracket-paths'): boolean;
   /** `added`: what the push itself adds to its tenant. */
   plan(
     items: PushItems,

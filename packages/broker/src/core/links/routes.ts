@@ -4,6 +4,7 @@ import { type DecisionContext, findQueue } from '../decisions/decision.ts';
 import type { Refusal } from '../decisions/outcomes.ts';
 import { tooManyRefusal } from '../decisions/quota.ts';
 import { defaultOptions, type Queue, usPerSecond } from '../state/queue.ts';
+import { bracketPathRefusal, writeRoute } from './bracket-routes.ts';
 import type { Conditions, RouteRecord } from './link-records.ts';
 
 /** The reading options of a configure. Missing = unchanged. */
@@ -28,7 +29,7 @@ export function readingQueueRefusal({ name, route }: Queue): Refusal {
 
 /** Refuses the first route or link while a member of the cluster could not read it. */
 export function upgradeRefusal({ state, fanOut }: DecisionContext): Refusal | null {
-  if (state.links.isUsed || fanOut?.isSupported() === true) return null;
+  if (state.links.isUsed || fanOut?.isSupported('links') === true) return null;
   return refusal('retry', 'filters, reading queues and links need every member of the cluster to be upgraded');
 }
 
@@ -141,14 +142,15 @@ export function planRoute(
     (isChanged ? admit(context, record) : null);
   if (refused !== null) return refused;
   return (queue) => {
-    if (isChanged) context.journal.route(record);
+    if (isChanged) writeRoute(context, record);
     if (before === undefined && reading.start === 'all') startBackfill(context, queue, 0);
     passOnOptions(context, queue);
   };
 }
 
-function admit({ state }: DecisionContext, record: RouteRecord): Refusal | null {
-  return state.tenants.memory.admit(4096 + 8 * JSON.stringify(record).length, 0);
+function admit(context: DecisionContext, record: RouteRecord): Refusal | null {
+  const bytes = 4096 + 8 * JSON.stringify(record).length;
+  return bracketPathRefusal(context, record) ?? context.state.tenants.memory.admit(bytes, 0);
 }
 
 function graphRefusal(reader: Queue | undefined, sources: readonly Queue[]): Refusal | null {
@@ -242,7 +244,7 @@ export function ensureFilter(
     admit(context, record);
   if (refused !== null) return refused;
   journal.queue({ ...source.record(), number, filterOf: { queue: source.number, group } });
-  journal.route(record);
+  writeRoute(context, record);
   const hidden = state.links.queue(number);
   startBackfill(context, hidden, sinceUs);
   return hidden;
@@ -256,6 +258,6 @@ export function decideReplaceFilter(context: DecisionContext, { queue, group, wh
   if (hidden.where === filterText(where)) return null;
   const record = { ...hidden.route.record, where };
   const refused = hidden.backfill === null ? admit(context, record) : backfillRefusal(hidden, 'conflict');
-  if (refused === null) context.journal.route(record);
+  if (refused === null) writeRoute(context, record);
   return refused;
 }

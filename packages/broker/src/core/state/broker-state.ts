@@ -316,6 +316,10 @@ export class BrokerState implements RecordHandlers {
     this.#mix(record.from?.length ?? 0);
   }
 
+  bracketRoute(record: RouteRecord): void {
+    this.route(record);
+  }
+
   hold(record: HoldRecord): void {
     this.links.hold(record);
     this.#mix(this.links.queue(record.origin).linkHolds.length);

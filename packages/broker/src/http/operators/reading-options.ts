@@ -2,11 +2,12 @@
 
 import {
   FilterError,
-  filterFieldFault,
   filterLimits,
   type GroupFilterSet,
+  normalField,
   parseFilter,
   type ReadingOptions,
+  readField,
 } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Conditions, ReadingChange, Refusal } from '../../core/mod.ts';
@@ -17,14 +18,21 @@ import { jsonAnswer, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
 
 const badKey = 'partitionBy must be "same", "data.<path>" or "headers.<name>"';
-const isKey = (key: string) => key === 'same' || (key.includes('.') && filterFieldFault(key) === null);
+
+function partitionKeyOf(sent: string | null): string {
+  if (sent === null || sent === 'same') return 'same';
+  const path = readField(sent);
+  if (typeof path === 'string') throw new BadBody(/^(data|headers)\W/.test(sent) ? `${badKey}: ${path}` : badKey);
+  if (path.length === 1) throw new BadBody(badKey);
+  return normalField(path);
+}
 
 /** `readingChange` validates `from` and `where`, which have their own error codes. */
 export const readingEntries = {
   from: v.optional(v.unknown()),
   where: v.optional(v.unknown()),
   start: v.nullish(v.picklist(['now', 'all'], 'start must be "now" or "all"')),
-  partitionBy: v.nullish(v.pipe(v.string(badKey), v.check(isKey, badKey))),
+  partitionBy: v.nullish(v.string(badKey)),
 } satisfies field.Entries<ReadingOptions>;
 
 type SentOptions = v.InferOutput<v.ObjectSchema<typeof readingEntries, undefined>>;
@@ -68,7 +76,7 @@ export function readingChange({ from, where, partitionBy, start }: SentOptions):
     return {
       ...(from !== undefined && { from: sources }),
       ...(where !== undefined && { where: conditionsOf(where) }),
-      ...(partitionBy !== undefined && { partitionBy: partitionBy ?? 'same' }),
+      ...(partitionBy !== undefined && { partitionBy: partitionKeyOf(partitionBy) }),
       ...(start && { start }),
     };
   } catch (error) {

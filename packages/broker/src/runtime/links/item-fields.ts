@@ -1,4 +1,5 @@
 /** The fields of pushed items that filters look at. Each is extracted once, however many filters use it. */
+import { pathOf } from '@lanemq/protocol';
 import { fieldAt, findField, type PathStep, pathStep, textOf } from '../../codec/mod.ts';
 import {
   type FieldValue,
@@ -61,9 +62,9 @@ export class ItemFields {
 
   /** Reads `data`, `data.<path>` or `headers.<name>`. With `asKey`, numbers are returned as text. */
   json(field: string, asKey: boolean): (item: number) => FieldValue | undefined {
-    const [root, ...names] = field.split('.');
+    const [root, ...names] = pathOf(field);
     const isData = root === 'data';
-    const path: PathStep[] = (isData ? names : [names.join('.')]).map(pathStep);
+    const path: PathStep[] = names.map(pathStep);
     const slice = isData ? pushSlice.payloadStart : pushSlice.headersStart;
     const { slices } = this.#items;
     return (item) => {

@@ -6,7 +6,7 @@ import { downstreamOf, LinkPlan } from './link-plan.ts';
 
 export function pushFanOut(session: Session): FanOut {
   return {
-    isSupported: () => session.host.allMembersHave?.('links') !== false,
+    isSupported: (feature) => session.host.allMembersHave?.(feature) !== false,
     plan(items, { count, statuses, pids, offsets, indexes, dues }, runs, added) {
       const { state, nowUs } = session.context;
       const origins = new Array<Origin | undefined>(count);
