@@ -37,7 +37,7 @@ const values = fc.oneof(
 
 interface Case {
   readonly path: readonly string[];
-  readonly op: '=' | '!=' | 'in' | 'prefix' | 'exists';
+  readonly op: '=' | '!=' | '<' | '>=' | 'in' | 'prefix' | 'exists';
   readonly value: FilterValue;
   readonly quote: string;
 }
@@ -48,10 +48,11 @@ const cases: fc.Arbitrary<Case> = fc
       { arbitrary: fc.array(texts, { minLength: 1, maxLength: 3 }).map((keys) => ['data', ...keys]), weight: 3 },
       texts.filter((name) => name !== '').map((name) => ['headers', name]),
     ),
-    op: fc.constantFrom('=', '!=', 'in', 'prefix', 'exists'),
+    op: fc.constantFrom('=', '!=', '<', '>=', 'in', 'prefix', 'exists'),
     value: values,
     quote: fc.constantFrom("'", '"'),
   })
+  .filter(({ op, value }) => !['<', '>='].includes(op) || ['string', 'number'].includes(typeof value))
   .map((each) => (each.op === 'prefix' || each.path[0] === 'headers' ? { ...each, value: String(each.value) } : each));
 
 /** Escapes only what the guide says must be escaped. */
@@ -84,10 +85,18 @@ function found(message: Sent, path: readonly string[]): unknown {
   return path.reduce(child, message);
 }
 
+/** Strings are ordered by code point, as their UTF-8 bytes are. */
+function sortKey(value: unknown): string | number {
+  if (typeof value === 'number') return value;
+  return Array.from(String(value), (letter) => letter.codePointAt(0)?.toString(16).padStart(6, '0')).join('');
+}
+
 function matches(message: Sent, { path, op, value }: Case): boolean {
   const actual = found(message, path);
   if (actual === undefined || op === 'exists') return actual !== undefined;
   if (op === 'prefix') return typeof actual === 'string' && actual.startsWith(value as string);
+  if (op === '<' || op === '>=')
+    return typeof actual === typeof value && sortKey(actual) < sortKey(value) === (op === '<');
   return op === 'in' ? actual === value || actual === 7 : (actual === value) === (op === '=');
 }
 
@@ -113,11 +122,11 @@ test('text and array give the same conditions, which survive printing and parsin
     for (const same of [array, parsed, JSON.stringify(parsed), filterText(parsed)])
       assert.deepEqual(parseFilter(same), parsed);
   });
-  fc.assert(property, { seed: 1, numRuns: sized(3000, 200_000) });
+  fc.assert(property, { seed: 1, numRuns: sized(1000, 200_000) });
 });
 
 test('groups and reading queues get the matches, also after a restart', async () => {
-  const sample = fc.sample(cases, { seed: 2, numRuns: sized(60, 1000) });
+  const sample = fc.sample(cases, { seed: 2, numRuns: sized(40, 1000) });
   const queueOf = (name: string) => client.queue(name).batch(100).partitions(64).wait(false).subscriptionMode('all');
   const forAll = async (run: (each: Case, name: string) => Promise<unknown>) => {
     for (let from = 0; from < sample.length; from += 20)

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { parseFilter } from '@lanemq/protocol';
 import type { ReadingChange } from '../../../src/core/mod.ts';
 import type { PopRequest } from '../../../src/engine/mod.ts';
-import { MessageMachine } from '../message-machine.ts';
+import { MessageMachine } from '../../runtime/message-machine.ts';
 
 const field = 'data.labels["app.kind"]';
 const where = parseFilter([[field, 'exists']]);
