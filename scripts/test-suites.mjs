@@ -62,6 +62,8 @@ const alsoOnShards = [
   'tests/e2e/timers',
   'tests/client/consume',
   'tests/client/filters',
+  'tests/client/merged-equals-sequential',
+  'tests/client/scope',
   'tests/crash/kill',
   'tests/crash/transaction',
 ];

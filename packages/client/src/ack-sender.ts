@@ -12,6 +12,8 @@ interface Ack {
   readonly offset: number | undefined;
   readonly group: string | null;
   readonly callerRepeats: boolean;
+  /** The items of its call. */
+  readonly call: readonly AckItem[];
 }
 
 /** Smaller acks gain nothing from the binary form. */
@@ -28,6 +30,12 @@ export class AckSender {
     itemsMax: 1000,
     requestsMax: 16,
     send: (acks, options) => this.#request(acks, options),
+    // The broker applies a partition's items at once, which equals one after the other only for these.
+    mayFollow: ({ items: [ack, ...more] }, { items: [previous, ...others] }) =>
+      more.length + others.length === 0 &&
+      [ack, previous].every(({ item }) => item.status === 'completed') &&
+      ack.item.leaseId === previous.item.leaseId &&
+      (ack.offset ?? -1) > (previous.offset ?? Number.POSITIVE_INFINITY),
     // The broker accepts or refuses the items of one partition together.
     isRefusal: ({ success }) => !success,
   });
@@ -53,17 +61,12 @@ export class AckSender {
     callerRepeats: boolean,
   ): Promise<AckResult[]> {
     if (items.length === 0) return Promise.resolve([]);
-    const acks = items.map((item, index) => ({ item, offset: offsets[index], group, callerRepeats }));
+    const acks = items.map((item, index) => ({ item, offset: offsets[index], group, callerRepeats, call: items }));
     if (callerRepeats && items.length >= unmergedItemsMin) return this.#request(acks, {});
     return this.#acks.send(JSON.stringify([group, callerRepeats]), {
       items: acks,
       size: items.reduce((sum, item) => sum + ackSize(item), 0),
       keys: items.map(({ partitionId }) => partitionId),
-      // In one request, two acks of a message would count as one, and two failures in a partition as a failed batch.
-      ids: items.flatMap(({ partitionId, transactionId, status }) => {
-        const message = `${partitionId} ${transactionId}`;
-        return status === 'completed' ? message : [message, partitionId];
-      }),
     });
   }
 
@@ -85,8 +88,22 @@ export class AckSender {
       this.#usesBinary = false;
     });
     const rows: readonly Partial<AckResult>[] = Array.isArray(answer.body) ? answer.body : [];
-    return items.map((item, index) => ackResult(item, index, rows[index]));
+    const results = items.map((item, index) => ackResult(item, index, rows[index]));
+    return acks[0].call.length === acks.length ? results : releasedByLast(acks, results);
   }
+}
+
+/** The broker tells every item of a partition that the lease has ended, but only the last call can have ended it. */
+function releasedByLast(acks: readonly Ack[], results: readonly AckResult[]): AckResult[] {
+  const lastCalls = new Map<string, Ack['call']>();
+  for (const [index, { item, call }] of acks.entries()) {
+    if (results[index].success && !results[index].noop) lastCalls.set(item.partitionId, call);
+  }
+  return results.map((result, index) => {
+    const { item, call } = acks[index];
+    const isEarlier = result.success && (lastCalls.get(item.partitionId) ?? call) !== call;
+    return isEarlier ? { ...result, leaseReleased: false } : result;
+  });
 }
 
 function ackSize({ transactionId, error = '' }: AckItem): number {

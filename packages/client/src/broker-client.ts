@@ -21,6 +21,7 @@ import { Ephemeral } from './ephemeral.ts';
 import { LaneError } from './errors.ts';
 import { type Closer, environmentVariable, exitListeners, signalHandlers, startTimer } from './host.ts';
 import { KeyValue } from './kv.ts';
+import { KvSender } from './kv-sender.ts';
 import { LeaseBook } from './lease.ts';
 import { Lock, type LockOptions } from './lock.ts';
 import { Locks } from './locks.ts';
@@ -28,6 +29,7 @@ import { logOf } from './log.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { Producer } from './producer.ts';
 import { NamespaceV1 } from './queue-v1.ts';
+import { Enqueuer } from './queue-v1-enqueue.ts';
 import { Tracing } from './tracing.ts';
 import { Transport } from './transport.ts';
 
@@ -86,6 +88,7 @@ export abstract class BrokerClient {
     const transport = new Transport(settings, log, conventions);
     const tracing = settings.tracing === null ? null : new Tracing(settings.tracing, settings.urls);
     const producer = new Producer(transport, tracing, conventions.usesBinaryForms);
+    const track: ClientContext['track'] = (stop, late) => this.#track({ stop, late });
     const context: ClientContext = {
       transport,
       log,
@@ -93,15 +96,17 @@ export abstract class BrokerClient {
       tracing,
       producer,
       acks: new AckSender(transport, conventions.usesBinaryForms),
+      keys: new KvSender(transport),
+      enqueuer: new Enqueuer(transport, track),
       buffers: new BufferManager((items, signal) => producer.sendBatch(items, signal), log, this.#watchBuffers),
       leases: new LeaseBook(),
       autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
       said: new Set(),
-      track: (stop, late) => this.#track({ stop, late }),
+      track,
     };
     this.context = context;
     this.admin = new Admin(context);
-    this.kv = new KeyValue(transport, context.track);
+    this.kv = new KeyValue(transport, context.keys, track);
     this.ephemeral = new Ephemeral(context, this.#watchBuffers);
     this.locks = new Locks(context, () => this.#watchSignals());
     this.#handlesSignals = settings.handleSignals;
@@ -162,7 +167,7 @@ export abstract class BrokerClient {
   ): Promise<SingleAckOutcome | AckOutcome> {
     warnOfUnknownOptions(this.context.log, 'ack', context);
     const isList = Array.isArray(messages);
-    const list = isList ? (messages as readonly Ackable[]) : [messages as Ackable];
+    const list = isList ? [...(messages as readonly Ackable[])] : [messages as Ackable];
     const outcome = await ackMessages(this.context, list, status, context);
     if (isList) return outcome;
     const { error, ...fields } = outcome.results[0];

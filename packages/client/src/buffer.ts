@@ -12,10 +12,12 @@
 
 import type { PushResult } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
+import { type AsyncContext, currentContext, sharedContext } from './async-context.ts';
 import { BUFFER_DEFAULTS } from './defaults.ts';
 import { isLaneError, LaneError } from './errors.ts';
 import { startTimer } from './host.ts';
 import { errorText, type Log } from './log.ts';
+import { isAboutContent } from './merger.ts';
 import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
 import { abortedError, closedError, pause } from './transport.ts';
 
@@ -49,6 +51,8 @@ type Send = (items: readonly OutgoingItem[], signal: AbortSignal) => Promise<Pus
 interface Entry {
   readonly outgoing: OutgoingItem;
   readonly callbacks: PushCallbacks;
+  /** Of the push, for its callbacks. */
+  readonly context: AsyncContext;
   readonly addedAtMs: number;
 }
 
@@ -201,11 +205,12 @@ class MessageBuffer {
     callbacks: PushCallbacks,
     signal: AbortSignal | undefined,
   ): Promise<void> {
+    const context = currentContext();
     for (const outgoing of items) {
       if (this.#entries.length >= this.#limits.maxSize) await this.#room(signal);
       if (this.#end.signal.aborted) throw closedError();
       if (signal?.aborted) throw abortedError();
-      this.#entries.push({ outgoing, callbacks, addedAtMs: performance.now() });
+      this.#entries.push({ outgoing, callbacks, context, addedAtMs: performance.now() });
       this.#added += 1;
       this.#wake();
     }
@@ -262,7 +267,7 @@ class MessageBuffer {
     if (this.#isDue()) {
       clearTimeout(this.#timer);
       this.#timer = undefined;
-      this.#draining = this.#drain();
+      this.#draining = sharedContext.runInAsyncScope(() => this.#drain());
     } else if (this.#entries.length > 0) {
       this.#timer ??= startTimer(() => {
         this.#timer = undefined;
@@ -286,7 +291,7 @@ class MessageBuffer {
 
   async #sendBatch(): Promise<void> {
     const { messageCount, retryDelayMillis } = this.#limits;
-    const batch = this.#entries.slice(0, this.#batchMax);
+    const batch = batchOf(this.#entries, this.#batchMax);
     try {
       const items = batch.map((entry) => entry.outgoing);
       const results = await this.#send(items, this.#end.signal);
@@ -328,7 +333,7 @@ class MessageBuffer {
     for (const [callbacks, indexes] of byCallbacks(batch)) {
       const items = indexes.map((index) => batch[index].outgoing.item);
       const own = indexes.map((index) => results[index]);
-      await this.#told(async () => {
+      await this.#told(batch[indexes[0]].context, async () => {
         // `onSuccess` was called when the messages were buffered.
         const refusal = await report(items, own, { ...callbacks, onSuccess: () => {} });
         if (refusal !== null && callbacks.onError === undefined) throw refusal;
@@ -340,7 +345,7 @@ class MessageBuffer {
     if (batch.length === 0) return;
     const fault = error instanceof LaneError ? error : new LaneError({ code: 'network', message: String(error) });
     for (const [callbacks, indexes] of byCallbacks(batch)) {
-      await this.#told(async () => {
+      await this.#told(batch[indexes[0]].context, async () => {
         if (callbacks.onError === undefined) throw fault;
         await callbacks.onError(
           indexes.map((index) => batch[index].outgoing.item),
@@ -353,9 +358,9 @@ class MessageBuffer {
   /**
    * Runs the callbacks of a buffered push. Nobody awaits that push any more, so errors without a callback are logged.
    */
-  async #told(tell: () => Promise<void>): Promise<void> {
+  async #told(context: AsyncContext, tell: () => Promise<void>): Promise<void> {
     try {
-      await tell();
+      await context.runInAsyncScope(tell);
     } catch (error) {
       const queue = this.#queue;
       // Messages left at the end were logged as lost already.
@@ -366,9 +371,18 @@ class MessageBuffer {
   }
 }
 
-/** True for refusals caused by a message; others, such as a missing permission, concern the whole request. */
-function isAboutContent(error: unknown): boolean {
-  return error instanceof LaneError && (error.status === 400 || error.status === 413);
+/** The first entries that can share a request. The broker deduplicates within one, even without a dedup window. */
+function batchOf(entries: readonly Entry[], countMax: number): Entry[] {
+  const ids = new Set<string>();
+  const batch: Entry[] = [];
+  for (const entry of entries) {
+    const { item, hasGeneratedId } = entry.outgoing;
+    const id = hasGeneratedId || !item.transactionId ? null : `${item.partition} ${item.transactionId}`;
+    if (batch.length === countMax || (id !== null && ids.has(id))) break;
+    if (id !== null) ids.add(id);
+    batch.push(entry);
+  }
+  return batch;
 }
 
 function byCallbacks(batch: readonly Entry[]): Map<PushCallbacks, number[]> {

@@ -1,12 +1,8 @@
 /** Decodes the response of a proxy that compresses although the request declined that. */
 import { LaneError } from './errors.ts';
+import { builtinModule } from './host.ts';
 
 type Bytes = ReadableStream<Uint8Array<ArrayBuffer>>;
-
-type BuiltinModules = { readonly getBuiltinModule?: (name: string) => unknown };
-
-/** Missing in browsers, and in Node before 20.16. */
-export const builtinModule = (globalThis as { readonly process?: BuiltinModules }).process?.getBuiltinModule;
 
 function brotliDecoder(): DecompressionStream | undefined {
   if (builtinModule === undefined) return undefined;

@@ -2,9 +2,11 @@
 import type { AckSender } from './ack-sender.ts';
 import type { BufferManager } from './buffer.ts';
 import type { Conventions } from './conventions.ts';
+import type { KvSender } from './kv-sender.ts';
 import type { LeaseBook } from './lease.ts';
 import type { Log } from './log.ts';
 import type { Producer } from './producer.ts';
+import type { Enqueuer } from './queue-v1-enqueue.ts';
 import type { Tracing } from './tracing.ts';
 import type { Transport } from './transport.ts';
 
@@ -24,6 +26,8 @@ export interface ClientContext {
   readonly tracing: Tracing | null;
   readonly producer: Producer;
   readonly acks: AckSender;
+  readonly keys: KvSender;
+  readonly enqueuer: Enqueuer;
   readonly buffers: BufferManager;
   /** Leases whose messages are with handlers. */
   readonly leases: LeaseBook;

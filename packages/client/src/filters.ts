@@ -1,5 +1,5 @@
 /** Validates filters, and detects brokers that would ignore them. */
-import { type FilterCondition, FilterError, filterText, parseFilter } from '@lanemq/protocol';
+import { type FilterCondition, FilterError, filterText, normalField, parseFilter, type ReadingOptions, readField } from '@lanemq/protocol';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { newTransactionId } from './transaction-id.ts';
@@ -18,6 +18,19 @@ export function withConditions(earlier: readonly FilterCondition[] | null, filte
 export function filterParameter(conditions: readonly FilterCondition[]): string {
   const text = filterText(conditions);
   return /\p{Cs}/u.test(text) ? JSON.stringify(conditions) : text;
+}
+
+/** Spells bracket paths in their normal form, which an older broker refuses. It would split any other at its dots. */
+export function withNormalPaths<Options extends ReadingOptions>(options: Options): Options {
+  const { from, partitionBy } = options;
+  const normal = <Holder extends Pick<ReadingOptions, 'where'>>(holder: Holder): Holder =>
+    Array.isArray(holder?.where) ? { ...holder, where: withConditions(null, holder.where) } : holder;
+  const path = typeof partitionBy === 'string' ? readField(partitionBy) : '';
+  return {
+    ...normal(options),
+    ...(Array.isArray(from) && { from: from.map(normal) }),
+    ...(typeof path !== 'string' && { partitionBy: normalField(path) }),
+  };
 }
 
 const supported = new WeakSet<ClientContext>();

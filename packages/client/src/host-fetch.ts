@@ -3,7 +3,8 @@
  * the address of the URL. Supports only what this client needs: whole bodies and answers, aborts.
  */
 import { badArgument } from './answers.ts';
-import { builtinModule, decoded } from './content-encoding.ts';
+import { decoded } from './content-encoding.ts';
+import { builtinModule } from './host.ts';
 
 interface NodeResponse {
   readonly statusCode?: number;

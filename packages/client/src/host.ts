@@ -28,9 +28,12 @@ interface BuiltinModules {
   readonly getBuiltinModule?: (name: string) => unknown;
 }
 
+/** Missing in browsers, and in Node before 20.16. */
+export const builtinModule = (hostProcess as BuiltinModules | undefined)?.getBuiltinModule;
+
 /** Name of this program for people, `host:process`, as far as the host tells. */
 export function programName(): string {
-  const os = (hostProcess as BuiltinModules | undefined)?.getBuiltinModule?.('node:os');
+  const os = builtinModule?.('node:os');
   const host = (os as { hostname(): string } | undefined)?.hostname() ?? environmentVariable('HOSTNAME') ?? 'unknown';
   return `${host.slice(0, 100)}:${hostProcess?.pid ?? 0}`;
 }

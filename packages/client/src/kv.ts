@@ -11,10 +11,10 @@ import {
 import { arrayIn, badArgument, checkName, objectIn, shown } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { durationSeconds } from './duration.ts';
-import { isLaneError, LaneError } from './errors.ts';
-import { errorText } from './log.ts';
-import { Merger } from './merger.ts';
+import { isLaneError } from './errors.ts';
+import type { KvSender } from './kv-sender.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
+import { jsonOf } from './snapshot.ts';
 import type { Transport } from './transport.ts';
 
 /**
@@ -114,7 +114,7 @@ export interface KvPage<T = unknown> {
 const watchWaitMillis = 30_000;
 const answerMillis = 10_000;
 
-function secondsUntil(until: Date | number | string): number {
+export function secondsUntil(until: Date | number | string): number {
   const ms = typeof until === 'string' ? parseDate(until) : new Date(until).getTime();
   if (ms === undefined)
     throw badArgument(`until must be a valid ISO time such as '2027-03-04T09:00Z', got ${shown(until)}`);
@@ -146,14 +146,7 @@ function checkWhole(name: string, value: number | undefined): void {
 }
 
 function checkValue(value: unknown): void {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    const message = `the value is not JSON-serializable: ${errorText(error)}`;
-    throw new LaneError({ code: 'bad_argument', message, cause: error });
-  }
-  if (text === undefined) throw badArgument('a put needs a JSON-serializable value, which may be null');
+  if (jsonOf(value) === undefined) throw badArgument('a put needs a JSON-serializable value, which may be null');
 }
 
 /** The bodies of operations, which calls of their own and transactions send alike. */
@@ -188,38 +181,24 @@ export const kvOperation = {
   },
 } as const;
 
-/** True for operations that may be sent twice: effect and answer stay the same. */
-export function isRepeatable({ op, expect }: KvOperationBody): boolean {
-  return ['get', 'getMany', 'getPrefix', 'check'].includes(op) || (op === 'put' && expect === undefined);
-}
-
 /**
  * Keys with values, in namespaces; made by `client.kv`. A key has a version, greater with each write, and a time after which
  * it is gone. Reads and unconditional puts are sent again like pushes; other writes only while it is certain that nothing
- * was done: otherwise they throw an error whose `outcomeUnknown` is true.
+ * was done: otherwise they throw an error whose `outcomeUnknown` is true. One client's calls on a key take effect in call
+ * order, except that consecutive `incr` calls run in parallel.
  */
 export class KeyValue {
   readonly #transport: Transport;
+  readonly #sender: KvSender;
   readonly #track: ClientContext['track'] | undefined;
   /** Null for tenant-wide keys. */
   #scoping: Scoping | null = null;
-  /** The latest unfinished merged put of each key. It leaves at the end of the turn, so later calls would overtake it. */
-  readonly #puts = new Map<string, Promise<unknown>>();
-  /** Items are operations as JSON. */
-  readonly #merger = new Merger<string, KvResult>({
-    itemsMax: limits.kvOperationsMax,
-    requestsMax: 64,
-    send: async (operations, options) => {
-      const bodyText = `[${operations.join(',')}]`;
-      const answer = await this.#transport.send({ method: 'POST', path: '/api/v1/kv', bodyText, ...options });
-      return arrayIn<KvResult>(answer, objectIn<{ readonly results?: unknown }>(answer).results, operations.length);
-    },
-  });
 
   /** @internal */
-  constructor(transport: Transport, track?: ClientContext['track']) {
+  constructor(transport: Transport, sender: KvSender, track?: ClientContext['track']) {
     this.#track = track;
     this.#transport = transport;
+    this.#sender = sender;
   }
 
   /**
@@ -230,7 +209,7 @@ export class KeyValue {
    * const { value } = await client.kv.of(message).get<number>('totals', 'orders');
    */
   of(scope: KvScope): KeyValue {
-    const scoped = new KeyValue(this.#transport, this.#track);
+    const scoped = new KeyValue(this.#transport, this.#sender, this.#track);
     scoped.#scoping = scopingOf(scope);
     return scoped;
   }
@@ -473,38 +452,11 @@ export class KeyValue {
   async run(
     operations: readonly KvOperationBody[],
   ): Promise<{ readonly results: readonly KvResult[] } | KvPreconditionLost> {
-    const answer = await this.#transport.send({
-      method: 'POST',
-      path: '/api/v1/kv',
-      body: operations.map((operation) => this.#scoped(operation)),
-      repeatable: operations.every(isRepeatable),
-    });
-    const body = objectIn<{ readonly results?: unknown } | KvPreconditionLost>(answer);
-    if ('kvReason' in body) return body;
-    return { results: arrayIn<KvResult>(answer, 'results' in body ? body.results : null, operations.length) };
+    return await this.#sender.all(operations.map((operation) => this.#scoped(operation)));
   }
 
-  async #one(operation: KvOperationBody): Promise<KvResult> {
-    const { op, ns, key } = operation;
-    const name = `${ns} ${key}`;
-    const isMergedPut = op === 'put' && isRepeatable(operation);
-    if (!isMergedPut && this.#puts.has(name)) await Promise.allSettled([this.#puts.get(name)]);
-    // Other writes cannot be retried, and other reads would share one limit on the size of the response.
-    if (op === 'get' || isMergedPut) {
-      const text = JSON.stringify(this.#scoped(operation));
-      // The broker refuses a request that writes a key twice.
-      const ids = isMergedPut ? [name] : [];
-      const sent = this.#merger.send(op, { items: [text], size: text.length, ids, keys: ids });
-      if (isMergedPut) this.#puts.set(name, sent);
-      try {
-        return (await sent)[0];
-      } finally {
-        if (this.#puts.get(name) === sent) this.#puts.delete(name);
-      }
-    }
-    const outcome = await this.run([operation]);
-    // An operation that is sent alone is never `required`.
-    return (outcome as { readonly results: readonly KvResult[] }).results[0];
+  #one(operation: KvOperationBody): Promise<KvResult> {
+    return this.#sender.one(this.#scoped(operation));
   }
 
   async #write<T>(operation: () => KvOperationBody): Promise<KvWritten<T>> {

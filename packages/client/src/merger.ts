@@ -6,8 +6,11 @@
  *   reorder them.
  * - A request that is refused for its content is halved until the offending call is alone. A call is never split.
  * - The size and number of requests in flight are bounded; further calls wait, which slows callers that await them.
+ * - A call that is refused for lack of capacity retries outside that bound, so it holds up only calls with its keys.
+ * - A lone call is sent in its caller's async context, and a shared request in that of no caller.
  * - A call that has waited through all the retries of another request does not get a retry budget of its own.
  */
+import { type AsyncContext, currentContext, sharedContext } from './async-context.ts';
 import { afterLostAnswer, LaneError } from './errors.ts';
 import { afterTurn } from './host.ts';
 import { abortedError, type Call } from './transport.ts';
@@ -20,13 +23,15 @@ export interface MergedCall<Item> {
   readonly keys?: readonly string[];
   /** Calls with a common id do not share a request. */
   readonly ids?: readonly string[];
+  /** As in {@link Call}. `mayFollow` must keep calls that differ in this apart. */
+  readonly repeatable?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
 /** Options that the merger sets on a request. */
-export type RequestOptions = Pick<Call, 'signal' | 'retries429'>;
+export type RequestOptions = Pick<Call, 'signal' | 'retriesRefusal' | 'repeatable'>;
 
-/** An idempotent route that takes a list. */
+/** A route that takes a list. */
 export interface MergedRoute<Item, Result> {
   readonly itemsMax: number;
   /** Requests in flight per channel. */
@@ -35,6 +40,8 @@ export interface MergedRoute<Item, Result> {
   readonly isPipelined?: boolean;
   /** Resolves with one result per item. */
   readonly send: (items: readonly Item[], options: RequestOptions) => Promise<Result[]>;
+  /** False if a call may not share a request with the previous call that has one of its keys. */
+  readonly mayFollow?: (call: MergedCall<Item>, previous: MergedCall<Item>) => boolean;
   /** True for a result that another call with the same key may have caused: its call is sent again alone. */
   readonly isRefusal?: (result: Result) => boolean;
   /** The result of an item that took effect although its request failed. */
@@ -44,12 +51,15 @@ export interface MergedRoute<Item, Result> {
 interface Pending<Item, Result> {
   readonly call: MergedCall<Item>;
   readonly sequence: number;
+  readonly context: AsyncContext;
   readonly resolve: (results: Result[]) => void;
   readonly reject: (error: unknown) => void;
   /** Most calls in a request with this one. */
   callsMax: number;
   /** An earlier request with this call may have taken effect. */
   outcomeUnknown: boolean;
+  /** It was refused alone for lack of capacity. */
+  isRefused: boolean;
   isDone: boolean;
   /** Set while the call is in flight. */
   onAbort: (() => void) | null;
@@ -61,8 +71,8 @@ const sizeMax = 256 * 1024;
 const pipelinedCallsMin = 32;
 /** Bounds the search for calls that can overtake blocked ones. */
 const skippedMax = 2048;
-/** 429 codes that a part of the request might not get. */
-const capacityCodes: readonly string[] = ['queue_full', 'too_many_due'];
+/** Codes of retriable refusals that a part of the request might not get. */
+const capacityCodes: readonly string[] = ['queue_full', 'too_many_due', 'memory_pressure'];
 const none: readonly string[] = [];
 
 export class Merger<Item, Result extends object> {
@@ -93,9 +103,11 @@ class Channel<Item, Result extends object> {
   /** One listener per signal, however many calls share it. */
   readonly #bySignal = new Map<AbortSignal, { calls: Set<Pending<Item, Result>>; listener: () => void }>();
   #requests = 0;
+  /** Requests of refused calls, which mostly wait for their next attempt. They are not among `#requests`. */
+  #refusedRequests = 0;
   #callsInFlight = 0;
   #sequence = 0;
-  /** Calls with a lower sequence number have waited through a full series of 429 responses. */
+  /** Calls with a lower sequence number have waited through a full series of refusals. */
   #overdueBefore = 0;
   #isScheduled = false;
 
@@ -109,10 +121,12 @@ class Channel<Item, Result extends object> {
       const pending: Pending<Item, Result> = {
         call,
         sequence: this.#sequence++,
+        context: currentContext(),
         resolve,
         reject,
         callsMax: this.#route.itemsMax,
         outcomeUnknown: false,
+        isRefused: false,
         isDone: false,
         onAbort: null,
       };
@@ -159,9 +173,9 @@ class Channel<Item, Result extends object> {
       while (this.#waiting.length > 0 && this.#requests < this.#route.requestsMax) {
         const batch = this.#takeBatch();
         if (batch.length === 0) break;
-        void this.#send(batch);
+        void (batch.length === 1 ? batch[0].context : sharedContext).runInAsyncScope(() => this.#send(batch));
       }
-      if (this.#requests === 0 && !this.#isScheduled) this.#onIdle();
+      if (this.#requests + this.#refusedRequests === 0 && !this.#isScheduled) this.#onIdle();
     });
   }
 
@@ -170,9 +184,10 @@ class Channel<Item, Result extends object> {
     const skipped: Pending<Item, Result>[] = [];
     const skippedKeys = new Set<string>();
     const takenIds = new Set<string>();
+    const lastTaken = new Map<string, MergedCall<Item>>();
     const isBlocked = (key: string) => this.#keysInFlight.has(key) || skippedKeys.has(key);
     const isTaken = (id: string) => takenIds.has(id);
-    const { itemsMax, isPipelined } = this.#route;
+    const { itemsMax, requestsMax, isPipelined, mayFollow } = this.#route;
     const half = Math.ceil((this.#waiting.length + this.#callsInFlight) / 2);
     const splitAt = isPipelined && half >= pipelinedCallsMin ? half : -1;
     let callsMax = itemsMax;
@@ -183,7 +198,14 @@ class Channel<Item, Result extends object> {
       const pending = this.#waiting[at];
       if (pending.isDone) continue;
       const { keys = none, ids = none } = pending.call;
-      if (keys.some(isBlocked) || ids.some(isTaken)) {
+      const conflicts =
+        lastTaken.size > 0 &&
+        keys.some((key) => {
+          const previous = lastTaken.get(key);
+          return previous !== undefined && mayFollow?.(pending.call, previous) === false;
+        });
+      const lacksSlot = pending.isRefused && this.#refusedRequests >= requestsMax;
+      if (conflicts || lacksSlot || keys.some(isBlocked) || ids.some(isTaken)) {
         for (const key of keys) skippedKeys.add(key);
         skipped.push(pending);
         continue;
@@ -195,6 +217,7 @@ class Channel<Item, Result extends object> {
       // With a common key, the second request would have to wait for the first.
       if (batch.length === splitAt && !batch.some(({ call }) => shareKey(call, pending.call))) break;
       for (const id of ids) takenIds.add(id);
+      if (mayFollow !== undefined) for (const key of keys) lastTaken.set(key, pending.call);
       batch.push(pending);
     }
     this.#waiting.splice(0, at, ...skipped);
@@ -209,23 +232,41 @@ class Channel<Item, Result extends object> {
     }
     const sentBefore = this.#sequence;
     const isOverdue = batch[batch.length - 1].sequence < this.#overdueBefore;
-    const retries429 = (error: LaneError) => !isOverdue && (batch.length === 1 || !isAboutContent(error));
+    const { repeatable = true } = batch[0].call;
+    let isRefused = false;
+    let isDeferred = false;
+    const retriesRefusal = (error: LaneError): boolean => {
+      if (isOverdue || !isAboutContent(error)) return !isOverdue;
+      if (batch.length > 1 || isRefused) return isRefused;
+      isDeferred = this.#refusedRequests >= this.#route.requestsMax;
+      if (isDeferred) return false;
+      isRefused = true;
+      this.#requests -= 1;
+      this.#refusedRequests += 1;
+      this.#schedule();
+      return true;
+    };
     this.#requests += 1;
     this.#callsInFlight += batch.length;
     try {
-      this.#deliver(batch, await this.#route.send(items, { signal: this.#signalOf(batch), retries429 }));
+      this.#deliver(
+        batch,
+        await this.#route.send(items, { signal: this.#signalOf(batch), retriesRefusal, repeatable }),
+      );
     } catch (error) {
-      const isSplit = batch.length > 1 && isAboutContent(error);
+      const isSentAgain = isDeferred || (batch.length > 1 && isAboutContent(error));
       for (const pending of batch) {
         if (this.#resolveIfKnown(pending)) continue;
         pending.outcomeUnknown ||= error instanceof LaneError && error.outcomeUnknown;
-        if (isSplit) pending.callsMax = Math.ceil(batch.length / 2);
+        pending.isRefused = isDeferred;
+        if (isSentAgain) pending.callsMax = Math.ceil(batch.length / 2);
         else this.#fail(pending, error);
       }
-      if (!isSplit && error instanceof LaneError && error.retriable && !(isOverdue && error.status === 429))
-        this.#expire(sentBefore, error);
+      const ranOut = error instanceof LaneError && error.retriable && (repeatable || !error.outcomeUnknown);
+      if (!isSentAgain && ranOut && !(isOverdue && lacksCapacity(error))) this.#expire(sentBefore, error);
     }
-    this.#requests -= 1;
+    if (isRefused) this.#refusedRequests -= 1;
+    else this.#requests -= 1;
     this.#callsInFlight -= batch.length;
     for (const pending of batch) {
       pending.onAbort = null;
@@ -282,10 +323,10 @@ class Channel<Item, Result extends object> {
     }
   }
 
-  /** A request has run out of retries. Calls that waited all that time fail too; after 429 they get one attempt. */
+  /** A request has run out of retries. Calls that waited all that time fail too; after a refusal they get one attempt. */
   #expire(before: number, cause: LaneError): void {
     const { code, message, status, retryAfterSeconds } = cause;
-    if (status === 429) {
+    if (lacksCapacity(cause)) {
       this.#overdueBefore = Math.max(this.#overdueBefore, before);
       return;
     }
@@ -298,8 +339,12 @@ function shareKey(a: MergedCall<unknown>, b: MergedCall<unknown>): boolean {
   return a !== b && (a.keys ?? none).some((key) => b.keys?.includes(key));
 }
 
+function lacksCapacity({ status, code }: LaneError): boolean {
+  return status === 429 || capacityCodes.includes(code);
+}
+
 /** True when a single call, or the size of the request, may have caused the error. */
-function isAboutContent(error: unknown): boolean {
+export function isAboutContent(error: unknown): boolean {
   if (!(error instanceof LaneError)) return true;
-  return [400, 403, 409, 413, 422].includes(error.status) || capacityCodes.includes(error.code);
+  return [400, 403, 404, 409, 413, 422].includes(error.status) || capacityCodes.includes(error.code);
 }

@@ -3,6 +3,7 @@ import { Admin } from './admin.ts';
 import { type LaneClientConfig, readClientConfig } from './client-options.ts';
 import { laneConventions } from './conventions.ts';
 import { KeyValue } from './kv.ts';
+import { KvSender } from './kv-sender.ts';
 import { logOf } from './log.ts';
 import { Transport } from './transport.ts';
 
@@ -28,7 +29,7 @@ export class OperatorClient {
     const log = logOf(settings, laneConventions.isOutspoken);
     this.#transport = new Transport(settings, log, laneConventions);
     this.admin = new Admin({ transport: this.#transport, log, conventions: laneConventions });
-    this.kv = new KeyValue(this.#transport);
+    this.kv = new KeyValue(this.#transport, new KvSender(this.#transport));
   }
 
   /**

@@ -57,6 +57,12 @@ export class Producer {
     return this.#traced(items, (sent) => this.#request(sent, { signal, callerRepeats: true }));
   }
 
+  /** For a buffer, whose requests belong to no caller: gives each item the trace context of the current one. */
+  withTraceContext(items: readonly OutgoingItem[]): readonly OutgoingItem[] {
+    const headers = this.#tracing?.activeHeaders() ?? {};
+    return Object.keys(headers).length === 0 ? items : items.map((item) => withHeaders(item, headers));
+  }
+
   #traced(
     items: readonly OutgoingItem[],
     send: (items: readonly OutgoingItem[]) => Promise<PushResult[]>,

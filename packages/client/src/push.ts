@@ -3,8 +3,10 @@ import { closestName, type MessageHeaders, type NewMessage, type PushResult } fr
 import { badArgument, checkName } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
-import { errorText } from './log.ts';
+import { type StandardSchema, validated } from './schema.ts';
+import { jsonOf, snapshot } from './snapshot.ts';
 import { newTransactionId } from './transaction-id.ts';
+import type { Transport } from './transport.ts';
 
 /** Options of a message beside its value. */
 export interface MessageOptions {
@@ -164,22 +166,22 @@ export function outgoingItem(
     transactionId: transactionId === undefined ? newTransactionId() : transactionId,
     payload,
     ...(traceId === undefined ? {} : { traceId }),
-    ...(headers === undefined ? {} : { headers }),
+    ...(headers === undefined ? {} : { headers: snapshot(headers) }),
     ...(delayMs === undefined ? {} : { delayMs }),
-    ...(dueAt === undefined ? {} : { dueAt }),
+    ...(dueAt === undefined ? {} : { dueAt: snapshot(dueAt) }),
   };
-  let payloadText: string | undefined;
-  try {
-    payloadText = JSON.stringify(payload);
-  } catch (error) {
-    throw new LaneError({
-      code: 'bad_argument',
-      message: `the pushed value is not JSON-serializable: ${errorText(error)}`,
-      cause: error,
-    });
-  }
+  const payloadText = jsonOf(payload, 'the pushed value');
   if (payloadText !== undefined) return { item, payloadText, hasGeneratedId: transactionId === undefined };
   throw badArgument(`the pushed value is not JSON-serializable: ${typeof payload}`);
+}
+
+/** Validates the payload as consumers will read it. @throws LaneError `bad_payload` */
+export function validateOutgoing(
+  { parse }: Transport,
+  schema: StandardSchema,
+  { payloadText }: OutgoingItem,
+): Promise<unknown> {
+  return validated(schema, parse(payloadText));
 }
 
 /** An item as it travels. */

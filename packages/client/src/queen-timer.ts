@@ -2,6 +2,7 @@
 import type { MessageHeaders, TimerOperationBody, TimerPage, TimerPeek, TimerResult } from '@lanemq/protocol';
 import { badArgument } from './answers.ts';
 import { durationMillis } from './duration.ts';
+import { snapshot } from './snapshot.ts';
 import { base64Of, cancelTimer, checkKey, listTimers, peekTimer, sendTimers } from './timers.ts';
 import { newTransactionId } from './transaction-id.ts';
 import type { Transport } from './transport.ts';
@@ -108,7 +109,7 @@ abstract class TimerFactsBuilder<Self> {
    * const timer = client.timer('reminders').headers({ type: 'reminder' });
    */
   headers(headers: MessageHeaders): Self {
-    return this.with({ headers });
+    return this.with({ headers: snapshot(headers) });
   }
 
   /** @internal */

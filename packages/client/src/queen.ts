@@ -179,7 +179,7 @@ export class QueenQueue<In = unknown, Out = In, Modes extends Mode = never> exte
    * await client.close();
    */
   buffer(options: BufferOptions = {}): QueenQueue<In, Out, Modes | 'buffered'> {
-    return this.changed({ buffer: options });
+    return this.changed({ buffer: { ...options } });
   }
 
   /**

@@ -107,7 +107,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
    */
   buffer(options: BufferOptions = {}): QueueBuilder<In, Out, Modes | 'buffered'> {
     warnOfUnknownOptions(this.context.log, 'buffer', options);
-    return this.changed({ buffer: options });
+    return this.changed({ buffer: { ...options } });
   }
 
   /**

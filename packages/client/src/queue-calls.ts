@@ -38,7 +38,7 @@ import { CONSUME_DEFAULTS } from './defaults.ts';
 import { changeDue, type DueFilter, type DueTime, listDue } from './due.ts';
 import { LaneError } from './errors.ts';
 import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
-import { filtersUnsupported, requireFilters, withConditions } from './filters.ts';
+import { filtersUnsupported, requireFilters, withConditions, withNormalPaths } from './filters.ts';
 import { deleteGroup, type PauseTerms, type SeekTarget, seekGroup, setFilter, setPaused } from './groups.ts';
 import type { Message } from './message.ts';
 import { type HeldMessage, messageStream } from './message-stream.ts';
@@ -53,7 +53,7 @@ import {
   type SourceQueue,
 } from './pop.ts';
 import { popUntil } from './pop-stop.ts';
-import { type OutgoingItem, PushOperation, runPush } from './push.ts';
+import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from './push.ts';
 import {
   type ChangedPartitions,
   changedSince,
@@ -64,7 +64,7 @@ import {
   fetchPartitions,
   followPartition,
 } from './reads.ts';
-import { type StandardSchema, validated } from './schema.ts';
+import type { StandardSchema } from './schema.ts';
 import { snapshot } from './snapshot.ts';
 import { checkStart } from './start-check.ts';
 
@@ -255,7 +255,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     ...test: FilterTest<FieldValue<T, Field>>
   ): this;
   where(...parts: unknown[]): this {
-    return this.changed({ where: withConditions(this.settings.where, parts.length > 1 ? [parts] : parts[0]) });
+    return this.changed({
+      where: snapshot(withConditions(this.settings.where, parts.length > 1 ? [parts] : parts[0])),
+    });
   }
 
   /**
@@ -627,6 +629,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    *   .consume(async (order) => charge(order.partition, order.data), { signal: stop.signal });
    */
   consume(handler: HandlerOf<Out, Modes>, options: ConsumeOptions = {}): ConsumeOperation<HandledOf<Out, Modes>> {
+    const given = { ...options };
     return new ConsumeOperation(async (callbacks) => {
       if (this.settings.commitOnDelivery) {
         throw badArgument('commitOnDelivery() is a pop() option; consume() always leases its messages');
@@ -637,7 +640,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
           `consume needs a handler, as in consume(async (${parameter}) => { … }), got ${shown(handler)}`,
         );
       }
-      await runConsumer(this.#job(handler, options, callbacks as ConsumeCallbacks<Out>));
+      await runConsumer(this.#job(handler, given, callbacks as ConsumeCallbacks<Out>));
     });
   }
 
@@ -657,7 +660,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const effect = 'it leases one message at a time';
     this.checkScope({ call: 'messages()', ignores: ['concurrency', 'commitOnDelivery'], effect });
     const one = this.changed({ each: true, concurrency: 1, commitOnDelivery: false });
-    return messageStream<Out>((handler, signal) => one.#job(handler, { ...options, signal }, {}), options.signal);
+    const given = { ...options };
+    return messageStream<Out>((handler, signal) => one.#job(handler, { ...given, signal }, {}), given.signal);
   }
 
   /**
@@ -677,7 +681,13 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   ): Promise<Map<string, FetchedPartition<In>>> {
     warnOfUnknownOptions(this.context.log, 'fetch', options);
     this.#refuseFilter('fetch');
-    return await fetchPartitions<In>(this.context.transport, this.name, partitions, options);
+    const { offsets = {}, after = {} } = options;
+    return await fetchPartitions<In>(
+      this.context.transport,
+      this.name,
+      typeof partitions === 'string' ? partitions : [...partitions],
+      { ...options, ...snapshot({ offsets, after }) },
+    );
   }
 
   /**
@@ -853,14 +863,14 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
         outgoing = made();
         const turn = context.producer.inCallOrder(
           this.name,
-          schema === null ? undefined : validateAll(schema, outgoing),
+          schema === null ? undefined : validateAll(context, schema, outgoing),
         );
         if (turn !== undefined) await turn;
         if (buffer === null) {
           const results = await runPush(context, outgoing, callbacks, signal);
           return (results === null ? null : resultOf(results)) as Result;
         }
-        added = context.buffers.add(this.name, outgoing, buffer, callbacks, signal);
+        added = context.buffers.add(this.name, context.producer.withTraceContext(outgoing), buffer, callbacks, signal);
       } finally {
         came();
       }
@@ -909,7 +919,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     });
     this.context.said.add(`configured ${this.name}`);
     const filter = options.from != null && where !== null ? { where } : {};
-    const body: ConfigureBody = snapshot({ queue: this.name, options: { ...filter, ...options }, ...settings });
+    const body: ConfigureBody = snapshot({ queue: this.name, options: withNormalPaths({ ...filter, ...options }), ...settings });
     if (options.from != null) await requireFilters(this.context);
     const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body });
     const made: QueueConfiguration = objectIn(answer);
@@ -962,6 +972,10 @@ function attempt<Value>(make: () => Value): () => Value {
   }
 }
 
-async function validateAll(schema: StandardSchema, outgoing: readonly OutgoingItem[]): Promise<void> {
-  for (const { item } of outgoing) await validated(schema, item.payload);
+async function validateAll(
+  context: ClientContext,
+  schema: StandardSchema,
+  outgoing: readonly OutgoingItem[],
+): Promise<void> {
+  for (const item of outgoing) await validateOutgoing(context.transport, schema, item);
 }

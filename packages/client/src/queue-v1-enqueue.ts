@@ -7,6 +7,8 @@ import { arrayIn, badArgument, objectIn } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { longText } from './longs.ts';
+import { Merger } from './merger.ts';
+import type { Transport } from './transport.ts';
 
 /** A message to enqueue. */
 export interface EnqueueItem<T> {
@@ -23,99 +25,49 @@ export interface EnqueueItem<T> {
   readonly dedupId?: string;
 }
 
-interface EnqueueCall {
-  /** The messages as JSON, separated by commas. */
+interface Enqueued {
+  /** Path of the queue. */
+  readonly path: string;
   readonly text: string;
-  readonly count: number;
-  /** Every message has a dedupId. */
-  readonly repeatable: boolean;
-  readonly resolve: (results: EnqueueResult[]) => void;
-  readonly reject: (error: unknown) => void;
 }
 
 const messagesMax = 1000;
-/** A character is at most three bytes of UTF-8, and a request at most 4 MiB. */
-const batchCharsMax = Math.floor((4 * 1024 * 1024) / 3) - 100;
 
 export class Enqueuer {
-  readonly #context: ClientContext;
-  readonly #path: string;
-  readonly #waiting: EnqueueCall[] = [];
-  #isSending = false;
+  readonly #transport: Transport;
+  readonly #track: ClientContext['track'];
+  readonly #merger = new Merger<Enqueued, EnqueueResult>({
+    itemsMax: messagesMax,
+    requestsMax: 1,
+    mayFollow: (call, previous) => call.repeatable === previous.repeatable,
+    send: async (messages, options) => {
+      const [{ path }] = messages;
+      const bodyText = `{"messages":[${messages.map(({ text }) => text).join(',')}]}`;
+      const call = { method: 'POST', path: `${path}/messages`, bodyText, affinityKey: path, ...options } as const;
+      const answer = await this.#transport.send(call);
+      return arrayIn<EnqueueResult>(answer, objectIn<{ results?: unknown }>(answer).results, messages.length);
+    },
+  });
 
-  constructor(context: ClientContext, path: string) {
-    this.#context = context;
-    this.#path = path;
+  constructor(transport: Transport, track: ClientContext['track']) {
+    this.#transport = transport;
+    this.#track = track;
   }
 
   /** Resolves once the messages are durable, with one result for each, in their order. */
-  async add(items: readonly EnqueueItem<unknown>[]): Promise<EnqueueResult[]> {
+  async add(path: string, items: readonly EnqueueItem<unknown>[]): Promise<EnqueueResult[]> {
     if (items.length > messagesMax) throw badArgument(`a call takes at most ${messagesMax} messages`);
     if (items.length === 0) return [];
-    const text = items.map(messageText).join(',');
-    const repeatable = items.every((item) => item.dedupId !== undefined);
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ text, count: items.length, repeatable, resolve, reject });
-      if (this.#isSending) return;
-      this.#isSending = true;
-      // A microtask later, so that calls made at the same moment share the first request.
-      queueMicrotask(() => void this.#sendAll());
-    });
-  }
-
-  async #sendAll(): Promise<void> {
-    const untrack = this.#context.track(() => {});
-    while (this.#waiting.length > 0) await this.#send(this.#nextBatch());
-    this.#isSending = false;
-    untrack();
-  }
-
-  /** The calls for the next request, at least one. Calls that may be repeated never share a request with others. */
-  #nextBatch(): EnqueueCall[] {
-    const { repeatable } = this.#waiting[0];
-    let count = 0;
-    let chars = 0;
-    let end = 0;
-    for (; end < this.#waiting.length; end++) {
-      const call = this.#waiting[end];
-      count += call.count;
-      chars += call.text.length + 1;
-      if (end > 0 && (count > messagesMax || chars > batchCharsMax || call.repeatable !== repeatable)) break;
-    }
-    return this.#waiting.splice(0, end);
-  }
-
-  async #send(calls: readonly EnqueueCall[]): Promise<void> {
+    const messages = items.map((item) => ({ path, text: messageText(item) }));
+    const repeatable = items.every(({ dedupId }) => dedupId !== undefined);
+    const size = messages.reduce((sum, { text }) => sum + text.length + 1, 0);
+    const untrack = this.#track(() => {});
     try {
-      const results = await this.#post(calls);
-      let at = 0;
-      for (const { count, resolve } of calls) {
-        resolve(results.slice(at, at + count));
-        at += count;
-      }
-    } catch (error) {
-      if (calls.length > 1 && isAboutContent(error)) {
-        // Nothing was stored. Sent one by one, each call is refused for its own messages only.
-        for (const call of calls) await this.#send([call]);
-      } else for (const { reject } of calls) reject(error);
+      return await this.#merger.send(path, { items: messages, size, keys: [path], repeatable });
+    } finally {
+      untrack();
     }
   }
-
-  async #post(calls: readonly EnqueueCall[]): Promise<EnqueueResult[]> {
-    const answer = await this.#context.transport.send({
-      method: 'POST',
-      path: `${this.#path}/messages`,
-      bodyText: `{"messages":[${calls.map(({ text }) => text).join(',')}]}`,
-      repeatable: calls[0].repeatable,
-      affinityKey: this.#path,
-    });
-    const count = calls.reduce((sum, call) => sum + call.count, 0);
-    return arrayIn<EnqueueResult>(answer, objectIn<{ results?: unknown }>(answer).results, count);
-  }
-}
-
-function isAboutContent(error: unknown): boolean {
-  return error instanceof LaneError && (error.status === 400 || error.status === 413);
 }
 
 function messageText({ key, seq, value, dedupId }: EnqueueItem<unknown>): string {

@@ -11,7 +11,7 @@ import { longIn, longText } from './longs.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import type { CallOptions } from './queue-calls.ts';
 import { type ConsumeV1Options, type MessageV1Handler, runConsumerV1 } from './queue-v1-consumer.ts';
-import { type EnqueueItem, Enqueuer } from './queue-v1-enqueue.ts';
+import type { EnqueueItem } from './queue-v1-enqueue.ts';
 import type { Answer, Call } from './transport.ts';
 
 /** Settings of a new queue. */
@@ -142,7 +142,6 @@ export class QueueV1<T = unknown> {
   /** The queue's name. */
   readonly name: string;
   readonly #context: ClientContext;
-  #enqueuer: Enqueuer | null = null;
 
   /** @internal */
   constructor(context: ClientContext, namespace: string, name: string) {
@@ -296,9 +295,8 @@ export class QueueV1<T = unknown> {
    * });
    */
   enqueue(items: EnqueueItem<T> | readonly EnqueueItem<T>[]): Promise<EnqueueResult[]> {
-    this.#enqueuer ??= new Enqueuer(this.#context, this.#path());
     const list = Array.isArray(items) ? (items as readonly EnqueueItem<T>[]) : [items as EnqueueItem<T>];
-    return this.#enqueuer.add(list);
+    return this.#context.enqueuer.add(this.#path(), list);
   }
 
   /**

@@ -3,13 +3,13 @@ import { LaneError } from './errors.ts';
 import { errorText } from './log.ts';
 
 /** @throws LaneError `bad_argument` for a value that JSON cannot express, such as a BigInt or a cycle. */
-export function jsonOf(value: unknown): string | undefined {
+export function jsonOf(value: unknown, what = 'the value'): string | undefined {
   try {
     return JSON.stringify(value);
   } catch (cause) {
     throw new LaneError({
       code: 'bad_argument',
-      message: `the value is not JSON-serializable: ${errorText(cause)}`,
+      message: `${what} is not JSON-serializable: ${errorText(cause)}`,
       cause,
     });
   }

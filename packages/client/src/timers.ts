@@ -13,10 +13,11 @@ import type {
 import { arrayIn, badArgument, checkName, objectIn, pathSegment, queryOf, shown } from './answers.ts';
 import { durationMillis } from './duration.ts';
 import { warnOfSeconds, warnOfUnknownOptions } from './option-warnings.ts';
-import type { OutgoingItem } from './push.ts';
+import { type OutgoingItem, validateOutgoing } from './push.ts';
 import type { QueueBuilder } from './queue-builder.ts';
 import type { Mode } from './queue-calls.ts';
-import { type StandardSchema, validated } from './schema.ts';
+import type { StandardSchema } from './schema.ts';
+import { snapshot } from './snapshot.ts';
 import type { Transport } from './transport.ts';
 
 /**
@@ -152,7 +153,7 @@ export function newTimer<In>(
     partition: item.partition,
     txn: item.transactionId,
     payload: base64Of(payloadText),
-    ...(headers === undefined ? {} : { headers }),
+    ...(headers === undefined ? {} : { headers: snapshot(headers) }),
     ...timeFields(time as TimerTime),
   };
   const { log } = queue.source().context;
@@ -255,7 +256,7 @@ export class Timers {
     options: TimerTime & TimerOptions,
   ): Promise<ScheduledTimer> {
     const { body, outgoing, schema } = newTimer(queue, key, value, options);
-    if (schema !== null) await validated(schema, outgoing.item.payload);
+    if (schema !== null) await validateOutgoing(this.#transport, schema, outgoing);
     const [result] = await sendTimers(this.#transport, [body], true);
     const { status, txn = '', messageId = '', deliverAt = '' } = result;
     return { status: status as ScheduledTimer['status'], transactionId: txn, messageId, deliverAt };

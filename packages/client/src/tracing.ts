@@ -116,6 +116,13 @@ export class Tracing {
     });
   }
 
+  /** The active span's context as message headers. */
+  activeHeaders(): MessageHeaders {
+    const headers: Record<string, string> = {};
+    this.#api.propagation.inject(this.#api.context.active(), headers);
+    return headers;
+  }
+
   /** Runs a pop that the application asked for. The conventions forbid spans for prefetching. */
   receive<Result extends { readonly messages: readonly TracedMessage[] }>(
     subject: Subject,

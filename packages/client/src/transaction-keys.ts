@@ -14,14 +14,16 @@ export interface KvRequirement {
   readonly required?: boolean;
 }
 
+type AddOperation<Owner> = (operation: KvOperationBody, expiry?: KvExpiry) => Owner;
+
 /** Adds operations on keys to a transaction. Each method returns the transaction. Results of keys follow those of acks and pushes. */
 export class TransactionKeys<Owner> {
-  readonly #add: (operation: () => KvOperationBody) => Owner;
+  readonly #add: AddOperation<Owner>;
   readonly #isRequired: boolean;
   readonly #log: Log;
 
-  /** @internal `add` gets a function that makes the operation, because the seconds until an expiry are counted at sending. */
-  constructor(add: (operation: () => KvOperationBody) => Owner, isRequired: boolean, log: Log) {
+  /** @internal */
+  constructor(add: AddOperation<Owner>, isRequired: boolean, log: Log) {
     this.#log = log;
     this.#add = add;
     this.#isRequired = isRequired;
@@ -36,7 +38,11 @@ export class TransactionKeys<Owner> {
   of(scope: KvScope): TransactionKeys<Owner> {
     const scoping = scopingOf(scope);
     const scoped = (body: KvOperationBody): KvOperationBody => ({ ...body, ns: scoping(body.ns) });
-    return new TransactionKeys((operation) => this.#add(() => scoped(operation())), this.#isRequired, this.#log);
+    return new TransactionKeys(
+      (operation, expiry) => this.#add(scoped(operation), expiry),
+      this.#isRequired,
+      this.#log,
+    );
   }
 
   /**
@@ -46,7 +52,7 @@ export class TransactionKeys<Owner> {
    * const { results } = await client.transaction().kv.get('rates', 'eur').commit();
    */
   get(ns: string, key: string): Owner {
-    return this.#add(() => kvOperation.get(ns, key));
+    return this.#add(kvOperation.get(ns, key));
   }
 
   /**
@@ -56,7 +62,7 @@ export class TransactionKeys<Owner> {
    * const { results } = await client.transaction().kv.getMany('rates', ['eur', 'usd']).commit();
    */
   getMany(ns: string, keys: readonly string[]): Owner {
-    return this.#add(() => kvOperation.getMany(ns, keys));
+    return this.#add(kvOperation.getMany(ns, keys));
   }
 
   /**
@@ -67,7 +73,7 @@ export class TransactionKeys<Owner> {
    */
   put(ns: string, key: string, value: unknown, options: KvExpiry & KvCondition & KvRequirement): Owner {
     warnOfUnknownOptions(this.#log, 'kv.put', options);
-    return this.#add(() => ({ ...kvOperation.put(ns, key, value, options), ...this.#required(options) }));
+    return this.#add({ ...kvOperation.put(ns, key, value, options), ...this.#required(options) }, options);
   }
 
   /**
@@ -79,7 +85,7 @@ export class TransactionKeys<Owner> {
    */
   putIfAbsent(ns: string, key: string, value: unknown, options: KvExpiry & KvRequirement): Owner {
     warnOfUnknownOptions(this.#log, 'kv.putIfAbsent', options);
-    return this.#add(() => ({ ...kvOperation.putIfAbsent(ns, key, value, options), ...this.#required(options) }));
+    return this.#add({ ...kvOperation.putIfAbsent(ns, key, value, options), ...this.#required(options) }, options);
   }
 
   /**
@@ -91,7 +97,7 @@ export class TransactionKeys<Owner> {
   delete(ns: string, key: string, options: KvCondition & KvRequirement = {}): Owner {
     const required = options.required ?? (this.#isRequired && options.expect !== undefined);
     warnOfUnknownOptions(this.#log, 'kv.delete', options);
-    return this.#add(() => ({ ...kvOperation.delete(ns, key, options), required }));
+    return this.#add({ ...kvOperation.delete(ns, key, options), required });
   }
 
   /**
@@ -102,7 +108,7 @@ export class TransactionKeys<Owner> {
    */
   incr(ns: string, key: string, delta: number, options: KvExpiry & KvBounds & KvRequirement): Owner {
     warnOfUnknownOptions(this.#log, 'kv.incr', options);
-    return this.#add(() => ({ ...kvOperation.incr(ns, key, delta, options), ...this.#required(options) }));
+    return this.#add({ ...kvOperation.incr(ns, key, delta, options), ...this.#required(options) }, options);
   }
 
   /**
@@ -112,7 +118,7 @@ export class TransactionKeys<Owner> {
    * await client.transaction().ack(message).kv.check('paused', 'billing', { expect: 0 }).commit();
    */
   check(ns: string, key: string, options: { readonly expect: number } & KvRequirement): Owner {
-    return this.#add(() => ({ ...kvOperation.check(ns, key, options.expect), ...this.#required(options) }));
+    return this.#add({ ...kvOperation.check(ns, key, options.expect), ...this.#required(options) });
   }
 
   /**

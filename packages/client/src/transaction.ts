@@ -15,15 +15,17 @@ import { withFittingErrors } from './ack-errors.ts';
 import { arrayIn, badArgument, objectIn } from './answers.ts';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
-import { isRepeatable } from './kv.ts';
+import { secondsUntil } from './kv.ts';
+import { isRepeatable } from './kv-sender.ts';
 import type { Lock } from './lock.ts';
 import type { Log } from './log.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
-import { itemText, type MessageOptions, type OutgoingItem } from './push.ts';
+import { itemText, type MessageOptions, type OutgoingItem, validateOutgoing } from './push.ts';
 import type { QueueBuilder } from './queue-builder.ts';
 import type { CallOptions, Mode } from './queue-calls.ts';
-import { type StandardSchema, validated } from './schema.ts';
-import { TransactionTimers } from './timers.ts';
+import type { StandardSchema } from './schema.ts';
+import { snapshot } from './snapshot.ts';
+import { type NewTimer, TransactionTimers } from './timers.ts';
 import { TransactionKeys } from './transaction-keys.ts';
 import type { Call } from './transport.ts';
 
@@ -87,8 +89,7 @@ export class TransactionOperations {
   readonly #guards: Lock[] = [];
   readonly #keys: (() => KvOperationBody)[] = [];
   readonly #timers: TimerOperationBody[] = [];
-  /** Values of scheduled timers whose queues have a schema. */
-  readonly #timerValues: { readonly schema: StandardSchema; readonly value: unknown }[] = [];
+  readonly #scheduled: NewTimer[] = [];
   readonly #positions: TransactionPosition[] = [];
   readonly #requiredLeases = new Set<string>();
   #mayBeDone = false;
@@ -130,10 +131,11 @@ export class TransactionOperations {
 
   /** Methods that add operations on keys and return `owner`. `isRequired`: default of their option `required`. */
   keysOf<Owner>(owner: Owner, isRequired: boolean): TransactionKeys<Owner> {
-    const add = (operation: () => KvOperationBody): Owner => {
-      // Bad arguments are refused here, not when the transaction is sent.
-      operation();
-      this.#keys.push(operation);
+    const add = (operation: KvOperationBody, expiry?: object): Owner => {
+      const until = snapshot((expiry as { until?: Date | number | string } | undefined)?.until);
+      const made = snapshot(operation);
+      // Only the seconds until an absolute expiry are counted when the transaction is sent.
+      this.#keys.push(until === undefined ? () => made : () => ({ ...made, ttlSeconds: secondsUntil(until) }));
       return owner;
     };
     return new TransactionKeys(add, isRequired, this.#context.log);
@@ -145,9 +147,7 @@ export class TransactionOperations {
       if ('op' in timer) this.timer(timer);
       else {
         this.timer(timer.body);
-        if (timer.schema !== null) {
-          this.#timerValues.push({ schema: timer.schema, value: timer.outgoing.item.payload });
-        }
+        this.#scheduled.push(timer);
       }
       return owner;
     });
@@ -182,13 +182,17 @@ export class TransactionOperations {
     const others = this.#guards.length + this.#keys.length + this.#timers.length + this.#positions.length;
     if (this.#collected.length + others === 0) throw badArgument('Transaction has no operations to commit');
     const pushed = this.#collected.filter((operation) => operation.type === 'push');
-    for (const { outgoing, schema } of pushed) if (schema !== null) await validated(schema, outgoing.item.payload);
-    for (const { schema, value } of this.#timerValues) await validated(schema, value);
+    const { transport, keys } = this.#context;
+    const earlier = this.#keys.length === 0 ? undefined : keys.order.earlier(this.#keys.map((make) => make()));
+    for (const { outgoing, schema } of [...pushed, ...this.#scheduled]) {
+      if (schema !== null) await validateOutgoing(transport, schema, outgoing);
+    }
     const outgoing = pushed.map((operation) => operation.outgoing);
     const acks = this.#acks();
     const leases = acks.map(({ leaseId }) => this.#context.leases.find(leaseId));
     const send = () => this.#sendGuarded(outgoing, signal);
-    const answered = ownAcks(this.#context, acks)?.then(send) ?? send();
+    const sendAfterKeys = () => earlier?.then(send) ?? send();
+    const answered = ownAcks(this.#context, acks)?.then(sendAfterKeys) ?? sendAfterKeys();
     const settled = answered.then(
       (answer) => answer.success || answer.alreadyDone === true,
       () => false,

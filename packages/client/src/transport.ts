@@ -11,7 +11,6 @@
 import type { ErrorBody, ErrorBodyV1, ErrorCode, PushResult } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import { AddressCheck } from './address-check.ts';
-import { badArgument } from './answers.ts';
 import { BearerToken } from './bearer-token.ts';
 import type { ClientSettings } from './client-options.ts';
 import type { Conventions } from './conventions.ts';
@@ -26,6 +25,7 @@ import { type LongPoll, LongPolls } from './long-poll.ts';
 import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
+import { jsonOf } from './snapshot.ts';
 
 /** A binary form of an answer. */
 export interface BinaryForm {
@@ -64,8 +64,8 @@ export interface Call {
   readonly longPoll?: LongPoll;
   /** Replaces the client's `parse` option. */
   readonly parse?: ClientSettings['parse'];
-  /** Returns false for a 429 that the caller wants at once, without retries. */
-  readonly retries429?: (error: LaneError) => boolean;
+  /** Returns false for a 429 or `memory_pressure` that the caller wants at once, without retries. */
+  readonly retriesRefusal?: (error: LaneError) => boolean;
   /** Subject of the call, for the choice of an address. */
   readonly affinityKey?: string;
   /** True for an answer without an end: its body is the stream itself, and the signal ends it. */
@@ -207,7 +207,7 @@ export class Transport {
         if (!(error instanceof LaneError) || !error.retriable || error.results.length > 0) throw error;
         if (error.status === 429) {
           refusals += 1;
-          if (refusals >= this.#refusalsMax(call) || call.retries429?.(error) === false) throw error;
+          if (refusals >= this.#refusalsMax(call) || call.retriesRefusal?.(error) === false) throw error;
           if (refusals % refusalsPerWord === 0) {
             const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
             this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
@@ -215,6 +215,7 @@ export class Transport {
           await this.#pause(this.#refusalPauseMillis(refusals, error.retryAfterSeconds), call.signal);
           continue;
         }
+        if (error.code === 'memory_pressure' && call.retriesRefusal?.(error) === false) throw error;
         const isAnswerless = error.code !== 'no_token';
         if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
         if (call.repeatable === false && error.outcomeUnknown) throw error;
@@ -399,11 +400,7 @@ export class Transport {
 
 /** Made once, so that every try sends what the arguments were at the call. */
 function bodyOf(call: Call): FetchInit['body'] {
-  try {
-    return call.bodyBytes ?? (call.body === undefined ? call.bodyText : JSON.stringify(call.body));
-  } catch (error) {
-    throw badArgument(`the body of ${nameOf(call)} cannot be written as JSON: ${errorText(error)}`);
-  }
+  return call.bodyBytes ?? (call.body === undefined ? call.bodyText : jsonOf(call.body, `the body of ${nameOf(call)}`));
 }
 
 /** Takes two turns, since the current one may be past its I/O phase. */

@@ -153,11 +153,13 @@ export class LinkPlan implements PlannedLinks {
   }
 
   #withoutDuplicates(run: Run): number[] {
+    // Without a dedup window, only a message that arrives by two routes is a duplicate.
+    if (run.queue.dedupUs === 0) return [...new Set(run.items)];
     const { access, hasher, state } = this.#session;
     const { pid, logStart, lastStampUs } = state.partitions;
     const slot = this.#slotOf(run);
     const sinceUs = this.#stampUs - run.queue.dedupUs;
-    const mayKnow = slot >= 0 && run.queue.dedupUs > 0 && lastStampUs[slot] >= sinceUs;
+    const mayKnow = slot >= 0 && lastStampUs[slot] >= sinceUs;
     const seen = new Set<string>();
     return run.items.filter((item) => {
       const text = this.#fields.transactionId(item);
