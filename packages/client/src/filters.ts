@@ -1,5 +1,13 @@
 /** Validates filters, and detects brokers that would ignore them. */
-import { type FilterCondition, FilterError, filterText, normalField, parseFilter, type ReadingOptions, readField } from '@lanemq/protocol';
+import {
+  type FilterCondition,
+  FilterError,
+  filterText,
+  normalField,
+  parseFilter,
+  type ReadingOptions,
+  readField,
+} from '@lanemq/protocol';
 import type { ClientContext } from './context.ts';
 import { LaneError } from './errors.ts';
 import { newTransactionId } from './transaction-id.ts';

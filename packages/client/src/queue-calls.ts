@@ -919,7 +919,11 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     });
     this.context.said.add(`configured ${this.name}`);
     const filter = options.from != null && where !== null ? { where } : {};
-    const body: ConfigureBody = snapshot({ queue: this.name, options: withNormalPaths({ ...filter, ...options }), ...settings });
+    const body: ConfigureBody = snapshot({
+      queue: this.name,
+      options: withNormalPaths({ ...filter, ...options }),
+      ...settings,
+    });
     if (options.from != null) await requireFilters(this.context);
     const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body });
     const made: QueueConfiguration = objectIn(answer);
