@@ -61,6 +61,8 @@ const bodyNames = new PropertyNames([
   'positions',
 ] satisfies (keyof TransactionBody)[]);
 const property = { operations: 0, requiredLeases: 1, kv: 2, timers: 3, positions: 4 } as const;
+const positionFields: readonly string[] = ['queue', 'partition', 'consumerGroup', 'offset', 'metadata'];
+const unreadOfPositionsMax = 5;
 const arrayNames = ['operations', 'requiredLeases', 'kv', 'timers', 'positions'] as const;
 
 const operationNames = new PropertyNames(['type', 'consumerGroup', 'items'] satisfies (
@@ -73,7 +75,16 @@ const operationTypes = (['ack', 'push'] as const).map((name) => ({ name, word: a
 
 /** Fields of a transaction, its operations and their items. */
 export const transactionFields: readonly string[] = [
-  ...new Set([...arrayNames, 'type', 'items', ...pushFields, ...ackFields, ...kvFields, ...timerFields]),
+  ...new Set([
+    ...arrayNames,
+    'type',
+    'items',
+    ...pushFields,
+    ...ackFields,
+    ...kvFields,
+    ...timerFields,
+    ...positionFields,
+  ]),
 ];
 
 /** Facts of an operation that decide how it is read. */
@@ -130,7 +141,7 @@ class TransactionScan {
   #positions: readonly SentPosition[] = [];
   readonly #unread = new NotedTexts();
   #timers: readonly SentTimerOperation[] = [];
-  /** Unread members of operations on keys and timers. */
+  /** Unread members of operations on keys, timers and positions. */
   #unreadOfOthers: readonly string[] = noTexts;
   readonly #texts = new RepeatedText();
   #outline: Outline = { type: null, group: '', groupBytes: 0, itemsAt: -1, after: 0 };
@@ -253,6 +264,7 @@ class TransactionScan {
       throw new Refused(`more than ${limits.transactionPositionsMax} positions`, false);
     }
     this.#positions = sent.map(readPosition);
+    this.#unreadOfOthers = distinct(this.#unreadOfOthers, unreadOfPositions(sent as readonly object[]));
     if (new Set(this.#positions.map(({ group }) => group)).size > limits.transactionGroupsMax) {
       throw new Refused(`positions of more than ${limits.transactionGroupsMax} groups`, false);
     }
@@ -429,6 +441,18 @@ class TransactionScan {
     const { bytes, end: length } = this.#scanner;
     return start < length ? this.#texts.of(bytes, start, end) : textOf(appended.bytes, start - length, end - length);
   }
+}
+
+/** The first few fields that have no effect. A position that is removed keeps no metadata. */
+function unreadOfPositions(positions: readonly object[]): string[] {
+  const names = new Set<string>();
+  for (const position of positions as readonly Record<string, unknown>[]) {
+    for (const [name, value] of Object.entries(position)) {
+      const isRead = name === 'metadata' ? position['offset'] !== null || !value : positionFields.includes(name);
+      if (!isRead && value !== null && names.size < unreadOfPositionsMax) names.add(name);
+    }
+  }
+  return [...names];
 }
 
 function readPosition(sent: unknown, item: number): SentPosition {

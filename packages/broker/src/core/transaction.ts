@@ -260,6 +260,8 @@ class PushOperation implements Operation {
 
 class PositionOperations implements Operation {
   readonly #changes: readonly PositionChange[];
+  /** About the first position that was not stored as sent. */
+  warning: string | null = null;
 
   constructor(changes: readonly PositionChange[]) {
     this.#changes = changes;
@@ -279,7 +281,7 @@ class PositionOperations implements Operation {
       const queue = findQueue(context, name)?.forGroup(group);
       if (queue === undefined) return { reason: 'queue_not_found', item };
       const slot = partitions.find(queue.number, partitionHash, partition, 0, partition.length);
-      if (offset === null || (slot < 0 && metadata === null)) continue;
+      if (offset === null) continue;
       if (slot < 0) {
         const elsewhere = partitionElsewhere(context.state, queue, partition, 0, partition.length);
         if (elsewhere !== null) return elsewhere;
@@ -310,7 +312,7 @@ class PositionOperations implements Operation {
 
   emit(context: DecisionContext): void {
     const { state, journal, nowUs } = context;
-    for (const { queue: name, partition, partitionHash, group, offset, metadata } of this.#changes) {
+    for (const [item, { queue: name, partition, partitionHash, group, offset, metadata }] of this.#changes.entries()) {
       const queue = findQueue(context, name)?.forGroup(group);
       assert(queue !== undefined, 'the queue of a position was there when it was planned');
       const find = (): number => state.partitions.find(queue.number, partitionHash, partition, 0, partition.length);
@@ -321,17 +323,18 @@ class PositionOperations implements Operation {
         continue;
       }
       if (slot < 0) {
-        // A partition that does not exist has nothing that the group could get again.
-        if (metadata === null) continue;
         journal.partition(state.nextPid, queue.number, nowUs, partitionHash, partition, 0, partition.length);
         slot = find();
       }
       const subscription = ensureSubscription(context, queue, group);
       assert(decideSeek(context, subscription, slot, { kind: 'offset', offset }), 'an offset needs no search');
       const pid = state.partitions.pid[slot];
-      if (metadata === null && state.positionNotes.find(subscription.number, pid) === undefined) continue;
       const row = state.cursors.find(state.partitions.firstCursor[slot], subscription.number);
       const next = state.cursors.committed[row] + 1;
+      if (next !== offset) {
+        this.warning ??= `positions[${item}]: offset ${offset} is outside the partition, so ${next} is stored`;
+      }
+      if (metadata === null && state.positionNotes.find(subscription.number, pid) === undefined) continue;
       journal.positionNoted({ pid, subscription: subscription.number, offset: next, metadata });
     }
   }
@@ -413,10 +416,11 @@ export class TransactionDecider {
     const pushing = push === null ? null : new PushOperation(this.#pushDecider, push, encrypted, !isTracedByAcks);
     const keys = command.kv.length === 0 ? null : new KvOperations(command.kv);
     const timers = command.timers.length === 0 ? null : new TimerOperations(command.timers);
+    const positions = command.positions.length === 0 ? null : new PositionOperations(command.positions);
     const operations: Operation[] = [...acks];
     if (command.requiredLeases.length > 0) operations.push(new RequiredLeases(command.requiredLeases));
     if (pushing !== null) operations.push(pushing);
-    if (command.positions.length > 0) operations.push(new PositionOperations(command.positions));
+    if (positions !== null) operations.push(positions);
     if (keys !== null) operations.push(keys);
     if (timers !== null) operations.push(timers);
     const overlay = new Overlay();
@@ -438,7 +442,7 @@ export class TransactionDecider {
       push: pushing?.outcome ?? null,
       kv: keys?.outcome ?? [],
       timers: timers?.outcomes ?? [],
-      warning: footprint && unequalWidths(footprint.widths),
+      warning: [footprint && unequalWidths(footprint.widths), positions?.warning].filter(Boolean).join('; ') || null,
     };
   }
 }

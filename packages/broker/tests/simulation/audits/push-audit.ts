@@ -146,7 +146,7 @@ export class PushAudit {
   #store({ nowUs, state }: Moment, queue: ExpectedQueue, name: string, stored: readonly StoredItem[]): void {
     const { changes } = this.#host.expected;
     const { pid } = stored[0].result;
-    const partition = queue.partitions.get(name) ?? this.#newPartition(queue, name, pid);
+    const partition = queue.partitions.get(name) ?? this.newPartition(queue, name, pid);
     const place = `${queue.name}/${name}`;
     const firstOffset = partition.last + 1;
     ensure(nowUs > partition.newestStampUs, `the stamps of ${place} rise`);
@@ -175,7 +175,7 @@ export class PushAudit {
     this.counts.pushed += stored.length;
   }
 
-  #newPartition(queue: ExpectedQueue, name: string, pid: number): ExpectedPartition {
+  newPartition(queue: ExpectedQueue, name: string, pid: number): ExpectedPartition {
     const { changes, partitions } = this.#host.expected;
     const before = this.#highestPid;
     ensure(pid > before, `a new partition gets a new pid: ${pid} is not above ${before}`);

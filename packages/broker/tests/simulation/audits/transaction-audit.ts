@@ -58,19 +58,13 @@ export class TransactionAudit {
     this.counts.committed++;
   }
 
-  /** A position of the transaction that was committed at this moment. */
-  moved(moment: Moment, seek: OpenSeek): void {
+  /** A position of the transaction that was committed at this moment. It creates a missing partition, under `newestPid`. */
+  moved(moment: Moment, seek: OpenSeek, newestPid: number): void {
     const { queue: name, partition } = seek.request;
     const queue = this.#host.expected.queues.get(name);
     ensure(queue !== undefined, `a position in the unknown queue ${name} is refused`);
-    const isThere = queue.partitions.has(partition ?? '');
-    const outcome = {
-      missing: isThere ? null : ('partition' as const),
-      partitions: isThere ? 1 : 0,
-      messages: 0,
-      skipped: 0,
-    };
-    this.#host.groups.seekDecided(moment, seek, outcome);
+    if (!queue.partitions.has(partition ?? '')) this.#host.pushes.newPartition(queue, partition ?? '', newestPid);
+    this.#host.groups.seekDecided(moment, seek, { missing: null, partitions: 1, messages: 0, skipped: 0 });
   }
 
   rolledBack(moment: Moment, { group, acked, pushed }: AskedTransaction, why: RolledBack): void {

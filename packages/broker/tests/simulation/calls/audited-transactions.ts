@@ -25,6 +25,7 @@ export class AuditedTransactions {
   ): void {
     const { auditor } = this.#calls.host;
     let seek: OpenSeek | null = null;
+    let newestPid = (): number => 0;
     const ended = (): void => {
       if (seek !== null) auditor.groups.seekEnded(seek);
     };
@@ -41,6 +42,7 @@ export class AuditedTransactions {
         if (position !== null) {
           seek = auditor.groups.seekSubmitted(position, this.#calls.host.process()?.clock.nowUs() ?? 0);
         }
+        newestPid = () => shard.session.state.nextPid - 1;
         shard.transact(scanned.items.request, reply);
       },
       (outcome, moment) => {
@@ -49,7 +51,7 @@ export class AuditedTransactions {
         else if (outcome.push === null) throw new Error('the results of what was pushed are missing');
         else {
           auditor.transactions.committed(moment, asked, outcome.acks[0], pushedResults(outcome.push));
-          if (seek !== null) auditor.transactions.moved(moment, seek);
+          if (seek !== null) auditor.transactions.moved(moment, seek, newestPid());
         }
         return outcome.isCommitted;
       },
