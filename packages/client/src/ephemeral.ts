@@ -23,7 +23,7 @@ import { EPHEMERAL_QUEUE_NOT_FOUND, EPHEMERAL_UNSUPPORTED, LaneError } from './e
 import { hasNoMessages, waitInQuery } from './long-poll.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { popUntil } from './pop-stop.ts';
-import { type OutgoingItem, outgoingItem } from './push.ts';
+import { messageOptionNames, type OutgoingItem, outgoingItem } from './push.ts';
 import { serverEvents } from './server-events.ts';
 import type { Answer, Call } from './transport.ts';
 
@@ -174,13 +174,18 @@ export class Ephemeral {
    * Pushes one message, or each element of an array; all or none. After a broken connection they are sent again, and may be there
    * twice: ephemeral messages have no transactionId that would tell.
    *
-   * @throws LaneError `queue_full` when the queue has no room and the policy `reject`.
+   * @throws LaneError `queue_full` when the queue has no room and the policy `reject`; `bad_argument` for `headers` and the other
+   * options of a durable message.
    *
    * @example
    * await client.ephemeral.push('cursors', { x: 10, y: 4 }, { partition: 'board-3' });
    */
   async push(queue: string, messages: unknown, options: EphemeralPushOptions = {}): Promise<EphemeralPushed> {
     checkQueue(queue);
+    const lost = lostField(options);
+    if (lost !== undefined && !this.#context.conventions.opensEnvelopes) {
+      throw badArgument(`an ephemeral message has no ${lost}: put it in the payload, or use a durable queue`);
+    }
     warnOfUnknownOptions(this.#context.log, 'ephemeral.push', options);
     const { partition, buffered = false, signal } = options;
     if (partition !== undefined) checkName('the partition of an ephemeral push', partition);
@@ -198,8 +203,13 @@ export class Ephemeral {
     if (message === null || message === undefined)
       throw badArgument('a message must not be null: push { payload: null }');
     if (typeof message !== 'object' || Array.isArray(message)) return message;
-    if ('payload' in message) return message.payload;
-    return 'data' in message ? message.data : message;
+    const key = ['payload', 'data'].find((name) => name in message);
+    if (key === undefined) return message;
+    for (const [name, value] of Object.entries(message)) {
+      if (name === key || value === undefined) continue;
+      this.#context.log.warnOnce('option.unknown', `ephemeral.push sends only ${key}, not ${name}`, { option: name });
+    }
+    return Reflect.get(message, key);
   }
 
   async #sendItems(
@@ -369,6 +379,11 @@ export class Ephemeral {
 
 /** Ephemeral messages have no transactionId. */
 const noId = { transactionId: '' } as const;
+
+/** The first option that only a durable message can keep. */
+function lostField(options: object): string | undefined {
+  return messageOptionNames.find((name) => name !== 'partition' && Reflect.get(options, name) !== undefined);
+}
 
 function checkQueue(queue: unknown): void {
   if (typeof queue !== 'string' || queue === '') throw badArgument(`queue must be a name, got ${shown(queue)}`);

@@ -252,6 +252,10 @@ export class AckScan {
     const scanner = this.scanner;
     const field = this.field;
     let seen = 0;
+    // The name of a field of an item. Beside `acknowledgments` it does not apply to them.
+    let ownStart = 0;
+    let ownEnd = 0;
+    let isBatch = false;
     let p = scanner.enter(at, ascii.braceClose);
     while (p >= 0) {
       const nameAt = scanner.openName(p);
@@ -263,6 +267,10 @@ export class AckScan {
         p = scanner.value(p, depth);
       } else if (name >= 0 && name <= property.error) {
         const valueAt = p;
+        if (depth === 1 && scanner.bytes[p] !== ascii.lowerN) {
+          ownStart = nameAt;
+          ownEnd = names.after - 1;
+        }
         p = field.read(scanner, p, depth);
         if (name === property.status) this.takeStatus(item, valueAt, p);
         else this.assign(name, item);
@@ -271,6 +279,7 @@ export class AckScan {
         this.groupStart = field.exactStart;
         this.groupEnd = field.end;
       } else if (name === property.acknowledgments && depth === 1) {
+        isBatch = scanner.bytes[p] === ascii.bracketOpen;
         p = this.list(p);
       } else if (name === property.answer && depth === 1) {
         const valueAt = p;
@@ -282,6 +291,7 @@ export class AckScan {
       }
       p = scanner.nextProperty(p);
     }
+    if (isBatch && ownEnd > 0) this.noteUnread(ownStart, ownEnd);
     return -1 - p;
   }
 

@@ -88,6 +88,7 @@ export abstract class OperationScan {
     if (scanner.bytes[start] === ascii.bracketOpen) return this.list(start);
     if (scanner.bytes[start] !== ascii.braceOpen) throw this.#notOperations();
     const end = this.#members(start, (name, at) => {
+      if (name !== 'operations') this.noteUnread(name);
       if (name !== 'operations' || scanner.bytes[at] !== ascii.bracketOpen) return scanner.value(at, 1);
       found = [];
       return this.#elements(at, found);

@@ -16,7 +16,7 @@ import { textOf } from './utf8.ts';
 import { isUuid, uuidBytes } from './uuid.ts';
 
 export type ScannedPush =
-  /** `unread`: names of ignored item fields, as JSON texts without their quotes; the first few. */
+  /** `unread`: names of ignored fields, as JSON texts without their quotes; the first few. */
   | { readonly ok: true; readonly items: PushItems; readonly unread: readonly string[] }
   /** `message` begins with `bad push body:`; where possible it names the item and its byte position. */
   | { readonly ok: false; readonly message: string };
@@ -157,7 +157,9 @@ export class PushScan {
     if (p < 0) return -1 - p;
     let seen = 0;
     for (;;) {
-      const name = bodyNames.find(scanner, scanner.openName(p));
+      const nameAt = scanner.openName(p);
+      const name = bodyNames.find(scanner, nameAt);
+      if (name < 0) this.unread.note(bytes, nameAt, bodyNames.after - 1);
       seen = bodyNames.note(seen, name, p);
       p = scanner.colon(bodyNames.after);
       if (name === 0) {

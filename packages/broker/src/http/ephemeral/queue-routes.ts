@@ -21,6 +21,7 @@ import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
 import { BadBody, JsonExchange, withBody } from '../exchange/json-exchange.ts';
 import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
+import { unknownName } from '../exchange/unknown-names.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
 import { BadEphemeralRequest, ephemeralName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
@@ -69,6 +70,9 @@ const ackBody = field.object({
 /** POST /api/v1/ephemeral/ack */
 export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   const acks = readAcks(body.acks);
+  // A misspelt status would complete the message.
+  const unknown = unknownName((body.acks as object[]).flatMap(Object.keys), ['id', 'status', 'error']);
+  if (unknown !== null) exchange.warnings = [...exchange.warnings, `the field ${unknown} is ignored`];
   const outcomes = exchange.services.engine.ephemeral.ack(
     exchange.caller,
     body.queue,

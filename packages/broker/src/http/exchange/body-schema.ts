@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import { parseIsoTime } from '../../answers/mod.ts';
 import { isObject, type JsonObject } from './small-body.ts';
-import { unknownName } from './unknown-names.ts';
+import { unknownName, unreadWarnings } from './unknown-names.ts';
 
 /** One schema for each field of a wire type. */
 export type Entries<Body> = Record<keyof Body, v.GenericSchema>;
@@ -18,16 +18,40 @@ function after<Schema extends v.GenericSchema>(first: v.GenericSchema, schema: S
 interface ObjectOptions {
   /** The error for a value that is not an object. */
   readonly message?: string;
-  /** The error for an unknown field. Without it, unknown fields are ignored. */
+  /** The error for an unknown field. Without it, unknown fields are ignored; see `noteIgnored`. */
   readonly unknown?: (name: string, known: readonly string[]) => string;
   /** Resolves aliases before validation. */
   readonly normalize?: (sent: JsonObject) => JsonObject;
+  /** Names that `normalize` reads beside those of the fields. */
+  readonly aliases?: readonly string[];
+}
+
+const warningsMax = 5;
+/** Null outside of `noteIgnored`. Valibot gives a schema no other way to report what is not an error. */
+let warnings: string[] | null = null;
+
+/** Runs a parser, and returns its result with warnings about the first few fields that it ignored. */
+export function noteIgnored<Body>(parse: () => Body): [Body, readonly string[]] {
+  const noted: string[] = [];
+  warnings = noted;
+  try {
+    return [parse(), noted];
+  } finally {
+    warnings = null;
+  }
+}
+
+function warnOfIgnored(sent: JsonObject, known: readonly string[], aliases: readonly string[]): void {
+  for (const name in sent) {
+    if (warnings === null || warnings.length === warningsMax) return;
+    if (!known.includes(name) && !aliases.includes(name)) warnings.push(...unreadWarnings([name], known));
+  }
 }
 
 /** Unlike `v.object`, rejects arrays, reports a misspelt field first, and gives a missing field its own message. */
 export function object<const Fields extends Record<string, v.GenericSchema>>(
   entries: Fields,
-  { message = '{name} must be a JSON object', unknown, normalize = (sent) => sent }: ObjectOptions = {},
+  { message = '{name} must be a JSON object', unknown, normalize = (sent) => sent, aliases = [] }: ObjectOptions = {},
 ): v.GenericSchema<unknown, v.InferOutput<v.ObjectSchema<Fields, undefined>>> {
   const known = Object.keys(entries);
   const missing = ({ path }: v.BaseIssue<unknown>): string =>
@@ -37,6 +61,7 @@ export function object<const Fields extends Record<string, v.GenericSchema>>(
     v.rawTransform(({ dataset: { value }, addIssue }) => {
       const name = unknown ? unknownName(Object.keys(value), known) : null;
       if (name !== null) addIssue({ message: unknown?.(name, known) });
+      if (!unknown) warnOfIgnored(value, known, aliases);
       return normalize(value);
     }),
   );

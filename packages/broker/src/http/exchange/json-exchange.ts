@@ -2,6 +2,7 @@
 import type { ErrorCode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Call, Handler } from '../call.ts';
+import { noteIgnored } from './body-schema.ts';
 import type { Exchange } from './exchange.ts';
 import { type JsonObject, parseJson, SmallBodyExchange } from './small-body.ts';
 
@@ -28,6 +29,8 @@ interface BodyOptions {
   readonly bytesMax?: number;
   /** A subclass for routes with their own error format. */
   readonly exchange?: typeof JsonExchange;
+  /** True: the route reports unknown fields itself. */
+  readonly reportsUnknown?: boolean;
 }
 
 export class JsonExchange extends SmallBodyExchange {
@@ -73,8 +76,11 @@ export function withBody<Body>(
   options: BodyOptions,
   run: (exchange: Exchange, body: Body, sent: JsonObject) => void,
 ): Handler {
-  const validated = (exchange: Exchange, sent: unknown) =>
-    run(exchange, parseBody(schema, sent), (sent ?? {}) as JsonObject);
+  const validated = (exchange: Exchange, sent: unknown): void => {
+    const [body, warnings] = noteIgnored(() => parseBody(schema, sent));
+    if (options.reportsUnknown !== true) exchange.warnings = warnings;
+    run(exchange, body, (sent ?? {}) as JsonObject);
+  };
   const handler = (call: Call) => new (options.exchange ?? JsonExchange)(call, options, validated).start();
   return Object.assign(handler, { body: schema });
 }

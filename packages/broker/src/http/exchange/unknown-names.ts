@@ -19,5 +19,7 @@ export function withHint(name: string, known: readonly string[]): string {
 
 /** Warnings about ignored fields of a body. */
 export function unreadWarnings(unread: readonly string[], known: readonly string[]): string[] {
-  return unread.map((name) => `the field ${withHint(name, known)} is ignored`);
+  return unread.map((name) =>
+    known.includes(name) ? `the field ${name} is ignored here` : `the field ${withHint(name, known)} is ignored`,
+  );
 }

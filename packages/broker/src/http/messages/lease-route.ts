@@ -6,13 +6,24 @@ import { type ExtendOutcome, leaseStampOf, type Refusal } from '../../core/mod.t
 import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { isObject, parseJson, SmallBodyExchange, type Unread } from '../exchange/small-body.ts';
+import { unknownName } from '../exchange/unknown-names.ts';
 
 /** Seconds in a body. A missing or unreadable body means the default. */
-function secondsOf(body: Uint8Array): number {
-  const value = parseJson(body);
+function secondsOf(value: unknown): number {
   const { seconds } = isObject(value) ? (value as Unread<ExtendBody>) : {};
   if (typeof seconds !== 'number' || !Number.isInteger(seconds)) return limits.leaseSecondsDefault;
   return Math.min(Math.max(seconds, 1), limits.leaseSecondsMax);
+}
+
+/** What a body asks for that the lease does not get. */
+function warningsOf(value: unknown, seconds: number): string[] {
+  const { seconds: asked = null, ...others }: Unread<ExtendBody> = isObject(value) ? value : { seconds: value };
+  const unknown = unknownName(Object.keys(others), ['seconds']);
+  const range = `a whole number from 1 to ${limits.leaseSecondsMax}`;
+  return [
+    ...(unknown === null ? [] : [`the field ${unknown} is ignored`]),
+    ...(asked === null || asked === seconds ? [] : [`seconds must be ${range}, so ${seconds} is used`]),
+  ];
 }
 
 export function extendLease(call: Call): void {
@@ -31,7 +42,10 @@ class ExtendExchange extends SmallBodyExchange implements Reply<ExtendOutcome> {
     const { engine, supervisor } = this.services;
     supervisor.handedOver(this);
     const leaseId = Buffer.from(this.#leaseId);
-    engine.extendLease(leaseStampOf(engine.identity, leaseId, 0, leaseId.length), secondsOf(body), this);
+    const value = parseJson(body);
+    const seconds = secondsOf(value);
+    this.warnings = warningsOf(value, seconds);
+    engine.extendLease(leaseStampOf(engine.identity, leaseId, 0, leaseId.length), seconds, this);
   }
 
   protected override badBody(): void {

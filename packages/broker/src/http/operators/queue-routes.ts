@@ -27,8 +27,10 @@ import {
 import { configureBody, forShards, ignoredNames } from './configure-body.ts';
 import { readingChange } from './reading-options.ts';
 
+const bodyOptions = { name: 'bad configure body', reportsUnknown: true };
+
 /** POST /api/v1/configure */
-export const configure = withBody(configureBody, { name: 'bad configure body' }, (exchange, body, sent) => {
+export const configure = withBody(configureBody, bodyOptions, (exchange, body, sent) => {
   const reading = readingChange(body.reading);
   if ('ok' in reading) {
     exchange.refuse(reading);

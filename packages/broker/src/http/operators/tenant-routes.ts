@@ -76,7 +76,7 @@ export function listTenants(call: Call): void {
 
 const deletionFields = field.object(
   { tenant: v.optional(v.string()) },
-  { normalize: ({ tenant, tenantId }) => ({ tenant: tenant ?? tenantId }) },
+  { aliases: ['tenantId'], normalize: ({ tenant, tenantId }) => ({ tenant: tenant ?? tenantId }) },
 );
 /** An invalid body counts as empty, because the query may name the tenant. */
 const deletionBody = v.optional(v.fallback(deletionFields, {}), {});
@@ -140,6 +140,8 @@ const quotaBody = field.object(
   { message: 'the body must be a JSON object with a tenant and its quotas', normalize: grantOf },
 );
 
+const quotaOptions = { name: 'bad quota body', reportsUnknown: true };
+
 /** The quotas in a body, by their canonical names. Names may be sent in snake case. */
 function quotaChange(sent: JsonObject, aliases: Readonly<Record<string, QuotaName>>): QuotaChange {
   const change: { -readonly [Name in QuotaName]?: number | null } = {};
@@ -156,7 +158,7 @@ function quotaChange(sent: JsonObject, aliases: Readonly<Record<string, QuotaNam
 }
 
 /** POST /api/v1/resources/quota */
-export const setQuota = withBody(quotaBody, { name: 'bad quota body' }, (exchange, { tenant, kind }, sent) => {
+export const setQuota = withBody(quotaBody, quotaOptions, (exchange, { tenant, kind }, sent) => {
   const badName = tenantNameRefusal(tenant);
   if (badName !== null) throw new BadBody(badName.message);
   const change = quotaChange(sent, quotaKinds[kind]);

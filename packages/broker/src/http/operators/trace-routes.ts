@@ -44,6 +44,7 @@ const traceBody = field.object(
     messageId: text,
   },
   {
+    aliases: ['names'],
     normalize: (sent) => ({
       ...sent,
       type: sent['eventType'] ? null : sent['type'],
