@@ -60,9 +60,14 @@ setFlagsFromString('--heap-growing-percent=100');
 
 // The broker goes on when nobody reads its output any more.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
+/** Why a result did not reach stdout. */
+let outputError: NodeJS.ErrnoException | undefined;
+const noteOutput = (error?: Error | null): void => {
+  outputError ??= error ?? undefined;
+};
 
 const terminal: Terminal = {
-  out: (text) => process.stdout.write(`${text}\n`),
+  out: (text) => process.stdout.write(`${text}\n`, noteOutput),
   err: (text) => process.stderr.write(`${text}\n`),
   columns: process.stdout.isTTY ? process.stdout.columns : null,
   ask: process.stdin.isTTY && process.stderr.isTTY ? ask : null,
@@ -74,7 +79,7 @@ const terminal: Terminal = {
 const environment = { ...process.env };
 for (const name of Object.keys(environment)) if (secretVariables.includes(variableName(name))) delete process.env[name];
 
-const [envFileError] = envFileErrors(process.execArgv);
+const [envFileError] = envFileErrors(process.execArgv, environment);
 if (envFileError !== undefined) {
   terminal.err(`lanemq: ${envFileError}`);
   process.exit(exitCode.usage);
@@ -113,4 +118,11 @@ const code =
     ? await serve(args.slice(1), environment, terminal, version, tools.startBroker)
     : await (await import('./run.ts')).run(args, environment, terminal, tools);
 // All output must be written before the process ends, and open handles must not keep the process alive.
-process.stdout.write('', () => process.stderr.write('', () => process.exit(code)));
+await new Promise((resolve) => {
+  process.stdout.write('', resolve);
+});
+// A reader such as `head` may close the pipe, unless the messages exist nowhere else any more.
+const isWanted = outputError?.code !== 'EPIPE' || args.some((arg) => arg.startsWith('--settle'));
+const lost = isWanted && args[0] !== 'serve' ? outputError : undefined;
+if (lost !== undefined) terminal.err(`lanemq: the output could not be written: ${lost.message}`);
+process.stderr.write('', () => process.exit(lost === undefined ? code : exitCode.failed));

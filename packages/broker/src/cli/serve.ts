@@ -6,6 +6,8 @@ import {
   type Environment,
   type LogLevel,
   type LogLine,
+  logText,
+  oneLine,
   optionTable,
   parseConfig,
 } from '../config/mod.ts';
@@ -27,7 +29,7 @@ export type StartBroker = (config: BrokerConfig, log: (line: LogLine) => void) =
 const levels: readonly LogLevel[] = optionTable.logLevel.choices;
 
 function jsonLine({ level, text }: LogLine): string {
-  return JSON.stringify({ time: new Date().toISOString(), level, message: text });
+  return oneLine(JSON.stringify({ time: new Date().toISOString(), level, message: text }));
 }
 
 /** Formats the start-up line and fatal errors, which are printed at every log level. */
@@ -43,7 +45,9 @@ function logTo(terminal: Terminal, { logLevel, logFormat }: BrokerConfig): (line
   const least = levels.indexOf(logLevel);
   return (line) => {
     if (levels.indexOf(line.level) > least) return;
-    terminal.err(logFormat === 'json' ? jsonLine(line) : `${new Date().toISOString()} ${line.level} ${line.text}`);
+    terminal.err(
+      logFormat === 'json' ? jsonLine(line) : `${new Date().toISOString()} ${line.level} ${logText(line.text)}`,
+    );
   };
 }
 
@@ -55,7 +59,7 @@ function startUpLine(version: string, config: BrokerConfig, broker: RunningBroke
     `tokens ${config.auth === 'off' ? 'not needed' : 'required'}`,
     `new groups start at ${config.defaultSubscriptionMode}`,
   ];
-  return `lanemq ${version} listening on ${broker.url} (${facts.join('; ')})`;
+  return oneLine(`lanemq ${version} listening on ${broker.url} (${facts.join('; ')})`);
 }
 
 /** Resolves with the first SIGTERM or SIGINT. A second one ends the process at once, without finishing any work. */
@@ -86,20 +90,22 @@ export async function serve(
 ): Promise<ExitCode> {
   const parsed = parseConfig(args, environment, detectMemoryLimit());
   if (!parsed.ok) {
-    for (const error of parsed.errors) terminal.err(`lanemq serve: ${error}`);
+    for (const error of parsed.errors) terminal.err(`lanemq serve: ${oneLine(error)}`);
     terminal.err('Run `lanemq serve --help` for the options.');
     return exitCode.usage;
   }
   const { config } = parsed;
   const log = logTo(terminal, config);
   const output = config.logFormat === 'json' ? jsonTerminal(terminal) : terminal;
+  // A JSON line does its own escaping.
+  const shown = config.logFormat === 'json' ? String : logText;
   for (const text of parsed.warnings) log({ level: 'warn', text });
   const stopped = stopSignal(output);
   let broker: RunningBroker;
   try {
     broker = await startBroker(config, log);
   } catch (error) {
-    output.err(`lanemq serve: ${failureText(error)}`);
+    output.err(`lanemq serve: ${failureText(error, shown)}`);
     return exitCode.failed;
   }
   const { reloadCertificate } = broker;
@@ -112,7 +118,7 @@ export async function serve(
   try {
     await broker.stop();
   } catch (error) {
-    output.err(`lanemq serve: could not stop cleanly: ${failureText(error)}`);
+    output.err(`lanemq serve: could not stop cleanly: ${failureText(error, shown)}`);
     return exitCode.failed;
   }
   log({ level: 'info', text: 'stopped' });

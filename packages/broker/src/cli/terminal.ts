@@ -1,3 +1,5 @@
+import { logText } from '../config/mod.ts';
+
 /** What the commands know of the terminal. One object, so that tests see what a user would see. */
 export interface Terminal {
   /** Results, to stdout. A line feed is added. */
@@ -47,9 +49,9 @@ const adviceByCode: Readonly<Record<string, string>> = {
 };
 
 /** Text of a failure for people: message and advice for an operating error, the stack for a bug. */
-export function failureText(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  if (!('code' in error)) return error.stack ?? error.message;
+export function failureText(error: unknown, shown: (text: string) => string = logText): string {
+  if (!(error instanceof Error)) return shown(String(error));
+  if (!('code' in error)) return shown(error.stack ?? error.message);
   const advice = adviceByCode[String(error.code)];
-  return advice === undefined ? error.message : `${error.message}\n${advice}`;
+  return advice === undefined ? shown(error.message) : `${shown(error.message)}\n${advice}`;
 }

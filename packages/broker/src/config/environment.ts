@@ -5,9 +5,11 @@ import { detectEncoding } from './text-input.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** `node --env-file` makes a byte order mark part of the first name, along with any comment or `export` after it. */
+/**
+ * `node --env-file` takes all text before a `=` for the name: a byte order mark, tabs, and preceding lines that are indented
+ * comments or hold only spaces.
+ */
 export function variableName(raw: string): string {
-  if (!raw.startsWith('\ufeff')) return raw;
   const lastLine = raw.slice(raw.lastIndexOf('\n') + 1);
   return lastLine.trim().replace(/^export\s+/, '');
 }
@@ -30,12 +32,39 @@ export function cleanEnvironment(raw: Environment): Environment {
   return Object.fromEntries(clean);
 }
 
-/** Node loads no variables from a UTF-16 env file, and does not say so. */
-export function envFileErrors(nodeArguments: readonly string[]): string[] {
+/** A line that is meant to set one of our variables, in the syntax of an env file, YAML or a Windows shell. */
+const assignment = /^\s*(?:export\s+|set\s+|\$env:|-\s+)?((?:LANEMQ|QUEEN)_\w+)\s*[=:]/;
+
+function envFiles(nodeArguments: readonly string[]): string[] {
   return nodeArguments.flatMap((argument, index) => {
     const [flag, path = nodeArguments[index + 1]] = /^--env-file(?:-if-exists)?(?:=(.*))?$/.exec(argument) ?? [];
-    if (flag === undefined || statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return [];
-    const encoding = detectEncoding(readFileSync(path));
-    return encoding === 'UTF-8' ? [] : [`${path} is ${encoding}, which --env-file cannot read: save it as UTF-8`];
+    return flag !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile() === true ? [path] : [];
   });
+}
+
+/** Settings in the files of `--env-file` that did not reach the environment. Node skips what it cannot parse, and does not say so. */
+export function envFileErrors(nodeArguments: readonly string[], environment: Environment): string[] {
+  const errors: string[] = [];
+  const assigned = new Set<string>();
+  for (const path of envFiles(nodeArguments)) {
+    const bytes = readFileSync(path);
+    const encoding = detectEncoding(bytes);
+    if (encoding !== 'UTF-8') return [`${path} is ${encoding}, which --env-file cannot read: save it as UTF-8`];
+    for (const [index, line] of String(bytes)
+      .split(/\r\n?|\n/)
+      .entries()) {
+      const name = assignment.exec(line)?.[1];
+      if (name === undefined) continue;
+      const spellings = Object.keys(environment).filter((raw) => variableName(raw) === name).length;
+      const place = `${path}, line ${index + 1}`;
+      if (spellings === 0) {
+        errors.push(
+          `${place}: --env-file did not load ${name}: write NAME=value on each line, with LF or CRLF line endings, ` +
+            'and check the lines above for an unclosed quote',
+        );
+      } else if (spellings > 1 && assigned.has(name)) errors.push(`${place}: ${name} is set twice: remove one`);
+      assigned.add(name);
+    }
+  }
+  return errors;
 }

@@ -1,5 +1,6 @@
 /** The options of a broker process: their table, and the parser of command line and environment. */
 
+export { logText, oneLine, terminalJson } from './control-characters.ts';
 export { cleanEnvironment, type Environment, envFileErrors, variableName } from './environment.ts';
 export { isLoopback } from './loopback.ts';
 export { detectMemoryLimit, stateLimitBytes, tableCapacity } from './memory-limit.ts';
