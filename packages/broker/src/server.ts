@@ -3,6 +3,7 @@
  * them in reverse order.
  */
 import { createHmac } from 'node:crypto';
+import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { type Authentication, openAuthentication } from './app/authentication.ts';
 import { ClusterSide } from './app/cluster/cluster-side.ts';
@@ -69,13 +70,16 @@ export interface Broker {
 
 /**
  * Opens a data folder and serves it. Rejects when the folder is in use or damaged, or the port is taken.
- * A broker whose state contradicts itself ends the process with exit code 70. One that belongs to a cluster serves from the start, by passing
- * requests on to the broker that decides.
+ * A broker that belongs to a cluster serves from the start, by passing requests on to the leader.
+ *
+ * @param onFailure called when the state contradicts itself or a shard's thread dies. If it returns, the broker stops by itself,
+ * and `stop` rejects with the cause.
  */
 export async function startBroker(
   config: BrokerConfig,
   log: (line: LogLine) => void,
   openSharedLog: OpenSharedLog = openJetStream,
+  onFailure: () => void = () => process.exit(fatalExitCode),
 ): Promise<Broker> {
   const tls = await readCertificate(config, log);
   const location = resolve(config.dataFolder);
@@ -97,7 +101,15 @@ export async function startBroker(
     );
   const background = new WorkerBackground(disk, (text) => say('warn', text));
   const clock = new SystemClock();
-  const scheduler = new SystemScheduler();
+  const failure = new AbortController();
+  const fail = (error: Error, text = error.message): void => {
+    if (failure.signal.aborted) return;
+    say('error', `the broker is stopping because ${text}`);
+    onFailure();
+    failure.abort(error);
+  };
+  const fatal = (error: Error): void => fail(error, `its state is inconsistent: ${error.stack ?? error.message}`);
+  const scheduler = new SystemScheduler(fatal);
   const cipher = cipherOf(config);
   const reserved = new ReservedDisk(disk);
   const random = new SystemRandom();
@@ -116,10 +128,6 @@ export async function startBroker(
   const commonOptions = httpOptions(config, cipher, { version, instance, log });
   const { answerMemory } = commonOptions;
   const openConnections = sharesPort ? commonOptions.openConnections : null;
-  const fatal = (error: Error): void => {
-    say('error', `the broker is stopping because its state is inconsistent: ${error.stack ?? error.message}`);
-    process.exit(fatalExitCode);
-  };
   let store: OpenedFolder | null;
   let cluster: ClusterSide | null;
   let shared: SharedLog | null = null;
@@ -151,9 +159,9 @@ export async function startBroker(
     await rememberKey(disk, config, say);
     authentication = await openAuthentication(config, location, log);
     if (config.shards > 1) {
-      threads = new ShardThreads({ config, location, instance, openConnections, answerMemory, log });
+      threads = new ShardThreads({ config, location, instance, openConnections, answerMemory, log, fail });
       if (store !== null) await threads.start(firstShardOf(store.state));
-      if (cluster !== null) further = new FurtherShards(cluster, threads, log);
+      if (cluster !== null) further = new FurtherShards(cluster, threads, log, fail);
     }
   } catch (error) {
     await shared?.close();
@@ -182,6 +190,8 @@ export async function startBroker(
     },
     shardOptions(config, () => further?.forTenants() ?? config.shards),
   );
+  const failed = once(failure.signal, 'abort');
+  failure.signal.addEventListener('abort', () => shard.halt());
   const tokens = authentication.connect(shard, cluster);
   cluster?.connect(shard, tokens);
   const http = buildHttpServer(shard, {
@@ -211,12 +221,33 @@ export async function startBroker(
     cluster?.leave();
     further?.leave();
     await cluster?.close();
-    await stopShards();
-    await threads?.end();
-    forThreads?.close();
-    await shared?.close();
-    await background.close();
-    await folder.close();
+    try {
+      await stopShards();
+    } finally {
+      await threads?.end();
+      forThreads?.close();
+      await shared?.close();
+      await background.close();
+      await folder.close();
+    }
+  };
+  let stopped: Promise<void> | undefined;
+  const stopServing = async (): Promise<void> => {
+    // After a failure, some requests never get a response.
+    const closed = Promise.all([http.close(failure.signal.aborted ? 0 : undefined), threads?.stopListening()]);
+    cluster?.leave();
+    further?.leave();
+    try {
+      await Promise.race([failed, http.noteRefusals()]);
+      await stopShards();
+    } finally {
+      await closed;
+      await shutDown();
+    }
+  };
+  const stop = (): Promise<void> => {
+    stopped ??= stopServing().finally(() => failure.signal.throwIfAborted());
+    return stopped;
   };
   let url: string;
   try {
@@ -231,10 +262,12 @@ export async function startBroker(
     const listening = await http.listen();
     url = listening.url;
     await threads?.listen(listening.port);
+    failure.signal.throwIfAborted();
   } catch (error) {
-    await shutDown();
+    await Promise.allSettled([http.close(0), shutDown()]);
     throw error;
   }
+  failed.then(stop).catch(() => undefined);
   return {
     url,
     recovered: [
@@ -248,15 +281,7 @@ export async function startBroker(
             threads?.reloadCertificate();
             return tls.certificate.reload();
           },
-    stop: async () => {
-      const closed = Promise.all([http.close(), threads?.stopListening()]);
-      cluster?.leave();
-      further?.leave();
-      await http.noteRefusals();
-      await stopShards();
-      await closed;
-      await shutDown();
-    },
+    stop,
   };
 }
 

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { type BrokerConfig, type LogLine, optionTable } from '../config/mod.ts';
+import { type BrokerConfig, type LogLine, logText, optionTable } from '../config/mod.ts';
 import { type PlainOptions, parsePlainOptions } from '../config/plain-options.ts';
 import { type Broker, startBroker as startServer } from '../server.ts';
 import type { OpenSharedLog } from './cluster/open-shared-log.ts';
@@ -33,6 +33,21 @@ const temporaryDefaults: PlainOptions = { ...defaults, diskFullShare: 1 };
 
 const logToStderr: Log = ({ level, text }) => process.stderr.write(`lanemq ${level}: ${text}\n`);
 
+/** A log function that throws must not break the broker, or end the process from one of the broker's callbacks. */
+function guarded(log: Log): Log {
+  return ({ level, text }) => {
+    const line = { level, text: logText(text) };
+    try {
+      log(line);
+    } catch (error) {
+      logToStderr({ level, text: `${line.text} (the log function threw ${logText(String(error))})` });
+    }
+  };
+}
+
+/** A failed broker stops by itself, and its host goes on. */
+const keepHost = (): void => undefined;
+
 /** Starts a broker in this process. Rejects when an option is invalid, the data directory is in use or damaged, or the port is taken. */
 export function startBroker(options?: BrokerOptions): Promise<EmbeddedBroker>;
 /** Starts a broker with the result of `parseConfig`. `log` receives lines of all levels. */
@@ -46,7 +61,7 @@ export async function startBroker(
     throw new TypeError('startBroker: options must be an object, such as { port: 6632 }');
   }
   if (log !== undefined && Object.keys(optionTable).every((name) => name in options)) {
-    return startServer(options as BrokerConfig, log, openSharedLog);
+    return startServer(options as BrokerConfig, guarded(log), openSharedLog, keepHost);
   }
   return startEmbedded({ log, ...options }, openSharedLog);
 }
@@ -62,7 +77,7 @@ async function startEmbedded(
   const { config, warnings } = parsed;
   const levels = optionTable.logLevel.choices;
   const filtered: Log = (line) => {
-    if (levels.indexOf(line.level) <= levels.indexOf(config.logLevel)) log(line);
+    if (levels.indexOf(line.level) <= levels.indexOf(config.logLevel)) guarded(log)(line);
   };
   for (const text of warnings) filtered({ level: 'warn', text });
   const dataFolder = isTemporary ? await mkdtemp(join(tmpdir(), 'lanemq-')) : resolve(config.dataFolder);
@@ -70,7 +85,7 @@ async function startEmbedded(
     if (isTemporary) await rm(dataFolder, { recursive: true, force: true });
   };
   try {
-    const broker = await startServer({ ...config, dataFolder }, filtered, openSharedLog);
+    const broker = await startServer({ ...config, dataFolder }, filtered, openSharedLog, keepHost);
     let stopped: Promise<void> | undefined;
     const stop = (): Promise<void> => {
       // biome-ignore lint/nursery/noMisusedPromises: `finally` awaits the promise of its callback.

@@ -3,8 +3,9 @@
  * 80 MB, and after a snapshot the memory of a whole state. Starting it costs as much as a whole index, because V8 compiles
  * all its code anew. The idle time is therefore long enough for load that comes in bursts.
  */
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import type { Background, BuiltSnapshot, LogAddress, SegmentRows } from '../ports/mod.ts';
+import { startThread } from '../transport/thread/start-thread.ts';
 
 export type Job =
   | {
@@ -81,7 +82,7 @@ export class WorkerBackground implements Background {
   }
 
   #start(): Worker {
-    const worker = new Worker(new URL('./background-worker.js', import.meta.url), {
+    const worker = startThread(new URL('./background-worker.js', import.meta.url), {
       workerData: { location: this.#disk.location, root: this.#disk.root },
     });
     worker.unref();

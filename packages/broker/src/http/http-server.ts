@@ -56,7 +56,7 @@ export interface HttpServer {
    * Stops accepting connections at once and ends each open one with its current answer. The engine answers requests in
    * flight while it stops; connections still open after the grace time are cut. Resolves when all are closed.
    */
-  close(): Promise<void>;
+  close(graceMs?: number): Promise<void>;
 }
 
 /** Answers input that is not HTTP, after the answers still due on the connection, and ends the connection. */
@@ -322,7 +322,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
 
     noteRefusals: () => services.refusalNotes.close(),
 
-    async close() {
+    async close(graceMs = options.stopGraceMs) {
       services.closing = true;
       if (services.cluster !== null) {
         await new Promise((resolve) => {
@@ -334,7 +334,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
       options.tls?.certificate.close();
       const grace = setTimeout(() => {
         for (const socket of services.sockets) socket.destroy();
-      }, options.stopGraceMs);
+      }, graceMs);
       await new Promise((resolve) => {
         server.close(resolve);
       });

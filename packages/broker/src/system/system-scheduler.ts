@@ -3,17 +3,31 @@ import type { Scheduler } from '../ports/mod.ts';
 /** Longest delay of a timer of the host; longer delays use several timers. */
 const timerMsMax = 0x7fff_ffff;
 
-/** Runs tasks on the event loop of this process. An error thrown by a task ends the process. */
+/** Runs tasks on the event loop of this process. */
 export class SystemScheduler implements Scheduler {
+  readonly #run: (task: () => void) => void;
+
+  /** @param onError gets what a task throws. Default: it is an uncaught exception. */
+  constructor(onError?: (error: Error) => void) {
+    this.#run = (task) => {
+      try {
+        task();
+      } catch (error) {
+        if (onError === undefined) throw error;
+        onError(error instanceof Error ? error : new Error(String(error)));
+      }
+    };
+  }
+
   soon(task: () => void): void {
-    setImmediate(task);
+    setImmediate(this.#run, task);
   }
 
   after(delayMs: number, task: () => void): () => void {
     let timer: NodeJS.Timeout;
     const wait = (leftMs: number): void => {
       const stepMs = Math.min(leftMs, timerMsMax);
-      timer = setTimeout(() => (leftMs > stepMs ? wait(leftMs - stepMs) : task()), stepMs);
+      timer = setTimeout(() => (leftMs > stepMs ? wait(leftMs - stepMs) : this.#run(task)), stepMs);
       timer.unref();
     };
     wait(Math.max(0, delayMs));

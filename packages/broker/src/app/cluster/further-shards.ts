@@ -5,7 +5,6 @@
 import type { LogLine } from '../../config/mod.ts';
 import { type BrokerState, placementsOf, type TenantPlacements } from '../../core/mod.ts';
 import type { ClusterOptions } from '../../http/mod.ts';
-import { fatalExitCode } from '../shards/shard-options.ts';
 import type { FirstShard, ShardThreads } from '../shards/shard-threads.ts';
 import { keepBalance } from './balance.ts';
 import type { ClusterSide } from './cluster-side.ts';
@@ -20,7 +19,7 @@ export class FurtherShards {
   readonly #first: ClusterSide;
   readonly #stopBalancing: () => void;
 
-  constructor(first: ClusterSide, threads: ShardThreads, log: (line: LogLine) => void) {
+  constructor(first: ClusterSide, threads: ShardThreads, log: (line: LogLine) => void, fail: (error: Error) => void) {
     this.#first = first;
     this.views = threads.viewPorts.map((port) => new ShardView(first, port));
     this.#stopBalancing = keepBalance({
@@ -32,8 +31,7 @@ export class FurtherShards {
       if (isStarted) return;
       isStarted = true;
       threads.start(firstShardOf(state)).catch((error: Error) => {
-        log({ level: 'error', text: `the shards could not be started, and the broker exits: ${error.message}` });
-        process.exit(fatalExitCode);
+        fail(new Error(`the shards could not be started: ${error.message}`, { cause: error }));
       });
     };
   }

@@ -1,16 +1,16 @@
 /**
- * The threads of all shards but the first, which is on the main thread. A thread ends only when it is asked to: if one ends by itself, so does the
- * process.
+ * The threads of all shards but the first, which is on the main thread. A thread ends only when it is asked to: if one ends by itself, the broker
+ * fails.
  */
 
-import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import { counted } from '@lanemq/protocol';
 import type { BrokerConfig, LogLine } from '../../config/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
 import { NodeDisk } from '../../system/node-disk.ts';
+import { startThread } from '../../transport/thread/start-thread.ts';
 import { holdsLog, shardLocation } from './shard-folders.ts';
-import { fatalExitCode } from './shard-options.ts';
 import type { ShardCommand, ShardNews, ShardOrder } from './shard-thread.ts';
 import { serveSiblings } from './sibling-port.ts';
 
@@ -23,6 +23,8 @@ export interface ThreadsOrder {
   readonly openConnections: Int32Array | null;
   readonly answerMemory: Float64Array;
   readonly log: (line: LogLine) => void;
+  /** Called when a thread that has served ends by itself. */
+  readonly fail: (error: Error) => void;
 }
 
 /** What the threads need of the first shard. */
@@ -185,7 +187,7 @@ class ShardThread {
   /** Resolves when it serves. Does nothing when the broker stops already. */
   async start({ identity, tenantsOf }: FirstShard): Promise<void> {
     if (this.#isStopping) return;
-    const { answerMemory, config, instance, location, log, openConnections } = this.#order;
+    const { answerMemory, config, fail, instance, location, log, openConnections } = this.#order;
     const { shard } = this;
     const askedPorts = [this.#requests.port2, ...this.#asked];
     const askingPorts = [this.#toMain.port2, ...this.#asking];
@@ -203,7 +205,7 @@ class ShardThread {
       answerMemory,
       cluster: isAlone ? null : { port: viewPort, isNew: tenantsOf(shard) === 0 },
     };
-    const worker = new Worker(new URL('./shard-thread.js', import.meta.url), {
+    const worker = startThread(new URL('./shard-thread.js', import.meta.url), {
       workerData: order,
       transferList: [order.siblingPort, ...askedPorts, ...askingPorts, ...(isAlone ? [] : [viewPort])],
     });
@@ -215,6 +217,8 @@ class ShardThread {
     const stopped = settled();
     this.#listening = settled();
     this.#stopped = stopped.promise;
+    let isReady = false;
+    let cause: Error | undefined;
     worker.on('message', (news: ShardNews) => {
       switch (news.kind) {
         case 'log':
@@ -222,6 +226,7 @@ class ShardThread {
           break;
         case 'ready':
           this.recovered = news.recovered;
+          isReady = true;
           ready.resolve();
           break;
         case 'closed':
@@ -243,12 +248,15 @@ class ShardThread {
       }
     });
     worker.on('error', (error) => {
+      cause = error;
       log({ level: 'error', text: `shard ${shard} has failed: ${error.stack ?? error.message}` });
     });
     worker.on('exit', (code) => {
-      if (this.#isStopping && code === 0) return;
-      log({ level: 'error', text: `the thread of shard ${shard} exited with code ${code}; stopping the broker` });
-      process.exit(fatalExitCode);
+      const reason = cause === undefined ? '' : `: ${cause.message}`;
+      const error = new Error(`the thread of shard ${shard} exited with code ${code}${reason}`, { cause });
+      if (isReady && !(this.#isStopping && code === 0)) fail(error);
+      for (const awaited of [ready, stopped, this.#listening]) awaited.reject(error);
+      this.#closed.resolve();
     });
     await ready.promise;
   }

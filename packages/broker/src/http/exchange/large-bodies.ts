@@ -4,9 +4,10 @@
  *
  * The thread starts with the first such body and ends when there was none for a while, because it takes some 40 MB.
  */
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import type { ScannedAck, ScannedCycle, ScannedPush, ScannedTimers, ScannedTransaction } from '../../codec/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
+import { startThread } from '../../transport/thread/start-thread.ts';
 
 /** Bodies from this size on are large; smaller ones are parsed in a few milliseconds at most. */
 export const largeBodyBytes = 512 * 1024;
@@ -79,7 +80,7 @@ export class LargeBodies {
   }
 
   #start(): Worker {
-    const worker = new Worker(new URL('./body-worker.js', import.meta.url));
+    const worker = startThread(new URL('./body-worker.js', import.meta.url));
     worker.unref();
     worker.on('message', ({ number, scanned }: Scanned) => {
       this.#waiting.get(number)?.resolve(scanned);

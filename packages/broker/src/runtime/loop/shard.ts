@@ -329,6 +329,13 @@ export class Shard implements Engine {
     this.#open();
   }
 
+  /** Decides and writes nothing more, because the state cannot be trusted. `stop` must follow. */
+  halt(): void {
+    if (this.#phase === 'stopped') return;
+    this.#leave('stopping');
+    if (this.#session !== null) this.#endSession(refusals.stopping);
+  }
+
   /** Answers waiting requests with the messages there are, finishes requests in flight, closes the log. Takes no new requests. */
   async stop(): Promise<void> {
     await this.#handingOver;
