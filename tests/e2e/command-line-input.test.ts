@@ -117,7 +117,7 @@ describe('command-line input', { skip: isOverTls }, () => {
     assert.match(err, /1,500 messages stored.*--from-line 1501\n.*line 1501: invalid JSON/);
     const { out } = await lanemq('push import a --id x --from-line 1501', `${good}"oops"\n2\n`);
     const rows = out.map((line) => JSON.parse(line)).map((row) => `${row.transaction_id} ${row.offset} ${row.status}`);
-    assert.deepEqual(rows, ['x-1500 1500 queued', 'x-1501 1501 queued']);
+    assert.deepEqual(rows, ['x#item-1500 1500 queued', 'x#item-1501 1501 queued']);
   });
 
   it('shows the progress of a large import', async () => {
@@ -154,6 +154,26 @@ describe('command-line input', { skip: isOverTls }, () => {
         env: {},
       });
       assert.match(String(stderr), expected);
+    }
+  });
+
+  it('loads a setting of node --env-file or names its line, whatever precedes it', {
+    skip: withoutEnvFile,
+  }, async () => {
+    const path = join(home, 'env');
+    const loaded = /LANEMQ_AUTH is "typo"/;
+    const named = /LANEMQ_AUTH is "typo"|line \d: (--env-file did not load LANEMQ_AUTH|LANEMQ_AUTH is set twice)/;
+    for (const [text, expected] of [
+      ...['  # comment\n', '\t# comment\r\n', ' \n', '\t', 'export  ', 'words\n'].map(
+        (each) => [each, loaded] as const,
+      ),
+      ...['=x\n', 'B=2\r', 'B="open\n', 'set ', 'LANEMQ_AUTH=off\n  # on:\n'].map((each) => [each, named] as const),
+    ]) {
+      await writeFile(path, `A=1\n${text}LANEMQ_AUTH=typo\nC="3"\n`);
+      const { stderr } = spawnSync(process.execPath, [`--env-file=${path}`, brokerMain, 'serve', '--port=none'], {
+        env: {},
+      });
+      assert.match(String(stderr), expected, JSON.stringify(text));
     }
   });
 

@@ -86,7 +86,7 @@ describe('the command line', { skip: isOverTls }, () => {
 
   it('carries messages from push to ack', async () => {
     const [first, second] = await done('push orders customer-42 --id paid', '{"order":1}\n{"order":2}\n');
-    assert.deepEqual([first?.['status'], second?.['transaction_id']], ['queued', 'paid-1']);
+    assert.deepEqual([first?.['status'], second?.['transaction_id']], ['queued', 'paid#item-1']);
     assert.equal((await done('push orders customer-42 {"order":1} --id paid'))[0]?.['status'], 'duplicate');
     const popped = await lanemq(['pop', 'orders', '--group', 'billing', '--from', 'all', '--limit', '2']);
     assert.deepEqual(

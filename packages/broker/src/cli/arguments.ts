@@ -2,7 +2,7 @@
 
 import { parseArgs } from 'node:util';
 import { closestName, parseBoolean } from '@lanemq/protocol';
-import { redactCredentials } from '../config/mod.ts';
+import { oneLine, redactCredentials } from '../config/mod.ts';
 import { type ExitCode, exitCode, type Terminal } from './terminal.ts';
 
 /** What a flag or an operand names on the broker: the shell completes it. */
@@ -102,7 +102,7 @@ function missing(values: Values, flags: readonly FlagFacts[], operands: readonly
 
 /** Prints the errors of a command line. */
 export function usage(command: string, errors: readonly string[], terminal: Terminal): ExitCode {
-  for (const error of errors) terminal.err(`lanemq ${command}: ${error}`);
+  for (const error of errors) terminal.err(`lanemq ${command}: ${oneLine(error)}`);
   terminal.err(`Run \`lanemq ${command} --help\` for the options.`);
   return exitCode.usage;
 }

@@ -1,7 +1,7 @@
 /** Commands that call a broker: they share flags, the choice of the broker, the printer and the exit codes. */
 
-import { LaneError } from '@lanemq/client';
-import { EncodingError } from '../config/mod.ts';
+import { LaneError, type Logger } from '@lanemq/client';
+import { EncodingError, oneLine } from '../config/mod.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import { readFlags, usage } from './arguments.ts';
 import { clientTlsAdvice, useClientTls } from './client-tls.ts';
@@ -81,7 +81,9 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
     operands,
     flags: allFlags,
     details,
-    run: async ({ args, environment, terminal }) => {
+    run: async ({ args, environment, terminal: raw }) => {
+      // Errors quote names and texts from the broker, which must not forge lines.
+      const terminal: Terminal = { ...raw, err: (text) => raw.err(oneLine(text)) };
       const read = readFlags(args, allFlags, operands);
       if (!read.ok) return usage(facts.name, read.errors, terminal);
       const given = new Given(read.values, terminal);
@@ -91,7 +93,7 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
         const target = await targetOf(environment, given.text('--url'), given.text('--profile'));
         url = target.url;
         await useClientTls(environment);
-        const client = clientOf(target);
+        const client = clientOf(target, undefined, warningsTo(terminal));
         return (await run({ client, target, given, printer, terminal })) ?? exitCode.done;
       } catch (error) {
         if (error instanceof UsageError || error instanceof EncodingError)
@@ -105,14 +107,24 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
   };
 }
 
+/** Passes on what the broker accepted without effect. Other entries repeat errors that the commands report. */
+function warningsTo(terminal: Terminal): Logger {
+  const warn = (entry: unknown): void => {
+    const { warning } = entry as { readonly warning?: unknown };
+    if (typeof warning === 'string') terminal.err(`warning: ${warning}`);
+  };
+  return { info: () => undefined, warn, error: () => undefined };
+}
+
 /** Each call is sent once: a person or a script decides about the next try. */
-export function clientOf({ url, token }: Target, timeoutMillis?: number): ExactClient {
+export function clientOf({ url, token }: Target, timeoutMillis?: number, logger: Logger | null = null): ExactClient {
   return new ExactClient({
     url,
     bearerToken: token,
     retryAttempts: 1,
     retry429: { maxAttempts: 1 },
-    logger: null,
+    logger,
+    structuredLogs: true,
     parse: parseExactly,
     handleSignals: false,
     ...(timeoutMillis === undefined ? {} : { timeoutMillis }),
@@ -168,7 +180,7 @@ export async function isWanted({ given, printer, target, terminal }: Call, loss:
   if (terminal.ask === null) throw new UsageError(`${sentence}: add --yes to confirm, or --dry-run to preview`);
   terminal.err(plainText(sentence));
   const wanted = isGrave || target.protected ? name : 'yes';
-  const answer = await terminal.ask(`Type ${wanted} to continue: `);
+  const answer = await terminal.ask(`Type ${oneLine(wanted)} to continue: `);
   if (answer.trim() === wanted) return true;
   throw new UsageError('confirmation did not match: nothing was changed');
 }

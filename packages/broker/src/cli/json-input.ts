@@ -1,6 +1,8 @@
 /** JSON from operands and standard input: JSON Lines, or pretty-printed values one after another. */
 
+import { limits } from '@lanemq/protocol';
 import { parseExactly } from './exact-numbers.ts';
+import { outsideStrings } from './json-tokens.ts';
 import { UsageError } from './values.ts';
 
 /** The source of one value, and the lines it spans. */
@@ -10,8 +12,20 @@ export interface InputRecord {
   readonly lastLine: number;
 }
 
+const brackets = /[{[]|[}\]]\s*/;
+
+/** Refuses what the broker would, before it can overflow the stack of `JSON.stringify`. @throws UsageError */
+export function checkDepth(json: string, place: string, depthMax: number = limits.jsonDepthMax): void {
+  let depth = 0;
+  for (const [token] of outsideStrings(json, brackets)) {
+    depth += '{['.includes(token) ? 1 : -1;
+    if (depth > depthMax) throw new UsageError(`${place}: JSON is nested deeper than ${depthMax} levels`);
+  }
+}
+
 /** Parses JSON, keeping every digit. @throws UsageError */
-export function parseJson(text: string, line?: number): unknown {
+export function parseJson(text: string, line?: number, depthMax?: number): unknown {
+  checkDepth(text, line === undefined ? 'the argument' : `line ${line}`, depthMax);
   try {
     // parseExactly alone would accept malformed numbers.
     JSON.parse(text.trim());
@@ -31,19 +45,16 @@ export async function* textRecords(lines: AsyncIterable<string>): AsyncGenerator
   }
 }
 
-function depthChange(text: string): number {
-  let change = 0;
-  for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[\]]/g)) {
-    if (!token.startsWith('"')) change += '{['.includes(token) ? 1 : -1;
-  }
-  return change;
-}
-
 /** One record per JSON value. Only finds the boundaries: `parseJson` validates. */
 export async function* jsonRecords(lines: AsyncIterable<string>): AsyncGenerator<InputRecord> {
   let open: InputRecord | undefined;
   let depth = 0;
   let lastCharacter = '';
+  const extended = (text: string, line: number): InputRecord => ({
+    text: open === undefined ? text : `${open.text}\n${text}`,
+    line: open?.line ?? line,
+    lastLine: line,
+  });
   for await (const { text: raw, line } of textRecords(lines)) {
     const text = raw.trim();
     if (text === '') continue;
@@ -52,9 +63,18 @@ export async function* jsonRecords(lines: AsyncIterable<string>): AsyncGenerator
       yield open;
       open = undefined;
     }
-    depth = (open === undefined ? 0 : depth) + depthChange(text);
+    if (open === undefined) depth = 0;
+    let start = 0;
+    // Objects and arrays may share a line. Other values may not: `1 234` could be one number.
+    for (const { 0: token, index } of outsideStrings(text, brackets)) {
+      depth += '{['.includes(token) ? 1 : -1;
+      if (depth !== 0 || !/[{[]/.test(text.charAt(index + token.length))) continue;
+      yield extended(text.slice(start, index + 1), line);
+      open = undefined;
+      start = index + token.length;
+    }
     lastCharacter = text.slice(-1);
-    open = { text: open === undefined ? text : `${open.text}\n${text}`, line: open?.line ?? line, lastLine: line };
+    open = extended(text.slice(start), line);
     if (depth > 0) continue;
     yield open;
     open = undefined;

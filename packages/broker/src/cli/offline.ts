@@ -1,6 +1,7 @@
 /** `lanemq inspect` and `lanemq verify`: read a data folder without a broker, and without writing to it. */
 
 import type { WithShards } from '../app/shards/shard-folders.ts';
+import { oneLine } from '../config/mod.ts';
 import type { LogReport } from '../storage/offline.ts';
 import { type FlagFacts, readFlags, usage } from './arguments.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';
@@ -138,7 +139,7 @@ export async function verify(
     for (const line of [...heading, ...summary(of.log, recordNames)]) terminal.out(line);
     terminal.out(`state hash ${of.stateHash}`);
     const wrong = [...damageLines(of.log), ...of.problems.map((problem) => `PROBLEM: ${problem}`)];
-    for (const line of wrong) terminal.err([...heading, line].join(': '));
+    for (const line of wrong) terminal.err(oneLine([...heading, line].join(': ')));
     found += wrong.length;
   }
   if (found > 0) terminal.out('`lanemq repair --data FOLDER` shows what can be salvaged');

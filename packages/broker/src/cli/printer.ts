@@ -1,5 +1,6 @@
 /** Results of commands: a table with a sentence above it for people, the API's own rows as JSON for programs. */
 
+import { oneLine, terminalJson } from '../config/mod.ts';
 import { stringifyExactly, withExactNumbers } from './exact-numbers.ts';
 import type { Terminal } from './terminal.ts';
 
@@ -15,10 +16,7 @@ const cellCharsMax = 100;
 /** Makes control characters visible: names and payloads must not be able to steer the terminal. */
 export function plainText(value: unknown): string {
   const text = typeof value === 'string' ? value : value == null ? '-' : (JSON.stringify(value) ?? '-');
-  return withExactNumbers(text).replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, (character) => {
-    const code = character.codePointAt(0) ?? 0;
-    return `\\u${code.toString(16).padStart(4, '0')}`;
-  });
+  return oneLine(withExactNumbers(text));
 }
 
 function cut(text: string, charsMax: number): string {
@@ -30,8 +28,10 @@ export function tableLines<Row>(rows: readonly Row[], columns: Columns<Row>, cha
   const titles = Object.keys(columns);
   const cells = rows.map((row) => Object.values(columns).map((value) => value(row)));
   const lines = [titles, ...cells.map((line) => line.map((value) => cut(plainText(value), charsMax)))];
-  const widths = titles.map((_, column) => Math.max(...lines.map((line) => line[column].length)));
+  const widths = titles.map((_, column) => lines.reduce((width, line) => Math.max(width, line[column].length), 0));
   const isFigure = titles.map((_, column) => cells.some((line) => typeof line[column] === 'number'));
+  // The last column may hold whole payloads.
+  if (!isFigure.at(-1)) widths.fill(0, -1);
   return lines.map((line) =>
     line
       .map((text, column) => (isFigure[column] ? text.padStart(widths[column]) : text.padEnd(widths[column])))
@@ -60,21 +60,25 @@ export class Printer {
 
   /** Rows under a heading. For people, nothing is printed when there are none: a sentence says so. */
   rows<Row>(rows: readonly Row[], columns: Columns<Row>, charsMax = cellCharsMax): void {
-    if (this.#format === 'json') this.#terminal.out(stringifyExactly(rows, 2));
-    else if (this.#format === 'jsonl') for (const row of rows) this.#terminal.out(stringifyExactly(row));
+    if (this.#format === 'json') this.#json(rows, 2);
+    else if (this.#format === 'jsonl') for (const row of rows) this.#json(row);
     else if (rows.length > 0) for (const line of tableLines(rows, columns, charsMax)) this.#terminal.out(line);
   }
 
   /** A result that is one object: for people, the sentence that says it. */
   result(value: object, sentence: string): void {
     if (this.isForPeople) this.say(sentence);
-    else this.#terminal.out(stringifyExactly(value, this.#format === 'json' ? 2 : 0));
+    else this.#json(value, this.#format === 'json' ? 2 : 0);
   }
 
   /** One of many results that come as time goes on: for programs always a line of JSON. */
   event(value: object, sentence: string): void {
     if (this.isForPeople) this.say(sentence);
-    else this.#terminal.out(stringifyExactly(value));
+    else this.#json(value);
+  }
+
+  #json(value: unknown, indent = 0): void {
+    this.#terminal.out(terminalJson(stringifyExactly(value, indent)));
   }
 }
 

@@ -1,7 +1,7 @@
 /** The command line: finds the command, prints help, and returns the exit code. */
 
 import { closestName } from '@lanemq/protocol';
-import { cleanEnvironment, type Environment, redactUrls } from '../config/mod.ts';
+import { cleanEnvironment, type Environment, oneLine, redactUrls } from '../config/mod.ts';
 import { flagsHelp, operandsText } from './arguments.ts';
 import type { Command, Tools } from './command.ts';
 import { commands } from './commands.ts';
@@ -81,7 +81,7 @@ export async function run(
       first,
       commands.map(({ name }) => name),
     );
-    terminal.err(`lanemq: unknown ${first.startsWith('-') ? 'option' : 'command'} ${first}`);
+    terminal.err(`lanemq: unknown ${first.startsWith('-') ? 'option' : 'command'} ${oneLine(first)}`);
     if (hint !== undefined) terminal.err(`Did you mean \`lanemq ${hint}\`?`);
     terminal.err('Run `lanemq --help` for the commands.');
     return exitCode.usage;
@@ -90,5 +90,7 @@ export async function run(
     terminal.out(helpOf(command));
     return exitCode.done;
   }
-  return command.run({ args: rest, environment: cleanEnvironment(environment), terminal, tools });
+  // The offline commands print names from the data directory without a `Printer`.
+  const out = command.topic === 'data folder' ? (text: string) => terminal.out(oneLine(text)) : terminal.out;
+  return command.run({ args: rest, environment: cleanEnvironment(environment), terminal: { ...terminal, out }, tools });
 }

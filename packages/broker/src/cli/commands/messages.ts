@@ -1,12 +1,19 @@
 /** Messages: pop, ack; look at them without taking them. */
 
 import type { Ackable, Message } from '@lanemq/client';
-import type { PeekRecord } from '@lanemq/protocol';
+import { limits, type PeekRecord } from '@lanemq/protocol';
 import { callCommand, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
 import { type InputRecord, jsonRecords, parseJson } from '../json-input.ts';
-import { count } from '../printer.ts';
+import { type Columns, count } from '../printer.ts';
 import { exitCode, type Terminal } from '../terminal.ts';
 import { UsageError } from '../values.ts';
+
+const messageColumns: Columns<Message> = {
+  LANE: ({ partition }) => partition,
+  OFFSET: ({ offset }) => offset,
+  TRY: ({ deliveryAttempt }) => deliveryAttempt,
+  PAYLOAD: ({ data }) => data,
+};
 
 export const pop = callCommand({
   name: 'pop',
@@ -45,12 +52,8 @@ export const pop = callCommand({
     if (leaseMs !== undefined) queue = queue.leaseSeconds(Math.max(1, Math.round(leaseMs / 1000)));
     const messages = await (given.has('--settle') ? queue.commitOnDelivery() : queue).pop();
     if (messages.length === 0) printer.say('there is nothing to deliver');
-    printer.rows(messages, {
-      LANE: ({ partition }: Message) => partition,
-      OFFSET: ({ offset }) => offset,
-      TRY: ({ deliveryAttempt }) => deliveryAttempt,
-      PAYLOAD: ({ data }) => data,
-    });
+    // An acked message is not delivered again, so nothing of it is cut.
+    printer.rows(messages, messageColumns, given.has('--settle') ? Number.POSITIVE_INFINITY : undefined);
     return messages.length === 0 ? exitCode.nothing : exitCode.done;
   },
 });
@@ -59,7 +62,8 @@ const ackStatuses = ['completed', 'failed', 'retry', 'dlq'] as const;
 
 /** The messages in a line of `lanemq pop`, or in the array of `lanemq pop -o json`. */
 function ackables({ text, line }: InputRecord): Ackable[] {
-  const messages = [parseJson(text, line)].flat() as (Partial<Ackable> | null)[];
+  // The message and the array each add a level to the payload.
+  const messages = [parseJson(text, line, limits.jsonDepthMax + 2)].flat() as (Partial<Ackable> | null)[];
   if (messages.every((each) => typeof each?.partitionId === 'string' && typeof each.transactionId === 'string'))
     return messages as Ackable[];
   throw new UsageError(`line ${line}: expected a message as \`lanemq pop\` prints it`);
@@ -68,7 +72,7 @@ function ackables({ text, line }: InputRecord): Ackable[] {
 export async function pipedMessages({ lines }: Terminal): Promise<Ackable[]> {
   if (lines === null) throw new UsageError('the messages come from `lanemq pop`, through a pipe');
   const messages: Ackable[] = [];
-  for await (const record of jsonRecords(lines)) messages.push(...ackables(record));
+  for await (const record of jsonRecords(lines)) for (const message of ackables(record)) messages.push(message);
   return messages;
 }
 

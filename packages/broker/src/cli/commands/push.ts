@@ -1,9 +1,10 @@
 /** `lanemq push`: one message, or a streaming import that can be resumed. */
 
 import { LaneError, type PushResult } from '@lanemq/client';
-import type { MessageHeaders, NewMessage } from '@lanemq/protocol';
+import { limits, type MessageHeaders, type NewMessage } from '@lanemq/protocol';
 import { type Call, callCommand, laneOperand, queueOperand } from '../call.ts';
-import { jsonRecords, parseJson, textRecords } from '../json-input.ts';
+import { type ImportIds, importIds, resumedImportIds } from '../import-ids.ts';
+import { checkDepth, jsonRecords, parseJson, textRecords } from '../json-input.ts';
 import { count } from '../printer.ts';
 import { UsageError } from '../values.ts';
 
@@ -11,15 +12,20 @@ const batchMessagesMax = 500;
 /** Keeps a request below the 1 MB body limit that is common in proxies. */
 const batchBytesMax = 512 * 1024;
 const progressInterval = 10_000;
+/** The body, its array and the item enclose the payload. */
+const payloadDepthMax = limits.jsonDepthMax - 3;
 
 interface Batch {
   readonly items: readonly NewMessage[];
-  /** The input line after the batch. */
+  /** The input line to resume at. */
   readonly nextLine: number;
+  /** True: some messages of the batch end on that line. */
+  readonly splitsLine?: boolean;
 }
 
 /** The broker checks names and values. */
 function parseHeaders(text: string): MessageHeaders {
+  checkDepth(text, '--headers', payloadDepthMax);
   try {
     return JSON.parse(text) as MessageHeaders;
   } catch {
@@ -27,14 +33,22 @@ function parseHeaders(text: string): MessageHeaders {
   }
 }
 
-async function* batches({ given, terminal }: Call, fromLine: number): AsyncGenerator<Batch> {
-  const [id, delayMs, isText] = [given.text('--id'), given.duration('--delay'), given.has('--text')];
+async function idsOf({ client, given }: Call): Promise<ImportIds | undefined> {
+  const id = given.text('--id');
+  if (id === undefined) return undefined;
+  if (given.has('payload')) return importIds(id);
+  return await resumedImportIds(client, given.required('queue'), given.required('lane'), id);
+}
+
+async function* batches(call: Call, fromLine: number): AsyncGenerator<Batch> {
+  const { given, terminal } = call;
+  const [ids, delayMs, isText] = [await idsOf(call), given.duration('--delay'), given.has('--text')];
   const headers = given.has('--headers') ? { headers: parseHeaders(given.required('--headers')) } : {};
   const message = (text: string, index: number, line?: number): NewMessage => ({
     queue: given.required('queue'),
     partition: given.required('lane'),
-    payload: isText ? text : parseJson(text, line),
-    ...(id === undefined ? {} : { transactionId: index === 0 ? id : `${id}-${index}` }),
+    payload: isText ? text : parseJson(text, line, payloadDepthMax),
+    ...(ids === undefined ? {} : { transactionId: ids(index) }),
     ...headers,
     ...(delayMs === undefined ? {} : { delayMs }),
   });
@@ -47,11 +61,12 @@ async function* batches({ given, terminal }: Call, fromLine: number): AsyncGener
     index++;
     if (lastLine < fromLine) continue;
     const size = Buffer.byteLength(text) + Buffer.byteLength(given.text('--headers') ?? '');
-    if (items.length > 0 && bytes + size > batchBytesMax) yield { items: items.splice(0), nextLine };
+    if (items.length === batchMessagesMax || (items.length > 0 && bytes + size > batchBytesMax)) {
+      yield { items: items.splice(0), nextLine: Math.min(nextLine, lastLine), splitsLine: lastLine < nextLine };
+    }
     bytes = (items.length === 0 ? 0 : bytes) + size;
     items.push(message(text, index, line));
     nextLine = lastLine + 1;
-    if (items.length === batchMessagesMax) yield { items: items.splice(0), nextLine };
   }
   if (items.length > 0) yield { items, nextLine };
 }
@@ -59,14 +74,15 @@ async function* batches({ given, terminal }: Call, fromLine: number): AsyncGener
 async function pushAll(call: Call): Promise<undefined> {
   const { client, given, printer, terminal } = call;
   let resumeLine = given.number('--from-line', 1, Number.MAX_SAFE_INTEGER) ?? 1;
-  let [sent, known] = [0, 0];
+  let [sent, known, isMidLine] = [0, 0, false];
   const summary = () => `${count(sent - known, 'message')} stored${known > 0 ? `, ${known} known already` : ''}`;
   // Only a JSON array has to wait for the end.
   const collected: PushResult[] | null = given.text('--output') === 'json' ? [] : null;
   try {
-    for await (const { items, nextLine } of batches(call, resumeLine)) {
+    for await (const { items, nextLine, splitsLine = false } of batches(call, resumeLine)) {
       const results = await client.pushExactly(items);
       resumeLine = nextLine;
+      isMidLine = splitsLine;
       sent += results.length;
       known += results.filter(({ status }) => status === 'duplicate').length;
       if (collected !== null) collected.push(...results);
@@ -75,7 +91,8 @@ async function pushAll(call: Call): Promise<undefined> {
     }
   } catch (error) {
     const mayRepeat = error instanceof LaneError && error.outcomeUnknown && !given.has('--id');
-    const risk = mayRepeat ? ` (up to ${batchMessagesMax} messages may then be stored twice)` : '';
+    let risk = mayRepeat ? ` (up to ${batchMessagesMax} messages may then be stored twice)` : '';
+    if (isMidLine && !given.has('--id')) risk += ' (the first messages of that line are then stored twice)';
     if (sent > 0)
       terminal.err(`lanemq push: ${summary()}; fix the error below, then resume with --from-line ${resumeLine}${risk}`);
     else if (!(error instanceof LaneError)) terminal.err('lanemq push: no messages were stored');
@@ -102,7 +119,7 @@ export const push = callCommand({
     {
       flag: '--id',
       value: 'text',
-      meaning: 'Deduplication key (transactionId). Later lines get their number appended.',
+      meaning: 'Deduplication key (transactionId). Later messages get #item-1, #item-2 and so on appended.',
     },
     { flag: '--delay', value: 'time', meaning: 'Delivery delay, such as 10m.' },
     { flag: '--headers', value: 'json', meaning: 'Headers of each message: a JSON object of strings.' },
