@@ -107,6 +107,6 @@ class MigrationFailed extends Error {
 
   constructor({ location }: NodeDisk, reason: string, options?: ErrorOptions) {
     const advice = `Its data is unchanged. Fix the cause, then run \`lanemq migrate --data ${location}\`.`;
-    super(`${location} cannot be migrated: ${reason}\n${advice}`, options);
+    super(`${location} cannot be migrated: ${reason}. ${advice}`, options);
   }
 }
