@@ -4,7 +4,8 @@ import { execFile } from 'node:child_process';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
 
-const source = (path: string): string => JSON.stringify(new URL(`../../src/${path}`, import.meta.url).href);
+const source = (path: string): string =>
+  JSON.stringify(new URL(`../../../packages/broker/dist/src/${path}`, import.meta.url).href);
 
 /** Runs a program that has `startBroker`, `push` and `until`, and returns what it returns. Rejects if its process fails. */
 async function host(program: string, flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<unknown> {
