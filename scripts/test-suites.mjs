@@ -12,6 +12,7 @@ const extended = [
   'tests/conformance/',
   'tests/crash/',
   'tests/hostile/',
+  'tests/parity/single-broker',
   'tests/e2e/browser',
   'tests/e2e/contract-on-shards',
   'tests/e2e/foreign-pages',
@@ -72,6 +73,7 @@ const alsoOnShards = [
 const oneShardFiles = {
   'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
   'cluster/guides': 'runs commands as they are printed, for a cluster with one shard',
+  'cluster/mixed-builds': 'sets its own shards',
   'cluster/nats-settings': 'sets the number of shards itself',
   'cluster/peer-tls': 'sets the number of shards itself',
   'cluster/production': 'runs the configuration of a guide, which has one shard',
@@ -85,6 +87,7 @@ const oneShardFiles = {
   'crash/lost-folder': 'gives the log another folder, which holds less than was written',
   'crash/snapshots': 'harms snapshots in the data folder',
   'deploy/': 'sets its own shards and tenants',
+  'parity/': 'sets its own shards',
   'install/': 'tests the package, not the broker',
   'e2e/listening-threads': 'says itself how many shards there are, and which tenant is in which',
   'e2e/shards-on-threads': 'says itself how many shards there are, and which tenant is in which',

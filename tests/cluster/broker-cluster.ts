@@ -97,7 +97,7 @@ export class BrokerCluster {
   }
 
   /** Starts one more broker; by default on an empty folder, and with as many shards as the others. */
-  async addBroker(dataFolder?: string, shards?: number): Promise<BrokerProcess> {
+  async addBroker(dataFolder?: string, shards?: number, main = this.#main): Promise<BrokerProcess> {
     const [port] = (await freePorts(1)) as [number];
     const toLog = await Promise.all(this.nats.all.map(({ port: server }) => FaultyNetwork.start(server)));
     const fromBrokers = await FaultyNetwork.start(port);
@@ -112,7 +112,7 @@ export class BrokerCluster {
         ...['--cluster-token-file', join(this.#folder, 'token'), ...this.#args],
       ],
     });
-    broker.main = this.#main;
+    broker.main = main;
     this.brokers.push(broker);
     this.#networks.set(broker, { toLog, fromBrokers });
     await broker.launch();

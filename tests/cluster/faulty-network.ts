@@ -11,6 +11,7 @@ export class FaultyNetwork {
   readonly #pipes = new Set<Pipe>();
   readonly #held = new Set<Direction>();
   #delayMs = 0;
+  #recorded: Map<Socket, string> | undefined;
 
   /** @param port port of the server on this machine */
   static async start(port: number): Promise<FaultyNetwork> {
@@ -24,6 +25,7 @@ export class FaultyNetwork {
     this.#port = port;
     this.#server = createServer({ noDelay: true }, (client) => {
       const server = connect({ port: this.#port, host: '127.0.0.1', noDelay: true });
+      client.on('data', (bytes) => this.#recorded?.set(client, (this.#recorded.get(client) ?? '') + bytes));
       this.#join('to server', client, server);
       this.#join('from server', server, client);
     });
@@ -54,6 +56,13 @@ export class FaultyNetwork {
   /** Delays what goes through, in each direction. */
   slowDown(delayMs: number): void {
     this.#delayMs = delayMs;
+  }
+
+  /** Starts to record. The result gives what the server has been sent since, connection after connection. */
+  record(): () => string {
+    const recorded = new Map<Socket, string>();
+    this.#recorded = recorded;
+    return () => [...recorded.values()].join('');
   }
 
   async close(): Promise<void> {

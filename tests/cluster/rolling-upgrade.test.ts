@@ -61,7 +61,7 @@ test('a rolling upgrade loses, duplicates and reorders nothing', { skip: without
   const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
   t.diagnostic(`LANEMQ_CLUSTER_SEED=${seed}`);
   const cluster = await BrokerCluster.start({
-    main: join(await buildRelease(), 'packages/broker/dist/src/cli/main.js'),
+    main: join(await buildRelease('63253c20'), 'packages/broker/dist/src/cli/main.js'),
   });
   const load = await ClusterLoad.begin(cluster, 'upgrade', seed);
   t.after(() => {

@@ -104,7 +104,12 @@ const messages = [
       maxLeaseSeconds: 0,
     },
   }),
-  step('POST push', { items: [...'pabcd'].map((partition) => ({ ...message, partition, transactionId: partition })) }),
+  // One by one first: shards would store the parts of a batch in any order, and listings show that order.
+  ...[...'pabcd', 'pabcd'].map((partitions) =>
+    step('POST push', {
+      items: [...partitions].map((partition) => ({ ...message, partition, transactionId: partition })),
+    }),
+  ),
   ...[0, 4, 5, 6, 8].map((flags) =>
     step('POST push', (variables) => binary.binaryPush(binaryGroups(variables), flags)),
   ),
@@ -113,6 +118,19 @@ const messages = [
     pop/queue/$queue?consumerGroup=b&subscriptionFrom=$past&wait=true&timeout=1&autoAck=true&autopilot=true
     pop/queue/$queue?consumerGroup=c&subscriptionMode=all&conflation=true&frames=true&tellLease=true&continues=1
     pop?namespace=$queue&task=t&batch=1`),
+  ...[...'pabcd'].map((name) =>
+    step(`GET pop/queue/$queue/partition/${name}?consumerGroup=e&subscriptionMode=all`, undefined, {
+      binds: { [`pid_${name}`]: 'partitionId' },
+    }),
+  ),
+  step('POST ack/batch', {
+    consumerGroup: 'e',
+    acknowledgments: [...'pabcd'].map((name) => ({
+      transactionId: name,
+      partitionId: `$pid_${name}`,
+      status: 'completed',
+    })),
+  }),
   ...lease,
   step('POST lease/$lease/extend', { seconds: 600 }),
   step('POST ack/batch', {
@@ -202,7 +220,7 @@ const deadLetters = [
   ),
   ...reads('dlq/redrive dlq/redrive/$redrive'),
   step('DELETE dlq/redrive/$redrive'),
-  step('DELETE dlq?queue=$queue&dryRun=false'),
+  ...[true, false].map((dryRun) => step(`DELETE dlq?queue=$queue&dryRun=${dryRun}`)),
 ];
 
 const source = { queue: '$queue-source', partition: 'p' };
@@ -210,6 +228,7 @@ const link = { type: 'link', queue: '$queue-target', partition: 'p', headers: { 
 const origin = { offset: '#linkOffset', transactionId: '$linkId' };
 
 const links = [
+  step('GET pop/queue/$queue-target?consumerGroup=early'),
   ...[source, link].map(({ queue }) => step('POST configure', { queue, options: { spread: '#spread' } })),
   step('GET pop/queue/$queue-source?consumerGroup=f&subscriptionMode=all&where=data.n.0%3E1'),
   step('POST push', { items: [{ ...message, ...source }] }),
@@ -326,6 +345,8 @@ const keysAndTimers = [
   ...reads(
     'kv/$plain/k resources/kv/namespaces resources/locks?prefix=p&after=a&limit=5 timers?limit=5 timers/$plain?after=a&limit=5 timers/$plain/t',
   ),
+  step('POST timers', { operations: [{ ...timer, ...lane, dueAt: '$future' }] }),
+  ...reads('timers/$queue?limit=5 timers/$queue?mode=count&prefix=t'),
   step('DELETE kv/$plain/k', { expect: 1 }),
   step('DELETE timers/$plain/t?txn=t'),
 ];
@@ -420,7 +441,7 @@ const administration = [
   step('DELETE raft/members/b', undefined, { status: 409 }),
   step(`DELETE ${group}?deleteMetadata=false`),
   step('DELETE consumer-groups/$group?dryRun=false'),
-  step(`DELETE ${queue}?dryRun=false`),
+  ...[true, false].map((dryRun) => step(`DELETE ${queue}?dryRun=${dryRun}`)),
 ];
 
 export const scenario: readonly Step[] = [

@@ -12,7 +12,7 @@ import { until } from '../e2e/clock.ts';
 import { buildRelease } from './release-build.ts';
 import { checkout, environment } from './sandbox.ts';
 
-const release = await buildRelease();
+const release = await buildRelease('63253c20');
 const scratch = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 after(() => rm(scratch, { recursive: true, force: true }));
 

@@ -1,15 +1,19 @@
-/** The latest release, built from the git history once for all test files. */
+/** Releases, built from the git history once for all test files and checkouts of a user. */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { checkout, run } from './sandbox.ts';
 
-const commit = '63253c20';
-const cache = join(checkout, 'node_modules/.cache');
+export const latestRelease = '1a8a4eaa';
+
+const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
+
+export const mainOf = (root: string): string => join(root, 'packages/broker/dist/src/cli/main.js');
 
 /** Resolves with the root of the built release, which tests must not change. */
-export async function buildRelease(): Promise<string> {
-  const root = join(cache, `lanemq-${commit}`);
+export async function buildRelease(commit: string): Promise<string> {
+  const root = join(cache, `${commit}-node-${process.versions.node}`);
   if (existsSync(root)) return root;
   await mkdir(cache, { recursive: true });
   const draft = await mkdtemp(`${root}-`);

@@ -81,6 +81,7 @@ const suiteFolders: readonly string[] = [
   'tests/hostile/',
   'tests/deploy/',
   'tests/install/',
+  'tests/parity/',
   'tests/releases/',
   'tests/tidy/',
 ];

@@ -1,0 +1,25 @@
+/** Where this build differs from the latest release on purpose. */
+
+export interface Correction {
+  readonly reason: string;
+  /** Matches a request as a failure prints it: `POST /api/v1/configure [mistyped /queue]`. */
+  readonly request: RegExp;
+  /**
+   * Matches the accepted differences as a failure prints them: `/body/count: was 1, now 2`. Without it the request is
+   * not sent, which suits a new route, or a request that would leave the two brokers with different data.
+   */
+  readonly accepts?: RegExp;
+}
+
+export const corrections: readonly Correction[] = [
+  {
+    reason: 'A write reports the fields that it ignores',
+    request: /\[unknown member]$|^POST \S+\/extend \[/,
+    accepts: /^\/headers\/lanemq-warning: was absent/,
+  },
+  {
+    reason: 'The OpenAPI document describes this build',
+    request: /^GET \/openapi\.json/,
+    accepts: /^\/(body|headers\/etag)/,
+  },
+];
