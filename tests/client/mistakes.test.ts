@@ -175,3 +175,8 @@ test('a password in a URL is sent as Basic authentication, and is in no error or
     assert.throws(() => new LaneClient(bad), isMasked);
   }
 });
+
+test('control characters in a name are escaped in the log', async () => {
+  await client.queue('a\u001b[2J\rforged').wait(false).pop();
+  assert.match(lines[0], /^lanemq: queue a\\u001b\[2J\\u000dforged does not exist/);
+});

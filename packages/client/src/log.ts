@@ -103,7 +103,7 @@ export class Log {
   #write(level: Level, event: string, text: string, facts: LogFacts): void {
     const suffix = this.#windows === null ? '' : this.#suffix(this.#windows, `${event} ${facts.queue} ${facts.group}`);
     if (suffix === null) return;
-    const line = `lanemq: ${text}${suffix}`.replace(/\s*\n\s*/g, ' ');
+    const line = `lanemq: ${text}${suffix}`.replace(/\s*\n\s*/g, ' ').replace(/[\p{Cc}\u2028\u2029]/gu, escaped);
     this.#logger[level](this.#structured ? { event, message: line, ...facts } : line);
   }
 
@@ -124,6 +124,10 @@ export class Log {
     window.hidden += 1;
     return null;
   }
+}
+
+function escaped(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
 /** Why a call failed, without the request: log lines name who made the call. */
