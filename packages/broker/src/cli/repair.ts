@@ -20,12 +20,13 @@ function* shardLines({ damage, corrected, droppedTail, lost, notes }: ShardRepai
     yield `lost: the records of these entries: ${counts.join(', ') || 'none is readable'}`;
     yield `note: ${unreadableEntries} of these entries cannot be read, and may have held more than is listed`;
   }
-  for (const { tenant, queue, partition, partitionId, firstOffset, lastOffset } of lost.messages) {
+  for (const { tenant, queue, partition, group, partitionId, firstOffset, lastOffset } of lost.messages) {
     const place =
       queue === null
         ? `the partition with id ${partitionId}`
         : `queue ${JSON.stringify(queue)}, partition ${JSON.stringify(partition)} (tenant ${tenant ?? 'unknown'})`;
-    yield `lost: offsets ${firstOffset} to ${lastOffset} of ${place}`;
+    const owner = group === undefined ? '' : `filtered group ${JSON.stringify(group)} in `;
+    yield `lost: offsets ${firstOffset} to ${lastOffset} of ${owner}${place}`;
   }
   for (const text of lost.other) yield `lost: ${text}`;
   for (const text of notes) yield `note: ${text}`;

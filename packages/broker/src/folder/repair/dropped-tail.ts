@@ -1,7 +1,7 @@
 /** Describes the end of a log that a repair drops. */
 import { entryHeader, readRecords, recordNames } from '../../codec/mod.ts';
 import { textOf } from '../../codec/utf8.ts';
-import type { BrokerState, RecordHandlers } from '../../core/mod.ts';
+import type { BrokerState, QueueRecord, RecordHandlers } from '../../core/mod.ts';
 import { walkRecords } from '../../storage/segments/log-entry.ts';
 import { readLogManifest } from '../../storage/segments/log-manifest.ts';
 import { listSnapshots } from '../../storage/snapshot-file.ts';
@@ -28,12 +28,13 @@ class TailReader {
   readonly changes = new Set<string>();
   readonly #state: BrokerState;
   readonly #tenants = new Map<number, string>();
-  readonly #queues = new Map<number, { name: string; tenant: number }>();
+  readonly #queues = new Map<number, QueueRecord>();
   readonly #partitions = new Map<number, PartitionName>();
   readonly #handlers: Partial<RecordHandlers> = {
     tenant: (tenant) => this.#tenants.set(tenant.number, tenantName(tenant)),
     queue: (queue) => {
       this.#queues.set(queue.number, queue);
+      if (queue.filterOf !== undefined) return;
       this.#note(`the creation or configuration of queue ${JSON.stringify(queue.name)}`, queue.tenant);
     },
     subscription: ({ group, queueNumber }) => {
@@ -46,7 +47,8 @@ class TailReader {
     partition: (pid, queueNumber, _createdAtUs, _nameHash, bytes, from, to) => {
       const queue = this.#queue(queueNumber);
       const partition = textOf(bytes, from, to);
-      this.#partitions.set(pid, { tenant: this.#tenant(queue?.tenant), queue: queue?.name ?? null, partition });
+      const name = { tenant: this.#tenant(queue?.tenant), queue: queue?.name ?? null, partition };
+      this.#partitions.set(pid, { ...name, ...(queue?.filterOf && { group: queue.filterOf.group }) });
     },
     kvWritten: ({ tenant, namespace, key }) =>
       this.#note(`writes to key ${JSON.stringify(key)} in ${JSON.stringify(namespace)}`, tenant),
@@ -76,8 +78,8 @@ class TailReader {
     return this.#partitions.get(pid) ?? { tenant: null, queue: null, partition: null };
   }
 
-  #queue(number: number): { name: string; tenant: number } | undefined {
-    return this.#queues.get(number) ?? this.#state.queueByNumber.get(number);
+  #queue(number: number): QueueRecord | undefined {
+    return this.#queues.get(number) ?? this.#state.queueByNumber.get(number)?.record();
   }
 
   #tenant(number = -1): string | null {

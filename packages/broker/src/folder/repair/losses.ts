@@ -6,6 +6,8 @@ export interface PartitionName {
   readonly tenant: string | null;
   readonly queue: string | null;
   readonly partition: string | null;
+  /** Present for the links of a filtered group. The offsets are then its own, which count only matches. */
+  readonly group?: string;
 }
 
 export interface LostMessages extends PartitionName {
@@ -26,5 +28,6 @@ export function tenantName({ number, name }: { readonly number: number; readonly
 
 export function partitionName(state: BrokerState, slot: number): PartitionName {
   const queue = state.queueOfSlot(slot);
-  return { tenant: tenantName(queue.owner), queue: queue.name, partition: state.partitions.nameText(slot) };
+  const name = { tenant: tenantName(queue.owner), queue: queue.name, partition: state.partitions.nameText(slot) };
+  return queue.group === null ? name : { ...name, group: queue.group };
 }

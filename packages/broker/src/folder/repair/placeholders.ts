@@ -34,7 +34,7 @@ export function placeholderBytes({ length, pid, firstOffset, stampUs, count }: F
 }
 
 /** The offsets that the state needs, as [first, count]. Below the log start, those are single dead letters and redeliveries. */
-function* neededRuns(state: BrokerState, pid: number, from: number, to: number): Generator<[number, number]> {
+export function* neededRuns(state: BrokerState, pid: number, from: number, to: number): Generator<[number, number]> {
   if (from === to || !isLive(state, pid, from, to - from)) return;
   const logStart = state.partitions.logStart[state.slotOf(pid)];
   if (from >= logStart || to - from === 1) {
@@ -85,6 +85,9 @@ function reportAndRemoveDeadLetters(state: BrokerState, { pid, from, to }: Gap, 
           `dead letter of group ${group} in queue ${queue}, partition ${partition}, offset ${letter.offset} (tenant ${name.tenant})`,
         );
       }
+      // Its links neither wait for it, nor get the placeholder in a redrive.
+      for (const link of state.links.delayedWith(pid, offset)) state.due.cancel(state.due.find(link.pid, link.offset));
+      for (const pin of state.links.pinsOf(pid, offset)) state.links.pin({ ...pin, isRemoved: true });
     }
   }
 }

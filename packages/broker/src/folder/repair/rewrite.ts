@@ -12,12 +12,13 @@ import { newSegmentHeader, segmentFolder, segmentPath } from '../../storage/segm
 import { buildSidecar } from '../../storage/sidecars/sidecar-build.ts';
 import { copySidecar } from '../../storage/sidecars/sidecar-copy.ts';
 import { saveSnapshot } from '../snapshots.ts';
-import { BlockCoverage } from './block-coverage.ts';
+import { BlockCoverage, type Gap } from './block-coverage.ts';
 import type { DamagedLog, LogFile } from './damaged-log.ts';
-import type { Losses } from './losses.ts';
+import type { Losses, LostMessages } from './losses.ts';
+import { LostLinks, withoutKeys } from './lost-links.ts';
 import { removeLostValues } from './lost-values.ts';
 import { blocksOf, bytesAt, type Extent, endOf, type FoundBlock, type Piece } from './pieces.ts';
-import { fillGaps, placeholderBytes } from './placeholders.ts';
+import { fillGaps, neededRuns, placeholderBytes } from './placeholders.ts';
 import type { SalvagedState } from './salvage-state.ts';
 
 type Content = (FoundBlock & { readonly isPlaceholder?: true }) | StoredValue;
@@ -25,6 +26,8 @@ type Content = (FoundBlock & { readonly isPlaceholder?: true }) | StoredValue;
 export interface PlannedFile extends LogFile {
   /** What the new file holds; null = the file is kept as it is. */
   readonly contents: Content[] | null;
+  /** See `LostLinks.find`. */
+  readonly lostLinks?: ReadonlyMap<number, readonly number[]>;
 }
 
 const byAddress = (a: Extent, b: Extent): number => a.address - b.address;
@@ -79,17 +82,44 @@ export async function planFiles(
       else lostValues.add(value.address);
     }
   }
+  const { gaps, rescued } = coverage.finish(address);
+  const links = state.links.isUsed && gaps.length > 0 ? await planLostLinks(log, state, gaps, files) : [];
   const rewritten = files.filter(({ contents }) => contents !== null);
   const place = (content: Content) => rewritten.find(({ end }) => content.address < end)?.contents?.push(content);
-  const { gaps, rescued } = coverage.finish(address);
   rescued.forEach(place);
   for (const placeholder of fillGaps(state, gaps, files.flatMap(freeRanges), losses)) {
     coverage.count(placeholder);
     place({ ...placeholder, isPlaceholder: true });
   }
+  // A filtered group has only what its queue has.
+  for (const each of links) if (each.group === undefined) losses.messages.push(each);
   coverage.correctRetainedBytes();
   removeLostValues(state, lostValues, losses);
   return files;
+}
+
+/** Has the files with links to lost messages rewritten. Returns those links. */
+async function planLostLinks(
+  log: DamagedLog,
+  state: BrokerState,
+  gaps: readonly Gap[],
+  files: PlannedFile[],
+): Promise<LostMessages[]> {
+  const origins = new Map<number, [number, number][]>();
+  for (const { pid, from, to } of gaps)
+    origins.set(pid, [...(origins.get(pid) ?? []), ...neededRuns(state, pid, from.firstOffset, to.firstOffset)]);
+  const links = new LostLinks(state, log.hasher, origins);
+  for (const [index, file] of files.entries()) {
+    const pieces = await log.pieces(file);
+    const lostLinks = links.find(pieces, file.end);
+    if (lostLinks.size === 0) continue;
+    const contents = file.contents ?? [
+      ...pieces.flatMap((piece) => [...blocksOf(piece, log.hasher)]),
+      ...valuesIn(state, file),
+    ];
+    files[index] = { ...file, contents, lostLinks };
+  }
+  return links.lost;
 }
 
 function coverBlocks(
@@ -130,7 +160,9 @@ export async function writeFiles(
     let idsStampUs = 0;
     for (const content of file.contents.sort(byAddress)) {
       const isBlock = 'pid' in content;
-      const bytes = isBlock && content.isPlaceholder ? placeholderBytes(content, hasher) : bytesAt(pieces, content);
+      let bytes = isBlock && content.isPlaceholder ? placeholderBytes(content, hasher) : bytesAt(pieces, content);
+      const lostLinks = isBlock && !content.isPlaceholder && file.lostLinks?.get(content.address);
+      if (lostLinks) bytes = withoutKeys(bytes as Uint8Array, lostLinks, hasher);
       await writer.add(content.address, bytes as Uint8Array, isBlock ? 'blocks' : 'value');
       if (isBlock) idsStampUs = Math.max(idsStampUs, content.stampUs);
     }
