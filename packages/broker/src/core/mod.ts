@@ -141,7 +141,7 @@ export {
 export { PushDecider } from './decisions/push.ts';
 export { addPart, newOutcome, somePushed, type WholeOutcome } from './decisions/push-parts.ts';
 export { storageRefusal, tooManyRefusal } from './decisions/quota.ts';
-export { hasId, offsetOfStoredId } from './decisions/record-lookup.ts';
+export { hasId, offsetOfStoredId, unlessOrphan } from './decisions/record-lookup.ts';
 export {
   completedRule,
   decideCleanup,
@@ -299,6 +299,7 @@ export type { Conditions } from './links/link-records.ts';
 export type { Route } from './links/link-state.ts';
 export { type FieldValue, structured } from './links/predicates.ts';
 export {
+  backfillRefusal,
   decideReplaceFilter,
   type GroupFilter,
   hasReadersRefusal,

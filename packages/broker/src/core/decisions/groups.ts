@@ -60,7 +60,7 @@ export function decideSeek(
   if (committed === idLookup.missing) return false;
   const pid = partitions.pid[slot];
   // Revisits behind the new position are dropped: the group gets those records in their turn.
-  const dropped = dropRevisits(context, subscription, pid, committed + 1, partitions.nextOffset[slot] - 1);
+  const dropped = dropRepeated(context, subscription, pid, committed + 1, partitions.nextOffset[slot] - 1);
   const row = cursors.find(partitions.firstCursor[slot], subscription.number);
   if (row < 0) {
     Object.assign(record, noCursor);
@@ -127,6 +127,25 @@ function dropRevisits(
   return true;
 }
 
+/** `dropRevisits` for records that the group will get in their turn. A link that would be gone by then keeps its revisit. */
+function dropRepeated(
+  context: DecisionContext,
+  subscription: Subscription,
+  pid: number,
+  from: number,
+  to: number,
+): boolean {
+  const { revisits, links } = context.state;
+  const letters = subscription.revisits === 0 ? [] : revisits.lettersOf(subscription.number, pid);
+  const kept = letters.filter((offset) => offset >= from && offset <= to && links.needsPin(pid, offset));
+  let next = from;
+  for (const offset of kept.sort((a, b) => a - b)) {
+    if (next < offset) dropRevisits(context, subscription, pid, next, offset - 1);
+    next = offset + 1;
+  }
+  return dropRevisits(context, subscription, pid, next, to);
+}
+
 /** Position of a group after a replay up to a time: where it was, or at the end. */
 export type AfterReplay = 'resume' | 'end';
 
@@ -156,7 +175,7 @@ export function decideReplayUntil(
   const { committed } = cursors.read(cursors.find(partitions.firstCursor[slot], subscription.number), pid, record);
   const to = Math.min(until, committed);
   if (from > to) return 0;
-  dropRevisits(context, subscription, pid, from, to);
+  dropRepeated(context, subscription, pid, from, to);
   context.journal.revisit({ pid, subscription: subscription.number, change: 'range', from, to });
   return to - from + 1;
 }
@@ -221,10 +240,11 @@ export function decideGiveBack(
   }
   const { lifetimeUs } = subscription.queue;
   const isBehind = offset > Math.max(cursors.committed[row], partitions.logStart[slot] - 1);
-  // A group that was moved back gets the record anyway.
-  const comesAnyway =
-    (isBehind && stampUs >= state.timeline.expiredBefore(lifetimeUs, nowUs)) ||
-    revisits.holds(subscription.number, pid, offset);
+  // A group that was moved back gets the record anyway, unless it is a link whose payload would go with the letter.
+  const comesAnyway = state.links.needsPin(pid, offset)
+    ? revisits.hasLetter(subscription.number, pid, offset)
+    : (isBehind && stampUs >= state.timeline.expiredBefore(lifetimeUs, nowUs)) ||
+      revisits.holds(subscription.number, pid, offset);
   journal.deadLetterRemoved({ stampUs: letter.stampUs, index: letter.index, pid });
   if (comesAnyway) return true;
   journal.revisit({ pid, subscription: subscription.number, change: 'letter', from: offset, to: offset });

@@ -473,7 +473,7 @@ function claim(
   const isLost = record.leaseStamp !== 0 && record.backoff;
   const aloneThrough =
     isLost && !record.conflated ? Math.max(record.aloneThrough, record.leaseEnd) : record.aloneThrough;
-  if (onlyNewest) findNewest(context, queue, slot, last);
+  if (onlyNewest) findNewest(context, queue, slot, last, claims);
   // A suspect message is alone in the whole answer. If it crashes or fails its consumer, no other message is charged.
   // With commit at delivery nothing is charged at all.
   const head = onlyNewest ? run.end - 1 : record.committed + 1;
@@ -631,6 +631,9 @@ const run = {
 /** Cancelled records that one claim skips at most; the records behind them wait for a later turn. */
 const cancelledSkippedMax = 10_000;
 
+/** Links that are gone which conflation passes on its way back from the end, all with their blocks in memory. */
+const goneLinksPassedMax = 64;
+
 /** Partitions without a deliverable record that one decision checks at most. */
 const partitionsPassedMax = 5000;
 
@@ -733,7 +736,7 @@ function passCancelled(context: DecisionContext, pid: number, last: number, expi
 }
 
 /** Finds the newest deliverable record at or behind `run.next`, block by block from the end. */
-function findNewest(context: DecisionContext, queue: Queue, slot: number, last: number): void {
+function findNewest(context: DecisionContext, queue: Queue, slot: number, last: number, claims: Claims): void {
   const { blocks, nowUs, state } = context;
   const pid = state.partitions.pid[slot];
   const expiredBeforeUs = state.timeline.expiredBefore(queue.lifetimeUs, nowUs);
@@ -745,7 +748,7 @@ function findNewest(context: DecisionContext, queue: Queue, slot: number, last: 
     newest = Math.min(last, due.firstWaiting(pid, run.next, nowUs, expiredBeforeUs) - 1);
   }
   const from = run.next;
-  for (let at = newest; at >= from; ) {
+  for (let at = newest, gone = 0; at >= from; ) {
     if (due.size > 0) {
       at = due.lastKept(pid, from, at);
       if (at < from) return;
@@ -756,10 +759,17 @@ function findNewest(context: DecisionContext, queue: Queue, slot: number, last: 
       return;
     }
     view.select(at - view.firstOffset);
-    if (view.stampUs < expiredBeforeUs || isGone(state, view)) {
-      // All earlier records are older, or superseded by this one.
+    if (view.stampUs < expiredBeforeUs) {
+      // All earlier records are older.
       run.expiredThrough = at;
       run.next = at + 1;
+      return;
+    }
+    if (isGone(state, view)) {
+      // Like a cancelled record, a link that is gone supersedes nothing. A search from the front can stop and resume.
+      if (--at >= from && ++gone < goneLinksPassedMax) continue;
+      run.max = 1;
+      collect(context, queue, slot, last, claims);
       return;
     }
     if (view.stampUs + queue.delayUs <= nowUs) {

@@ -29,7 +29,7 @@ import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
 import { newOutcome, type WholeOutcome } from './push-parts.ts';
 import { storageRefusal, tooManyRefusal } from './quota.ts';
-import { offsetOfId, offsetOfMessageId } from './record-lookup.ts';
+import { offsetOfId, offsetOfMessageId, unlessOrphan } from './record-lookup.ts';
 import { partitionElsewhere } from './spread.ts';
 
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -404,7 +404,8 @@ export class PushDecider {
     const idEnd = items.slices[s + pushSlice.idEnd];
     const high = items.hashes[h + pushHash.idHigh];
     const low = items.hashes[h + pushHash.idLow];
-    const known = offsetOfId(context, slot, pid, high, low, sinceUs, items.bytes, idStart, idEnd);
+    let known = offsetOfId(context, slot, pid, high, low, sinceUs, items.bytes, idStart, idEnd);
+    if (items.links?.origins[item] !== undefined) known = unlessOrphan(context, slot, known);
     if (known === idLookup.missing) return known;
     if (known >= 0) {
       fillDuplicate(outcome, item, known, pid, ids.found.stampUs, ids.found.index);

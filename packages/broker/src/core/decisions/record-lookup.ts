@@ -22,6 +22,14 @@ export function offsetOfId(
   return ids.find(slot, pid, hashHigh, hashLow, sinceUs, state.partitions.logStart[slot], bytes, start, end);
 }
 
+/** The result of a search for a duplicate, without links whose origin's queue was deleted: a new link takes their place. */
+export function unlessOrphan({ ids, state }: DecisionContext, slot: number, offset: number): number {
+  if (offset < state.partitions.logStart[slot]) return offset;
+  const record = ids.record(slot, state.partitions.pid[slot], offset);
+  if (record === undefined) return idLookup.missing;
+  return record.origin?.originPid && state.slotOf(record.origin.originPid) < 0 ? idLookup.absent : offset;
+}
+
 /** Offset of the kept record with this message id, which must be of the partition; or one of `idLookup`. */
 export function offsetOfMessageId(
   { ids, state }: DecisionContext,

@@ -70,8 +70,16 @@ export function completedRule(
     rule.completedUntilUs = Math.min(rule.completedUntilUs, seesFromUs);
   }
   // Records that no group or reader ever consumed are kept.
-  rule.completedThrough = lowest === Number.POSITIVE_INFINITY && queue.readers.length === 0 ? -1 : lowest;
+  rule.completedThrough =
+    lowest === Number.POSITIVE_INFINITY && !isRead(queue, partitions.lastStampUs[slot]) ? -1 : lowest;
   return rule;
+}
+
+/** True when a reader began before the append with this stamp. Like a group, it then has a position in that partition. */
+function isRead({ number, readers }: Queue, stampUs: number): boolean {
+  return readers.some(({ route }) =>
+    route?.record.from?.some(({ queue, sinceUs = 0 }) => queue === number && sinceUs <= stampUs),
+  );
 }
 
 /** True when an append with this stamp and last offset has expired. */

@@ -4,11 +4,18 @@ import type { FilterCondition } from '@lanemq/protocol';
 /** Null = no filter. */
 export type Conditions = readonly FilterCondition[] | null;
 
+export interface RouteSource {
+  readonly queue: number;
+  readonly where: Conditions;
+  /** The reader was not offered messages with lower stamps. Missing = 0. */
+  readonly sinceUs?: number;
+}
+
 /** Sets what a queue reads. */
 export interface RouteRecord {
   readonly queue: number;
   /** Null detaches the queue. */
-  readonly from: readonly { readonly queue: number; readonly where: Conditions }[] | null;
+  readonly from: readonly RouteSource[] | null;
   /** For sources without a filter of their own. */
   readonly where: Conditions;
   readonly partitionBy: string;

@@ -33,6 +33,8 @@ export class LinkState {
   readonly #state: BrokerState;
   /** By pid and offset of the origin. Pins that are no longer in force are ignored, and swept when the table has doubled. */
   readonly #pins = new Map<number, Map<number, PinRecord[]>>();
+  /** The same pins, by pid and offset of the link. */
+  readonly #byLink = new Map<number, Map<number, PinRecord>>();
   #pinsUntilSweep = pinsSweptMin;
 
   constructor(state: BrokerState) {
@@ -71,6 +73,10 @@ export class LinkState {
 
   backfill({ queue: number, progress }: BackfillRecord): void {
     const queue = this.queue(number);
+    if (queue.backfill === null && progress !== null) {
+      queue.rewind();
+      for (const source of queue.route?.sources ?? []) source.queue.rewind();
+    }
     queue.backfill = progress;
     if (progress === null) this.backfilling.delete(queue);
     else this.backfilling.add(queue);
@@ -108,6 +114,9 @@ export class LinkState {
     const byOffset = this.#pins.get(originPid) ?? new Map<number, PinRecord[]>();
     const others = byOffset.get(originOffset)?.filter((pin) => pin.pid !== pid || pin.offset !== offset) ?? [];
     this.#pins.set(originPid, byOffset.set(originOffset, record.isRemoved ? others : [...others, record]));
+    const ofPid = this.#byLink.get(pid) ?? new Map<number, PinRecord>();
+    if (record.isRemoved) ofPid.delete(offset);
+    else this.#byLink.set(pid, ofPid.set(offset, record));
   }
 
   #sweep(): void {
@@ -116,6 +125,10 @@ export class LinkState {
       for (const [offset, pins] of byOffset) if (!pins.some((pin) => this.#isInForce(pin))) byOffset.delete(offset);
       if (byOffset.size === 0) this.#pins.delete(pid);
       this.#pinsUntilSweep += byOffset.size;
+    }
+    for (const [pid, pins] of this.#byLink) {
+      for (const [offset, pin] of pins) if (!this.#isInForce(pin)) pins.delete(offset);
+      if (pins.size === 0) this.#byLink.delete(pid);
     }
   }
 
@@ -131,7 +144,7 @@ export class LinkState {
     // Revisits of deleted groups are collected later.
     return (
       state.revisits.refersTo(pid, offset, offset + 1) &&
-      state.queueOfSlot(slot).subscriptions.some(({ number }) => state.revisits.holds(number, pid, offset))
+      state.queueOfSlot(slot).subscriptions.some(({ number }) => state.revisits.hasLetter(number, pid, offset))
     );
   }
 
@@ -150,6 +163,13 @@ export class LinkState {
       if (offset >= from && offset < to && byOffset.get(offset)?.some((pin) => this.#isLetter(pin))) return true;
     }
     return false;
+  }
+
+  /** True when the link at this place has an origin that retention has passed, so that only a dead letter keeps its payload. */
+  needsPin(pid: number, offset: number): boolean {
+    const pin = this.#byLink.get(pid)?.get(offset);
+    const slot = pin === undefined ? -1 : this.#state.slotOf(pin.originPid);
+    return slot >= 0 && (pin as PinRecord).originOffset < this.#state.partitions.logStart[slot];
   }
 
   pinsOf(pid: number, offset: number): readonly PinRecord[] {

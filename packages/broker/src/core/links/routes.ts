@@ -5,7 +5,7 @@ import type { Refusal } from '../decisions/outcomes.ts';
 import { tooManyRefusal } from '../decisions/quota.ts';
 import { defaultOptions, type Queue, usPerSecond } from '../state/queue.ts';
 import { bracketPathRefusal, writeRoute } from './bracket-routes.ts';
-import type { Conditions, RouteRecord } from './link-records.ts';
+import type { Conditions, RouteRecord, RouteSource } from './link-records.ts';
 
 /** The reading options of a configure. Missing = unchanged. */
 export interface ReadingChange {
@@ -33,7 +33,7 @@ export function upgradeRefusal({ state, fanOut }: DecisionContext): Refusal | nu
   return refusal('retry', 'filters, reading queues and links need every member of the cluster to be upgraded');
 }
 
-function backfillRefusal({ name, group }: Queue, code: 'retry' | 'conflict'): Refusal {
+export function backfillRefusal({ name, group }: Queue, code: 'retry' | 'conflict'): Refusal {
   const what = group === null ? `queue ${name}` : `group ${group}`;
   return refusal(code, `${what} is still being backfilled: try again when it has caught up`);
 }
@@ -125,9 +125,14 @@ export function planRoute(
     }
     sources.push(source);
   }
+  const startUs = before === undefined && reading.start === 'all' ? 0 : context.nowUs;
+  const sourceOf = ({ number }: Queue, where: Conditions): RouteSource => ({
+    ...(before?.from?.find(({ queue }) => queue === number) ?? { queue: number, where, sinceUs: startUs }),
+    where,
+  });
   const record: RouteRecord = {
     queue: existing?.number ?? context.state.nextQueueNumber,
-    from: named.map(({ where }, i) => ({ queue: sources[i].number, where })),
+    from: named.map(({ where }, i) => sourceOf(sources[i], where)),
     where: reading.where === undefined ? (before?.where ?? null) : reading.where,
     partitionBy: reading.partitionBy ?? before?.partitionBy ?? 'same',
   };
@@ -200,11 +205,16 @@ function optionsRefusal({ options }: RouteCommand, sources: readonly Queue[]): R
   return null;
 }
 
+/** Dead letters keep their payloads beyond retention, also on their way back to a group. */
+function hasLetters({ base, subscriptions }: Queue): boolean {
+  return base.deadLetterCount > 0 || subscriptions.some(({ revisits }) => revisits > 0);
+}
+
 /** Refuses to delete a queue that other queues read, or whose payloads they still have links to. */
 export function hasReadersRefusal({ state }: DecisionContext, queue: Queue): Refusal | null {
   const holders = queue.linkHolds
     .map(({ holder }) => state.links.queue(holder))
-    .filter((each) => each.base.deadLetterCount > 0 || Math.min(each.retainedRecords, queue.retainedRecords) > 0);
+    .filter((each) => hasLetters(each) || Math.min(each.retainedRecords, queue.retainedRecords) > 0);
   const names = new Set([...queue.readers, ...holders].map(({ name }) => name));
   names.delete(queue.name);
   if (names.size === 0) return null;
@@ -236,7 +246,7 @@ export function ensureFilter(
     return refusal('where_mismatch', `group ${group} consumes queue ${name} ${has}`);
   }
   const number = state.nextQueueNumber;
-  const record = { queue: number, from: [{ queue: source.number, where: null }], where, partitionBy: 'same' };
+  const record = { queue: number, from: [{ queue: source.number, where: null, sinceUs }], where, partitionBy: 'same' };
   const refused =
     newReaderRefusal(source) ??
     upgradeRefusal(context) ??

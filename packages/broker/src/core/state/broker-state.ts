@@ -548,6 +548,7 @@ export class BrokerState implements RecordHandlers {
       this.nextSubscriptionNumber = Math.max(this.nextSubscriptionNumber, record.number + 1);
       this.observer?.subscriptionAdded(subscription);
     }
+    this.queueByNumber.get(record.queueNumber)?.rewind();
     this.noteTimedPause(this.subscriptions.get(record.number) as Subscription);
     this.#seen(record.createdAtUs);
     this.#mix(record.number);
@@ -634,9 +635,12 @@ export class BrokerState implements RecordHandlers {
     const gone = partitions.logStart[slot] - 1;
     const position = Math.max(record.committed, gone);
     if ((cursors.flags[row] & cursorBit.placed) !== 0) {
+      if (record.committed < cursors.committed[row]) subscription.queue.rewind();
       subscription.placedPending -= position - Math.max(cursors.committed[row], gone);
       if (Math.max(cursors.committed[row], gone) < next - 1) subscription.placedBehind--;
     } else {
+      // Without a position, the group counted from its start.
+      if (subscription.mode !== 'all' && record.leaseStamp === 0 && position < next - 1) subscription.queue.rewind();
       subscription.placedPending += next - 1 - position;
       subscription.placedRecords += next - 1 - gone;
       subscription.placedCursors++;
@@ -823,6 +827,7 @@ export class BrokerState implements RecordHandlers {
     // The group's start may now lie inside a partition where it has no position.
     if (subscription.mode === 'new') subscription.restarted = true;
     cursors.unplace(row);
+    subscription.queue.rewind();
     this.setPositionNote({ pid, subscription: number, offset: 0, metadata: null });
     this.#mix(pid);
     this.observer?.cursorChanged(row, 0);
@@ -939,6 +944,7 @@ export class BrokerState implements RecordHandlers {
         subscription.revisits -= revisits.drop(number, pid, from, to);
         break;
     }
+    if (change === 'range') subscription.queue.rewind();
     this.#mix(subscription.revisits);
     this.#mix(to);
     // The other changes are followed by a cursor record, which tells the observer.

@@ -108,6 +108,8 @@ export class Queue {
   origins: readonly Queue[] = none;
   /** Derived by housekeeping: no message with a lower stamp is unacked. */
   unackedSinceUs = 0;
+  /** Derived: the number of calls of `rewind`. */
+  rewinds = 0;
 
   constructor(record: QueueRecord, owner: Tenant, base?: Queue) {
     this.base = base ?? this;
@@ -204,6 +206,12 @@ export class Queue {
       ...(this.pauseTerms !== null ? { pauseTerms: this.pauseTerms } : {}),
       ...(this.group !== null ? { filterOf: { queue: this.base.number, group: this.group } } : {}),
     };
+  }
+
+  /** Notes that older messages than before may be unacked now. */
+  rewind(): void {
+    this.unackedSinceUs = 0;
+    this.rewinds++;
   }
 
   addSlot(slot: number): void {

@@ -144,11 +144,20 @@ export class RevisitTable {
     return this.#ofCursor(subscription, pid).reduce((sum, row) => sum + this.#to[row] - this.#from[row] + 1, 0);
   }
 
+  /** Offsets of the letters of a cursor. */
+  lettersOf(subscription: number, pid: number): number[] {
+    return this.#ofCursor(subscription, pid).flatMap((row) => (this.isLetter(row) ? this.#from[row] : []));
+  }
+
   /** True when the group still gets the record again. */
   holds(subscription: number, pid: number, offset: number): boolean {
     const range = this.next(subscription, pid);
     if (range < 0) return false;
-    if (!this.isLetter(range) && this.#from[range] <= offset && offset <= this.#to[range]) return true;
+    const isInRange = !this.isLetter(range) && this.#from[range] <= offset && offset <= this.#to[range];
+    return isInRange || this.hasLetter(subscription, pid, offset);
+  }
+
+  hasLetter(subscription: number, pid: number, offset: number): boolean {
     this.#pid[probe] = pid;
     this.#from[probe] = offset;
     this.#subscription[probe] = subscription;

@@ -2,6 +2,7 @@
 import { limits } from '@lanemq/protocol';
 import {
   adoptGroups,
+  backfillRefusal,
   decideDeleteGroup,
   decidePauseGroup,
   decidePausePartition,
@@ -181,6 +182,10 @@ class SeekOperation extends SlicedOperation<SeekOutcome> {
     const tooLong = groupNameRefusal(name, group);
     if (tooLong !== null) return tooLong;
     const queue = findQueue(this.#session.context, name)?.forGroup(group);
+    const { target, until, dryRun } = this.#request;
+    // The links that are still to come would arrive after the new position.
+    const dependsOnAll = until !== null || target.kind === 'end' || target.kind === 'time';
+    if (queue?.backfill && dependsOnAll && dryRun !== true) return backfillRefusal(queue, 'retry');
     // A filtered group without matches has nothing to move.
     if (queue?.group === group && queue.slotCount === 0) return this.#outcome();
     if (queue === undefined || queue.slotCount === 0) return { missing: 'queue', ...nothingMoved };
@@ -188,11 +193,12 @@ class SeekOperation extends SlicedOperation<SeekOutcome> {
       this.#lastPid = state.partitions.pid[queue.slots[queue.slotCount - 1]];
     } else {
       const slot = slotOfName(this.#session, queue, partition);
+      if (slot < 0 && slotOfName(this.#session, queue.base, partition) >= 0) return this.#outcome();
       if (slot < 0) return { missing: 'partition', ...nothingMoved };
       this.#lastPid = state.partitions.pid[slot];
       this.#pid = this.#lastPid - 1;
     }
-    const tooMany = this.#request.dryRun === true ? null : this.#tooManyRefusal(queue);
+    const tooMany = dryRun === true ? null : this.#tooManyRefusal(queue);
     if (tooMany !== null) return tooMany;
     this.#queueNumber = queue.number;
     return null;

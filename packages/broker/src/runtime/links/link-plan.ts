@@ -17,6 +17,7 @@ import {
   type Run,
   tooManyDueRefusal,
   tooManyRefusal,
+  unlessOrphan,
 } from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length, utf8Text } from '../loop/text.ts';
@@ -155,7 +156,7 @@ export class LinkPlan implements PlannedLinks {
   #withoutDuplicates(run: Run): number[] {
     // Without a dedup window, only a message that arrives by two routes is a duplicate.
     if (run.queue.dedupUs === 0) return [...new Set(run.items)];
-    const { access, hasher, state } = this.#session;
+    const { access, context, hasher, state } = this.#session;
     const { pid, logStart, lastStampUs } = state.partitions;
     const slot = this.#slotOf(run);
     const sinceUs = this.#stampUs - run.queue.dedupUs;
@@ -168,7 +169,8 @@ export class LinkPlan implements PlannedLinks {
       if (!mayKnow) return true;
       const id = utf8(text);
       hasher.hash(id, 0, id.length);
-      const found = access.find(slot, pid[slot], hasher.high, hasher.low, sinceUs, logStart[slot], id, 0, id.length);
+      const known = access.find(slot, pid[slot], hasher.high, hasher.low, sinceUs, logStart[slot], id, 0, id.length);
+      const found = unlessOrphan(context, slot, known);
       if (found === idLookup.missing) this.#needsLoad = true;
       return found < 0;
     });

@@ -29,6 +29,7 @@ export async function measureHolders(
     }
   }
   for (const holder of holders) {
+    const { rewinds } = holder;
     // Links that are written during the walk have at least this stamp.
     let lowest = holder.backfill?.nextUs ?? state.lastStampUs + 1;
     for (let pid = 0, steps = 1; state.queueByNumber.has(holder.number); steps++) {
@@ -46,6 +47,6 @@ export async function measureHolders(
       }
       if (steps % slotsPerStep === 0) await pause();
     }
-    holder.unackedSinceUs = lowest;
+    if (holder.rewinds === rewinds) holder.unackedSinceUs = lowest;
   }
 }
