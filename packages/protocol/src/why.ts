@@ -117,6 +117,11 @@ export type WaitReasonKind = Block | 'leased' | 'retrying' | 'due' | 'delayed' |
 
 /** How a group stands in a lane. */
 export interface LaneStanding extends FilteredGroup {
+  /**
+   * Present when messages of the sources do not reach the group. `sources_deleted`: the queue, or all that it reads from, has no
+   * source left. `backfilling`: older matches are still to come. The group has not caught up then, even with a `head` of null.
+   */
+  readonly inflow?: 'sources_deleted' | 'backfilling';
   /** For a filtered group, whose offsets count only its matches: its own ID of the partition. */
   readonly partitionId?: string;
   /** Name of the group; `__QUEUE_MODE__` for pops without a group. */
@@ -126,7 +131,7 @@ export interface LaneStanding extends FilteredGroup {
   readonly text: string;
   /** The reason to clear first is the first. Empty when the group has caught up. */
   readonly reasons: readonly WaitReason[];
-  /** Offset of the first message that the group has not settled: the head; null: caught up. */
+  /** Offset of the first message that the group has not settled: the head; null: there is none. */
   readonly head: number | null;
   /** Unsettled messages behind the head. */
   readonly behind: number;

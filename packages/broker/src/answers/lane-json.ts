@@ -65,8 +65,9 @@ function standingJson(place: Place, standing: StandingView, times: Times): Json.
   return {
     group: standing.group,
     ...standing.filter,
+    ...(standing.inflow && { inflow: standing.inflow }),
     verdict: standing.verdict,
-    text: standingText(standing, reasons),
+    text: `${standingText(standing, reasons)}${inflowText(place, standing)}`,
     reasons,
     head: standing.head < 0 ? null : standing.head,
     behind: standing.behind,
@@ -80,6 +81,13 @@ function standingText({ group, head, behind }: StandingView, reasons: readonly J
   if (head < 0) return sentence(`${groupText(group)} has acked every message`);
   const waiting = behind === 0 ? '' : ` ${counted(behind, 'message')} ${behind === 1 ? 'is' : 'are'} behind it.`;
   return `${reasons[0]?.text ?? sentence(`message ${head} is not acked`)}${waiting}`;
+}
+
+function inflowText({ queue }: Place, { inflow, verdict, head }: StandingView): string {
+  if (inflow === undefined) return '';
+  if (inflow === 'sources_deleted')
+    return ` Queue ${queue} gets no new messages, because its sources or theirs were deleted: configure "from" again.`;
+  return head < 0 && verdict === 'stuck' ? ' The backfill is stalled: see the log.' : ' The backfill has not finished.';
 }
 
 export function failingJson({ group, queue, failing }: ListedGroupRow, times: Times): Json.FailingLanes | null {

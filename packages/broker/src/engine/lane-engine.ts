@@ -12,6 +12,7 @@ export type ReasonView = Stamped<WaitReason>;
 /** How a group stands in a partition. */
 export interface StandingView {
   readonly filter?: FilteredGroup & { readonly partitionId: string };
+  readonly inflow?: NonNullable<Why['groups'][number]['inflow']>;
   readonly group: string;
   readonly verdict: Verdict;
   /** The reason to clear first is the first. */

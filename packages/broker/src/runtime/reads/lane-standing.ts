@@ -7,6 +7,7 @@ import { limits, type Verdict } from '@lanemq/protocol';
 import {
   type BrokerState,
   cursorBit,
+  namesakeIn,
   nextRecord,
   type PauseTerms,
   type Queue,
@@ -14,7 +15,7 @@ import {
   waitsUntilUs,
 } from '../../core/mod.ts';
 import type { ReasonView, StandingView } from '../../engine/mod.ts';
-import { filterView } from '../links/route-views.ts';
+import { filterView, inflowOf } from '../links/route-views.ts';
 import type { Session } from '../loop/session.ts';
 import { blocksOf, boundsOf, type GroupStanding, standingOf } from './group-standing.ts';
 
@@ -67,10 +68,14 @@ export function viewStanding(
   if (!isKnown) return undefined;
   const letters = deadLetters.countOfPid(pid, group);
   const reasons = head < 0 ? [] : reasonsOf(session, subscription, slot, row, standing, head, headUs);
+  const inflow = inflowOf(queue);
+  const isCutOff = inflow === 'sources_deleted' || session.backfills.errorOf(queue) !== undefined;
+  const idle = isCutOff ? 'stuck' : inflow === undefined ? 'caught_up' : 'waits';
   return {
     group,
+    ...(inflow && { inflow }),
     ...(queue.group !== null && { filter: { ...filterView(queue), partitionId: String(pid) } }),
-    verdict: verdictOf(session, reasons, head, row, headUs),
+    verdict: head < 0 ? idle : verdictOf(session, reasons, row, headUs),
     reasons,
     head,
     // A group with conflation passes over the records before its head.
@@ -97,7 +102,9 @@ function reasonsOf(
   const { state, schedule } = session;
   const { nowUs, notes } = schedule;
   const { queue } = subscription;
-  const pauses = pausesOf(state, subscription, state.partitions.pid[slot]);
+  // The terms of a pause are kept with the partition that clients name.
+  const named = namesakeIn(state, queue.base, slot);
+  const pauses = pausesOf(state, subscription, state.partitions.pid[named < 0 ? slot : named]);
   const { lease } = standing;
   const worker = row < 0 ? null : notes.workerOf(row);
   const who = { consumer: worker?.consumer ?? null, address: worker?.address ?? null };
@@ -190,14 +197,7 @@ export function hasWorker(session: Session, subscription: Subscription): boolean
   return session.parkedPops.countOf(queue, group) > 0;
 }
 
-function verdictOf(
-  session: Session,
-  reasons: readonly ReasonView[],
-  head: number,
-  row: number,
-  headUs: number,
-): Verdict {
-  if (head < 0) return 'caught_up';
+function verdictOf(session: Session, reasons: readonly ReasonView[], row: number, headUs: number): Verdict {
   const { nowUs, notes } = session.schedule;
   const isForEver = reasons.some(
     ({ kind, untilUs }) => kind === 'no_worker' || kind === 'damaged' || (kind.endsWith('_paused') && untilUs === 0),
