@@ -34,7 +34,7 @@ const extended = [
   'packages/broker/tests/runtime/stalls',
   'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/simulation/twins',
-  'packages/broker/tests/simulation/links/',
+  'packages/broker/tests/simulation/links/links.',
   'packages/broker/tests/simulation/planted-bugs',
   'packages/broker/tests/simulation/cluster/cluster-bugs',
   'packages/broker/tests/simulation/shards/shards-bugs',

@@ -12,7 +12,7 @@ import { type ShardServer, serveShard } from '../../../src/http/forwarding/shard
 import { withoutAuthentication } from '../../../src/http/mod.ts';
 import { runWhole } from '../../../src/http/router.ts';
 import { Services } from '../../../src/http/services.ts';
-import type { Store } from '../../../src/runtime/mod.ts';
+import type { HousekeepingOptions, Store } from '../../../src/runtime/mod.ts';
 import { Violation } from '../audits/violation.ts';
 import type { SimulatedDisk } from '../host/simulated-disk.ts';
 import { SimulatedProcess } from '../host/simulated-process.ts';
@@ -26,6 +26,7 @@ export interface ShardedHost {
   readonly disks: readonly SimulatedDisk[];
   readonly scheduler: SimulatedScheduler;
   readonly options: ShardsOptions;
+  readonly housekeeping?: Partial<HousekeepingOptions>;
   /** Number of this life. */
   readonly life: number;
   wallUs(): number;
@@ -100,6 +101,7 @@ export class ShardedBroker {
       indexOptions: {},
       ...(identity === undefined ? {} : { identity: { ...identity, shard } }),
       snapshotLogBytes,
+      housekeeping: this.#host.housekeeping ?? {},
       ...(shard === 0 ? { shards: disks.length } : {}),
       turnDelayMsMax,
       hooks: {},

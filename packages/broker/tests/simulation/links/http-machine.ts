@@ -1,0 +1,159 @@
+/** A broker with one or several shards in virtual time, called over HTTP. With several shards, its queues are spread. */
+import assert from 'node:assert/strict';
+import type * as Json from '@lanemq/protocol';
+import { createHasher } from '../../../src/codec/mod.ts';
+import { DamagedLog } from '../../../src/folder/repair/damaged-log.ts';
+import type { Losses, LostMessages } from '../../../src/folder/repair/losses.ts';
+import { planFiles, writeFiles } from '../../../src/folder/repair/rewrite.ts';
+import { salvageState } from '../../../src/folder/repair/salvage-state.ts';
+import { buildSnapshot } from '../../../src/folder/snapshots.ts';
+import type { Store } from '../../../src/runtime/mod.ts';
+import { inspectLog } from '../../../src/storage/offline.ts';
+import { segmentFolder } from '../../../src/storage/segments/segment-format.ts';
+import { sidecarPath } from '../../../src/storage/sidecars/sidecar-format.ts';
+import { snapshotFolder } from '../../../src/storage/snapshot-file.ts';
+import { SimulatedDisk } from '../host/simulated-disk.ts';
+import { SimulatedScheduler, settleTurn } from '../host/simulated-scheduler.ts';
+import { type Answer, ShardedBroker } from '../shards/sharded-broker.ts';
+import { drawShards } from '../shards/shards-options.ts';
+
+export interface Delivery {
+  readonly data: { readonly n: number };
+  readonly transactionId: string;
+  readonly partition: string;
+  readonly partitionId: string;
+  readonly offset: number;
+  readonly leaseId: string;
+  readonly consumerGroup: string;
+}
+
+export const partitionIdleSeconds = 8;
+
+export class HttpMachine {
+  readonly scheduler: SimulatedScheduler;
+  readonly isSpread: boolean;
+  readonly #disks: SimulatedDisk[];
+  #broker!: ShardedBroker;
+  #life = 0;
+
+  constructor(shards = 1, scheduler = new SimulatedScheduler(shards > 1 ? settleTurn : undefined)) {
+    this.scheduler = scheduler;
+    this.isSpread = shards > 1;
+    this.#disks = Array.from({ length: shards }, () => new SimulatedDisk({ scheduler, latencyMsMax: 0.01 }));
+  }
+
+  get nowUs(): number {
+    return 1_700_000_000_000_000 + Math.floor(this.scheduler.nowMs * 1000);
+  }
+
+  /** That of the first shard. */
+  get store(): Store {
+    return this.#broker.stores?.[0] ?? assert.fail('the broker does not run');
+  }
+
+  async start(): Promise<this> {
+    await createHasher(0, 0);
+    const sizes = { segmentBytes: 16_384, snapshotLogBytes: 32_768, threadDelayMsMax: 0, turnDelayMsMax: 0 };
+    this.#broker = new ShardedBroker({
+      disks: this.#disks,
+      scheduler: this.scheduler,
+      options: { ...drawShards(1), ...sizes },
+      housekeeping: { intervalMs: 1000, cleanupUs: partitionIdleSeconds * 1_000_000 },
+      life: ++this.#life,
+      wallUs: () => this.nowUs,
+      log: () => undefined,
+      fatal: (error) => {
+        throw error;
+      },
+      opened: async () => undefined,
+    });
+    await this.scheduler.runUntil(this.#broker.start());
+    return this;
+  }
+
+  cutPower(): void {
+    this.#broker.die();
+    for (const disk of this.#disks) disk.crash();
+  }
+
+  pass(seconds: number): Promise<void> {
+    return this.scheduler.advance(seconds * 1000);
+  }
+
+  /** Returns any response. */
+  async send<Body = Json.ErrorBody>(method: string, path: string, body?: object) {
+    const sent = { method, target: `/api/v1/${path}`, tenant: null, ...(body && { body }) };
+    const answer = await this.scheduler.runUntil(new Promise<Answer | null>((done) => this.#broker.take(sent, done)));
+    return answer as { readonly status: number; readonly body: Body };
+  }
+
+  async call<Body>(method: string, path: string, body?: object): Promise<Body> {
+    const answer = await this.send<Body>(method, path, body);
+    assert.ok(answer.status < 300, `${method} ${path}: ${JSON.stringify(answer)}`);
+    return answer.body;
+  }
+
+  configure(queue: string, options: object = {}): Promise<Json.QueueConfiguration> {
+    return this.call('POST', 'configure', { queue, options: { ...options, ...(this.isSpread && { spread: true }) } });
+  }
+
+  /** `place`: a queue, or `queue/partition/name`. */
+  async pop(place: string, query: Record<string, string> = {}): Promise<Delivery[]> {
+    const search = new URLSearchParams({ consumerGroup: 'g', subscriptionMode: 'all', batch: '1000', ...query });
+    return (await this.call<{ messages: Delivery[] } | null>('GET', `pop/queue/${place}?${search}`))?.messages ?? [];
+  }
+
+  async ack(messages: readonly Delivery[], statusOf: (message: Delivery) => string = () => 'completed') {
+    const acknowledgments = messages.map((each) => {
+      const { transactionId, partitionId, leaseId } = each;
+      return { transactionId, partitionId, leaseId, status: statusOf(each) };
+    });
+    const body = { consumerGroup: messages[0].consumerGroup, acknowledgments };
+    for (const result of await this.call<Json.AckResult[]>('POST', 'ack/batch', body))
+      assert.ok(result.success, JSON.stringify(result));
+  }
+
+  async transact(operation: object): Promise<void> {
+    const result = await this.call<{ success: boolean }>('POST', 'transaction', { operations: [operation] });
+    assert.ok(result.success, JSON.stringify(result));
+  }
+
+  link({ partitionId, offset, transactionId }: Delivery, queue: string, partition: string): Promise<void> {
+    return this.transact({ type: 'link', queue, partition, from: { partitionId, offset, transactionId } });
+  }
+
+  async deadLetters(queue: string, consumerGroup = 'g'): Promise<(Delivery & { readonly id: string })[]> {
+    const path = `dlq?${new URLSearchParams({ queue, consumerGroup, limit: '1000' })}`;
+    return (await this.call<{ messages: (Delivery & { id: string })[] }>('GET', path)).messages;
+  }
+
+  /** Stops, overwrites one of the places in the log that hold `text`, repairs the log, and starts again. */
+  async damageAndRepair(text: string, choose: (places: number) => number): Promise<LostMessages[]> {
+    await this.scheduler.runUntil(this.#broker.stop());
+    const places = this.#disks.flatMap((disk, shard) =>
+      disk.paths().flatMap((path) => {
+        const contents = /\.(seg|pack)$/.test(path) ? Buffer.from(disk.contents(path)).toString('latin1') : '';
+        return Array.from(contents.matchAll(new RegExp(text, 'g')), ({ index }) => ({ shard, path, index }));
+      }),
+    );
+    const lost: Losses = { messages: [], other: [] };
+    if (places.length > 0) {
+      const { shard, path, index } = places[choose(places.length)];
+      const [damaged, hasher] = [this.#disks[shard].copy(), await createHasher(0, 0)];
+      // With a snapshot after the damage, the repair keeps the tail of the log.
+      await buildSnapshot(damaged, (await inspectLog(damaged, hasher)).lastSequence, () => undefined, 4);
+      damaged.place(path, damaged.contents(path).fill(0x3d, index, index + text.length));
+      const log = await DamagedLog.open(damaged, hasher, [path]);
+      const salvaged = await salvageState(log);
+      const files = await planFiles(log, salvaged, lost);
+      const repaired = new SimulatedDisk({ scheduler: this.scheduler, latencyMsMax: 0.01 });
+      for (const folder of [segmentFolder, snapshotFolder]) await this.scheduler.runUntil(repaired.makeFolder(folder));
+      const kept = files.flatMap((file) => (file.contents === null ? [file.path, sidecarPath(file.base)] : []));
+      for (const each of damaged.paths()) if (kept.includes(each)) repaired.place(each, damaged.contents(each));
+      await this.scheduler.runUntil(writeFiles(log, salvaged, files, repaired));
+      this.#disks[shard] = repaired;
+    }
+    await this.start();
+    return lost.messages;
+  }
+}
