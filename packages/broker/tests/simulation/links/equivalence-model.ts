@@ -10,8 +10,8 @@ export interface Message {
   readonly pushedMs: number;
   /** A group or reader has got it or gone past it, so completed retention may remove it. */
   isPassed: boolean;
-  /** Its origin was deleted with `force`, or damaged. */
-  isLost: boolean;
+  /** Its origin was deleted with `force` or damaged, or it may arrive twice. */
+  isUncertain: boolean;
 }
 
 export interface Filter {

@@ -22,6 +22,7 @@ export class EquivalenceWorld {
   readonly #marks: number[] = [];
   /** The sources `a` and `b`, the target of links, then reading queues. */
   readonly #topics: Topic[] = [];
+  readonly #redriven = new Set<Message>();
   #groups: Group[] = [];
 
   constructor(seed: number, shards: number) {
@@ -38,8 +39,9 @@ export class EquivalenceWorld {
       [12, () => this.#pass(this.#pick([0.3, 3, 3, 3, partitionIdleSeconds]))],
       [5, () => this.#addGroup(this.#pick(this.#topics), this.#pick([null, ...filters]), this.#random.chance(0.6))],
       [3, () => this.#addReader()],
-      [7, () => this.#redrive(this.#pick(this.#groups))],
-      [7, () => this.#seek(this.#pick(this.#groups))],
+      [5, () => this.#redrive(this.#pick(this.#groups))],
+      [3, () => this.#recover(this.#pick([this.#groups[0], this.#pick(this.#groups)]))],
+      [6, () => this.#seek(this.#pick(this.#groups))],
       [2, () => this.#setRetention(this.#pick(this.#topics.slice(0, 3)))],
       [2, () => this.#refilter(this.#pick(this.#groups))],
       [3, () => this.#deleteGroup(this.#pick(this.#groups))],
@@ -53,6 +55,7 @@ export class EquivalenceWorld {
       await this.#both((machine) => machine.configure('audit'));
       for (const name of ['a', 'b', 'target']) this.#topics.push(await this.#create(name));
       await this.#addGroup(this.#topics[2], null, true);
+      await this.#addGroup(this.#topics[0], this.#pick([null, ...filters]), true);
       for (let step = 0; step < steps; step++) {
         await this.#linked.pass(0.002);
         this.#marks.push(this.#nowMs);
@@ -113,7 +116,7 @@ export class EquivalenceWorld {
   async #push(origin: Topic, partition: string, count: number, ids: readonly string[] = []): Promise<void> {
     const messages = Array.from({ length: count }, (_, i): Message => {
       const n = this.#messages.length + i;
-      const facts = { key: this.#pick(partitions), pushedMs: this.#nowMs, isPassed: false, isLost: false };
+      const facts = { key: this.#pick(partitions), pushedMs: this.#nowMs, isPassed: false, isUncertain: false };
       return { n, id: ids[i] ?? `<id ${n}>`, origin, ...facts };
     });
     this.#messages.push(...messages);
@@ -135,7 +138,7 @@ export class EquivalenceWorld {
     const earlier = topic.log.filter((row) => row.partition === partition);
     if (earlier.some((row) => row.message === message)) {
       // An idle partition is deleted with its deduplication keys, and not at the same time in both forms.
-      for (const group of this.#groups) if (this.#nowMs - message.pushedMs > 900) group.optional.add(message);
+      message.isUncertain ||= this.#nowMs - message.pushedMs > (partitionIdleSeconds - 1) * 1000;
       return;
     }
     if (groups.length + this.#readersOf(topic).length > 0) for (const row of earlier) row.message.isPassed = true;
@@ -194,7 +197,7 @@ export class EquivalenceWorld {
 
   async #consume(group: Group, names: readonly string[]): Promise<void> {
     const agedBeforeMs = this.#hasAgeLimits ? this.#nowMs - (ageSeconds - 1) * 1000 : 0;
-    const isDue = (message: Message): boolean => !message.isLost && !group.hasAged(message, agedBeforeMs);
+    const isDue = (message: Message): boolean => !message.isUncertain && !group.hasAged(message, agedBeforeMs);
     const isCertain = (message: Message): boolean => isDue(message) && !group.optional.has(message);
     const [deadDivisor, linkDivisor] = [this.#pick([2, 3, 1000]), this.#pick([1, 2, 1000])];
     const target = this.#topics[2];
@@ -249,24 +252,37 @@ export class EquivalenceWorld {
     const [queue, consumerGroup] = [group.topic.name, group.name];
     const way = this.#pick(['redrive', 'replay', 'replay', 'audit']);
     const intact = (rows: readonly Delivery[]): number[] =>
-      rows.flatMap(({ data }) => (data === null || this.#messages[data.n].isLost ? [] : data.n)).sort();
+      rows.flatMap(({ data }) => (data === null || this.#messages[data.n].isUncertain ? [] : data.n)).sort();
     const [got, expected] = await this.#both(async (machine) => {
       const letters = await machine.deadLetters(queue, consumerGroup);
-      const target = way === 'audit' ? { toAllGroups: true, queue: 'audit', partition: 'p0' } : { toAllGroups: false };
+      const target = way === 'audit' ? { toAllGroups: true, queue: 'audit' } : { toAllGroups: false };
       if (way === 'redrive') await machine.call('POST', 'dlq/redrive', { queue, consumerGroup, ...target });
       else for (const { id } of letters) await machine.send('POST', `dlq/${id}/replay`, target);
       await machine.pass(0.01);
       assert.deepEqual(intact(await machine.deadLetters(queue, consumerGroup)), []);
-      if (way === 'audit') assert.deepEqual(intact(await machine.pop('audit', { autoAck: 'true' })), intact(letters));
+      const audited: Delivery[] = [];
+      for (const partition of way === 'audit' ? partitions : [])
+        audited.push(...(await machine.pop(`audit/partition/${partition}`, { autoAck: 'true' })));
+      if (way === 'audit') assert.deepEqual(intact(audited), intact(letters));
       return intact(letters);
     });
     this.#note(`${way} ${queue}/${consumerGroup}: [${got}]`);
     assert.deepEqual(got, expected);
     if (way === 'audit' || got.length === 0) return;
     if (group.hasSoughtSinceRedrive) group.redriven.clear();
-    for (const n of got) group.redriven.add(this.#messages[n]);
+    for (const n of got) for (const set of [group.redriven, this.#redriven]) set.add(this.#messages[n]);
     group.hasSoughtSinceRedrive = false;
     this.counts.redriven += got.length;
+  }
+
+  /** Redrives dead letters that have outlived their origins, and changes something before they are delivered. */
+  async #recover(group: Group): Promise<void> {
+    await this.#push(this.#source(), this.#pick(partitions), 3);
+    // The target's first group comes last, so that it gets the links of the others.
+    for (const each of this.#groups.toReversed()) await this.#consume(each, partitions);
+    await this.#pass(3);
+    await this.#redrive(group);
+    await (this.#random.chance(0.6) ? this.#seek(group) : this.#deleteQueue(this.#source()));
   }
 
   async #seek(group: Group): Promise<void> {
@@ -320,7 +336,7 @@ export class EquivalenceWorld {
     this.counts.deleted++;
     if (isForced) await this.#linked.call('DELETE', `${path}?force=true`);
     await this.#copied.call('DELETE', path);
-    for (const message of this.#messages) message.isLost ||= isForced && message.origin === topic;
+    for (const message of this.#messages) message.isUncertain ||= isForced && message.origin === topic;
     this.#groups = this.#groups.filter((group) => group.topic !== topic);
     const readers = this.#readersOf(topic);
     const created = topic.route === null ? [await this.#create(topic.name)] : [];
@@ -345,18 +361,20 @@ export class EquivalenceWorld {
 
   /** Damages a message or one of its links. What the repair reports as lost from a source is pushed again. */
   async #repair(): Promise<void> {
-    const damaged = this.#pick(this.#messages.slice(-10));
-    if (damaged === undefined) return;
+    await this.#push(this.#source(), this.#pick(partitions), 2);
+    const damaged = this.#pick(this.#messages.slice(this.#pick([-2, -20])));
+    // Once compaction has removed a link, a repair cannot take back its deduplication key.
+    const isRecent = this.#nowMs - damaged.pushedMs < 500;
+    // A block, which is lost as a whole, has messages of one push. A message that was pushed again has the ID of a lost one.
+    const block = this.#messages.filter(({ id, pushedMs }) => id === damaged.id || pushedMs === damaged.pushedMs);
+    // A pending redrive can deliver the placeholder of a lost message, with or without links.
+    if (block.some((message) => message.isUncertain || this.#redriven.has(message))) return;
     const report = await this.#linked.damageAndRepair(damaged.id, (places) => this.#random.integer(places));
     this.#note(`repair ${damaged.id}: ${JSON.stringify(report)}`);
-    // A block, which is lost as a whole, has messages of one push. A message that was pushed again has the same ID.
-    const times = this.#messages.filter(({ id }) => id === damaged.id).map(({ pushedMs }) => pushedMs);
-    const block = this.#messages.filter(({ pushedMs }) => times.includes(pushedMs));
-    const wasLost = block.some(({ isLost }) => isLost);
-    for (const message of block) message.isLost ||= report.length > 0;
+    for (const message of block) message.isUncertain ||= report.length > 0;
     const { origin } = damaged;
     const lost = report.find(({ queue, group }) => queue === origin.name && group === undefined);
-    if (lost === undefined || wasLost || !this.#topics.includes(origin)) return;
+    if (lost === undefined || !isRecent || !this.#topics.includes(origin)) return;
     await this.#pass(this.#pick([0, 3]));
     await this.#push(origin, lost.partition as string, 1, [damaged.id]);
     this.counts.repushed++;
