@@ -86,6 +86,7 @@ function overwrite(directory: string, text: string, length: number): void {
 function lostMessages({ shards }: RepairReport): string[] {
   return shards
     .flatMap(({ lost }) => lost.messages)
+    .filter(({ queue }) => queue !== 'view')
     .flatMap(({ partition, firstOffset, lastOffset }) =>
       Array.from({ length: lastOffset - firstOffset + 1 }, (_, index) => `${partition}${firstOffset + index}`),
     )
@@ -185,6 +186,10 @@ describe('lanemq repair', () => {
     overwrite(directory, '<b0>', 100);
     const { shard, target } = await repairAndAudit(directory);
     assert.match(shard.lost.other.join(), /dead letter of group "billing" in queue "view"/);
+    assert.deepEqual(
+      shard.lost.messages.map(({ queue, partition, firstOffset }) => `${queue} ${partition}${firstOffset}`),
+      ['orders b0', 'view b0'],
+    );
     const delivered = await serve(target, (client) => drain(client, 'view'));
     assert.deepEqual([delivered.length, delivered.includes('b0')], [3 * rounds - 1, false]);
   });
