@@ -313,7 +313,8 @@ export class Settlement {
     for (let offset = signal + 1; offset <= end; offset++) {
       const named = this.#named?.get(offset);
       if (named === undefined) {
-        if (offset > lastCompleted) break;
+        // A cancelled record lies within the lease, but was never delivered.
+        if (offset > lastCompleted && this.#context.state.due.cancelledIn(record.pid, offset, offset) === 0) break;
       } else if (named.status === ackStatus.dlq || (named.status === ackStatus.failed && isExhausted)) {
         this.#give(offset, named, named.error ?? headError, backoff ? 0 : this.#retriesBefore);
       } else if (named.status !== ackStatus.completed) {

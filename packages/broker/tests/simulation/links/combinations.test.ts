@@ -213,6 +213,14 @@ describe('filters and links with other features', () => {
     assert.deepEqual(await drain('q'), [9]);
   });
 
+  it('dead-letters the messages on both sides of a lost one in one ack', async () => {
+    for (const n of [1, 2, 3]) await push('q', n);
+    await broker.damageAndRepair('<id 2>', () => 0);
+    await broker.ack(await broker.pop('q'), () => 'dlq');
+    assert.deepEqual((await broker.deadLetters('q')).map(({ data }) => data.n).sort(), [1, 3]);
+    assert.deepEqual(await drain('q'), []);
+  });
+
   it('does not redrive a placeholder through a link', async () => {
     await broker.configure('source');
     await forward(9);
