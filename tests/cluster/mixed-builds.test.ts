@@ -1,0 +1,85 @@
+/** A cluster of the latest release and this build, with spread queues, responds as a single broker of the release does. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
+import { eventually } from '../e2e/clock.ts';
+import { variablesOf } from '../fuzz/route-fuzzer.ts';
+import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
+import { compare } from '../parity/compare.ts';
+import type { Correction } from '../parity/corrections.ts';
+import { peerCalls } from '../parity/peer-calls.ts';
+import { admin, brokerEnvironment } from '../parity/requests.ts';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+
+const releaseMain = mainOf(await buildRelease(latestRelease));
+const env = { ...brokerEnvironment, LANEMQ_SHARDS: '3', LANEMQ_PUBLIC_PATHS: '/api/v1/raft/status' };
+
+const alsoExpected: readonly Correction[] = [
+  { reason: 'They describe the cluster', request: /^GET \S*\/(raft\/|health|metrics)/, accepts: /^\/body/ },
+  {
+    reason: 'A page is cut by time, and the clocks of shards in a cluster differ',
+    request: /partitions\/changed|partitionsLimit=|\/(audit|messages|consumer-groups\/\$group)\?/,
+    accepts: /^\/body\/(entries\/|messages\/|(queue\d\/)?partitions(\/|Next))/,
+  },
+  { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
+];
+
+/** Calls of recovery, membership changes and background work, which the scenario does not reliably cause. */
+const unreached = ['handOver', 'inventory', 'knownTenants', 'noteRefused', 'remove', 'shareLimits'];
+
+for (const [name, mains] of [
+  ['the release', [releaseMain, brokerMain]],
+  ['this build', [brokerMain, releaseMain]],
+] as const) {
+  test(`${name} leads shard 0 and calls the other build`, { skip: withoutNats }, async (t) => {
+    const reference = await BrokerProcess.prepare({ env });
+    t.after(() => reference.dispose());
+    reference.main = releaseMain;
+    const [cluster] = await Promise.all([
+      BrokerCluster.start({ main: mains[0], brokers: 1, shards: 3, env }),
+      reference.launch(),
+    ]);
+    t.after(() => cluster.dispose());
+    await cluster.addBroker(undefined, undefined, mains[1]);
+    const { brokers } = cluster;
+    const received = brokers.map((broker) => cluster.networksOf(broker).fromBrokers.record());
+    const leaders = ['b1', 'b2', 'b2'];
+    const isArranged = async (): Promise<boolean> => {
+      for (const [shard, to] of leaders.entries()) {
+        if ((await cluster.owner(brokers, shard)) === brokers[Math.min(shard, 1)]) continue;
+        await brokers[1].client.request('POST', '/api/v1/raft/hand-over', { json: { shard, to }, headers: admin });
+        return false;
+      }
+      return true;
+    };
+    await eventually(isArranged, 120_000, `the leaders are ${leaders}`);
+    await cluster.ready();
+
+    const findings: string[] = [];
+    for (const [round, { client }] of [brokers[0], ...brokers].entries()) {
+      // The first round belongs to the tenant that the next one limits and deletes.
+      const variables = variablesOf(round, true);
+      if (round === 0) variables['tenant'] = variables['uuid'];
+      const ports = [reference.client.port, client.port] as const;
+      const found = await compare({
+        ports,
+        variables,
+        variants: round === 1 ? /unknown names/ : undefined,
+        ignoresOrder: true,
+        alsoExpected,
+      });
+      findings.push(...found.map((text) => `round ${round}: ${text}`));
+    }
+    const calls = received.map((text) => new Set(text().match(/(?<=\{"name":")\w+(?=","argument")/g)));
+    const uncalled = Object.values(peerCalls)
+      .flat()
+      .filter((call) => !calls.some((names) => names.has(call)));
+    t.diagnostic(`not called: ${uncalled}`);
+    assert.ok(findings.length === 0, `${findings.length} requests differ:\n${findings.join('\n')}`);
+    assert.deepEqual(
+      uncalled.filter((call) => !unreached.includes(call)),
+      [],
+    );
+  });
+}
