@@ -10,6 +10,7 @@ for (const [name, shards] of [
   ['942754bc-compacted', 1],
   ['63253c20-member', 1],
   ['63253c20-shards', 3],
+  ['1a8a4eaa-member', 1],
 ] as const) {
   test(`a new member serves the data of ${name} after a failover`, { skip: withoutNats }, async (t) => {
     const { folder, nodeArgs, reads, writes } = await openFixture(t, name);

@@ -1,4 +1,5 @@
 /** Data directories and backups that earlier releases wrote give the responses that those releases gave. */
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
@@ -11,6 +12,10 @@ const shardsByFixture = {
   '63253c20-shards': 3,
   '63253c20-member': 1,
   '63253c20-backup': 3,
+  '1a8a4eaa-compacted': 1,
+  '1a8a4eaa-shards': 3,
+  '1a8a4eaa-member': 1,
+  '1a8a4eaa-backup': 3,
 };
 
 for (const [name, shards] of Object.entries(shardsByFixture)) {
@@ -26,5 +31,10 @@ for (const [name, shards] of Object.entries(shardsByFixture)) {
       await assertResponses(broker.url, recorded);
       await broker.kill();
     }
+    if (fixture.tokens === undefined) return;
+    const { url } = await fixture.serve(['--shards', String(shards), '--auth', 'tokens'], folder);
+    const statusWith = async (token: string): Promise<number> =>
+      (await fetch(`${url}/api/v1/resources/queues`, { headers: { authorization: `Bearer ${token}` } })).status;
+    assert.deepEqual([await statusWith(fixture.tokens.valid), await statusWith(fixture.tokens.revoked)], [200, 401]);
   });
 }

@@ -8,6 +8,8 @@ const dayMs = 86_400_000;
 export class Workload {
   readonly reads: Probe[] = [];
   readonly writes: Probe[] = [];
+  /** Writes that store new messages, whose IDs are random. */
+  readonly newWrites: Probe[] = [];
   readonly #url: string;
 
   constructor(url: string) {
@@ -33,6 +35,52 @@ export class Workload {
     const timer = { op: 'schedule', queue: tag, timerKey: 'renewal', txn: 'renewal', delayMs: dayMs, payload: 'MQ==' };
     await this.#send(`${api}/timers`, { operations: [timer] });
     this.reads.push([`${api}/kv/shop/${tag}`], [`${api}/timers/${tag}`]);
+  }
+
+  /** A filtered group, reading queues and links, with acks and dead letters of messages whose payload is elsewhere. */
+  async links(tag: string, options: object): Promise<void> {
+    const [sales, large, regions, review] = ['sales', 'large', 'regions', 'review'].map((name) => `${name}-${tag}`);
+    const partitions = ['a', 'b', 'c'];
+    const sell = (partition: string, total: number) => {
+      const payload = { total, region: total % 20 === 0 ? 'north' : 'south' };
+      return { queue: sales, partition, transactionId: `${partition}${total}`, payload, headers: { source: 'shop' } };
+    };
+    const where = `&where=${encodeURIComponent('data.total > 15')}`;
+    for (const queue of [sales, review]) await this.#configure(queue, { leaseTime: 3000, ...options });
+    // A new leader refuses filters until it knows the release of every member.
+    while ((await fetch(this.#url + pop(sales, 'a', 1) + where)).status === 503) await setTimeout(200);
+    await this.#push(partitions.flatMap((partition) => [10, 20].map((total) => sell(partition, total))));
+    await this.#configure(large, { from: sales, where: 'data.total > 15', start: 'all', leaseTime: 3000, ...options });
+    // A spread queue cannot be repartitioned.
+    const plain = `plain-${tag}`;
+    await this.#configure(plain, {});
+    await this.#configure(regions, { from: plain, partitionBy: 'data.region', start: 'all' });
+    await this.#push([10, 20, 30].map((total) => ({ ...sell('a', total), queue: plain })));
+    await this.#push(partitions.flatMap((partition) => [30, 40].map((total) => sell(partition, total))));
+    while ((await this.#send(`${api}/messages?queue=${large}`)).messages.length < 9) await setTimeout(50);
+
+    const [sale] = (await this.#send(pop(sales, 'a', 1) + where)).messages;
+    const from = { partitionId: sale.partitionId, offset: sale.offset, transactionId: sale.transactionId };
+    const link = { type: 'link', queue: review, partition: 'a', headers: { reason: 'large' }, from };
+    await this.#send(`${api}/transaction`, { operations: [link] });
+    await this.#send(...ack(sale, 'completed'));
+    await this.#send(...ack((await this.#send(pop(sales, 'b', 1) + where)).messages[0], 'dlq'));
+    await this.#send(...ack((await this.#send(pop(large, 'a', 1))).messages[0], 'dlq'));
+    const [leased] = (await this.#send(pop(large, 'b', 1))).messages;
+
+    for (const queue of [sales, large]) this.#probeQueue(queue, partitions);
+    this.#probeQueue(regions, ['north', 'south']);
+    this.#probeQueue(review, ['a']);
+    this.writes.push(
+      ack(leased, 'completed'),
+      [pop(review, 'a', 9)],
+      [pop(regions, 'south', 9)],
+      ...partitions.flatMap((partition): Probe[] => [[pop(sales, partition, 9) + where], [pop(large, partition, 9)]]),
+    );
+    this.newWrites.push(
+      [`${api}/push`, { items: [sell('c', 1), sell('c', 50)] }],
+      [`${api}/resources/queues/${large}/depth?group=billing`],
+    );
   }
 
   /**

@@ -7,7 +7,7 @@
  *   compacting killed when compaction has copied live data and not yet removed the segments
  *   compacted  after snapshots, retention and compaction; killed
  *   shards     like compacted, with three shards and spread queues; also writes the fixture `backup`
- *   member     the directory of a cluster member, stopped cleanly
+ *   member     like compacted, the directory of a cluster member; stopped cleanly
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,7 +28,7 @@ const parent = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 const data = join(parent, 'data');
 const [port] = await freePorts(1);
 const url = `http://127.0.0.1:${port}`;
-const isCompacted = kind === 'compacted' || kind === 'shards';
+const isCompacted = ['compacted', 'shards', 'member'].includes(kind);
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
   ...(kind === 'shards' ? ['--shards', '3'] : []),
@@ -36,9 +36,12 @@ const args = [
 ];
 
 /** Resolves with a function that ends the broker. */
-async function serve(): Promise<(signal: NodeJS.Signals) => Promise<unknown>> {
+async function serve(...more: string[]): Promise<(signal: NodeJS.Signals) => Promise<unknown>> {
   const env = { ...keyEnvironment, ...(kind === 'member' ? { LANEMQ_CLUSTER_TOKEN: 'fixture-'.repeat(4) } : {}) };
-  const child = spawn(process.execPath, [main, 'serve', ...args], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [main, 'serve', ...args, ...more], {
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   process.once('exit', () => child.kill('SIGKILL'));
   await once(child.stdout, 'data');
   return (signal) => {
@@ -59,11 +62,14 @@ async function record(probes: readonly Probe[], volatile: RegExp): Promise<Recor
 
 const run = (...command: string[]) => execFileSync(process.execPath, [main, ...command], { env: keyEnvironment });
 if (kind === 'member') run('cluster', 'create', '--cluster', natsUrl, '--replicas', '1');
-let end = await serve();
+// Only a member that requires tokens passes them on to the cluster.
+let end = await serve(...(kind === 'member' ? ['--auth', 'tokens', '--public-paths', '/api/,/graph/,/queue/'] : []));
 const workload = new Workload(url);
 for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
-  await workload.basics(tag, kind === 'shards' ? { spread: true } : {});
+  const options = kind === 'shards' ? { spread: true } : {};
+  await workload.basics(tag, options);
   if (release !== '942754bc') await workload.keysAndTimers(tag);
+  if (!['942754bc', '63253c20'].includes(release)) await workload.links(tag, options);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);
@@ -72,6 +78,10 @@ if (kind === 'compacting') {
   await workload.garbage();
   while (!existsSync(join(data, 'snapshots'))) await setTimeout(50);
 }
+const issue = (name: string): string =>
+  `${run('token', 'create', '--data', data, '--role', 'read-only', '--name', name, '--days', '3650')}`.trim();
+const tokens = release === '942754bc' ? undefined : { valid: issue('valid'), revoked: issue('revoked') };
+if (tokens) run('token', 'revoke', '--data', data, '--token', 'revoked');
 if (kind === 'shards') run('backup', '--data', data, '--to', join(parent, 'backup'));
 await end(kind === 'log' || kind === 'member' ? 'SIGTERM' : 'SIGKILL');
 const writtenAtMs = Date.now();
@@ -80,12 +90,15 @@ if (kind === 'shards') archives.set('backup', await packFolder(join(parent, 'bac
 end = await serve();
 const positions: Probe = ['/api/v1/consumer-groups/positions', { consumerGroup: 'billing' }];
 const reads = await record([...workload.reads, positions], /^(now|safeTime|segments)$/);
-const writes = await record(workload.writes, /^lease(Id|ExpiresAt)$/);
+const writes = [
+  ...(await record(workload.writes, /^lease(Id|ExpiresAt)$/)),
+  ...(await record(workload.newWrites, /^message_id$/)),
+];
 await end('SIGTERM');
 for (const [name, archive] of archives) {
   const target = join(fixtureHome, `${release}-${name}`);
   await writeFile(`${target}.archive`, archive, { flag: 'wx' });
-  await writeFile(`${target}.responses`, brotliCompressSync(JSON.stringify({ writtenAtMs, reads, writes })), {
+  await writeFile(`${target}.responses`, brotliCompressSync(JSON.stringify({ writtenAtMs, reads, writes, tokens })), {
     flag: 'wx',
   });
 }
