@@ -35,6 +35,9 @@ interface Given {
   readonly text: string;
 }
 
+/** Takes the key itself instead of a file. The help leaves it out, because a command line is not secret. */
+const inlineKeyFlag = '--encryption-key';
+
 function readFlags(args: readonly string[], errors: string[]): Map<OptionName, Given> {
   const given = new Map<OptionName, Given>();
   for (let i = 0; i < args.length; i++) {
@@ -45,7 +48,9 @@ function readFlags(args: readonly string[], errors: string[]): Map<OptionName, G
     }
     const equals = arg.indexOf('=');
     const flag = equals < 0 ? arg : arg.slice(0, equals);
-    const row = optionRows.find(([, facts]) => facts.flag === flag);
+    const row = optionRows.find(
+      ([name, facts]) => facts.flag === flag || (name === 'encryptionKey' && flag === inlineKeyFlag),
+    );
     if (row === undefined) {
       const hint = closestName(
         flag,
@@ -302,9 +307,14 @@ export function parseConfig(
   for (const [name, facts] of optionRows) {
     values[name] = facts.default;
     const flag = flags.get(name);
-    const given = isInFile(facts)
-      ? (readFromFile(facts, flag, environment, errors) ?? readSecretVariable(facts, environment, errors, warnings))
-      : (flag ?? readVariable(facts, environment));
+    const isInline = flag?.source === inlineKeyFlag;
+    if (isInline) {
+      warnings.push(`other users of this machine can see ${inlineKeyFlag}: use ${facts.flag} or ${facts.variable}`);
+    }
+    const given =
+      isInFile(facts) && !isInline
+        ? (readFromFile(facts, flag, environment, errors) ?? readSecretVariable(facts, environment, errors, warnings))
+        : (flag ?? readVariable(facts, environment));
     if (given === undefined) continue;
     const parsed = parseValue(facts, given.source, given.text);
     if (!parsed.ok) {

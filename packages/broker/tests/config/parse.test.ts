@@ -160,6 +160,15 @@ describe('the configuration of a broker', () => {
     }
   });
 
+  it('accepts the encryption key on the command line, with a warning', () => {
+    const parsed = parseConfig(['--encryption-key', 'ab'.repeat(32)], { LANEMQ_ENCRYPTION_KEY: 'cd'.repeat(32) });
+    assert.ok(parsed.ok);
+    assert.deepEqual(parsed.config.encryptionKey, new Uint8Array(32).fill(0xab));
+    assert.match(parsed.warnings.join(), /^other users of this machine can see --encryption-key: /);
+    assert.doesNotMatch([...parsed.warnings, ...parsed.sources].join(), /abab/);
+    assert.match(refused(['--encryption-key', 'ab'.repeat(32), '--encryption-key-file', 'key']).join(), /given twice/);
+  });
+
   it('warns of a provider whose tokens nobody needs, and of a secret that is too short', () => {
     const warnings = (environment: Readonly<Record<string, string>>) => {
       const parsed = parseConfig([], environment);
