@@ -1,8 +1,7 @@
-/** A cluster of the latest release with three shards is upgraded broker by broker, under audited load. Needs the git history. */
+/** A cluster of an earlier release with three shards is upgraded broker by broker, under audited load. Needs the git history. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import type { BrokerProcess } from '../e2e/broker-process.ts';
 
 // The harness reads this when it is loaded. The load then belongs to a tenant of shard 2.
@@ -10,7 +9,7 @@ Object.assign(process.env, { LANEMQ_TEST_SHARDS: '3' });
 const { chooseSeed } = await import('../crash/seeded-random.ts');
 const { brokerMain } = await import('../e2e/broker-process.ts');
 const { eventually } = await import('../e2e/clock.ts');
-const { buildRelease } = await import('../install/release-build.ts');
+const { buildRelease, latestRelease, mainOf } = await import('../install/release-build.ts');
 const { BrokerCluster } = await import('./broker-cluster.ts');
 const { ClusterLoad } = await import('./cluster-load.ts');
 const { withoutNats } = await import('./nats-servers.ts');
@@ -57,36 +56,58 @@ async function usePeerProtocol({ client, operator, url }: BrokerProcess): Promis
   assert.doesNotMatch(await send(operator, 'GET', '/api/v1/resources/tenants'), /"maxQueues":77/);
 }
 
-test('a rolling upgrade loses, duplicates and reorders nothing', { skip: withoutNats }, async (t) => {
+/** Starts a cluster of the release under load. */
+async function begin(t: TestContext, release: string) {
   const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
   t.diagnostic(`LANEMQ_CLUSTER_SEED=${seed}`);
-  const cluster = await BrokerCluster.start({
-    main: join(await buildRelease('63253c20'), 'packages/broker/dist/src/cli/main.js'),
-  });
+  const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease(release)) });
   const load = await ClusterLoad.begin(cluster, 'upgrade', seed);
   t.after(() => {
     load.abandon();
     return cluster.dispose();
   });
-  const [first, second, third] = cluster.brokers;
   const upgrade = async (broker: BrokerProcess): Promise<void> => {
     broker.main = brokerMain;
     await broker.restart();
     await send(broker.client, 'GET', '/health');
     await load.goesOn();
   };
-
-  await upgrade(first);
-  // Shard 0 and the load's shard each go to the new build (b1) and back, so either build calls the other.
-  for (const [shard, to] of [
-    [0, 'b1'],
-    [2, 'b1'],
-    [0, 'b2'],
-    [2, 'b3'],
-  ] as const) {
+  const [first, second] = cluster.brokers;
+  const lead = async (shard: number, to: string): Promise<void> => {
     const handOver = () => send(second.operator, 'POST', '/api/v1/raft/hand-over', { json: { shard, to } });
     await eventually(async () => JSON.parse(await handOver()).to === to, patienceMs, `${to} leads shard ${shard}`);
     await Promise.all([load.goesOn(), usePeerProtocol(first).then(() => usePeerProtocol(second))]);
+  };
+  return { brokers: cluster.brokers, load, upgrade, lead };
+}
+
+/** Shard 0 and the load's shard each go to the new build (b1) and back, so either build calls the other. */
+const handOvers = [
+  [0, 'b1'],
+  [2, 'b1'],
+  [0, 'b2'],
+  [2, 'b3'],
+] as const;
+
+test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders nothing`, {
+  skip: withoutNats,
+}, async (t) => {
+  const { brokers, load, upgrade, lead } = await begin(t, latestRelease);
+  await upgrade(brokers[0]);
+  for (const [shard, to] of handOvers) await lead(shard, to);
+  for (const broker of brokers.slice(1)) await upgrade(broker);
+  await usePeerProtocol(brokers[2]);
+  await load.audit();
+});
+
+test('a rolling upgrade from 63253c20 also holds back what that release cannot read', {
+  skip: withoutNats,
+}, async (t) => {
+  const { brokers, load, upgrade, lead } = await begin(t, '63253c20');
+  const [first, second, third] = brokers;
+  await upgrade(first);
+  for (const [shard, to] of handOvers) {
+    await lead(shard, to);
     // A new leader of shard 0 refuses to spread, and an old one ignores the option.
     for (const { client } of [first, second]) {
       const json = { queue: randomUUID(), options: { spread: true } };

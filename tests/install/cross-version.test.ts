@@ -1,4 +1,4 @@
-/** The SDK and the broker each work with the other from the latest release. */
+/** The SDK and the broker each work with the other from earlier releases. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,10 +9,11 @@ import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { LaneClient } from '@lanemq/client';
 import { until } from '../e2e/clock.ts';
-import { buildRelease } from './release-build.ts';
+import { buildRelease, latestRelease, mainOf } from './release-build.ts';
 import { checkout, environment } from './sandbox.ts';
 
-const release = await buildRelease('63253c20');
+const withoutFilters = await buildRelease('63253c20');
+const latest = await buildRelease(latestRelease);
 const scratch = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 after(() => rm(scratch, { recursive: true, force: true }));
 
@@ -69,7 +70,22 @@ async function exercise(client: LaneClient): Promise<void> {
   assert.deepEqual(await client.lock('export', { ttl: '1h' }).run(() => 7), { acquired: true, value: 7 });
 }
 
-/** The release ignores filters. Nothing may be delivered, acked or created. */
+async function exerciseFilters(client: LaneClient): Promise<void> {
+  const sales = client.queue<{ total: number }>('sales');
+  const large = sales.where('data.total', '>', 1);
+  await sales.pushMany(upTo(4).map((total) => ({ value: { total } })));
+  const messages = await large.group('large').subscriptionMode('all').batch(9).pop();
+  const [review, reader] = ['review', 'reader'].map((name) => client.queue<{ total: number }>(name));
+  await client.transaction().ack(messages[0]).link(review, messages[0]).commit();
+  await reader.readFrom(large);
+  await sales.pushMany([0, 5].map((total) => ({ value: { total } })));
+  assert.deepEqual(
+    [messages, await review.pop(), await reader.pop()].map((popped) => popped.map(({ data }) => data.total)),
+    [[2, 3], [2], [5]],
+  );
+}
+
+/** A release that ignores filters must deliver, ack and create nothing. */
 async function assertFiltersRefused(client: LaneClient): Promise<void> {
   const group = client.queue<number>('orders').group('filtered').subscriptionMode('all').where('data', '=', 1);
   const calls = [
@@ -87,11 +103,13 @@ async function assertFiltersRefused(client: LaneClient): Promise<void> {
 }
 
 for (const [name, sdkRoot, brokerRoot] of [
-  ['this SDK works with the released broker', checkout, release],
-  ['the released SDK works with this broker', release, checkout],
+  ['this SDK works with the broker of 63253c20', checkout, withoutFilters],
+  ['the SDK of 63253c20 works with this broker', withoutFilters, checkout],
+  [`this SDK works with the broker of ${latestRelease}`, checkout, latest],
+  [`the SDK of ${latestRelease} works with this broker`, latest, checkout],
 ]) {
   test(name, async (t) => {
-    const main = join(brokerRoot, 'packages/broker/dist/src/cli/main.js');
+    const main = mainOf(brokerRoot);
     const cwd = await mkdtemp(join(scratch, 'broker-'));
     const broker = spawn(process.execPath, [main, 'serve', '--port', '0'], { cwd, env: environment });
     const closed = once(broker, 'close');
@@ -108,6 +126,7 @@ for (const [name, sdkRoot, brokerRoot] of [
     const sdk = await import(pathToFileURL(join(sdkRoot, 'packages/client/dist/mod.js')).href);
     await using client: LaneClient = new sdk.LaneClient({ url: url(), logger: null });
     await exercise(client);
-    if (brokerRoot === release) await assertFiltersRefused(client);
+    if (brokerRoot === withoutFilters) await assertFiltersRefused(client);
+    else if (sdkRoot !== withoutFilters) await exerciseFilters(client);
   });
 }

@@ -11,9 +11,14 @@ import { publicSurface } from './public-surface.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
-it('keeps every export, method, command, flag, variable and route of 63253c20', async () => {
-  const frozen = readFileSync(`${root}tests/releases/63253c20.surface`, 'utf8').trim().split('\n');
-  const current = new Set(await publicSurface(root));
+/** Accepted, but not in the help. The tests of the option parser cover it. */
+const unlisted = ['flag serve --encryption-key'];
+
+it('keeps every export, method, command, flag, variable and route of every release', async () => {
+  const frozen = ['942754bc', '63253c20', '1a8a4eaa'].flatMap((release) =>
+    readFileSync(`${root}tests/releases/${release}.surface`, 'utf8').trim().split('\n'),
+  );
+  const current = new Set([...(await publicSurface(root)), ...unlisted]);
   const missing = frozen.filter((name) => !current.has(name));
   assert.deepEqual(missing, [], `public names are never removed or renamed:\n${missing.join('\n')}`);
 });
