@@ -27,7 +27,7 @@ const extended = [
   'tests/client/processes',
   'tests/releases/migration',
   'packages/broker/tests/backup/repair',
-  'packages/broker/tests/http/routes',
+  'packages/broker/tests/app/routes',
   'packages/broker/tests/http/access/tenancy',
   'packages/broker/tests/runtime/upkeep/housekeeping',
   'packages/broker/tests/runtime/loop/walk',

@@ -341,7 +341,7 @@ describe('a queue that is spread over three shards answers like one that is not'
   after(() => Promise.all([one.dispose(), three.dispose()]));
 
   it('to each route of the table', async () => {
-    const file = join(repositoryRoot, 'packages/broker/dist/src/http/routes.js');
+    const file = join(repositoryRoot, 'packages/broker/dist/src/app/routes.js');
     const { routes } = (await import(pathToFileURL(file).href)) as { routes: { method: string; path: string }[] };
     const keys = routes.map(({ method, path }) => `${method} ${path}`);
     const asked = new Set([...Object.keys(reads), ...Object.keys(changes)]);

@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { operations } from '../fuzz/broker-modules.ts';
 import { peerCalls } from './peer-calls.ts';
 
-function ruleOf({ retry }: (typeof operations)[keyof typeof operations]): string {
+function ruleOf({ retry }): string {
   if (retry === 'read') return retry;
   // A rule with parameters depends on the input.
   if (retry.length > 0) return 'conditional';
@@ -12,7 +12,7 @@ function ruleOf({ retry }: (typeof operations)[keyof typeof operations]): string
 }
 
 it('keeps every released call between brokers, with its retry rule', () => {
-  const current = new Map(Object.entries(operations).map(([name, operation]) => [name, ruleOf(operation)]));
+  const current = new Map([...operations].map(([name, { peer }]) => [name, ruleOf(peer)]));
   for (const [rule, names] of Object.entries(peerCalls)) {
     assert.deepEqual(
       names.map((name) => `${name}: ${current.get(name)}`),

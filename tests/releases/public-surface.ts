@@ -72,7 +72,7 @@ export async function publicSurface(checkout: string): Promise<string[]> {
   for (const [name, { variable, alias }] of (await broker('config/parse.js')).optionRows) {
     names.push(`option ${name}`, `variable ${variable}`, `variable ${alias ?? variable}`);
   }
-  for (const { method, path } of (await broker('http/routes.js')).routes) names.push(`route ${method} ${path}`);
+  for (const { method, path } of (await broker('app/routes.js')).routes) names.push(`route ${method} ${path}`);
   return [...new Set(names)].sort();
 }
 

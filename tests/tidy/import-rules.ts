@@ -40,6 +40,16 @@ export const importTable: Readonly<Record<string, Part>> = {
   nats: { parts: ['ports'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
   system: { parts: ['ports', 'storage'], packages: ['croner'], host: true },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },
+  features: {
+    parts: ['protocol', 'base', 'ports', 'core', 'codec', 'engine', 'answers', 'routing', 'runtime'],
+    ...pure,
+  },
+  // features/*/http*.ts
+  'feature routes': {
+    parts: ['protocol', 'core', 'codec', 'engine', 'answers', 'routing', 'http', 'features'],
+    packages: ['valibot'],
+    host: true,
+  },
   transport: { parts: ['protocol', 'engine', 'routing'], packages: [], host: true },
   http: {
     parts: ['protocol', 'routing', 'transport', 'base', 'core', 'codec', 'engine', 'answers'],
@@ -75,6 +85,8 @@ export const importTable: Readonly<Record<string, Part>> = {
       'tokens',
       'migration',
       'config',
+      'features',
+      'feature routes',
     ],
     packages: [],
     host: true,
@@ -85,6 +97,35 @@ export const importTable: Readonly<Record<string, Part>> = {
     packages: ['undici'],
     host: true,
   },
+};
+
+/** The other features that each feature may import. */
+export const featureTable: Readonly<Record<string, readonly string[]>> = {
+  actionbase: [],
+
+  analytics: [],
+
+  browse: [],
+
+  'dead-letters': [],
+
+  delayed: [],
+
+  diagnostics: [],
+
+  fetch: [],
+
+  groups: [],
+
+  kv: [],
+
+  locks: [],
+
+  queues: [],
+
+  streams: [],
+
+  timers: [],
 };
 
 /** Parts in which nothing of the host (Node) may be used. */
@@ -98,6 +139,7 @@ export const pureParts: readonly string[] = [
   'routing',
   'ephemeral',
   'runtime',
+  'features',
   'storage',
   'log',
   'folder',
@@ -123,6 +165,7 @@ export function partOf(path: string): string | undefined {
   if (path.startsWith('packages/client/src/')) return 'client';
   if (path.startsWith('packages/dashboard/src/')) return 'dashboard';
   if (!path.startsWith('packages/broker/src/')) return undefined;
+  if (/\/features\/[^/]+\/http[^/]*$/.test(path)) return 'feature routes';
   const folder = brokerFile.exec(path)?.[1] ?? 'broker';
   return partOfFolder[folder] ?? folder;
 }
@@ -161,6 +204,10 @@ function relativeFault(tree: Tree, path: string, part: string, allowed: Part, sp
   const target = resolveSpecifier(path, specifier);
   if (!isSource(specifier)) return `'${specifier}' must end in .ts or .tsx, the name of the source`;
   if (!tree.has(target)) return `'${specifier}' leads to ${target}, which does not exist`;
+  const [feature, imported] = [path, target].map((file) => /\/src\/features\/([^/]+)\//.exec(file)?.[1]);
+  if (feature && imported && feature !== imported && !featureTable[feature]?.includes(imported)) {
+    return `the feature ${feature} may not import ${imported}: list it in featureTable, or move what they share to the kernel`;
+  }
   const other = partOf(target);
   if (other === part) return null;
   if (other === undefined || other === 'protocol' || other === 'client') {

@@ -1,6 +1,7 @@
 /** Answers about consumer groups. */
 
 import type * as Json from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
 import { type BrokerIdentity, firstNumber, idText, shardOf } from '../core/mod.ts';
 import type {
   DeleteGroupOutcome,
@@ -17,8 +18,8 @@ import type {
   SeekRequest,
 } from '../engine/mod.ts';
 import { isoTime, type Times } from './iso-time.ts';
-import { failingJson } from './lane-json.ts';
-import { groupMissing, partitionMissing, queueMissing } from './missing-json.ts';
+import { partitionMissing } from './missing-json.ts';
+import { clockText, groupText, sentence } from './sentences.ts';
 
 const usPerSecond = 1_000_000;
 /** Seconds. A group is lagging when its oldest message is older. */
@@ -228,8 +229,11 @@ export function seekMissingJson({ group, queue }: SeekRequest, missing: 'queue' 
   return { success: false, error, code: 'not_found', ...facts };
 }
 
-/** The error body of a pause or resumption whose target does not exist. */
-export function pauseMissingJson(missing: 'queue' | 'partition' | 'group'): Json.ErrorBody {
-  const { error, code } = { queue: queueMissing, partition: partitionMissing, group: groupMissing }[missing];
-  return { success: false, error, code };
+function failingJson({ group, queue, failing }: ListedGroupRow, times: Times): Json.FailingLanes | null {
+  if (failing === null) return null;
+  const { lanes, sinceUs, lastError } = failing;
+  const since = sinceUs > 0 ? ` since ${clockText(sinceUs, times)}` : '';
+  const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
+  const text = sentence(`${groupText(group)} fails on ${counted(lanes, 'lane')} of ${queue}${since}${last}`);
+  return { lanes, since: times.textOrNull(sinceUs), lastError, text };
 }

@@ -45,7 +45,6 @@ export {
   groupStartJson,
   laggingJson,
   pauseJson,
-  pauseMissingJson,
   positionJson,
   seekCountJson,
   seekJson,
@@ -54,19 +53,9 @@ export {
 export { healthJson, logJson } from './health-json.ts';
 export { isoTime, Times } from './iso-time.ts';
 export { kvChangesText, kvLostText, kvPageText, kvResultsText, kvResultText } from './kv-json.ts';
-export {
-  consumersJson,
-  foundJson,
-  giveUpJson,
-  rankingJson,
-  tryAllNowJson,
-  tryNowJson,
-  whyJson,
-} from './lane-json.ts';
 export { extendJson } from './lease-json.ts';
-export { lockPageJson, lockResultsJson } from './lock-json.ts';
 export { writeMessageDetail, writeMessagePage, writePeek } from './message-json.ts';
-export { groupMissing, messageMissing, partitionMissing, queueMissing } from './missing-json.ts';
+export { groupMissing, messageMissing, partitionMissing, pauseMissingJson, queueMissing } from './missing-json.ts';
 export { PopAnswerWriter, Undecipherable } from './pop-answer.ts';
 export { popWarnings } from './pop-warnings.ts';
 export { pushCountsJson, writePushAnswer } from './push-answer.ts';
@@ -93,6 +82,7 @@ export {
   writeQueueV1Depth,
   writeQuotedSeq,
 } from './queue-v1-answer.ts';
+export { clockText, groupText, sentence } from './sentences.ts';
 export {
   activityJson,
   livenessJson,

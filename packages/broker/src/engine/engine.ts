@@ -37,10 +37,9 @@ import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
 import type { GroupEngine } from './group-engine.ts';
 import type { KvEngine } from './kv-engine.ts';
-import type { LaneEngine } from './lane-engine.ts';
-import type { LockEngine } from './lock-engine.ts';
 import type { Measurements } from './measurements.ts';
 import type { OffsetReader } from './offset-engine.ts';
+import type { Cancel, Runnable } from './operation.ts';
 import type { PlacementEngine } from './placement-engine.ts';
 import type { StreamEngine } from './stream-engine.ts';
 import type { TenantEngine } from './tenant-engine.ts';
@@ -147,6 +146,8 @@ export interface Engine {
   readonly timeline: Timeline;
   /** The current stamp. */
   nowUs(): number;
+  /** Runs an operation of a feature. */
+  run<In, R>(operation: Runnable<In, R>, input: In, reply: R): Cancel | undefined;
   push(items: PushItems, reply: Reply<PushOutcome>): void;
   /** Returns a function that cancels the pop: a waiting pop ends unanswered, a lease not yet sent is given back. */
   pop(request: PopRequest, reply: ReadReply<PopOutcome>): () => void;
@@ -176,8 +177,6 @@ export interface Engine {
   readonly groups: GroupEngine;
   /** Figures over time, and what happens at this moment. */
   readonly figures: FigureEngine;
-  /** Why lanes do not move, and help for them. */
-  readonly lanes: LaneEngine;
   /** Messages that wait for their due time. */
   readonly due: DueEngine;
   /** Keys with values. */
@@ -186,8 +185,6 @@ export interface Engine {
   readonly timers: TimerEngine;
   /** Queues that live in memory alone. */
   readonly ephemeral: EphemeralEngine;
-  /** Locks and semaphores. */
-  readonly locks: LockEngine;
   /** State and results of programs that fold messages. */
   readonly streams: StreamEngine;
   /** Reads by offset. */

@@ -10,7 +10,7 @@ import type {
   SubscriptionRecord,
 } from '../core/mod.ts';
 import type { Reply } from './engine.ts';
-import type { GroupOnQueue } from './lane-engine.ts';
+import type { GroupOnQueue } from './partition-ref.ts';
 
 /** A reply that takes its rows in pieces before `encode`, to build long answers in steps. Rows are valid during the call. */
 export interface RowsReply<Row, End> extends Reply<End> {

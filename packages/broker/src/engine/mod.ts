@@ -122,24 +122,6 @@ export type {
   SeekRequest,
 } from './group-engine.ts';
 export type { KvEngine, KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './kv-engine.ts';
-export type {
-  FoundView,
-  GroupOnQueue,
-  LaneChange,
-  LaneChangeOutcome,
-  LaneEngine,
-  LanePlace,
-  RankingRequest,
-  RankingView,
-  ReasonView,
-  StandingView,
-  TriedLanes,
-  WhyRequest,
-  WhyView,
-  WorkersView,
-  WorkerView,
-} from './lane-engine.ts';
-export type { LockEngine } from './lock-engine.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
 export { countMessages, countsOf, OverviewSums, type ReaderCounts } from './message-counts.ts';
 export type {
@@ -154,7 +136,8 @@ export type {
   OffsetsEntry,
   PartitionBounds,
 } from './offset-engine.ts';
-export type { PartitionRef } from './partition-ref.ts';
+export type { Cancel, Runnable } from './operation.ts';
+export type { GroupOnQueue, PartitionRef } from './partition-ref.ts';
 export type { Fence, PlacementEngine } from './placement-engine.ts';
 export type { LimitMessage, LimitShare, Siblings } from './siblings.ts';
 export type {

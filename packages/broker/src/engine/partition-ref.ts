@@ -4,3 +4,8 @@ export interface PartitionRef {
   /** Creation of the partition that the UUID names; 0 = it was named by its number. */
   readonly createdAtUs: number;
 }
+
+export interface GroupOnQueue {
+  readonly group: string;
+  readonly queue: string;
+}

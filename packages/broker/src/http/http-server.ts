@@ -21,7 +21,7 @@ import { type ShardServer, serveShard } from './forwarding/shard-server.ts';
 import { openHealthPort } from './operators/health-port.ts';
 import type { HttpOptions, LogLine, TlsOptions } from './options.ts';
 import { type PageFile, Pages } from './pages/pages.ts';
-import { dispatch, isTraffic, runWhole } from './router.ts';
+import { dispatch, runWhole } from './router.ts';
 import { Services } from './services.ts';
 import { paceHandshakes } from './tls/handshakes.ts';
 
@@ -219,7 +219,7 @@ function serveDirectly(services: Services, server: Server, connections: WeakMap<
   });
   return {
     keepAliveMs: services.options.keepAliveMs,
-    takes: (method, target) => !services.closing && isTraffic(method, target),
+    takes: (method, target) => !services.closing && services.options.routes.isTraffic(method, target),
     run(request, response) {
       running++;
       runWhole(services, request, response);

@@ -1,9 +1,13 @@
 /** Options of the HTTP side. The composition root fills them from the configuration. */
+
 import type { MessagePort } from 'node:worker_threads';
+import type { PeerCall } from '../routing/operation.ts';
 import type { ShardTime } from '../routing/shard-time.ts';
 import type { AdmissionOptions } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
+import type { Route } from './call.ts';
 import type { ClusterOptions } from './forwarding/options.ts';
+import { RouteTable } from './route-table.ts';
 import type { CertificateFiles } from './tls/certificate-files.ts';
 
 export interface LogLine {
@@ -19,6 +23,9 @@ export interface TlsOptions {
 }
 
 export interface HttpOptions {
+  readonly routes: RouteTable<Route>;
+  /** What other shards may call, by peer name. */
+  readonly operations: ReadonlyMap<string, PeerCall>;
   /** 0 = any free port. */
   readonly port: number;
   /** Port for probes; 0 or missing = none. */

@@ -11,96 +11,21 @@ import type { Finding } from './access/admission.ts';
 import { isPreflight, preflightHeaders, shareAnswer } from './access/cross-origin.ts';
 import { anonymousCall, enter, type Visit } from './access/enter.ts';
 import type { Call, Route } from './call.ts';
-import { edgeExchangeOf } from './edges/edge-exchange.ts';
-import { exchangeByPath, isEdgePath } from './edges/exchange-by-path.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
 import type { ClientResponse } from './exchange/client-response.ts';
-import { announcedBytes, exchangeOf, unwantedBytesMax } from './exchange/exchange.ts';
+import { actionbaseErrors, errorsBeforeRouting } from './exchange/error-format.ts';
+import { announcedBytes, exchangeByPath, exchangeOf, unwantedBytesMax } from './exchange/exchange.ts';
 import { originForm } from './exchange/request-target.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
 import { ignoredScope } from './ignored-scope.ts';
 import { ack } from './messages/ack-route.ts';
 import { PopExchange, pop } from './messages/pop-route.ts';
 import { push } from './messages/push-route.ts';
-import { routes } from './routes.ts';
+import type { Pattern } from './route-table.ts';
+import { decodeNames } from './route-table.ts';
 import type { Services } from './services.ts';
 
 const noNames: readonly string[] = [];
-
-/** POST routes with a body and without names, such as push and ack. Found by the whole path, without splitting it. */
-const fixedPosts: ReadonlyMap<string, Route> = new Map(
-  routes
-    .filter(({ method, path, takesBody }) => method === 'POST' && takesBody && !path.includes('*'))
-    .map((route) => [route.path, route]),
-);
-
-/** Beginnings of the requests of producers and consumers, by method. None is that of a stream of events. */
-const trafficPrefixes = new Map<string, string[]>();
-for (const { method, path, audit } of routes) {
-  const [prefix] = path.split('*', 1);
-  const isStream = routes.some((each) => each.isEndless && each.method === method && each.path.startsWith(prefix));
-  if (audit === 'traffic' && !isStream) trafficPrefixes.set(method, [...(trafficPrefixes.get(method) ?? []), prefix]);
-}
-
-/** True for the daily requests of producers and consumers, whose answers end. */
-export function isTraffic(method: string, target: string): boolean {
-  if (method === 'POST' && fixedPosts.has(target)) return true;
-  return trafficPrefixes.get(method)?.some((prefix) => target.startsWith(prefix)) === true;
-}
-
-interface Pattern {
-  readonly segments: readonly string[];
-  readonly route: Route;
-}
-
-/** Index of the segment by which routes are grouped: `pop` in `/api/v1/pop/queue/*`. */
-const tellingSegment = 2;
-
-/** Routes by their segment at `tellingSegment`; '' = the path is shorter. */
-const patterns = new Map<string, Pattern[]>();
-for (const route of routes) {
-  const segments = route.path.slice(1).split('/');
-  const telling = segments[tellingSegment] ?? '';
-  const alike = patterns.get(telling);
-  if (alike === undefined) patterns.set(telling, [{ segments, route }]);
-  else alike.push({ segments, route });
-}
-
-const noPatterns: readonly Pattern[] = [];
-
-/** First path segments that occur in the table. Paths that start otherwise are pages. */
-const ownedPrefixes: ReadonlySet<string> = new Set(routes.map(({ path }) => path.split('/')[1]));
-
-/** Last segment of a pattern that stands for all that follows. */
-const tail = '**';
-
-function matches(pattern: readonly string[], segments: readonly string[]): boolean {
-  const isOpen = pattern[pattern.length - 1] === tail;
-  if (isOpen ? segments.length < pattern.length : segments.length !== pattern.length) return false;
-  for (let i = 0; i < pattern.length; i++) {
-    if (pattern[i] !== '*' && pattern[i] !== tail && pattern[i] !== segments[i]) return false;
-  }
-  return true;
-}
-
-/** The decoded names in a path; undefined when one is not valid percent-encoded UTF-8. */
-function decodeNames(pattern: readonly string[], segments: readonly string[]): string[] | undefined {
-  const names: string[] = [];
-  for (let i = 0; i < pattern.length; i++) {
-    if (pattern[i] !== '*' && pattern[i] !== tail) continue;
-    const segment = pattern[i] === tail ? segments.slice(i).join('/') : segments[i];
-    if (!segment.includes('%')) {
-      names.push(segment);
-      continue;
-    }
-    try {
-      names.push(decodeURIComponent(segment));
-    } catch {
-      return undefined;
-    }
-  }
-  return names;
-}
 
 /** Refuses a path with a name that cannot be decoded. */
 function refuseEncoding(call: Call, { handler }: Route): void {
@@ -109,7 +34,7 @@ function refuseEncoding(call: Call, { handler }: Route): void {
   else exchangeByPath(call).fail('bad_request', message);
 }
 
-function refuseMethod(call: Call, candidates: readonly Pattern[]): void {
+function refuseMethod(call: Call, candidates: readonly Pattern<Route>[]): void {
   const allowed = [...new Set(candidates.map(({ route }) => route.method))].join(', ');
   call.response.setHeader('Allow', allowed);
   exchangeByPath(call).fail(
@@ -130,7 +55,8 @@ export function noSuchRoute(path: string): Uint8Array {
 }
 
 function refusePath(call: Call, path: string): void {
-  if (isEdgePath(path)) edgeExchangeOf(call).fail('not_found', `there is no ${path}`);
+  if (errorsBeforeRouting(path) === actionbaseErrors)
+    exchangeOf(call, actionbaseErrors).fail('not_found', `there is no ${path}`);
   else exchangeOf(call).failWith(404, noSuchRoute(path));
 }
 
@@ -158,8 +84,8 @@ function count({ counters, referred }: Services, request: ClientRequest, route: 
 }
 
 /** True for paths outside of the table. */
-function isPage(url: string): boolean {
-  return !ownedPrefixes.has(originForm(url).split(/[/?]/, 2)[1]);
+function isPage({ options }: Services, url: string): boolean {
+  return !options.routes.ownedPrefixes.has(originForm(url).split(/[/?]/, 2)[1]);
 }
 
 /** Answers a request that comes from another origin, if it must not go on. False: it may. */
@@ -172,7 +98,7 @@ function turnAway(services: Services, request: ClientRequest, response: ClientRe
     exchangeOf(call).answerEmpty(preflightHeaders(request));
     return true;
   }
-  if (finding.isLink && isPage(request.url ?? '')) return false;
+  if (finding.isLink && isPage(services, request.url ?? '')) return false;
   refuseForeign(call, finding.reason);
   return true;
 }
@@ -226,7 +152,7 @@ export function dispatch(services: Services, request: ClientRequest, response: C
     if (finding !== null && turnAway(services, request, response, finding)) return true;
   } else if (serveBroker(services, request, response, sender)) return true;
   const url = request.url ?? '';
-  const fixed = request.method === 'POST' ? fixedPosts.get(url) : undefined;
+  const fixed = request.method === 'POST' ? services.options.routes.fixedPosts.get(url) : undefined;
   if (fixed === undefined) return dispatchPath(services, request, response, originForm(url));
   count(services, request, fixed);
   enter({ services, request, response, names: noNames, query: '' }, fixed);
@@ -237,9 +163,9 @@ function dispatchPath(services: Services, request: ClientRequest, response: Clie
   const question = target.indexOf('?');
   const path = question < 0 ? target : target.slice(0, question);
   const segments = path.slice(1).split('/');
-  if (!ownedPrefixes.has(segments[0])) return false;
-  const alike = patterns.get(segments[tellingSegment] ?? '') ?? noPatterns;
-  const candidates = alike.filter((each) => matches(each.segments, segments));
+  const { routes } = services.options;
+  if (!routes.ownedPrefixes.has(segments[0])) return false;
+  const candidates = routes.matching(segments);
   const method = methodOf(request, segments);
   const found = candidates.find(({ route }) => route.method === method);
   count(services, request, found?.route);

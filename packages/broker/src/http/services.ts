@@ -7,6 +7,7 @@ import { ByteWriter, keptBytesMax } from '../codec/mod.ts';
 import { type BrokerIdentity, type Refusal, tenantGone } from '../core/mod.ts';
 import type { Caller, Engine, HealthReport, TenantEngine } from '../engine/mod.ts';
 import type { QueueEngine } from '../routing/merge/spread-engine.ts';
+import { spreadEngine } from '../routing/merge/spread-engine.ts';
 import { isHandingOver } from '../routing/operation.ts';
 import { Router } from '../routing/router.ts';
 import { ShardMap, type TenantPlace } from '../routing/shard-map.ts';
@@ -262,7 +263,8 @@ export class Services {
 
   /** Queues and groups of a caller, in all shards that have something of them. */
   queuesOf(caller: Caller): QueueEngine {
-    return this.placement?.queuesOf(caller, this.times) ?? this.engine;
+    const shards = this.placement?.shardsOf(caller, this.times);
+    return shards ? spreadEngine(shards) : this.engine;
   }
 
   /** The identity with which ids in the requests of a caller are read. */

@@ -1,7 +1,15 @@
-/** A row of the table of operations, and how a shard executes it. */
+/** How other shards call an operation, and how a shard executes such a call. */
 import type { Times } from '../answers/mod.ts';
 import { tenantGone } from '../core/mod.ts';
-import { AuditNote, type Caller, type ClusterView, defaultCaller, type Engine, type Reply } from '../engine/mod.ts';
+import {
+  AuditNote,
+  type Caller,
+  type ClusterView,
+  defaultCaller,
+  type Engine,
+  type Reply,
+  type Runnable,
+} from '../engine/mod.ts';
 import { copyAnswer, copyQuestion } from './plain-values.ts';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from './transport.ts';
 
@@ -16,8 +24,9 @@ export interface OperationHost {
 type Run<In, Out> = (engine: Engine, input: In, reply: Reply<Out>, host: OperationHost) => unknown;
 type Convert<Value> = (value: Value, convert: (us: number) => number) => Value;
 
-export interface Operation<In = unknown, Out = unknown> {
-  readonly run: Run<In, Out>;
+/** The names, inputs and outputs of these calls are the wire protocol between brokers. */
+export interface Peer<In = unknown, Out = unknown, R = Reply<Out>> {
+  readonly name: string;
   /** For a write: whether it may be repeated after an attempt with an unknown outcome. */
   readonly retry: 'read' | ((input: In, withoutDedup: ReadonlySet<string> | null) => boolean);
   /** Each shard has its own stamps, which travel as times. By default values are copied, and stamps are found by field name. */
@@ -29,26 +38,49 @@ export interface Operation<In = unknown, Out = unknown> {
   readonly withoutTenant?: Out;
   /** See `Work`. */
   readonly outlivesOwner?: boolean;
+  /** Makes the reply that the operation needs, if that is not a plain one. */
+  readonly adapt?: ((reply: Reply<Out>, host: OperationHost) => R) | undefined;
+}
+
+/** What a shard runs for a call. */
+export interface PeerCall<In = unknown, Out = unknown> {
+  readonly peer: Peer<In, Out, unknown>;
+  readonly run: Run<In, Out>;
 }
 
 export const unchanged = <Value>(value: Value): Value => value;
 
-export function read<In, Out>(run: Run<In, Out>): Operation<In, Out> {
-  return { run, retry: 'read', convertInput: copyQuestion, convertOutput: copyAnswer };
+export function read<In, Out, R = Reply<Out>>(name: string, adapt?: Peer<In, Out, R>['adapt']): Peer<In, Out, R> {
+  return { name, retry: 'read', convertInput: copyQuestion, convertOutput: copyAnswer, adapt };
 }
 
-export function idempotent<In, Out>(run: Run<In, Out>): Operation<In, Out> {
-  return { ...read(run), retry: () => true };
+export function idempotent<In, Out>(name: string): Peer<In, Out> {
+  return { ...read(name), retry: () => true };
 }
 
 /** A write that must not be repeated. */
-export function once<In, Out>(run: Run<In, Out>): Operation<In, Out> {
-  return { ...read(run), retry: () => false };
+export function once<In, Out>(name: string): Peer<In, Out> {
+  return { ...read(name), retry: () => false };
 }
 
-/** The operation without a tenant. Its values are neither copied nor converted. */
-export function shardWide<In, Out>(row: Operation<In, Out>): Operation<In, Out> {
-  return { ...row, isShardWide: true, convertInput: unchanged, convertOutput: unchanged };
+/** The call without a tenant. Its values are neither copied nor converted. */
+export function shardWide<In, Out>(peer: Peer<In, Out>): Peer<In, Out> {
+  return { ...peer, isShardWide: true, convertInput: unchanged, convertOutput: unchanged };
+}
+
+/** A call that the kernel serves with the engine's own methods. */
+export function served<In, Out>(peer: Peer, run: Run<In, Out>): PeerCall<In, Out> {
+  return { peer: peer as Peer<In, Out>, run };
+}
+
+/** The call for a feature's operation; none if it has no peer name. */
+export function servedByEngine(value: unknown): PeerCall[] {
+  const operation = value as Runnable<unknown, unknown> & { readonly peer?: Peer };
+  const { peer } = operation;
+  if (peer === undefined) return [];
+  return [
+    { peer, run: (engine, input, reply, host) => engine.run(operation, input, peer.adapt?.(reply, host) ?? reply) },
+  ];
 }
 
 export function answerWith<Out>(reply: Reply<Out>, output: Out): void {
@@ -78,7 +110,7 @@ function callerWith(caller: Caller, { epoch, audit: sent }: Context): Caller {
 /** Executes a call on this thread's engine. */
 export function execute(
   host: OperationHost,
-  row: Operation,
+  { peer: row, run: serve }: PeerCall,
   context: Context,
   call: ShardCall,
   sink: Sink<CallResult>,
@@ -110,7 +142,7 @@ export function execute(
         else close()?.answered({ result: failure });
       },
     };
-    return row.run(engine, input, reply, host);
+    return serve(engine, input, reply, host);
   };
   let endWait: unknown;
   try {

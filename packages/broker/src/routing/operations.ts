@@ -27,7 +27,7 @@ import {
   type TenantView,
 } from '../engine/mod.ts';
 import { isIdempotentAck, isIdempotentPush } from './idempotence.ts';
-import { answerWith, idempotent, type Operation, once, read, shardWide, unchanged } from './operation.ts';
+import { answerWith, idempotent, once, type PeerCall, read, served, shardWide, unchanged } from './operation.ts';
 import { copyAckOutcome, copyPushOutcome, withDues } from './parts.ts';
 import { queueOperations } from './queue-operations.ts';
 import { scopedOperations } from './scoped-operations.ts';
@@ -58,33 +58,33 @@ function noteRefused({ tenants }: Engine, { tenant, facts, count }: RefusedReque
 }
 
 /** An operation that may end this broker's leadership of the shard. */
-function leadership<In, Out>(change: (view: ClusterView, input: In) => Promise<Out>): Operation<In, Out> {
-  const row = once((_, input: In, reply: Reply<Out>, { view }) =>
+function leadership<In, Out>(name: string, change: (view: ClusterView, input: In) => Promise<Out>): PeerCall<In, Out> {
+  return served({ ...shardWide(once(name)), outlivesOwner: true }, (_, input: In, reply: Reply<Out>, { view }) =>
     change(view as ClusterView, input).then(
       (output) => answerWith(reply, output),
       ({ message }: Error) => reply.send({ ok: false, code: 'outcome_unknown', message }),
     ),
   );
-  return { ...shardWide(row), outlivesOwner: true };
 }
 
-const push: Operation<Omit<PushItems, 'hashes'>, PushOutcome> = {
+const push: PeerCall<Omit<PushItems, 'hashes'>, PushOutcome> = {
+  peer: { name: 'push', retry: isIdempotentPush, convertInput: unchanged, convertOutput: withDues },
   run: (engine, items, reply) =>
     engine.push(
       { ...items, hashes: new Uint32Array(items.count * pushHash.stride) },
       { ...reply, encode: (outcome) => reply.encode(copyPushOutcome(outcome)) },
     ),
-  retry: isIdempotentPush,
-  convertInput: unchanged,
-  convertOutput: withDues,
 };
 
-const ack: Operation<{ readonly group: string; readonly items: AckItems }, AckOutcome> = {
+const ack: PeerCall<{ readonly group: string; readonly items: AckItems }, AckOutcome> = {
+  peer: {
+    name: 'ack',
+    retry: ({ items }) => isIdempotentAck(items),
+    convertInput: unchanged,
+    convertOutput: unchanged,
+  },
   run: (engine, { group, items }, reply) =>
     engine.ack(group, items, { ...reply, encode: (outcome) => reply.encode(copyAckOutcome(outcome)) }),
-  retry: ({ items }) => isIdempotentAck(items),
-  convertInput: unchanged,
-  convertOutput: unchanged,
 };
 
 export const operations = {
@@ -93,7 +93,7 @@ export const operations = {
   push,
   ack,
   /** Releases a lease that no client has seen. */
-  handBack: idempotent((engine, leaseStamp: number, reply: Reply<null>) => {
+  handBack: served(idempotent('handBack'), (engine, leaseStamp: number, reply: Reply<null>) => {
     engine.handBack(leaseStamp, reply.caller);
     // An empty operation behind it responds once the release is durable, so the call is retried after a change of owner.
     engine.tenants.note({
@@ -102,70 +102,78 @@ export const operations = {
       send: reply.send,
     });
   }),
-  deleteQueue: {
-    ...idempotent((engine, queue: string, reply: Reply<DeleteQueueOutcome>) => engine.deleteQueue(queue, reply)),
-    withoutTenant: { existed: false },
-  },
+  deleteQueue: served(
+    { ...idempotent('deleteQueue'), withoutTenant: { existed: false } },
+    (engine, queue: string, reply: Reply<DeleteQueueOutcome>) => engine.deleteQueue(queue, reply),
+  ),
   /** The width of a queue; 0 = it is not spread, or does not exist. */
-  spreadOf: {
-    ...read((engine, queue: string, reply: Reply<{ readonly shards: number }>) => {
+  spreadOf: served(
+    { ...read('spreadOf'), withoutTenant: { shards: 0 } },
+    (engine, queue: string, reply: Reply<{ readonly shards: number }>) => {
       const encode = (found: QueueDetail | null): void => reply.encode({ shards: found?.options.spread ?? 0 });
       engine.queueDetail(queue, { ...reply, encode }, { limit: 1, after: 0 });
-    }),
-    withoutTenant: { shards: 0 },
-  },
+    },
+  ),
 
-  knownTenants: shardWide(
-    read(({ tenants }, _: null, reply: Reply<readonly KnownTenant[]>) => answerWith(reply, tenants.known())),
+  knownTenants: served(shardWide(read('knownTenants')), ({ tenants }, _: null, reply: Reply<readonly KnownTenant[]>) =>
+    answerWith(reply, tenants.known()),
   ),
-  inventory: shardWide(
-    read(({ placements }, _: null, reply: Reply<PlacementInventory>) => placements.inventory(reply)),
+  inventory: served(shardWide(read('inventory')), ({ placements }, _: null, reply: Reply<PlacementInventory>) =>
+    placements.inventory(reply),
   ),
-  placements: shardWide(
-    read(({ placements }, name: string, reply: Reply<TenantPlacements>) => placements.of(name, reply)),
+  placements: served(shardWide(read('placements')), ({ placements }, name: string, reply: Reply<TenantPlacements>) =>
+    placements.of(name, reply),
   ),
-  fence: shardWide(idempotent(({ placements }, fence: Fence, reply: Reply<null>) => placements.fence(fence, reply))),
-  listTenants: shardWide(
-    read(({ tenants }, page: { limit: number; after: string }, reply: Reply<TenantList>) => tenants.list(page, reply)),
+  fence: served(shardWide(idempotent('fence')), ({ placements }, fence: Fence, reply: Reply<null>) =>
+    placements.fence(fence, reply),
   ),
-  showTenant: shardWide(
-    read(({ tenants }, name: string, reply: Reply<TenantView | null>) => tenants.show(name, reply)),
+  listTenants: served(
+    shardWide(read('listTenants')),
+    ({ tenants }, page: { limit: number; after: string }, reply: Reply<TenantList>) => tenants.list(page, reply),
   ),
-  changeQuota: shardWide(
-    idempotent(({ tenants }, { name, change }: Named<{ change: QuotaChange }>, reply: Reply<TenantView>) =>
+  showTenant: served(shardWide(read('showTenant')), ({ tenants }, name: string, reply: Reply<TenantView | null>) =>
+    tenants.show(name, reply),
+  ),
+  changeQuota: served(
+    shardWide(idempotent('changeQuota')),
+    ({ tenants }, { name, change }: Named<{ change: QuotaChange }>, reply: Reply<TenantView>) =>
       tenants.changeQuota(name, change, reply),
-    ),
   ),
   /** Unlike `changeQuota`, it creates no tenant. */
-  copyQuota: shardWide(
-    idempotent(({ tenants }, { name, change }: Named<{ change: QuotaChange }>, reply: Reply<object>) => {
+  copyQuota: served(
+    shardWide(idempotent('copyQuota')),
+    ({ tenants }, { name, change }: Named<{ change: QuotaChange }>, reply: Reply<object>) => {
       const caller = tenants.callerOf(name);
       if (caller === undefined) answerWith(reply, {});
       else tenants.changeQuota(name, change, { ...reply, caller });
-    }),
+    },
   ),
-  shareLimits: shardWide(
-    idempotent(
-      ({ tenants }, { name, message }: Named<{ message: LimitMessage }>, reply: Reply<readonly LimitShare[]>) => {
-        const caller = tenants.callerOf(name);
-        if (caller === undefined || tenants.shareLimits === undefined) answerWith(reply, []);
-        else tenants.shareLimits(message, { ...reply, caller });
-      },
-    ),
+  shareLimits: served(
+    shardWide(idempotent('shareLimits')),
+    ({ tenants }, { name, message }: Named<{ message: LimitMessage }>, reply: Reply<readonly LimitShare[]>) => {
+      const caller = tenants.callerOf(name);
+      if (caller === undefined || tenants.shareLimits === undefined) answerWith(reply, []);
+      else tenants.shareLimits(message, { ...reply, caller });
+    },
   ),
-  deleteTenant: shardWide(
-    once(({ tenants }, { name }: PlacedTenant, reply: Reply<{ existed: boolean }>) => tenants.delete(name, reply)),
+  deleteTenant: served(
+    shardWide(once('deleteTenant')),
+    ({ tenants }, { name }: PlacedTenant, reply: Reply<{ existed: boolean }>) => tenants.delete(name, reply),
   ),
-  switchFeatures: shardWide(
-    idempotent(({ timers }, change: SwitchChange, reply: Reply<SwitchesRecord>) =>
-      timers.switchFeatures(change, reply),
-    ),
+  switchFeatures: served(
+    shardWide(idempotent('switchFeatures')),
+    ({ timers }, change: SwitchChange, reply: Reply<SwitchesRecord>) => timers.switchFeatures(change, reply),
   ),
-  noteRefused: shardWide(once(noteRefused)),
-  handOver: leadership((view, to: string) => view.handOver(to)),
-  remove: leadership((view, node: KnownNode) => view.remove(node)),
+  noteRefused: served(shardWide(once('noteRefused')), noteRefused),
+  handOver: leadership('handOver', (view, to: string) => view.handOver(to)),
+  remove: leadership('remove', (view, node: KnownNode) => view.remove(node)),
 };
 
-export type OperationName = keyof typeof operations;
-export type Input<Name extends OperationName> = Parameters<(typeof operations)[Name]['run']>[1];
-export type Output<Name extends OperationName> = ReturnType<(typeof operations)[Name]['convertOutput']>;
+/** The calls that the kernel makes by name. A feature may serve one: its operation then takes its `peer` from here. */
+export const kernelCalls = {
+  ...operations,
+};
+
+export type OperationName = keyof typeof kernelCalls;
+export type Input<Name extends OperationName> = Parameters<(typeof kernelCalls)[Name]['peer']['convertInput']>[0];
+export type Output<Name extends OperationName> = ReturnType<(typeof kernelCalls)[Name]['peer']['convertOutput']>;

@@ -4,8 +4,8 @@ import type { Refusal } from '../core/mod.ts';
 import type { ClusterNode, Engine } from '../engine/mod.ts';
 import { type Called, isRefused } from './called.ts';
 import { Delivery, type Path, type Receiver, type Work } from './delivery.ts';
-import type { Operation } from './operation.ts';
-import { type Input, type OperationName, type Output, operations } from './operations.ts';
+import type { Peer } from './operation.ts';
+import { type Input, kernelCalls, type OperationName, type Output } from './operations.ts';
 import type { ShardMap, TenantPlace } from './shard-map.ts';
 import type { ShardOwner } from './shard-owner.ts';
 import type { ShardTime } from './shard-time.ts';
@@ -98,17 +98,13 @@ export class Router<Transport extends ShardTransport = ShardTransport> {
     input: Input<Name>,
     context = noTenant,
   ): Called<Output<Name>> {
-    return this.begin(shard, name, input, context).answer;
+    return this.begin(shard, kernelCalls[name].peer as unknown as Peer<Input<Name>, Output<Name>>, input, context)
+      .answer;
   }
 
-  /** Like `call`, for operations that may wait. */
-  begin<Name extends OperationName>(
-    shard: number,
-    name: Name,
-    input: Input<Name>,
-    context: Context,
-  ): Pending<Output<Name> | Refusal> {
-    const { retry, convertInput, convertOutput, outlivesOwner } = operations[name] as unknown as Operation;
+  /** Like `call`, for any operation, also one that may wait. */
+  begin<In, Out>(shard: number, peer: Peer<In, Out, unknown>, input: In, context: Context): Pending<Out | Refusal> {
+    const { name, retry, convertInput, convertOutput, outlivesOwner } = peer;
     const times = this.#times;
     let keepsStamps = false;
     const work: Work<Transport, CallResult> = {
@@ -128,10 +124,12 @@ export class Router<Transport extends ShardTransport = ShardTransport> {
         refused: resolve,
         answered: ({ result, effects }) => {
           for (const [kind, change] of effects ?? []) context.audit?.effects.set(kind, change);
-          resolve(keepsStamps || isRefused(result) ? result : convertOutput(result, (us) => times.stampFrom(us)));
+          resolve(
+            keepsStamps || isRefused(result) ? result : convertOutput(result as Out, (us) => times.stampFrom(us)),
+          );
         },
       });
     });
-    return { answer: answer as Called<Output<Name>>, withdraw };
+    return { answer: answer as Called<Out>, withdraw };
   }
 }

@@ -3,7 +3,8 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { Times } from '../../src/answers/mod.ts';
 import { Timeline } from '../../src/core/mod.ts';
-import { BadParameter, QueryParameters } from '../../src/http/exchange/query-parameters.ts';
+import { BadParameter } from '../../src/http/exchange/bad-input.ts';
+import { QueryParameters } from '../../src/http/exchange/query-parameters.ts';
 import { readPopRequest } from '../../src/http/messages/pop-parameters.ts';
 
 describe('query parameters', () => {

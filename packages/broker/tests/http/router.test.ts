@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { routes } from '../../src/app/routes.ts';
 import type { Route } from '../../src/http/call.ts';
 import { withoutAuthentication } from '../../src/http/mod.ts';
 import { bodyRoute, noted, route } from '../../src/http/route-row.ts';
-import { routes } from '../../src/http/routes.ts';
 import { ask, RawClient } from './raw-client.ts';
 import { nothing, startServer } from './silent-engine.ts';
 

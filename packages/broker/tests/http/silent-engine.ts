@@ -2,6 +2,8 @@
  * An engine that receives requests and does not answer, which is the worst case for HTTP. Tests look at the received
  * requests and answer them when they want.
  */
+
+import { routes } from '../../src/app/routes.ts';
 import {
   type AckItems,
   type AckOutcome,
@@ -28,8 +30,6 @@ import type {
   GroupEngine,
   HealthReport,
   KvEngine,
-  LaneEngine,
-  LockEngine,
   Measurements,
   OffsetReader,
   PopRequest,
@@ -44,7 +44,9 @@ import type {
   TimerEngine,
   Views,
 } from '../../src/engine/mod.ts';
+import { operations } from '../../src/features/operations.ts';
 import { buildHttpServer, type HttpOptions, withoutAuthentication } from '../../src/http/mod.ts';
+import { RouteTable } from '../../src/http/route-table.ts';
 
 export type Arrived =
   | { readonly route: 'push'; readonly items: PushItems; readonly reply: Reply<PushOutcome> }
@@ -108,6 +110,10 @@ export class SilentEngine implements Engine {
     this.#wake();
   }
 
+  run(): never {
+    throw new Error('the silent engine runs no operations');
+  }
+
   push(items: PushItems, reply: Reply<PushOutcome>): void {
     this.#arrive({ route: 'push', items, reply });
   }
@@ -156,10 +162,6 @@ export class SilentEngine implements Engine {
   }
 
   /** Not used by tests of HTTP alone. */
-  get lanes(): LaneEngine {
-    throw new Error('the silent engine knows no lanes');
-  }
-
   /** Not used by tests of HTTP alone. */
   get due(): DueEngine {
     throw new Error('the silent engine knows no messages that wait');
@@ -176,10 +178,6 @@ export class SilentEngine implements Engine {
 
   get timers(): TimerEngine {
     throw new Error('the silent engine knows no timers');
-  }
-
-  get locks(): LockEngine {
-    throw new Error('the silent engine knows no locks');
   }
 
   get streams(): StreamEngine {
@@ -286,6 +284,8 @@ export async function startServer(options: Partial<HttpOptions> = {}): Promise<T
 export async function serve(engine: Engine, options: Partial<HttpOptions>): Promise<RunningServer> {
   const log: string[] = [];
   const server = buildHttpServer(engine, {
+    routes: new RouteTable(routes),
+    operations,
     port: 0,
     host: '127.0.0.1',
     tls: null,

@@ -12,7 +12,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { LaneSort } from '@lanemq/protocol';
 import { createHasher, scanAckBody } from '../../src/codec/mod.ts';
 import { idText, type PopOutcome, type SeekTarget } from '../../src/core/mod.ts';
-import { defaultCaller, type RankingView, type Reply, type RowsReply, type WhyView } from '../../src/engine/mod.ts';
+import { defaultCaller, type Reply, type RowsReply } from '../../src/engine/mod.ts';
+import type { RankingView, WhyView } from '../../src/features/diagnostics/views.ts';
+import { rank, why } from '../../src/features/diagnostics/operations.ts';
 import type { Shard } from '../../src/runtime/mod.ts';
 import { call, popOf, pushItems, whilePushing } from './loop-watch.ts';
 import { openShard } from './open-shard.ts';
@@ -153,7 +155,7 @@ describe('work on very many rows', () => {
     it('are searched for trouble, by name, and for signs of life', async (context) => {
       const rank = (sort: LaneSort, prefix = '') =>
         call<RankingView | null>((reply) =>
-          shard.lanes.rank({ queue: 'q', sort, prefix, group: null, limit: 100 }, reply),
+          shard.run(rank, { queue: 'q', sort, prefix, group: null, limit: 100 }, reply),
         );
       assert.equal((await watched(context, () => rank('stuck')))?.total, 0);
       assert.equal((await watched(context, () => rank('waiting')))?.lanes.length, 100);
@@ -167,7 +169,7 @@ describe('work on very many rows', () => {
     it('tell one by one why they do not move', async (context) => {
       const partition = `partition-${partitionCount - 1}`;
       const found = await watched(context, () =>
-        call<WhyView | null>((reply) => shard.lanes.why({ queue: 'q', partition, group }, reply)),
+        call<WhyView | null>((reply) => shard.run(why, { queue: 'q', partition, group }, reply)),
       );
       assert.equal(found?.groups[0].head, 1);
     });

@@ -25,12 +25,13 @@ import { DueTable } from '../../src/core/state/due-table.ts';
 import { KvHistory } from '../../src/core/state/kv-history.ts';
 import { KvTable } from '../../src/core/state/kv-table.ts';
 import { TimerTable } from '../../src/core/state/timer-table.ts';
-import type { Reply, SentTransaction, WhyView } from '../../src/engine/mod.ts';
+import type { Reply, SentTransaction } from '../../src/engine/mod.ts';
+import type { WhyView } from '../../src/features/diagnostics/views.ts';
+import { why } from '../../src/features/diagnostics/operations.ts';
 import type { Disk } from '../../src/ports/mod.ts';
 import { MessageOperations } from '../../src/runtime/changes/message-operations.ts';
 import { TimerFiring } from '../../src/runtime/changes/timer-firing.ts';
 import { Waiters } from '../../src/runtime/loop/waiters.ts';
-import { LaneReads } from '../../src/runtime/reads/lane-reads.ts';
 import type { ProcessHooks } from './host/simulated-process.ts';
 import { runWorld } from './world.ts';
 import type { WorldOptions } from './world-options.ts';
@@ -487,18 +488,13 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   'that says of every lane that its next message is ready': {
     seeds: [787, 532, 66],
     plants: [
-      replaced(
-        LaneReads.prototype,
-        'why',
-        (original) =>
-          function (this: LaneReads, request, reply): void {
-            const encode = (view: WhyView | null): void =>
-              reply.encode(
-                view === null ? null : { ...view, groups: view.groups.map((group) => ({ ...group, reasons: [] })) },
-              );
-            original.call(this, request, { caller: reply.caller, encode, send: (failure) => reply.send(failure) });
-          },
-      ),
+      replaced(why, 'run', (original) => (session, request, reply): void => {
+        const encode = (view: WhyView | null): void =>
+          reply.encode(
+            view === null ? null : { ...view, groups: view.groups.map((group) => ({ ...group, reasons: [] })) },
+          );
+        original(session, request, { caller: reply.caller, encode, send: (failure) => reply.send(failure) });
+      }),
     ],
     concerns: ({ features }) => features.whys && features.pinnedPops,
   },

@@ -1,11 +1,15 @@
 /** What all shards of a broker have in common: the options of the process, as the parts of a shard take them. */
+
 import { type BrokerConfig, isLoopback, type LogLine, stateLimitBytes, tableCapacity } from '../../config/mod.ts';
+import { operations } from '../../features/operations.ts';
 import type { KeptFolderParts } from '../../folder/kept-folder.ts';
 import { type AdmissionOptions, CertificateFiles, type HttpOptions, type TlsOptions } from '../../http/mod.ts';
+import { RouteTable } from '../../http/route-table.ts';
 import type { ShardOptions } from '../../runtime/mod.ts';
 import { AesCipher } from '../../system/aes-cipher.ts';
 import { connectionsThatFit } from '../../system/open-files.ts';
 import { SystemMemory } from '../../system/system-memory.ts';
+import { routes } from '../routes.ts';
 
 /** EX_SOFTWARE of sysexits.h. */
 export const fatalExitCode = 70;
@@ -86,6 +90,8 @@ export function httpOptions(
   // Each has its part of the memory for the bodies of clients.
   const threads = threadsListen(config) ? config.shards : 1;
   return {
+    routes: new RouteTable(routes),
+    operations,
     port: config.port,
     host: config.host,
     publicPaths: config.publicPaths,

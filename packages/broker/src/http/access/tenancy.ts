@@ -9,10 +9,9 @@ import { defaultTenantName, type Refusal, tenantGone, tenantNameRefusal } from '
 import { AuditNote, type Caller, defaultCaller, strangerCaller } from '../../engine/mod.ts';
 import { fenced } from '../../routing/operation.ts';
 import type { Call, Route } from '../call.ts';
-import { EdgeExchange } from '../edges/edge-exchange.ts';
-import { exchangeByPath, isEdgePath } from '../edges/exchange-by-path.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
-import { Exchange } from '../exchange/exchange.ts';
+import { errorsBeforeRouting } from '../exchange/error-format.ts';
+import { Exchange, exchangeByPath } from '../exchange/exchange.ts';
 import { refuseAccess } from './challenge.ts';
 import { notedPath } from './noted-request.ts';
 
@@ -102,7 +101,8 @@ function tenantOfHeader({ rawHeaders }: Pick<ClientRequest, 'rawHeaders'>): stri
 function createFirst(call: Call, route: Route, name: string): void {
   const { supervisor, tenants } = call.services;
   // The handler makes another exchange, which reads the body.
-  const exchange = isEdgePath(call.request.url ?? '') ? new EdgeExchange(call) : new Exchange(call);
+  const exchange = new Exchange(call);
+  exchange.errors = errorsBeforeRouting(call.request.url ?? '');
   supervisor.handedOver(exchange);
   tenants.create(name, {
     caller: defaultCaller,

@@ -1,51 +1,23 @@
 /** Shared parts of the queue/v1 and edge table routes: error body, parameters and small bodies. */
 
-import { STATUS_CODES } from 'node:http';
-import { type ErrorBodyV1, type ErrorCode, errorTable, limits } from '@lanemq/protocol';
+import { type ErrorCode, limits } from '@lanemq/protocol';
 import type { Times } from '../../answers/mod.ts';
 import { type ByteWriter, checkJson, readSeq } from '../../codec/mod.ts';
 import { type JsonNode, type Refusal, readJsonNode, type Seq } from '../../core/mod.ts';
 import type { Caller, ReadReply, Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
-import type { ClientRequest } from '../exchange/client-request.ts';
-import { Exchange, retryAfter } from '../exchange/exchange.ts';
+import { actionbaseErrors } from '../exchange/error-format.ts';
+import { Exchange, exchangeOf } from '../exchange/exchange.ts';
 import { HeldMemory } from '../exchange/held-memory.ts';
-import { JsonExchange } from '../exchange/json-exchange.ts';
-import { BadParameter, QueryParameters } from '../exchange/query-parameters.ts';
+import { isJsonType, wrongType } from '../exchange/json-exchange.ts';
+import { QueryParameters } from '../exchange/query-parameters.ts';
 import { replyWith } from '../exchange/read-route.ts';
 
-/** The error body of these routes, for every status. */
-function edgeErrorText(status: number, message: string): string {
-  const body: ErrorBodyV1 = { timestamp: Date.now(), status, error: STATUS_CODES[status] ?? '', message };
-  return JSON.stringify(body);
-}
-
-/** Answers with the error body of these routes. */
-export function failEdge(exchange: Exchange, code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-  const { status } = errorTable[code];
-  exchange.failWith(status, Buffer.from(edgeErrorText(status, message)), retryAfter(code, retryAfterSeconds));
-}
-
-function tooLarge(bytesMax: number): string {
-  return `body over the limit of ${bytesMax} bytes`;
-}
-
-/** A request without a body. */
-export class EdgeExchange extends Exchange {
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failEdge(this, code, message, retryAfterSeconds);
-  }
-
-  override refuseTooLarge(bytesMax: number): void {
-    this.hangsUp = true;
-    this.fail('body_too_large', tooLarge(bytesMax));
-  }
-}
-
-export function edgeExchangeOf(call: Call): EdgeExchange {
-  return new EdgeExchange(call).ignoreBody();
+export function edgeExchangeOf(call: Call): Exchange {
+  return exchangeOf(call, actionbaseErrors);
 }
 
 /** A reply that answers 200 with `toJson` of the outcome. */
@@ -99,45 +71,13 @@ export class HeldReply<Outcome> implements ReadReply<Outcome> {
   }
 }
 
-export function isJsonType(request: ClientRequest): boolean {
-  const type = request.headers['content-type'];
-  return type === undefined || /^application\/([a-z.+-]+\+)?json\s*(;|$)/i.test(type);
-}
-
-export const wrongType = 'Content-Type must be application/json';
-
-/** A request whose body is a small JSON object. */
-class EdgeBodyExchange extends JsonExchange {
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failEdge(this, code, message, retryAfterSeconds);
-  }
-
-  override refuseTooLarge(bytesMax: number): void {
-    this.hangsUp = true;
-    this.fail('body_too_large', tooLarge(bytesMax));
-  }
-
-  protected override received(body: Uint8Array): void {
-    if (isJsonType(this.request)) super.received(body);
-    else this.fail('unsupported_media_type', wrongType);
-  }
-}
-
-export const edgeBodyOptions = { name: 'bad body', exchange: EdgeBodyExchange };
+export const edgeBodyOptions = { name: 'bad body', errors: actionbaseErrors, checksType: true };
 
 /** A request that stores edges. Its body may be large and counts against the memory for pushes. */
 export abstract class EdgeWriteExchange extends BodyExchange {
   protected readonly bodyName = 'bad body';
   protected readonly badBodyCode = 'bad_request';
-
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failEdge(this, code, message, retryAfterSeconds);
-  }
-
-  override refuseTooLarge(bytesMax: number): void {
-    this.hangsUp = true;
-    this.fail('body_too_large', tooLarge(bytesMax));
-  }
+  override errors = actionbaseErrors;
 
   protected get budget(): BodyBudget {
     return this.isSmall ? this.services.smallPushBudget : this.services.pushBudget;

@@ -15,9 +15,10 @@ import {
 } from '../../core/mod.ts';
 import type { Reply, ScannedPage } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { withBody } from '../exchange/json-exchange.ts';
-import { BadParameter, type QueryParameters } from '../exchange/query-parameters.ts';
+import { type QueryParameters } from '../exchange/query-parameters.ts';
 import {
   bodyNode,
   EdgeWriteExchange,

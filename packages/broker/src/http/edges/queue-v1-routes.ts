@@ -17,9 +17,10 @@ import {
 import { type EnqueueOutcome, edgeQueueLimits, type QueueDepth, type Refusal, type Seq } from '../../core/mod.ts';
 import type { PolledPage, Reply } from '../../engine/mod.ts';
 import type { Call, Handler } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { withBody } from '../exchange/json-exchange.ts';
-import { BadParameter, type QueryParameters } from '../exchange/query-parameters.ts';
+import { type QueryParameters } from '../exchange/query-parameters.ts';
 import {
   EdgeWriteExchange,
   edgeBodyOptions,

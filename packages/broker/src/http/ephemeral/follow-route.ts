@@ -1,9 +1,11 @@
 /** GET /api/v1/ephemeral/queues/{queue}/events: the messages of an ephemeral queue as server-sent events. */
+
 import { ephemeralId, ephemeralPlace, writeFollowedBatch } from '../../answers/mod.ts';
 import type { EphemeralFollowRequest, Follower, Following } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { EventStream } from '../exchange/event-stream.ts';
-import { BadParameter, QueryParameters } from '../exchange/query-parameters.ts';
+import { QueryParameters } from '../exchange/query-parameters.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
 
 export function followEphemeral(call: Call): void {

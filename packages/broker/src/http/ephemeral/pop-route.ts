@@ -1,11 +1,13 @@
 /** GET /api/v1/ephemeral/pop */
+
 import { type EphemeralPopped, limits } from '@lanemq/protocol';
 import { writeEphemeralPop } from '../../answers/mod.ts';
 import { defaultGroup } from '../../core/mod.ts';
 import type { EphemeralPopRequest } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { BadParameter, QueryParameters } from '../exchange/query-parameters.ts';
+import { QueryParameters } from '../exchange/query-parameters.ts';
 import { clamped } from '../exchange/read-route.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
 

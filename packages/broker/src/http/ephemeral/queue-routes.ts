@@ -8,7 +8,6 @@ import {
   type EphemeralDeletion,
   type EphemeralReset,
   type EphemeralSwitch,
-  type ErrorCode,
   limits,
 } from '@lanemq/protocol';
 import * as v from 'valibot';
@@ -16,9 +15,12 @@ import { ephemeralPlace } from '../../answers/mod.ts';
 import { defaultGroup } from '../../core/mod.ts';
 import type { EphemeralAckItem } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
+import type { ErrorFormat } from '../exchange/error-format.ts';
+import { generalErrors } from '../exchange/error-format.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, JsonExchange, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
 import { unknownName } from '../exchange/unknown-names.ts';
@@ -26,11 +28,9 @@ import { switchEverywhere } from '../forwarding/shard-gate.ts';
 import { BadEphemeralRequest, ephemeralName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
 
-class QueueExchange extends JsonExchange {
-  protected override readonly badBodyCode: ErrorCode = 'ephemeral_bad_request';
-}
+const queueErrors: ErrorFormat = { ...generalErrors, invalidCode: 'ephemeral_bad_request' };
 
-const bodyOptions = { name: 'bad ephemeral body', bytesMax: 64 * 1024, exchange: QueueExchange };
+const bodyOptions = { name: 'bad ephemeral body', bytesMax: 64 * 1024, errors: queueErrors };
 /** As many acks as a request may have, with their errors. */
 const ackOptions = { ...bodyOptions, bytesMax: 8 * 1024 * 1024 };
 

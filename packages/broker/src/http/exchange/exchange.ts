@@ -8,13 +8,17 @@
 import { IncomingMessage } from 'node:http';
 import { type ErrorBody, type ErrorCode, errorTable } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
-import type { Caller } from '../../engine/mod.ts';
+import type { Caller, Cancel, Reply } from '../../engine/mod.ts';
+import type { RoutedOperation } from '../../routing/merge/asked-shards.ts';
 import type { QueueEngine } from '../../routing/merge/spread-engine.ts';
 import type { Call } from '../call.ts';
 import type { Services } from '../services.ts';
+import { BadBody, BadInput } from './bad-input.ts';
 import type { ClientRequest } from './client-request.ts';
 import type { ClientResponse } from './client-response.ts';
 import type { Connection } from './connection.ts';
+import type { ErrorFormat } from './error-format.ts';
+import { errorsBeforeRouting, generalErrors } from './error-format.ts';
 import type { Supervised, SupervisedList } from './supervisor.ts';
 
 /** Takes the body of a request from node's parser. */
@@ -196,6 +200,7 @@ const warningLengthMax = 1000;
 
 export class Exchange implements Supervised {
   readonly call: Call;
+  errors: ErrorFormat = generalErrors;
   answered = false;
   /** Where the time that the engine takes is counted. */
   protected readonly timedAs: 'push' | 'ack' | 'other' = 'other';
@@ -232,6 +237,23 @@ export class Exchange implements Supervised {
   /** Queues and groups of the caller, in whatever shards they are. */
   get queues(): QueueEngine {
     return this.services.queuesOf(this.caller);
+  }
+
+  /** Runs an operation on this thread's shard, or merges it over the shards of a tenant with spread queues. */
+  invoke<In, Out, R extends Reply<Out>>(
+    operation: Pick<RoutedOperation<In, Out, R>, 'run' | 'merge'>,
+    input: In,
+    reply: R,
+  ): Cancel | undefined {
+    const { engine, placement, times } = this.services;
+    const target = this.call.routed?.route.target;
+    const shards =
+      operation.merge && target !== 'id' && target !== 'partition' && placement?.shardsOf(this.caller, times);
+    if (!shards) return engine.run(operation, input, reply);
+    const merged = operation.merge(shards, input, reply);
+    if (typeof merged === 'function') return merged;
+    shards.answer(reply, merged);
+    return undefined;
   }
 
   get request(): ClientRequest {
@@ -292,9 +314,22 @@ export class Exchange implements Supervised {
     this.#answer(204, headers, null);
   }
 
-  /** Answers with the status of the code and the error body of the contract. */
-  fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    this.failWith(errorTable[code].status, errorBody(code, message), retryAfter(code, retryAfterSeconds));
+  /** Answers with the status of the code, in the route's error format. */
+  fail(code: ErrorCode, message: string, retryAfterSeconds?: number, reason?: string): void {
+    const body = Buffer.from(JSON.stringify(this.errors.body(code, message, reason)));
+    this.failWith(errorTable[code].status, body, retryAfter(code, retryAfterSeconds));
+  }
+
+  /** Runs `read`, and responds with an error if it throws `BadParameter` or `BadBody`. */
+  rejectingInvalid(read: () => void): void {
+    const { invalidCode, invalidBody } = this.errors;
+    try {
+      read();
+    } catch (error) {
+      if (!(error instanceof BadInput)) throw error;
+      if (error instanceof BadBody && invalidBody) this.answerValue(400, invalidBody(error.message, error.facts.issue));
+      else this.fail(error.facts.code ?? invalidCode, error.message, undefined, error.facts.reason);
+    }
   }
 
   /** Like `fail`, with another body; `retryAfterSeconds` 0 = without that header. */
@@ -328,7 +363,9 @@ export class Exchange implements Supervised {
   /** Refuses a body in plain text and ends the connection. */
   refuseTooLarge(bytesMax: number): void {
     this.hangsUp = true;
-    this.answerText(413, textType, `body over the limit of ${bytesMax} bytes\n`);
+    const message = `body over the limit of ${bytesMax} bytes`;
+    if (this.errors.coversTooLarge) this.fail('body_too_large', message);
+    else this.answerText(413, textType, `${message}\n`);
   }
 
   /** Answers a request that is not HTTP or arrived too slowly, and ends the connection. */
@@ -462,8 +499,15 @@ export class Exchange implements Supervised {
 }
 
 /** The exchange of a call whose route takes no body. */
-export function exchangeOf(call: Call): Exchange {
-  return new Exchange(call).ignoreBody();
+export function exchangeOf(call: Call, errors = generalErrors): Exchange {
+  const exchange = new Exchange(call);
+  exchange.errors = errors;
+  return exchange.ignoreBody();
+}
+
+/** The exchange of a request that is refused before a handler runs. */
+export function exchangeByPath(call: Call): Exchange {
+  return exchangeOf(call, errorsBeforeRouting(call.request.url ?? ''));
 }
 
 function isCacheControl(field: string, index: number): boolean {

@@ -1,15 +1,15 @@
 /** Handlers whose JSON body is validated by a schema. */
+
 import type { ErrorCode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Call, Handler } from '../call.ts';
 import { noteIgnored } from './body-schema.ts';
+import { BadBody } from './bad-input.ts';
+import type { ClientRequest } from './client-request.ts';
+import type { ErrorFormat } from './error-format.ts';
+import { generalErrors } from './error-format.ts';
 import type { Exchange } from './exchange.ts';
 import { type JsonObject, parseJson, SmallBodyExchange } from './small-body.ts';
-
-/** Rejects the request with 400. A handler throws it for a rule that its schema cannot check. */
-export class BadBody extends Error {
-  declare readonly cause?: v.BaseIssue<unknown>;
-}
 
 /** Throws BadBody for the first issue. `root` names `value` in the message. */
 export function parseBody<Output>(schema: v.GenericSchema<unknown, Output>, value: unknown, root = 'the body'): Output {
@@ -20,53 +20,64 @@ export function parseBody<Output>(schema: v.GenericSchema<unknown, Output>, valu
   const name = String(keys.findLast((key) => typeof key === 'string'));
   const path = keys.map((key) => (typeof key === 'number' ? `[${key}]` : `.${key}`)).join('');
   const message = cause.message.replace(/^\{(name|path)\}/, (mark) => (mark === '{name}' ? name : path.slice(1)));
-  throw new BadBody(message, { cause });
+  throw new BadBody(message, { issue: cause });
 }
 
-interface BodyOptions {
+export interface BodyOptions {
   /** Starts the error for a body that cannot be read: `bad quota body`. */
   readonly name: string;
   readonly bytesMax?: number;
-  /** A subclass for routes with their own error format. */
-  readonly exchange?: typeof JsonExchange;
+  /** Default: the general format. */
+  readonly errors?: ErrorFormat;
+  /** Refuses a Content-Type other than JSON with 415. */
+  readonly checksType?: boolean;
   /** True: the route reports unknown fields itself. */
   readonly reportsUnknown?: boolean;
 }
 
-export class JsonExchange extends SmallBodyExchange {
-  protected readonly bodyName: string;
-  readonly #bytesMax: number | undefined;
-  readonly #run: (exchange: Exchange, sent: unknown) => void;
+export function isJsonType(request: ClientRequest): boolean {
+  const type = request.headers['content-type'];
+  return type === undefined || /^application\/([a-z.+-]+\+)?json\s*(;|$)/i.test(type);
+}
 
-  constructor(call: Call, { name, bytesMax }: BodyOptions, run: (exchange: Exchange, sent: unknown) => void) {
+export const wrongType = 'Content-Type must be application/json';
+
+class JsonExchange extends SmallBodyExchange {
+  protected readonly bodyName: string;
+  protected override readonly badBodyCode: ErrorCode;
+  readonly #options: BodyOptions & { readonly isScanned?: boolean };
+  readonly #run: (exchange: Exchange, body: Uint8Array) => void;
+
+  constructor(
+    call: Call,
+    options: BodyOptions & { readonly isScanned?: boolean },
+    run: (exchange: Exchange, body: Uint8Array) => void,
+  ) {
     super(call);
-    this.bodyName = name;
-    this.#bytesMax = bytesMax;
+    this.errors = options.errors ?? generalErrors;
+    this.bodyName = options.name;
+    this.badBodyCode = this.errors.invalidCode;
+    this.#options = options;
     this.#run = run;
   }
 
   protected override bodyBytesMax(): number {
-    return Math.min(this.#bytesMax ?? super.bodyBytesMax(), this.services.options.maxBodyBytes);
+    return Math.min(this.#options.bytesMax ?? super.bodyBytesMax(), this.services.options.maxBodyBytes);
+  }
+
+  protected override faultOf(body: Uint8Array): string | null {
+    return this.#options.isScanned ? null : super.faultOf(body);
+  }
+
+  protected override badBody(reason: string): void {
+    const { coversUnreadable, invalidBody } = this.errors;
+    if (coversUnreadable && invalidBody) this.answerValue(400, invalidBody(`${this.bodyName}: ${reason}`, undefined));
+    else super.badBody(reason);
   }
 
   protected received(body: Uint8Array): void {
-    try {
-      this.#run(this, body.length === 0 ? undefined : (parseJson(body) ?? null));
-    } catch (error) {
-      if (!(error instanceof BadBody)) throw error;
-      this.reject(error);
-    }
-  }
-
-  protected reject({ message }: BadBody): void {
-    this.fail(this.badBodyCode, message);
-  }
-}
-
-/** Adds `success: false` to the response for an invalid body. */
-export class ResultExchange extends JsonExchange {
-  protected override reject({ message }: BadBody): void {
-    this.answerValue(400, { success: false, error: message, code: 'bad_request' satisfies ErrorCode });
+    if (this.#options.checksType && !isJsonType(this.request)) this.fail('unsupported_media_type', wrongType);
+    else this.rejectingInvalid(() => this.#run(this, body));
   }
 }
 
@@ -76,11 +87,21 @@ export function withBody<Body>(
   options: BodyOptions,
   run: (exchange: Exchange, body: Body, sent: JsonObject) => void,
 ): Handler {
-  const validated = (exchange: Exchange, sent: unknown): void => {
+  const validated = (exchange: Exchange, bytes: Uint8Array): void => {
+    const sent = bytes.length === 0 ? undefined : (parseJson(bytes) ?? null);
     const [body, warnings] = noteIgnored(() => parseBody(schema, sent));
     if (options.reportsUnknown !== true) exchange.warnings = warnings;
     run(exchange, body, (sent ?? {}) as JsonObject);
   };
-  const handler = (call: Call) => new (options.exchange ?? JsonExchange)(call, options, validated).start();
-  return Object.assign(handler, { body: schema });
+  return Object.assign((call: Call) => new JsonExchange(call, options, validated).start(), { body: schema });
+}
+
+/** Like `withBody`, for a scanner that keeps values as bytes and checks the JSON itself. The bytes are freed after `run`. */
+export function withScannedBody<Body>(
+  scan: (bytes: Uint8Array) => Body,
+  options: BodyOptions,
+  run: (exchange: Exchange, body: Body) => void,
+): Handler {
+  const scanning = { ...options, isScanned: true };
+  return (call) => new JsonExchange(call, scanning, (exchange, bytes) => run(exchange, scan(bytes))).start();
 }

@@ -4,11 +4,8 @@
  * bounds.
  */
 
+import { BadParameter } from './bad-input.ts';
 import { withHint } from './unknown-names.ts';
-
-export class BadParameter extends Error {
-  override readonly name = 'BadParameter';
-}
 
 const none: string[] = [];
 /** Most unknown parameters named in the warnings of one request. */
@@ -55,6 +52,13 @@ export class QueryParameters {
   /** Like `text`, but an empty value counts as not sent. */
   name(name: string): string | null {
     return this.text(name) || null;
+  }
+
+  /** Like `name`, for a parameter that must be sent. */
+  required(name: string): string {
+    const value = this.name(name);
+    if (value === null) throw new BadParameter(`${name} is required`);
+    return value;
   }
 
   /** Exactly `true` or `false`; false when not sent. */

@@ -1,20 +1,24 @@
 /** Shared code of the routes that read: parameters, memory for the answer, and the answer. */
 
 import { type ErrorBody, errorTable, limits } from '@lanemq/protocol';
+import { pauseMissingJson } from '../../answers/mod.ts';
 import type { ByteWriter } from '../../codec/mod.ts';
 import type { PartitionPage, Reply } from '../../engine/mod.ts';
+import { BadParameter } from './bad-input.ts';
 import type { Exchange } from './exchange.ts';
-import { BadParameter, QueryParameters } from './query-parameters.ts';
+import { QueryParameters } from './query-parameters.ts';
+
+export interface Answer {
+  readonly status: number;
+  readonly body: Uint8Array;
+}
 
 /**
  * A reply whose answer is built from the outcome by a function, for routes that are called rarely. `answer` runs while
  * the outcome is valid, and returns status and body.
  */
-export function replyWith<Outcome>(
-  exchange: Exchange,
-  answer: (outcome: Outcome) => { readonly status: number; readonly body: Uint8Array },
-): Reply<Outcome> {
-  let made: { readonly status: number; readonly body: Uint8Array } | null = null;
+export function replyWith<Outcome>(exchange: Exchange, answer: (outcome: Outcome) => Answer): Reply<Outcome> {
+  let made: Answer | null = null;
   return {
     caller: exchange.caller,
     encode(outcome) {
@@ -47,20 +51,31 @@ export function beginRead(exchange: Exchange): boolean {
 }
 
 /** Status and body of a JSON answer. */
-export function jsonAnswer(status: number, value: object): { status: number; body: Uint8Array } {
+export function jsonAnswer(status: number, value: object): Answer {
   return { status, body: Buffer.from(JSON.stringify(value)) };
 }
 
+/** A 200 with this JSON value, or this JSON text. */
+export function ok(value: object | string): Answer {
+  return typeof value === 'string' ? { status: 200, body: Buffer.from(value) } : jsonAnswer(200, value);
+}
+
 /** The answer of an error body, with the status of its code. */
-export function errorAnswer(error: ErrorBody): { status: number; body: Uint8Array } {
+export function errorAnswer(error: ErrorBody): Answer {
   return jsonAnswer(errorTable[error.code].status, error);
 }
 
+/** The 404 for a change whose queue, partition or group does not exist; undefined if nothing is missing. */
+export function missingAnswer({
+  missing,
+}: {
+  readonly missing: 'queue' | 'partition' | 'group' | null;
+}): Answer | undefined {
+  return missing === null ? undefined : errorAnswer(pauseMissingJson(missing));
+}
+
 /** Status and body of a 200 that `write` writes. */
-export function writtenAnswer(
-  exchange: Exchange,
-  write: (writer: ByteWriter) => void,
-): { status: number; body: Uint8Array } {
+export function writtenAnswer(exchange: Exchange, write: (writer: ByteWriter) => void): Answer {
   const { writer } = exchange.services;
   writer.reset();
   write(writer);
@@ -80,7 +95,7 @@ export function readParameters<Read>(
     return found;
   } catch (error) {
     if (!(error instanceof BadParameter)) throw error;
-    exchange.fail('bad_request', error.message);
+    exchange.fail(exchange.errors.invalidCode, error.message);
     return null;
   }
 }

@@ -38,9 +38,3 @@ export const timerWords: RefusalWords = {
   },
   reasons: { timers_bad_request: 'timers_bad_body' },
 };
-
-/** The words for a path; null = errors of its route have the general body. */
-export function refusalWordsOf(path: string): RefusalWords | null {
-  if (/^\/api\/v1\/(resources\/)?(kv|locks)\b/.test(path)) return keyWords;
-  return /^\/api\/v1\/timers\b/.test(path) ? timerWords : null;
-}

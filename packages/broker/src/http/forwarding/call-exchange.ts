@@ -1,7 +1,6 @@
 /** POST /internal/shards/N/call: another broker runs an operation in a shard that this one owns. */
 import type { Refusal } from '../../core/mod.ts';
 import { isRefused } from '../../routing/called.ts';
-import { operations } from '../../routing/operations.ts';
 import { ownerMoved } from '../../routing/shard-owner.ts';
 import { type CallResult, type Context, noTenant, type ShardCall } from '../../routing/transport.ts';
 import { callType, decodeCall, encodeCall } from '../../transport/peer/call-encoding.ts';
@@ -40,7 +39,8 @@ export class CallExchange extends BodyExchange {
     let sent: ShardCall & { readonly context?: Context };
     try {
       sent = this.isBinary() ? decodeCall(body) : JSON.parse(Buffer.from(body).toString());
-      if (!Object.hasOwn(operations, sent.name)) throw new Error(`unknown operation ${JSON.stringify(sent.name)}`);
+      if (!this.services.options.operations.has(sent.name))
+        throw new Error(`unknown operation ${JSON.stringify(sent.name)}`);
     } catch (error) {
       this.badBody((error as Error).message);
       return;

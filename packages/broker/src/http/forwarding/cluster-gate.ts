@@ -2,6 +2,7 @@
  * The HTTP side of a cluster member. A broker that does not own shard 0 routes a request itself if its replica knows the tenant. All other
  * requests, including those to be denied and audited, go to the owner of shard 0.
  */
+
 import type { Refusal } from '../../core/mod.ts';
 import { defaultTenantName } from '../../core/mod.ts';
 import type { ClusterNode } from '../../engine/mod.ts';
@@ -15,7 +16,7 @@ import { anonymousCall, type Visit } from '../access/enter.ts';
 import { type Identity, mayUse } from '../access/identity.ts';
 import { runForTenant, tenantWanted } from '../access/tenancy.ts';
 import type { Call, Route } from '../call.ts';
-import { exchangeByPath } from '../edges/exchange-by-path.ts';
+import { exchangeByPath } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { CallExchange } from './call-exchange.ts';
 import { FolderExchange } from './folder-exchange.ts';

@@ -1,6 +1,5 @@
 /** The transport to the shard on this thread. The thread and peer transports end in it. */
-import { execute, type Operation, type OperationHost } from '../../routing/operation.ts';
-import { type OperationName, operations } from '../../routing/operations.ts';
+import { execute, type OperationHost } from '../../routing/operation.ts';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from '../../routing/transport.ts';
 import type { ForwardedRequest, ForwardedResponse, HttpTransport } from '../../transport/forwarded.ts';
 import { refusalOf } from '../../transport/peer/peer-headers.ts';
@@ -49,9 +48,8 @@ export class LocalTransport implements HttpTransport {
   }
 
   call(context: Context, call: ShardCall, sink: Sink<CallResult>): Cancel {
-    if (Object.hasOwn(operations, call.name)) {
-      return execute(this.#host, operations[call.name as OperationName] as Operation, context, call, sink);
-    }
+    const operation = this.#backend.options.operations.get(call.name);
+    if (operation !== undefined) return execute(this.#host, operation, context, call, sink);
     answerThreadCall(this.#backend, call).then(
       (result) => sink.answered({ result }),
       ({ message }: Error) => sink.failed('unknown', message),

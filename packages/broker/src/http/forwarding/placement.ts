@@ -4,7 +4,6 @@ import type { Times } from '../../answers/mod.ts';
 import type { AckItems, PushItems, Refusal } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { AskedShards } from '../../routing/merge/asked-shards.ts';
-import { type QueueEngine, spreadEngine } from '../../routing/merge/spread-engine.ts';
 import { fenced } from '../../routing/operation.ts';
 import type { Routing } from '../../routing/router.ts';
 import { unspreadTenant } from '../../routing/shard-map.ts';
@@ -92,10 +91,10 @@ export class Placement {
     return wayOf(new SpreadRequest(this.#routing, call, route, known ?? unspreadTenant({ name, number, home })));
   }
 
-  /** Queues and groups of a tenant with spread queues; undefined = the tenant has none. */
-  queuesOf(caller: Caller, times: Times): QueueEngine | undefined {
+  /** The shards of a tenant with spread queues; undefined = the tenant has none. */
+  shardsOf(caller: Caller, times: Times): AskedShards | undefined {
     const tenant = this.#routing.map.of(caller.tenant);
-    return tenant && spreadEngine(new AskedShards(this.#routing, tenant, caller, times));
+    return tenant && new AskedShards(this.#routing, tenant, caller, times);
   }
 
   /** Forwards a push whole if all its items belong to one other shard. */

@@ -1,11 +1,13 @@
 /** The targets of pops, and the HTTP side of routing/pop.ts. */
+
 import { limits } from '@lanemq/protocol';
 import { defaultGroup } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { BadParameter, QueryParameters } from '../exchange/query-parameters.ts';
+import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 import { relay, respond } from './relay.ts';

@@ -1,7 +1,7 @@
 /** Requests about keys and locks. */
+import { kvErrors } from '../exchange/error-format.ts';
 import { ReasonedExchange } from '../exchange/reasoned-exchange.ts';
-import { keyWords } from '../exchange/refusal-words.ts';
 
 export abstract class KeyExchange extends ReasonedExchange {
-  protected readonly words = keyWords;
+  override errors = kvErrors;
 }

@@ -23,9 +23,12 @@ import {
   toItsGroup,
 } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
+import type { ErrorFormat } from '../exchange/error-format.ts';
+import { resultErrors } from '../exchange/error-format.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, ResultExchange, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import { readPartitionRef } from '../exchange/partition-ref.ts';
 import { errorAnswer, jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import { readLetterFilter } from './dead-letter-route.ts';
@@ -60,13 +63,9 @@ function replayAnswer(outcome: ReplayOutcome): { status: number; body: Uint8Arra
   }
 }
 
-class ChangeExchange extends ResultExchange {
-  protected override badBody(reason: string): void {
-    this.reject(new BadBody(`${this.bodyName}: ${reason}`));
-  }
-}
+const changeErrors: ErrorFormat = { ...resultErrors, coversUnreadable: true };
 
-const replayOptions = { name: 'bad replay body', exchange: ChangeExchange };
+const replayOptions = { name: 'bad replay body', errors: changeErrors };
 const replayBody = field.object(
   { toAllGroups: v.nullish(field.boolean, null), ...place } satisfies field.Entries<ReplayBody>,
   // A misspelt toAllGroups would have the opposite effect.
@@ -149,7 +148,7 @@ const toTime = field.convert(
 const optionalTime = v.nullish(v.pipe(field.string, toTime), null);
 const optionalCount = v.nullish(field.range('{name} must be a whole number of at least 1', 1), null);
 
-const redriveOptions = { name: 'bad redrive body', exchange: ChangeExchange };
+const redriveOptions = { name: 'bad redrive body', errors: changeErrors };
 const redriveBody = field.object(
   {
     dryRun: v.optional(field.boolean, false),

@@ -6,11 +6,12 @@ import { dueChangeJson, duePageJson, parseIsoTime, type Times } from '../../answ
 import type { BrokerIdentity } from '../../core/mod.ts';
 import type { ChangedDue, DueChangeRequest, DueFilter, DuePage, DuePlace } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadBody, BadParameter } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import { readPartitionRef } from '../exchange/partition-ref.ts';
-import { BadParameter, type QueryParameters } from '../exchange/query-parameters.ts';
+import { type QueryParameters } from '../exchange/query-parameters.ts';
 import { beginRead, clamped, jsonAnswer, readKnownParameters, replyWith } from '../exchange/read-route.ts';
 
 const usPerMs = 1000;

@@ -32,7 +32,8 @@ import type {
 import type { JoinedFetchReply } from '../../routing/merge/reads.ts';
 import type { Call } from '../call.ts';
 import { pieceBytes, pieceCapacity } from '../exchange/answer-pieces.ts';
-import { BadBody, parseBody } from '../exchange/json-exchange.ts';
+import { BadBody } from '../exchange/bad-input.ts';
+import { parseBody } from '../exchange/json-exchange.ts';
 import { parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
 import { changedBody, fetchBody, offsetsBody } from './fetch-body.ts';
 

@@ -6,14 +6,16 @@
  * `offset@stamp`: no record up to that offset is newer than that stamp. A newer one proves that the client has read another history.
  * The id of a message event is its offset. The position follows as an id without data, which the client sends back when it reconnects.
  */
+
 import { limits } from '@lanemq/protocol';
 import { joinLines, writeFetchedRecord, writeMissedEvent } from '../../answers/mod.ts';
 import { type BlockReader, ByteWriter } from '../../codec/mod.ts';
 import type { Refusal } from '../../core/mod.ts';
 import type { FetchReply, FoundOffset, PartitionBounds, Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { EventStream } from '../exchange/event-stream.ts';
-import { BadParameter, QueryParameters } from '../exchange/query-parameters.ts';
+import { QueryParameters } from '../exchange/query-parameters.ts';
 
 export function followLane(call: Call): void {
   new LaneEvents(call).ignoreBody().start();

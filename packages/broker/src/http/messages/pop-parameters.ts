@@ -4,7 +4,8 @@ import { limits, parseFilter } from '@lanemq/protocol';
 import { parseIsoTime, type Times } from '../../answers/mod.ts';
 import { defaultGroup } from '../../core/mod.ts';
 import type { PopRequest } from '../../engine/mod.ts';
-import { BadParameter, QueryParameters, shown } from '../exchange/query-parameters.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
+import { QueryParameters, shown } from '../exchange/query-parameters.ts';
 
 /** A pop's request to the engine, options for its answer, and warnings about ignored parameters. */
 export interface PopParameters extends PopRequest {

@@ -1,4 +1,5 @@
 /** Routes of timers: messages that are pushed later. */
+
 import { type ErrorCode, limits, type TimerRefusalReason } from '@lanemq/protocol';
 import { timerAgendaJson, timerPageJson, timerResultJson, timerRowJson } from '../../answers/mod.ts';
 import { type ScannedTimers, type SentTimerOperation, timerFields } from '../../codec/mod.ts';
@@ -6,12 +7,13 @@ import type { Refusal, TimerOutcome } from '../../core/mod.ts';
 import type { TimerAgendaView, TimerPageView, TimerPeekView, TimerPlace } from '../../engine/mod.ts';
 import { stampTimers } from '../access/identity.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
+import { timerErrors } from '../exchange/error-format.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { packedPayloadBytes } from '../exchange/packed-payloads.ts';
-import { BadParameter, QueryParameters } from '../exchange/query-parameters.ts';
+import { QueryParameters } from '../exchange/query-parameters.ts';
 import { clamped, jsonAnswer, replyWith } from '../exchange/read-route.ts';
 import { ReasonedExchange } from '../exchange/reasoned-exchange.ts';
-import { timerWords } from '../exchange/refusal-words.ts';
 import { scanTimers } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 
@@ -27,7 +29,7 @@ const cancelHint = 'DELETE /api/v1/timers/{queue}/{timerKey} cancels a timer at 
 abstract class TimerExchange extends ReasonedExchange {
   protected readonly bodyName = 'bad timer body';
   protected readonly badBodyCode = 'timers_bad_request';
-  protected readonly words = timerWords;
+  override errors = timerErrors;
 
   protected refuseCall(reason: TimerRefusalReason, detail: string): void {
     this.refuseWith(tooLarge.includes(reason) ? 'payload_too_large' : 'timers_bad_request', reason, detail);

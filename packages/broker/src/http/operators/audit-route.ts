@@ -1,11 +1,13 @@
 /** GET /api/v1/audit: who changed or destroyed what, in the caller's tenant. */
+
 import { limits } from '@lanemq/protocol';
 import { auditPageJson, type Times } from '../../answers/mod.ts';
 import { auditIdIndex, type BrokerIdentity, type IdParts, parseId } from '../../core/mod.ts';
 import type { AuditList, AuditRequest } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { BadParameter, type QueryParameters } from '../exchange/query-parameters.ts';
+import { type QueryParameters } from '../exchange/query-parameters.ts';
 import { clamped, jsonAnswer, readKnownParameters, replyWith } from '../exchange/read-route.ts';
 import { timeOf } from './figures-routes.ts';
 

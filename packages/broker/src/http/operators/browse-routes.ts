@@ -11,9 +11,10 @@ import {
 } from '../../answers/mod.ts';
 import type { MessageDetail, MessageFilter, MessagePage, PeekRequest, PeekView } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { readPartitionRef } from '../exchange/partition-ref.ts';
-import { BadParameter, type QueryParameters } from '../exchange/query-parameters.ts';
+import { type QueryParameters } from '../exchange/query-parameters.ts';
 import {
   beginRead,
   clamped,

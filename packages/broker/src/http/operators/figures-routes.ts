@@ -20,8 +20,9 @@ import {
 } from '../../answers/mod.ts';
 import type { OverviewView, QueueDepth, QueueDetail, QueueList, QueueSizes, StatusView } from '../../engine/mod.ts';
 import type { Call, Handler } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadParameter, type QueryParameters } from '../exchange/query-parameters.ts';
+import { type QueryParameters } from '../exchange/query-parameters.ts';
 import {
   beginRead,
   clamped,

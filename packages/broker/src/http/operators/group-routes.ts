@@ -28,9 +28,11 @@ import type {
   SeekRequest,
 } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
+import { resultErrors } from '../exchange/error-format.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, ResultExchange, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import {
   beginRead,
   clamped,
@@ -46,7 +48,7 @@ import { filterBody, replaceFilter } from './reading-options.ts';
 const lagSecondsDefault = 60;
 const groupOptions = { name: 'bad consumer group body' };
 const positionsOptions = { ...groupOptions, bytesMax: 16 * 1024 * 1024 };
-const seekOptions = { ...groupOptions, exchange: ResultExchange };
+const seekOptions = { ...groupOptions, errors: resultErrors };
 
 /** The answer of a list. Rows arrive in pieces and are encoded at once, which spreads the work over several turns. */
 function rowsReply<Row, End>(

@@ -5,9 +5,10 @@
  */
 
 import type { Handler } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 
 type MaintenanceKind = 'push' | 'pop';
 

@@ -5,9 +5,11 @@ import * as v from 'valibot';
 import { pauseJson, pauseMissingJson } from '../../answers/mod.ts';
 import type { PauseOutcome, PauseRequest } from '../../engine/mod.ts';
 import type { Call, Handler } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
+import { resultErrors } from '../exchange/error-format.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, ResultExchange, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import { errorAnswer, jsonAnswer, replyWith } from '../exchange/read-route.ts';
 
 type What = 'queue' | 'partition' | 'group';
@@ -23,7 +25,7 @@ const pauseBody = field.object(
 );
 
 export function pause(what: What): Handler {
-  const options = { name: 'bad consumer group body', exchange: ResultExchange };
+  const options = { name: 'bad consumer group body', errors: resultErrors };
   return withBody(v.optional(pauseBody, {}), options, (exchange, { until, by, reason }) => {
     if (until !== null && until <= exchange.services.times.now()) throw new BadBody('until is in the past');
     const terms = until !== null || by || reason ? { terms: { untilTimeUs: until ?? 0, by, reason } } : {};

@@ -11,9 +11,10 @@ import {
 } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Conditions, ReadingChange, Refusal } from '../../core/mod.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { BadBody, parseBody } from '../exchange/json-exchange.ts';
+import { parseBody } from '../exchange/json-exchange.ts';
 import { jsonAnswer, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
 

@@ -2,6 +2,7 @@
  * Figures over time, which survive a restart: `/api/v1/series`, and `/api/v1/analytics/…` in the shapes of Queen's consoles.
  * And `/api/v1/activity`: what happens at this moment.
  */
+
 import { hostname } from 'node:os';
 import { limits } from '@lanemq/protocol';
 import {
@@ -22,8 +23,9 @@ import {
 } from '../../answers/mod.ts';
 import type { ActivityView, LivenessRow, QueueSeriesView, SeriesView } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
+import { BadParameter } from '../exchange/bad-input.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadParameter, type QueryParameters, shown } from '../exchange/query-parameters.ts';
+import { type QueryParameters, shown } from '../exchange/query-parameters.ts';
 import {
   beginRead,
   clamped,

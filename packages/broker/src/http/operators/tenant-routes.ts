@@ -14,9 +14,10 @@ import {
 import type { QuotaChange, TenantList, TenantView } from '../../engine/mod.ts';
 import { refuseAccess } from '../access/challenge.ts';
 import type { Call, Handler } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, parseBody, withBody } from '../exchange/json-exchange.ts';
+import { parseBody, withBody } from '../exchange/json-exchange.ts';
 import { clamped, errorAnswer, jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts';
 import type { JsonObject } from '../exchange/small-body.ts';
 import { withHint } from '../exchange/unknown-names.ts';

@@ -7,8 +7,10 @@ import type { TraceOutcome } from '../../core/mod.ts';
 import type { PageOf, Reply, TraceNamePage, TracePage } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import * as field from '../exchange/body-schema.ts';
-import { type Exchange, errorBody, exchangeOf } from '../exchange/exchange.ts';
-import { type BadBody, JsonExchange, withBody } from '../exchange/json-exchange.ts';
+import type { ErrorFormat } from '../exchange/error-format.ts';
+import { generalErrors } from '../exchange/error-format.ts';
+import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import { readPartitionRef } from '../exchange/partition-ref.ts';
 import { beginRead, errorAnswer, jsonAnswer, readPage, readParameters, replyWith } from '../exchange/read-route.ts';
 
@@ -53,15 +55,16 @@ const traceBody = field.object(
   },
 );
 
-class TraceExchange extends JsonExchange {
-  /** This route always responds with 400, whatever status the error code has elsewhere. */
-  protected override reject({ message, cause }: BadBody): void {
-    const isLongName = cause?.type === 'max_bytes' && v.getDotPath(cause) !== 'data';
-    this.failWith(400, errorBody(isLongName ? 'name_too_long' : 'bad_request', message));
-  }
-}
+/** This route always responds with 400, whatever status the error code has elsewhere. */
+const traceErrors: ErrorFormat = {
+  ...generalErrors,
+  invalidBody: (error, issue) => ({
+    error,
+    code: issue?.type === 'max_bytes' && v.getDotPath(issue) !== 'data' ? 'name_too_long' : 'bad_request',
+  }),
+};
 
-const traceOptions = { name: 'bad trace body', exchange: TraceExchange };
+const traceOptions = { name: 'bad trace body', errors: traceErrors };
 const noPartition = { success: false, ...partitionMissing } as const;
 
 /** POST /api/v1/traces */

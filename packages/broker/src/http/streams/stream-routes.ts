@@ -1,13 +1,6 @@
 /** The routes of streams: queries, their state, and cycles. */
 
-import {
-  type ErrorCode,
-  limits,
-  type StreamBody,
-  type StreamDeletion,
-  type StreamPage,
-  type StreamStateBody,
-} from '@lanemq/protocol';
+import { limits, type StreamBody, type StreamDeletion, type StreamPage, type StreamStateBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import {
   cycleRefusedJson,
@@ -33,11 +26,14 @@ import {
 import type { CycleOutcome, PartitionRef, Reply, StateRequest, StreamRegistered } from '../../engine/mod.ts';
 import { stamp } from '../access/identity.ts';
 import type { Call } from '../call.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import * as field from '../exchange/body-schema.ts';
+import type { ErrorFormat } from '../exchange/error-format.ts';
+import { generalErrors } from '../exchange/error-format.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { BadBody, JsonExchange, withBody } from '../exchange/json-exchange.ts';
+import { withBody } from '../exchange/json-exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { readPartitionRef } from '../exchange/partition-ref.ts';
 import { clamped, jsonAnswer, readParameters, replyWith, writtenAnswer } from '../exchange/read-route.ts';
@@ -62,27 +58,14 @@ function atLeast(min: number) {
   return v.pipe(number, v.integer(message), v.minValue(min, message));
 }
 
-class StreamExchange extends JsonExchange {
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failStream(this, code, message, retryAfterSeconds, (...refusal) => super.fail(...refusal));
-  }
-}
+/** Adds `success: false` where trying again does not help. */
+const streamErrors: ErrorFormat = {
+  ...generalErrors,
+  body: (code, error) =>
+    ['bad_request', 'not_found', 'conflict'].includes(code) ? { success: false, error, code } : { error, code },
+};
 
-const bodyOptions = { name: 'bad stream body', bytesMax: Number.POSITIVE_INFINITY, exchange: StreamExchange };
-
-/** Answers a refusal with `success: false` where trying again does not help; else as everywhere. */
-function failStream(
-  exchange: Exchange,
-  code: ErrorCode,
-  error: string,
-  retryAfterSeconds: number | undefined,
-  fail: (code: ErrorCode, message: string, retryAfterSeconds?: number) => void,
-): void {
-  const statuses: { readonly [Code in ErrorCode]?: number } = { bad_request: 400, not_found: 404, conflict: 409 };
-  const status = statuses[code];
-  if (status === undefined) fail(code, error, retryAfterSeconds);
-  else exchange.answerValue(status, { success: false, error, code });
-}
+const bodyOptions = { name: 'bad stream body', bytesMax: Number.POSITIVE_INFINITY, errors: streamErrors };
 
 const badName = `name must have at most ${limits.streamNameBytesMax} bytes, and no control characters`;
 const isPrintable = (name: string) => !/[\p{Cc}\p{Surrogate}]/u.test(name);
@@ -322,7 +305,5 @@ class CycleExchange extends BodyExchange implements Reply<CycleOutcome> {
     else this.refuse(failure);
   }
 
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failStream(this, code, message, retryAfterSeconds, (...refusal) => super.fail(...refusal));
-  }
+  override errors = streamErrors;
 }

@@ -2,16 +2,31 @@
 
 import type { Times } from '../../answers/mod.ts';
 import type { Refusal } from '../../core/mod.ts';
-import { AuditNote, type Caller, type Engine, type Reply } from '../../engine/mod.ts';
+import { AuditNote, type Caller, type Cancel, type Engine, type Reply, type Runnable } from '../../engine/mod.ts';
 import { isRefused, orThrow, Refused } from '../called.ts';
 import { isUncertain, partlyApplied } from '../idempotence.ts';
-import type { Input, OperationName, Output } from '../operations.ts';
+import type { Peer } from '../operation.ts';
 import { refreshMap } from '../refresh-map.ts';
 import type { Pending, Routing } from '../router.ts';
 import { changing, changingRefusal, type SpreadTenant, shardOfLane, shardsWithLanes } from '../shard-map.ts';
 import type { ShardTime } from '../shard-time.ts';
 
 export { type Pending, Refused };
+
+interface Callable<In, Out> {
+  readonly peer?: Peer<In, Out, unknown>;
+}
+
+export interface RoutedOperation<In, Out, R = Reply<Out>, Sent = Out, Session = never>
+  extends Runnable<In, R, Session> {
+  /** Wire name and retry rule. Omitted if no other shard calls the operation. */
+  readonly peer?: Peer<In, Sent, R>;
+  /**
+   * Combines the shards of a tenant with spread queues. Omitted if one shard has the whole result. It resolves with the
+   * output, or responds by itself and returns a function that cancels it.
+   */
+  readonly merge?: (shards: AskedShards, input: In, reply: R) => Promise<Out> | Cancel;
+}
 
 /** A note that only counts: another shard writes it down. */
 function partOf({ facts }: AuditNote): AuditNote {
@@ -77,33 +92,29 @@ export class AskedShards {
   }
 
   /** Asks one shard. Rejects with `Refused`. */
-  ask<Name extends OperationName>(shard: number, name: Name, argument: Input<Name>): Promise<Output<Name>> {
-    return this.begin(shard, name, argument).answer;
+  ask<In, Out>(shard: number, operation: Callable<In, Out>, argument: NoInfer<In>): Promise<Out> {
+    return this.begin(shard, operation, argument).answer;
   }
 
   /** Asks several shards at once. */
-  askAll<Name extends OperationName>(
-    shards: readonly number[],
-    name: Name,
-    argument: Input<Name>,
-  ): Promise<Output<Name>[]> {
-    return Promise.all(shards.map((shard) => this.ask(shard, name, argument)));
+  askAll<In, Out>(shards: readonly number[], operation: Callable<In, Out>, argument: NoInfer<In>): Promise<Out[]> {
+    return Promise.all(shards.map((shard) => this.ask(shard, operation, argument)));
   }
 
   /**
    * Makes the same change in several shards, in the first one last: its audit log says what was done in all of them. Outcomes are in the order of
    * the shards.
    */
-  async change<Name extends OperationName>(
+  async change<In, Out>(
     [first, ...others]: readonly number[],
-    name: Name,
-    argument: Input<Name>,
-  ): Promise<Output<Name>[]> {
+    operation: Callable<In, Out>,
+    argument: NoInfer<In>,
+  ): Promise<Out[]> {
     const audit = this.#audit;
-    const outcomes = new Map<number, Output<Name>>();
+    const outcomes = new Map<number, Out>();
     const refusals: Refusal[] = [];
     const apply = async (shard: number, note: AuditNote | undefined): Promise<void> => {
-      await this.begin(shard, name, argument, note).answer.then(
+      await this.begin(shard, operation, argument, note).answer.then(
         (outcome) => outcomes.set(shard, outcome),
         (error: Error) => refusals.push(refusalOf(error, true)),
       );
@@ -111,26 +122,23 @@ export class AskedShards {
     };
     await Promise.all(others.map((shard) => apply(shard, audit && partOf(audit))));
     if (refusals.length === 0) await apply(first, audit);
-    if (refusals.length === 0) return [first, ...others].map((shard) => outcomes.get(shard) as Output<Name>);
+    if (refusals.length === 0) return [first, ...others].map((shard) => outcomes.get(shard) as Out);
     const refusal = refusals.find(isUncertain) ?? refusals[0];
     throw new Refused(outcomes.size === 0 ? refusal : partlyApplied(refusal, 'send the request again'));
   }
 
-  begin<Name extends OperationName>(
-    shard: number,
-    name: Name,
-    argument: Input<Name>,
-    audit?: AuditNote,
-  ): Pending<Output<Name>> {
+  begin<In, Out>(shard: number, operation: Callable<In, Out>, argument: NoInfer<In>, audit?: AuditNote): Pending<Out> {
     const { map, router } = this.#routing;
+    const { peer } = operation;
+    if (peer === undefined) throw new Error('an operation that other shards run needs a peer name');
     const context = map.contextOf(this.#tenant);
     const note = audit && { facts: audit.facts, request: audit.request, isPart: audit.isPart, effects: audit.effects };
-    const { answer, withdraw } = router.begin(shard, name, argument, note ? { ...context, audit: note } : context);
+    const { answer, withdraw } = router.begin(shard, peer, argument, note ? { ...context, audit: note } : context);
     // A read is routed again whole. A write may be done in other shards, so only its refused part is repeated.
-    const repeated = answer.then(async (result): Promise<Output<Name>> => {
+    const repeated = answer.then(async (result): Promise<Out> => {
       const isStale = this.#audit !== undefined && isRefused(result) && result.isStale;
       const mayRepeat = isStale && (await refreshMap(this.#routing, this.#tenant, context.epoch));
-      return mayRepeat ? this.begin(shard, name, argument, audit).answer : orThrow(result);
+      return mayRepeat ? this.begin(shard, operation, argument, audit).answer : orThrow(result);
     });
     return { answer: repeated, withdraw };
   }

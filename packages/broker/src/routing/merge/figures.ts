@@ -1,4 +1,5 @@
 /** Figures over time of several shards, put together. */
+
 import { limits, type SeriesFigure } from '@lanemq/protocol';
 import type {
   ActivityRequest,
@@ -10,9 +11,11 @@ import type {
   SeriesView,
 } from '../../engine/mod.ts';
 import { type BacklogRequest, type BacklogView, byBacklog } from '../../engine/mod.ts';
+import { operations } from '../operations.ts';
 import type { SeriesRequest } from '../queue-operations.ts';
 import type { AskedShards } from './asked-shards.ts';
-import { earliest, existing, groupBy, joinUnread, sum } from './queues.ts';
+import { earliest, existing, groupBy, sum } from './combine.ts';
+import { joinUnread } from './queues.ts';
 
 const summed = ['pushed', 'delivered', 'completed', 'failed', 'dead', 'pending'] as const satisfies SeriesFigure[];
 
@@ -36,7 +39,7 @@ export async function joinSeries(
   queue: string | null,
   stepSeconds: 60 | 900,
 ): Promise<SeriesView | null> {
-  const parts = existing(await shards.askAll(shards.of(queue), 'series', { queue, stepSeconds }));
+  const parts = existing(await shards.askAll(shards.of(queue), operations.series, { queue, stepSeconds }));
   if (parts.length === 0) return null;
   return {
     intervals: joinIntervals(parts.map(({ intervals }) => intervals)),
@@ -48,7 +51,7 @@ export async function joinQueueSeries(
   shards: AskedShards,
   range: SeriesRequest,
 ): Promise<{ readonly queues: readonly QueueSeriesView[] }> {
-  const parts = await shards.askAll(shards.of(range.queue), 'queueSeries', range);
+  const parts = await shards.askAll(shards.of(range.queue), operations.queueSeries, range);
   const queues = groupBy(
     parts.flatMap((part) => part.queues),
     ({ queue }) => queue,
@@ -89,8 +92,10 @@ export async function joinLiveness(
   { limit }: LivenessRequest,
 ): Promise<{ readonly rows: readonly LivenessRow[] }> {
   const [others, ...parts] = await Promise.all([
-    shards.ask(shards.home, 'liveness', { limit, spread: false }),
-    ...shards.of(null).map((shard) => shards.ask(shard, 'liveness', { limit: limits.livenessPageMax, spread: true })),
+    shards.ask(shards.home, operations.liveness, { limit, spread: false }),
+    ...shards
+      .of(null)
+      .map((shard) => shards.ask(shard, operations.liveness, { limit: limits.livenessPageMax, spread: true })),
   ]);
   const spread = groupBy(
     parts.flatMap(({ rows }) => rows),
@@ -105,7 +110,7 @@ export async function joinLiveness(
  * than what the slowest shard has told so far are left for the next call: so none is missed, and none is told twice.
  */
 export async function joinActivity(shards: AskedShards, { queue, after }: ActivityRequest): Promise<ActivityView> {
-  const parts = await shards.askAll(shards.of(queue), 'activity', { queue, after: 0 });
+  const parts = await shards.askAll(shards.of(queue), operations.activity, { queue, after: 0 });
   const next = Math.min(...parts.map(({ nowUs }) => nowUs));
   const events = parts
     .flatMap((part) => part.events)
@@ -120,7 +125,7 @@ export async function joinActivity(shards: AskedShards, { queue, after }: Activi
 }
 
 export async function mergeBacklogs(shards: AskedShards, request: BacklogRequest): Promise<BacklogView> {
-  const parts = await shards.askAll(shards.of(request.queue), 'backlogs', request);
+  const parts = await shards.askAll(shards.of(request.queue), operations.backlogs, request);
   const partitions = parts.flatMap((part) => part.partitions).sort(byBacklog);
   return { partitions: partitions.slice(0, request.limit), walked: sum(parts, ({ walked }) => walked) };
 }

@@ -1,4 +1,5 @@
 /** What the shards say of groups, and do with them, put together. */
+
 import { limits } from '@lanemq/protocol';
 import type {
   DeleteGroupOutcome,
@@ -17,11 +18,12 @@ import type {
   PauseRequest,
   SeekOutcome,
   SeekRequest,
-  TriedLanes,
 } from '../../engine/mod.ts';
-import type { Listed, PositionsRequest } from '../queue-operations.ts';
+import { operations } from '../operations.ts';
+import type { PositionsRequest } from '../queue-operations.ts';
 import type { AskedShards } from './asked-shards.ts';
-import { earliest, existing, groupBy, sum } from './queues.ts';
+import { earliest, existing, groupBy, missingIn, sum } from './combine.ts';
+import type { Listed } from './listed.ts';
 import { shareOut } from './sorted-rows.ts';
 
 /** @param parts that of the tenant's home first, if it knows the group */
@@ -75,8 +77,8 @@ function pageOfNames(parts: readonly GroupNames[], { limit, offset }: GroupPage)
 
 export async function joinGroups(shards: AskedShards, page: GroupPage): Promise<Listed<ListedGroupRow, object>> {
   const all = shards.of(null);
-  const only = pageOfNames(await shards.askAll(all, 'groupNames', null), page);
-  const lists = await shards.askAll(all, 'groups', { limit: page.limit, offset: 0, only });
+  const only = pageOfNames(await shards.askAll(all, operations.groupNames, null), page);
+  const lists = await shards.askAll(all, operations.groups, { limit: page.limit, offset: 0, only });
   const parts = groupBy(
     lists.flatMap(({ rows }) => rows),
     ({ queue, group }) => JSON.stringify([queue, group]),
@@ -102,9 +104,9 @@ export async function joinGroup(
   shards: AskedShards,
   request: GroupRequest,
 ): Promise<{ readonly queues: readonly GroupQueue[] } | null> {
-  const home = await shards.ask(shards.home, 'group', request);
+  const home = await shards.ask(shards.home, operations.group, request);
   const [, ...others] = shards.of(null);
-  const known = existing(await shards.askAll(others, 'group', { ...request, limit: 0, offset: 0 }));
+  const known = existing(await shards.askAll(others, operations.group, { ...request, limit: 0, offset: 0 }));
   const queues = new Map((home?.queues ?? []).map((queue) => [queue.row.queue, queue]));
   const spread = new Set([...queues.keys()].filter((queue) => shards.isSpread(queue)));
   for (const { row } of known.flatMap((found) => found.queues)) spread.add(row.queue);
@@ -130,7 +132,7 @@ async function joinGroupQueue(
 ): Promise<GroupQueue | null> {
   const asked = shards.of(queue);
   const ask = async (shard: number, from: number, to: number): Promise<GroupQueue | undefined> =>
-    (await shards.ask(shard, 'group', { group, queue, limit: to - from, offset: from }))?.queues[0];
+    (await shards.ask(shard, operations.group, { group, queue, limit: to - from, offset: from }))?.queues[0];
   const heads = await Promise.all(asked.map((shard) => ask(shard, 0, 0)));
   const found = heads.filter((head) => head !== undefined);
   if (found.length === 0) return null;
@@ -164,12 +166,12 @@ export async function joinLagging(
   shards: AskedShards,
   filter: { readonly ageUs: number; readonly limit: number },
 ): Promise<Listed<GroupPartitionRow, object>> {
-  const lists = await shards.askAll(shards.of(null), 'lagging', filter);
+  const lists = await shards.askAll(shards.of(null), operations.lagging, filter);
   return { rows: byQueue(lists.flatMap(({ rows }) => rows)).slice(0, filter.limit), end: {} };
 }
 
 export async function joinProgress(shards: AskedShards, place: GroupOnQueue): Promise<GroupProgress | null> {
-  const parts = existing(await shards.askAll(shards.of(place.queue), 'progress', place));
+  const parts = existing(await shards.askAll(shards.of(place.queue), operations.progress, place));
   if (parts.length === 0) return null;
   const behind = parts.flatMap((part) => part.behind).sort((a, b) => a.oldestUs - b.oldestUs);
   const shown = behind.slice(0, limits.progressPartitionsMax);
@@ -189,7 +191,7 @@ export async function joinPositions(
         .filter(({ entry }) => shards.matching(entry).includes(shard));
       if (own?.length === 0) return { rows: [], end: { truncated: false } };
       const asked = { group, entries: own?.map(({ entry }) => entry) ?? null };
-      const { rows, end } = await shards.ask(shard, 'positions', asked);
+      const { rows, end } = await shards.ask(shard, operations.positions, asked);
       return { rows: rows.map((row) => ({ ...row, entry: own?.[row.entry].place ?? 0 })), end };
     }),
   );
@@ -202,20 +204,17 @@ export async function joinPositions(
   return { rows: rows.slice(0, limits.positionsMax), end: { truncated } };
 }
 
-/** What was missing, when it is missing in all shards. */
-function missingIn<Missing>(outcomes: readonly { readonly missing: Missing | null }[]): Missing | null {
-  return outcomes.every(({ missing }) => missing !== null) ? outcomes[0].missing : null;
-}
-
 export async function seekEverywhere(shards: AskedShards, request: SeekRequest): Promise<SeekOutcome> {
   const { queue, group, dryRun } = request;
   if (shards.isSpread(queue) && dryRun !== true) {
     // A seek that moves something creates its group. The home shard goes first, because it enforces maxGroups.
-    const trial = await shards.askAll(shards.matching(request), 'seek', { ...request, dryRun: true }).catch(() => null);
+    const trial = await shards
+      .askAll(shards.matching(request), operations.seek, { ...request, dryRun: true })
+      .catch(() => null);
     for (const shard of trial !== null && missingIn(trial) === null ? shards.of(queue) : [])
-      await shards.ask(shard, 'introduce', { queue, group });
+      await shards.ask(shard, operations.introduce, { queue, group });
   }
-  const outcomes = await shards.change(shards.matching(request), 'seek', request);
+  const outcomes = await shards.change(shards.matching(request), operations.seek, request);
   return {
     missing: missingIn(outcomes),
     partitions: sum(outcomes, ({ partitions }) => partitions),
@@ -228,7 +227,7 @@ export async function deleteGroupEverywhere(
   shards: AskedShards,
   request: DeleteGroupRequest,
 ): Promise<DeleteGroupOutcome> {
-  const outcomes = await shards.change(shards.of(request.queue), 'deleteGroup', request);
+  const outcomes = await shards.change(shards.of(request.queue), operations.deleteGroup, request);
   if (request.dryRun !== true) await shards.forgetGroups();
   return {
     partitions: sum(outcomes, ({ partitions }) => partitions),
@@ -241,19 +240,14 @@ export async function startEverywhere(
   shards: AskedShards,
   request: { readonly group: string; readonly sinceUs: number },
 ): Promise<{ readonly changed: number }> {
-  const outcomes = await shards.change(shards.of(null), 'startFrom', request);
+  const outcomes = await shards.change(shards.of(null), operations.startFrom, request);
   // The home of the tenant has every registration.
   return { changed: Math.max(...outcomes.map(({ changed }) => changed)) };
 }
 
 export async function pauseEverywhere(shards: AskedShards, request: PauseRequest): Promise<PauseOutcome> {
-  const outcomes = await shards.change(shards.matching(request), 'pause', request);
+  const outcomes = await shards.change(shards.matching(request), operations.pause, request);
   const missing = missingIn(outcomes);
   const known = outcomes.find((outcome) => outcome.missing === null) ?? outcomes[0];
   return { ...known, missing, changed: outcomes.some(({ changed }) => changed) };
-}
-
-export async function tryAllNowEverywhere(shards: AskedShards, place: GroupOnQueue): Promise<TriedLanes> {
-  const outcomes = await shards.change(shards.of(place.queue), 'tryAllNow', place);
-  return { missing: missingIn(outcomes), lanes: sum(outcomes, ({ lanes }) => lanes) };
 }

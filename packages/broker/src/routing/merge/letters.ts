@@ -1,4 +1,5 @@
 /** What the shards say of dead letters and of messages that wait for their time, and do with them, put together. */
+
 import type { RedriveState } from '@lanemq/protocol';
 import {
   type DeadLetterPage,
@@ -11,9 +12,10 @@ import {
   type RedriveRequest,
   type RedriveView,
 } from '../../engine/mod.ts';
+import { operations } from '../operations.ts';
 import type { LetterPageFilter } from '../queue-operations.ts';
 import { type AskedShards, Refused } from './asked-shards.ts';
-import { earliest, existing, groupBy, sum } from './queues.ts';
+import { earliest, existing, groupBy, sum } from './combine.ts';
 import { pageOfAll, shareOut } from './sorted-rows.ts';
 
 type Letter = DeadLetterPage['rows'][number];
@@ -22,7 +24,7 @@ const newestFirst = ({ failedAtUs }: Letter): number => -failedAtUs;
 
 export async function joinLetters(shards: AskedShards, filter: LetterPageFilter): Promise<DeadLetterPage> {
   const { rows, pages } = await pageOfAll(shards.of(filter.queue), filter, newestFirst, (shard, page) =>
-    shards.ask(shard, 'letters', { ...filter, ...page }),
+    shards.ask(shard, operations.letters, { ...filter, ...page }),
   );
   return { rows, total: sum(pages, ({ total }) => total) };
 }
@@ -35,13 +37,13 @@ function newestIn(
   count: number,
 ): Promise<number[]> {
   return shareOut(asked.length, count, async (list, offset) => {
-    const [row] = (await shards.ask(asked[list], 'letters', { ...filter, limit: 1, offset })).rows;
+    const [row] = (await shards.ask(asked[list], operations.letters, { ...filter, limit: 1, offset })).rows;
     return row === undefined ? undefined : newestFirst(row);
   });
 }
 
 export async function purgeEverywhere(shards: AskedShards, filter: QueueLetterFilter): Promise<{ deleted: number }> {
-  const outcomes = await shards.change(shards.of(filter.queue), 'purge', filter);
+  const outcomes = await shards.change(shards.of(filter.queue), operations.purge, filter);
   return { deleted: sum(outcomes, ({ deleted }) => deleted) };
 }
 
@@ -49,18 +51,18 @@ export async function countEverywhere(
   shards: AskedShards,
   filter: QueueLetterFilter & { readonly max?: number | null },
 ): Promise<{ matched: number }> {
-  const outcomes = await shards.change(shards.of(filter.queue), 'countLetters', filter);
+  const outcomes = await shards.change(shards.of(filter.queue), operations.countLetters, filter);
   const matched = sum(outcomes, (outcome) => outcome.matched);
   return { matched: Math.min(matched, filter.max ?? matched) };
 }
 
 export async function joinCauses(shards: AskedShards, queue: string, limit: number): Promise<LetterCauses | null> {
   const asked = shards.of(queue);
-  let parts = existing(await shards.askAll(asked, 'causes', { queue, limit }));
+  let parts = existing(await shards.askAll(asked, operations.causes, { queue, limit }));
   if (parts.length === 0) return null;
   if (sum(parts, ({ examined }) => examined) > limit) {
     const shares = await newestIn(shards, asked, { queue, group: null }, limit);
-    const again = asked.map((shard, list) => shards.ask(shard, 'causes', { queue, limit: shares[list] }));
+    const again = asked.map((shard, list) => shards.ask(shard, operations.causes, { queue, limit: shares[list] }));
     parts = existing(await Promise.all(again));
   }
   const causes = groupBy(
@@ -103,12 +105,14 @@ export async function startRedriveEverywhere(shards: AskedShards, request: Redri
     request,
     part: { id, max: shares[asked.indexOf(shard)], perSecond },
   });
-  const [view] = await shards.change([first], 'startRedrive', partOf(first, null));
+  const [view] = await shards.change([first], operations.startRedrive, partOf(first, null));
   try {
-    const views = await Promise.all(others.map((shard) => shards.ask(shard, 'startRedrive', partOf(shard, view.id))));
+    const views = await Promise.all(
+      others.map((shard) => shards.ask(shard, operations.startRedrive, partOf(shard, view.id))),
+    );
     return joinRedrives([view, ...views]);
   } catch (error) {
-    await shards.askAll(wanted, 'cancelRedrive', view.id);
+    await shards.askAll(wanted, operations.cancelRedrive, view.id);
     throw error;
   }
 }
@@ -121,7 +125,7 @@ async function sharesOf(
 ): Promise<(number | null)[]> {
   const { max, perSecond: _perSecond, target: _target, ...filter } = request;
   if (max === null || asked.length === 1) return asked.map(() => max);
-  const pages = await shards.askAll(asked, 'letters', { ...filter, limit: 1, offset: 0 });
+  const pages = await shards.askAll(asked, operations.letters, { ...filter, limit: 1, offset: 0 });
   const total = sum(pages, (page) => page.total);
   const kept = await newestIn(shards, asked, filter, Math.max(0, total - max));
   return pages.map((page, list) => page.total - kept[list]);
@@ -144,13 +148,13 @@ function joinRedrives(parts: readonly RedriveView[]): RedriveView {
 }
 
 export async function listRedrives(shards: AskedShards): Promise<RedriveView[]> {
-  const views = (await shards.askAll(shards.of(null), 'redrives', null)).flat();
+  const views = (await shards.askAll(shards.of(null), operations.redrives, null)).flat();
   const joined = Array.from(groupBy(views, ({ id }) => id).values(), joinRedrives);
   return joined.sort((a, b) => b.startedAtUs - a.startedAtUs);
 }
 
 export async function cancelEverywhere(shards: AskedShards, id: string): Promise<RedriveView> {
-  const views = existing(await shards.change(shards.of(null), 'cancelRedrive', id));
+  const views = existing(await shards.change(shards.of(null), operations.cancelRedrive, id));
   if (views.length === 0) throw new Refused(noRedrive);
   return joinRedrives(views);
 }
@@ -162,7 +166,7 @@ function byDueTime(a: DuePlace, b: DuePlace): number {
 /** The place of a message is the same in the order of all shards: pids name them. */
 export async function joinDue(shards: AskedShards, filter: DueFilter): Promise<DuePage> {
   // Each shard also says how many messages wait in all its queues.
-  const pages = await shards.askAll(shards.of(null), 'due', filter);
+  const pages = await shards.askAll(shards.of(null), operations.due, filter);
   const found = pages.flatMap(({ rows }) => rows).sort(byDueTime);
   const rows = found.slice(0, filter.limit);
   const isLast = rows.length === found.length && pages.every(({ next }) => next === null);

@@ -1,6 +1,8 @@
 /** What the shards say of queues, put together. */
+
 import { limits } from '@lanemq/protocol';
 import { shardOf, type TraceCommand, type TraceOutcome } from '../../core/mod.ts';
+import type { MessageDetail, PartitionRef } from '../../engine/mod.ts';
 import {
   countMessages,
   type MessageFilter,
@@ -28,36 +30,11 @@ import {
   type TracePage,
   type UnreadMessages,
 } from '../../engine/mod.ts';
-import type { Listed } from '../queue-operations.ts';
+import { operations } from '../operations.ts';
 import type { AskedShards } from './asked-shards.ts';
+import { earliest, existing, groupBy, sum } from './combine.ts';
+import type { Listed } from './listed.ts';
 import { pageOfAll } from './sorted-rows.ts';
-
-export function sum<Row>(rows: readonly Row[], count: (row: Row) => number): number {
-  return rows.reduce((total, row) => total + count(row), 0);
-}
-
-/** The lowest time that is known; 0 = none is. */
-export function earliest(times: readonly number[]): number {
-  const known = times.filter((us) => us > 0);
-  return known.length === 0 ? 0 : Math.min(...known);
-}
-
-/** Rows with the same key in one list, in the order of the first ones. */
-export function groupBy<Row, Key>(rows: Iterable<Row>, keyOf: (row: Row) => Key): Map<Key, Row[]> {
-  const found = new Map<Key, Row[]>();
-  for (const row of rows) {
-    const key = keyOf(row);
-    const same = found.get(key);
-    if (same === undefined) found.set(key, [row]);
-    else same.push(row);
-  }
-  return found;
-}
-
-/** The outcomes that are there: a queue that is being deleted may be gone in some shards. */
-export function existing<Outcome extends object>(outcomes: readonly (Outcome | null)[]): Outcome[] {
-  return outcomes.filter((outcome) => outcome !== null);
-}
 
 /** Messages of a part in partitions in which a group has no position. */
 function elsewhereIn({ messages, readers }: QueueSummary, name: string): number {
@@ -112,11 +89,11 @@ function joinSummaries<Part extends QueueSummary>(parts: readonly Part[]): Part 
 }
 
 export async function joinQueues(shards: AskedShards, page: QueuePage): Promise<Listed<QueueSummary, QueueList>> {
-  const list = await shards.ask(shards.home, 'queues', page);
+  const list = await shards.ask(shards.home, operations.queues, page);
   const only = list.rows.map(({ name }) => name).filter((name) => shards.isSpread(name));
   if (only.length === 0) return list;
   const [, ...others] = shards.of(null);
-  const lists = await shards.askAll(others, 'queues', { ...page, limit: only.length, offset: 0, only });
+  const lists = await shards.askAll(others, operations.queues, { ...page, limit: only.length, offset: 0, only });
   const parts = groupBy(
     lists.flatMap(({ rows }) => rows),
     ({ name }) => name,
@@ -152,7 +129,7 @@ export async function joinQueue(shards: AskedShards, queue: string, page: Partit
     shards.of(queue),
     page,
     (part: QueueDetail) => part.partitions,
-    (shard, own) => shards.ask(shard, 'queue', { queue, page: own }),
+    (shard, own) => shards.ask(shard, operations.queue, { queue, page: own }),
   );
   return parts.length === 0 ? null : { ...joinSummaries(parts), partitions: rows, partitionsNext };
 }
@@ -167,7 +144,7 @@ export async function joinDepth(
     shards.of(queue),
     page,
     (part: QueueDepth) => part.partitions,
-    (shard, own) => shards.ask(shard, 'depth', { queue, group, page: own }),
+    (shard, own) => shards.ask(shard, operations.depth, { queue, group, page: own }),
   );
   if (parts.length === 0) return null;
   const [first] = parts;
@@ -206,7 +183,7 @@ export async function joinSizes(shards: AskedShards, queue: string, page: Partit
     shards.of(queue),
     page,
     (part: QueueSizes) => part.partitions,
-    (shard, own) => shards.ask(shard, 'sizes', { queue, page: own }),
+    (shard, own) => shards.ask(shard, operations.sizes, { queue, page: own }),
   );
   const retainedBytes = sum(parts, (part) => part.retainedBytes);
   return parts.length === 0 ? null : { queue, retainedBytes, partitions: rows, partitionsNext };
@@ -221,7 +198,7 @@ export function joinUnread(parts: readonly { readonly unread: readonly UnreadMes
 }
 
 export async function joinContents(shards: AskedShards, queue: string): Promise<QueueContents | null> {
-  const parts = existing(await shards.askAll(shards.of(queue), 'contents', queue));
+  const parts = existing(await shards.askAll(shards.of(queue), operations.contents, queue));
   if (parts.length === 0) return null;
   return {
     partitions: sum(parts, ({ partitions }) => partitions),
@@ -234,7 +211,7 @@ export async function joinContents(shards: AskedShards, queue: string): Promise<
 /** Visits all queues of the tenant, the oldest first. */
 async function eachQueue(shards: AskedShards, visit: (queue: QueueSummary) => void): Promise<void> {
   const limit = limits.queuesPageMax;
-  const { end } = await shards.ask(shards.home, 'queues', { limit: 1, offset: 0, counted: false });
+  const { end } = await shards.ask(shards.home, operations.queues, { limit: 1, offset: 0, counted: false });
   // Pages come newest first: the last one is read first.
   for (let offset = Math.floor(end.total / limit) * limit; offset >= 0; offset -= limit) {
     const { rows } = await joinQueues(shards, { limit, offset, counted: true });
@@ -255,7 +232,7 @@ const statusQueuesMax = 1000;
 
 export async function joinStatus(shards: AskedShards, filter: StatusFilter): Promise<StatusView> {
   const { queue: name, namespace, task } = filter;
-  const parts = await shards.askAll(shards.of(name), 'status', { ...filter, errorsMax: errorsAsked });
+  const parts = await shards.askAll(shards.of(name), operations.status, { ...filter, errorsMax: errorsAsked });
   const sums = new OverviewSums();
   const queues: QueueSummary[] = [];
   await eachQueue(shards, (queue) => {
@@ -304,7 +281,7 @@ function joinSamples(parts: readonly StatusView[]): MinuteSample[] {
 export async function joinMessages(shards: AskedShards, filter: MessageFilter): Promise<MessagePage> {
   const newestFirst = ({ createdAtUs }: MessagePage['rows'][number]): number => -createdAtUs;
   const { rows, pages } = await pageOfAll(shards.matching(filter), filter, newestFirst, (shard, page) =>
-    shards.ask(shard, 'messages', { ...filter, ...page }),
+    shards.ask(shard, operations.messages, { ...filter, ...page }),
   );
   const total = sum(pages, (page) => page.total);
   // A search ends when one message behind the page is found.
@@ -324,20 +301,20 @@ export async function joinMessages(shards: AskedShards, filter: MessageFilter): 
 export function recordTrace(shards: AskedShards, trace: TraceCommand): Promise<TraceOutcome> {
   const shard = shardOf(trace.pid);
   const isKnown = trace.pid > 0 && shards.of(null).includes(shard);
-  return shards.ask(isKnown ? shard : shards.home, 'recordTrace', trace);
+  return shards.ask(isKnown ? shard : shards.home, operations.recordTrace, trace);
 }
 
 export async function joinTraces(shards: AskedShards, name: string, page: PageOf): Promise<TracePage> {
   const newestFirst = ({ createdAtUs }: TracePage['rows'][number]): number => -createdAtUs;
   const { rows, pages } = await pageOfAll(shards.of(null), page, newestFirst, (shard, own) =>
-    shards.ask(shard, 'tracesNamed', { name, page: own }),
+    shards.ask(shard, operations.tracesNamed, { name, page: own }),
   );
   return { rows, total: sum(pages, ({ total }) => total) };
 }
 
 export async function joinTraceNames(shards: AskedShards, { limit, offset }: PageOf): Promise<TraceNamePage> {
   const all = { limit: limits.traceNamesCountedMax, offset: 0 };
-  const parts = await shards.askAll(shards.of(null), 'traceNames', all);
+  const parts = await shards.askAll(shards.of(null), operations.traceNames, all);
   const names = groupBy(
     parts.flatMap(({ rows }) => rows),
     ({ name }) => name,
@@ -352,4 +329,13 @@ export async function joinTraceNames(shards: AskedShards, { limit, offset }: Pag
     }),
   ).sort((a, b) => b.lastSeenUs - a.lastSeenUs);
   return { rows: rows.slice(offset, offset + limit), total: rows.length };
+}
+
+export async function findMessage(
+  shards: AskedShards,
+  partition: PartitionRef,
+  name: string,
+): Promise<MessageDetail | null> {
+  const shard = shardOf(partition.pid);
+  return shards.of(null).includes(shard) ? shards.ask(shard, operations.message, { partition, name }) : null;
 }

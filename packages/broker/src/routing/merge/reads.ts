@@ -1,4 +1,5 @@
 /** Reads by offset over several shards. */
+
 import { limits } from '@lanemq/protocol';
 import { type Refusal, shardOf } from '../../core/mod.ts';
 import type {
@@ -11,10 +12,11 @@ import type {
   FoundOffset,
   OffsetsEntry,
 } from '../../engine/mod.ts';
+import { operations } from '../operations.ts';
 import { type AskedShards, type Pending, Refused, refusalOf } from './asked-shards.ts';
 import type { ChangedRow, ChangedRows } from './changed-table.ts';
+import { groupBy, sum } from './combine.ts';
 import type { FetchedText } from './entry-texts.ts';
-import { groupBy, sum } from './queues.ts';
 
 /** Takes records that another shard has read, beside its own. */
 export interface JoinedFetchReply extends FetchReply {
@@ -36,7 +38,7 @@ export async function joinOffsets(shards: AskedShards, entries: readonly Offsets
   const found: FoundOffset[] = [];
   const ask = async ([shard, places]: readonly [number, readonly number[]]): Promise<void> => {
     const own = places.map((place) => entries[place]);
-    const offsets = await shards.ask(shard, 'offsets', own);
+    const offsets = await shards.ask(shard, operations.offsets, own);
     for (const [i, place] of places.entries()) found[place] = offsets[i];
   };
   await Promise.all([...placesByShard(shards, entries)].map(ask));
@@ -101,7 +103,7 @@ export class JoinedFetch {
     const texts: FetchedText[] = [];
     const ask = async ([shard, places]: readonly [number, readonly number[]]): Promise<void> => {
       const entries = places.map((place) => this.#request.entries[place]);
-      const found = await this.#shards.ask(shard, 'fetch', { entries, maxWaitMs: 0, minBytes: 0, maxBytes });
+      const found = await this.#shards.ask(shard, operations.fetch, { entries, maxWaitMs: 0, minBytes: 0, maxBytes });
       for (const [i, place] of places.entries()) texts[place] = found[i];
     };
     await Promise.all([...byShard].map(ask));
@@ -122,7 +124,12 @@ export class JoinedFetch {
     });
     const minBytes = Math.max(1, Math.ceil(missing / byShard.size));
     this.#waits = Array.from(byShard, ([shard, places]) =>
-      this.#shards.begin(shard, 'fetch', { entries: places.map(behind), maxWaitMs, minBytes, maxBytes: minBytes }),
+      this.#shards.begin(shard, operations.fetch, {
+        entries: places.map(behind),
+        maxWaitMs,
+        minBytes,
+        maxBytes: minBytes,
+      }),
     );
     // The other waits are withdrawn, and refuse.
     const answers = this.#waits.map(({ answer }) => answer);
@@ -165,7 +172,7 @@ export async function listChanged(
       const since = sinceEach?.[shard] ?? sinceUs;
       return { queue, limit, since, after: after < 0 ? after : (afterEach.find((pid) => shardOf(pid) === shard) ?? 0) };
     });
-    answers.set(shard, await shards.ask(shard, 'changed', own));
+    answers.set(shard, await shards.ask(shard, operations.changed, own));
   };
   await Promise.all(all.map(ask));
   const least = Math.min(...Array.from(answers.values(), ({ safeStamp }) => safeStamp));

@@ -11,7 +11,6 @@ import type {
   Engine,
   FigureEngine,
   GroupEngine,
-  LaneEngine,
   OffsetReader,
   PartitionPage,
   RedriveView,
@@ -19,8 +18,7 @@ import type {
   TenantEngine,
   Views,
 } from '../../engine/mod.ts';
-import type { Listed } from '../queue-operations.ts';
-import { pause } from '../shard-time.ts';
+import { operations } from '../operations.ts';
 import { type AskedShards, refusalOf } from './asked-shards.ts';
 import { joinActivity, joinLiveness, joinQueueSeries, joinSeries, mergeBacklogs } from './figures.ts';
 import {
@@ -33,9 +31,7 @@ import {
   pauseEverywhere,
   seekEverywhere,
   startEverywhere,
-  tryAllNowEverywhere,
 } from './groups.ts';
-import { findMessage, joinFound, joinRanking, joinWhy, joinWorkers } from './lanes.ts';
 import {
   cancelEverywhere,
   countEverywhere,
@@ -46,7 +42,10 @@ import {
   purgeEverywhere,
   startRedriveEverywhere,
 } from './letters.ts';
+import type { Listed } from './listed.ts';
+import { replyInPieces } from './listed.ts';
 import {
+  findMessage,
   joinContents,
   joinDepth,
   joinMessages,
@@ -69,7 +68,6 @@ type Redrives = readonly RedriveView[];
 export interface QueueEngine extends Pick<Engine, 'deadLetters' | 'queueDetail'> {
   readonly views: Omit<Views, 'peek' | 'tracesOf'>;
   readonly groups: Omit<GroupEngine, 'adopt' | 'introduce' | 'leases' | 'names' | 'registrations'>;
-  readonly lanes: Pick<LaneEngine, 'find' | 'rank' | 'tryAllNow' | 'why' | 'workers'>;
   readonly figures: FigureEngine;
   readonly timers: Pick<Engine['timers'], 'agenda' | 'count' | 'list'>;
   readonly streams: Pick<Engine['streams'], 'list'>;
@@ -86,20 +84,8 @@ export interface QueueEngine extends Pick<Engine, 'deadLetters' | 'queueDetail'>
 
 type FetchArguments = [request: Parameters<OffsetReader['fetch']>[0], reply: JoinedFetchReply];
 
-/** Rows that are encoded in one turn of the event loop. */
-const rowsAtOnce = 500;
-
-/** Answers with rows that have all been gathered. */
 function answerRows<Row, End>(shards: AskedShards, reply: RowsReply<Row, End>, list: Promise<Listed<Row, End>>): void {
-  const encode = async (): Promise<End> => {
-    const { rows, end } = await list;
-    for (let at = 0; at < rows.length; at += rowsAtOnce) {
-      reply.rows(rows.slice(at, at + rowsAtOnce));
-      if (at + rowsAtOnce < rows.length) await pause(shards.time, 0);
-    }
-    return end;
-  };
-  shards.answer(reply, encode());
+  shards.answer(reply, replyInPieces(() => list)(shards, null, reply));
 }
 
 const firstPartitions: PartitionPage = { limit: limits.partitionsPageDefault, after: 0 };
@@ -131,15 +117,9 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
       seek: (request, reply) => answer(reply, seekEverywhere(shards, request)),
       delete: (request, reply) => answer(reply, deleteGroupEverywhere(shards, request)),
       startFrom: (group, sinceUs, reply) => answer(reply, startEverywhere(shards, { group, sinceUs })),
-      replaceFilter: (filter, reply) => answer(reply, shards.change(shards.of(filter.queue), 'replaceFilter', filter)),
+      replaceFilter: (filter, reply) =>
+        answer(reply, shards.change(shards.of(filter.queue), operations.replaceFilter, filter)),
       pause: (request, reply) => answer(reply, pauseEverywhere(shards, request)),
-    },
-    lanes: {
-      why: (request, reply) => answer(reply, joinWhy(shards, request)),
-      rank: (request, reply) => answer(reply, joinRanking(shards, request)),
-      workers: (filter, reply) => answer(reply, joinWorkers(shards, filter)),
-      find: (text, reply) => answer(reply, joinFound(shards, text)),
-      tryAllNow: (place, reply) => answer(reply, tryAllNowEverywhere(shards, place)),
     },
     figures: {
       series: (queue, stepSeconds, reply) => answer(reply, joinSeries(shards, queue, stepSeconds)),

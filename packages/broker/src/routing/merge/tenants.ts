@@ -1,7 +1,9 @@
 /** What a tenant uses in several shards, and what was done there on its behalf. */
+
 import type { AuditList, AuditRequest, TenantView } from '../../engine/mod.ts';
+import { operations } from '../operations.ts';
 import type { AskedShards } from './asked-shards.ts';
-import { existing, sum } from './queues.ts';
+import { existing, sum } from './combine.ts';
 
 /** @param parts that of the tenant's home first, which has everything but partitions of spread queues */
 export function joinTenant(parts: readonly TenantView[]): TenantView {
@@ -24,7 +26,7 @@ export function joinTenant(parts: readonly TenantView[]): TenantView {
 }
 
 export async function showTenant(shards: AskedShards): Promise<TenantView | null> {
-  const parts = existing(await shards.askAll(shards.of(null), 'tenant', null));
+  const parts = existing(await shards.askAll(shards.of(null), operations.tenant, null));
   return parts.length === 0 ? null : joinTenant(parts);
 }
 
@@ -33,7 +35,7 @@ const notedInAll: readonly string[] = ['queue.configure', 'queue.delete'];
 
 export async function joinAudit(shards: AskedShards, request: AuditRequest): Promise<AuditList> {
   const asked = shards.of(null);
-  const lists = await shards.askAll(asked, 'audit', request);
+  const lists = await shards.askAll(asked, operations.audit, request);
   const found = lists
     .flatMap(({ entries }, i) => entries.filter(({ action }) => i === 0 || !notedInAll.includes(action)))
     .sort((a, b) => b.stampUs - a.stampUs);

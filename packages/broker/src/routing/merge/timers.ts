@@ -1,11 +1,13 @@
 /** Lists of timers over several shards. */
+
 import { limits } from '@lanemq/protocol';
 import { kvPlace, scopedTimerKey } from '../../core/mod.ts';
 import type { TimerAgendaView, TimerPageRequest, TimerPageView, TimerPlace } from '../../engine/mod.ts';
+import { operations } from '../operations.ts';
 import type { AskedShards } from './asked-shards.ts';
 
 export async function mergeTimers(shards: AskedShards, request: TimerPageRequest): Promise<TimerPageView> {
-  const pages = await shards.askAll(shards.of(request.queue), 'timers', request);
+  const pages = await shards.askAll(shards.of(request.queue), operations.timers, request);
   if (pages.length === 1) return pages[0];
   const all = pages
     .flatMap(({ rows }) => rows)
@@ -20,7 +22,7 @@ export async function mergeTimers(shards: AskedShards, request: TimerPageRequest
 }
 
 export async function countTimers(shards: AskedShards, queue: string, prefix: string): Promise<{ count: number }> {
-  const parts = await shards.askAll(shards.of(queue), 'timerCount', { queue, prefix });
+  const parts = await shards.askAll(shards.of(queue), operations.timerCount, { queue, prefix });
   return { count: parts.reduce((sum, { count }) => sum + count, 0) };
 }
 
@@ -34,7 +36,7 @@ export async function mergeAgenda(
   const pages = await Promise.all(
     shards.of(null).map(async (shard) => {
       const own = after && { ...after, index: Math.max(-1, Math.min(range, after.index - shard * range)) };
-      const { rows, next } = await shards.ask(shard, 'timerAgenda', { limit, after: own });
+      const { rows, next } = await shards.ask(shard, operations.timerAgenda, { limit, after: own });
       return {
         next,
         rows: rows.map((row) => ({ ...row, place: { ...row.place, index: row.place.index + shard * range } })),

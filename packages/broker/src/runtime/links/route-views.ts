@@ -1,7 +1,8 @@
 /** How routes and filters appear in lists and details. */
-import type { FilteredGroup } from '@lanemq/protocol';
+
+import type { FilteredGroup, LaneStanding } from '@lanemq/protocol';
 import { heldFromUs, type Queue } from '../../core/mod.ts';
-import type { RouteReaderView, RouteView, StandingView } from '../../engine/mod.ts';
+import type { RouteReaderView, RouteView } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { walkStepRows } from '../loop/walk.ts';
 import { unackedSinceUs } from './oldest-unacked.ts';
@@ -14,7 +15,7 @@ function isCutOff({ route }: Queue): boolean {
   return route?.sources.every(({ queue }) => isCutOff(queue)) ?? false;
 }
 
-export function inflowOf(queue: Queue): StandingView['inflow'] {
+export function inflowOf(queue: Queue): LaneStanding['inflow'] {
   if (isCutOff(queue)) return 'sources_deleted';
   return queue.backfill === null ? undefined : 'backfilling';
 }

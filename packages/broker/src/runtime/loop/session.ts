@@ -10,7 +10,9 @@
  *   timerFiring            makes timers fire when their time has come
  *   messages, groups …     the parts of the engine that HTTP talks to, see engine/engine.ts
  */
+
 import type { Hasher } from '../../codec/mod.ts';
+import type { NeedsLoad } from '../../core/mod.ts';
 import {
   type BrokerState,
   type DecisionContext,
@@ -20,6 +22,7 @@ import {
   type Refusal,
   Schedule,
 } from '../../core/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
 import type { EphemeralQueues } from '../../ephemeral/ephemeral-queues.ts';
 import { DeadLetterChanges } from '../changes/dead-letter-changes.ts';
 import { DueOperations } from '../changes/due-operations.ts';
@@ -28,9 +31,7 @@ import { GroupOperations } from '../changes/group-operations.ts';
 import { KeyOperations } from '../changes/key-operations.ts';
 import { KeyWatchers } from '../changes/key-watch.ts';
 import { KeyWrites } from '../changes/key-writes.ts';
-import { LaneOperations } from '../changes/lane-operations.ts';
 import { LockLines } from '../changes/lock-lines.ts';
-import { LockOperations } from '../changes/lock-operations.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { StreamOperations } from '../changes/stream-operations.ts';
@@ -62,10 +63,13 @@ import { DraftJournal } from './draft-journal.ts';
 import type { GivenUpLog } from './given-up-log.ts';
 import { Loader } from './loader.ts';
 import type { Operation } from './operations.ts';
+import { SimpleOperation } from './operations.ts';
 import { type ShardHost, type ShardOptions, type TenancyOptions, tenancyDefaults } from './shard-host.ts';
 import type { Tally } from './tally.ts';
 import { nobody, Turns } from './turns.ts';
 import { Waiters } from './waiters.ts';
+import type { Walk } from './walk.ts';
+import { WalkOperation } from './walk.ts';
 
 /** Parts that outlive a session, because they belong to the process and not to the store. */
 export interface SessionOwner {
@@ -129,9 +133,7 @@ export class Session {
   readonly kv: KeyOperations;
   readonly timers: TimerOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
-  readonly lanes: LaneOperations;
   readonly figures: FigureReads;
-  readonly locks: LockOperations;
   readonly streams: StreamOperations;
   readonly reads: OffsetReads;
   readonly views: ShardViews;
@@ -238,9 +240,7 @@ export class Session {
     this.kv = new KeyOperations(this);
     this.timers = new TimerOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);
-    this.lanes = new LaneOperations(this);
     this.figures = new FigureReads(this);
-    this.locks = new LockOperations(this);
     this.streams = new StreamOperations(this);
     this.reads = new OffsetReads(this);
     this.views = new ShardViews(this);
@@ -275,5 +275,15 @@ export class Session {
 
   submit(operation: Operation): void {
     this.turns.submit(operation);
+  }
+
+  /** Submits an operation whose decision is one function of the state. */
+  decide<Outcome extends object | null>(decide: () => Outcome | Refusal | NeedsLoad, reply: Reply<Outcome>): void {
+    this.submit(new SimpleOperation(decide, reply));
+  }
+
+  /** Submits a read that may take several turns. */
+  walk<Outcome extends object | null>(begin: () => Walk<Outcome>, reply: Reply<Outcome>): void {
+    this.submit(new WalkOperation(this.turns.budget, begin, reply));
   }
 }

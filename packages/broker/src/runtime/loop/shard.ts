@@ -34,6 +34,7 @@ import type {
 } from '../../core/mod.ts';
 import type {
   Caller,
+  Cancel,
   ConfiguredQueue,
   ConfigureRequest,
   DeadLetterEngine,
@@ -49,9 +50,7 @@ import type {
   GroupEngine,
   HealthReport,
   KvEngine,
-  LaneEngine,
   LetterFilter,
-  LockEngine,
   Measurements,
   OffsetReader,
   PartitionPage,
@@ -60,6 +59,7 @@ import type {
   QueueDetail,
   ReadReply,
   Reply,
+  Runnable,
   SentTransaction,
   StreamEngine,
   TenantEngine,
@@ -387,6 +387,11 @@ export class Shard implements Engine {
     return this.#host.clock.nowUs();
   }
 
+  run<In, R>(operation: Runnable<In, R, Session>, input: In, reply: R): Cancel | undefined {
+    const cancel = operation.run(this.session, input, reply);
+    return typeof cancel === 'function' ? (cancel as Cancel) : undefined;
+  }
+
   push(items: PushItems, reply: Reply<PushOutcome>): void {
     this.session.messages.push(items, reply);
   }
@@ -454,10 +459,6 @@ export class Shard implements Engine {
     return this.session.figures;
   }
 
-  get lanes(): LaneEngine {
-    return this.session.lanes;
-  }
-
   get kv(): KvEngine {
     return this.session.kv;
   }
@@ -468,10 +469,6 @@ export class Shard implements Engine {
 
   get ephemeral(): EphemeralEngine {
     return this.#ephemeral;
-  }
-
-  get locks(): LockEngine {
-    return this.session.locks;
   }
 
   get streams(): StreamEngine {

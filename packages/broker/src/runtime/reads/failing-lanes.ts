@@ -2,11 +2,12 @@
  * Lanes on which groups fail, summed up for each group: when a service that a handler needs is away, that is one thing to look at, and
  * not one for each lane.
  */
+
 import { limits } from '@lanemq/protocol';
 import type { FailingLanes } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { comparedPerRow, walkStepRows } from '../loop/walk.ts';
-import { triedSince } from './lane-standing.ts';
+import { triedSince } from './group-standing.ts';
 
 const usPerSecond = 1_000_000;
 

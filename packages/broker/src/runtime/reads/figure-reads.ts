@@ -1,4 +1,5 @@
 /** Reads of figures over time, and of what happens at this moment. */
+
 import { type BrokerState, defaultTenant, findQueue, type Queue } from '../../core/mod.ts';
 import type {
   ActivityRequest,
@@ -20,7 +21,7 @@ import { type Walk, WalkOperation, walkStepRows } from '../loop/walk.ts';
 import { brokerRow } from '../upkeep/series-table.ts';
 import { Activity } from './activity.ts';
 import { BacklogRead } from './backlog-read.ts';
-import { readersOf } from './lane-standing.ts';
+import { readersOf } from './group-standing.ts';
 import { leasedRecords } from './queue-views.ts';
 
 const usPerMinute = 60_000_000;

@@ -5,6 +5,7 @@
 import type { Block, GroupBounds } from '@lanemq/protocol';
 import type { BrokerState, Queue, Subscription } from '../../core/mod.ts';
 import { claimBit, cursorBit, hasLimits, rateAllowance, retriesMax, waitsUntilUs } from '../../core/mod.ts';
+import { Session } from '../loop/session.ts';
 
 export interface GroupStanding {
   /**
@@ -173,4 +174,17 @@ export function standingOf(
     waitsFrom,
     ready,
   };
+}
+
+/** The groups of a queue that read it, or will. */
+export function* readersOf(queue: Queue): Generator<Subscription> {
+  for (const subscription of queue.groups) {
+    if (subscription.registered || subscription.placedCursors > 0) yield subscription;
+  }
+}
+
+/** Stamp since which the next record of a cursor is tried, as far as memory knows; 0 = not known. */
+export function triedSince({ access, schedule, state }: Session, row: number): number {
+  const slot = state.cursors.slot[row];
+  return schedule.notes.triedSinceUs(row, (offset) => access.stampOf(slot, state.partitions.pid[slot], offset));
 }

@@ -3,10 +3,11 @@
  * reads them gets the last ones and has new ones made, in slices beside requests. So reading walks nothing, and a broker that nobody
  * watches does no work for it.
  */
+
 import { defaultCaller } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { type Walk, WalkOperation, walkStepRows } from '../loop/walk.ts';
-import { triedSince } from '../reads/lane-standing.ts';
+import { triedSince } from '../reads/group-standing.ts';
 
 /** Sums that are younger are not made again. */
 const freshUs = 5_000_000;

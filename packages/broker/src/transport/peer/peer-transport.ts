@@ -1,6 +1,5 @@
 /** The transport to a shard on another broker. */
 import { errorTable } from '@lanemq/protocol';
-import type { OperationName } from '../../routing/operations.ts';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from '../../routing/transport.ts';
 import type { ForwardedRequest, ForwardedResponse, HttpTransport } from '../forwarded.ts';
 import { callType, decodeCall, encodeCall } from './call-encoding.ts';
@@ -9,7 +8,7 @@ import { answerHeaders, internalPath, refusalOf, shardHeaders } from './peer-hea
 import type { PeerAnswer, PeerRequest } from './plain-client.ts';
 
 /** The calls of release 63253c20, which reads plain JSON only. */
-const plainCalls: ReadonlySet<string> = new Set<OperationName>([
+const plainCalls: ReadonlySet<string> = new Set([
   'knownTenants',
   'listTenants',
   'showTenant',

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { type Role, roles } from '@lanemq/protocol';
-import { routes } from '../../../src/http/routes.ts';
+import { routes } from '../../../src/app/routes.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
 import { createToken, revokeTokens, TokenIdentifier } from '../../../src/tokens/mod.ts';
 import { openShard } from '../../runtime/open-shard.ts';

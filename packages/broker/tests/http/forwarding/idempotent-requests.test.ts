@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { routes } from '../../../src/app/routes.ts';
 import { isIdempotent } from '../../../src/http/forwarding/idempotent-requests.ts';
-import { routes } from '../../../src/http/routes.ts';
 
 const forgetful = new Set(['forgetful']);
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { queueOptionTable } from '@lanemq/protocol';
-import { BadBody, parseBody } from '../../../src/http/exchange/json-exchange.ts';
+import { BadBody } from '../../../src/http/exchange/bad-input.ts';
+import { parseBody } from '../../../src/http/exchange/json-exchange.ts';
 import { configureBody } from '../../../src/http/operators/configure-body.ts';
 
 function accepted(body: unknown) {

@@ -1,7 +1,9 @@
 /** Searches through very many lanes: each turn that they take waits for the requests of others. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import type { MessagePage, RankingView } from '../../../src/engine/mod.ts';
+import type { MessagePage } from '../../../src/engine/mod.ts';
+import type { RankingView } from '../../../src/features/diagnostics/views.ts';
+import { rank } from '../../../src/features/diagnostics/operations.ts';
 import { MessageMachine } from '../message-machine.ts';
 
 const lanes = 40_000;
@@ -31,7 +33,7 @@ describe('a search through 40,000 lanes', () => {
     const search = async (): Promise<void> => {
       const request = { queue: 'q', sort: 'name', prefix: 'p39999', group: null, limit: 10 } as const;
       const found = await machine.call<RankingView | null, readonly string[] | undefined>(
-        (reply) => machine.shard.lanes.rank(request, reply),
+        (reply) => machine.shard.run(rank, request, reply),
         (view) => view?.lanes.map(({ partition }) => partition),
       );
       assert.deepEqual(found, ['p39999']);

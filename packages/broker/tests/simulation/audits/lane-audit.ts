@@ -3,7 +3,8 @@
  * is said to be ready gets it, and one that is said to wait gets nothing.
  */
 import { readiness } from '../../../src/core/readiness/schedule.ts';
-import type { PopRequest, StandingView } from '../../../src/engine/mod.ts';
+import type { PopRequest } from '../../../src/engine/mod.ts';
+import type { StandingView } from '../../../src/features/diagnostics/views.ts';
 import type { PopAnswer } from './delivery-audit.ts';
 import type { Moment } from './moment.ts';
 import { ensure } from './violation.ts';

@@ -25,12 +25,12 @@ import {
   type ReplayOutcome,
   type ReplayTarget,
   type Reply,
-  type WhyView,
 } from '../../../src/engine/mod.ts';
+import { why } from '../../../src/features/diagnostics/operations.ts';
+import type { WhyView } from '../../../src/features/diagnostics/views.ts';
 import type { PayloadCipher } from '../../../src/ports/mod.ts';
 import type { Operation } from '../../../src/runtime/loop/operations.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
-import { LaneReads } from '../../../src/runtime/reads/lane-reads.ts';
 import { messageIdOf } from '../../../src/runtime/reads/record-view.ts';
 import type { Auditor } from '../audits/auditor.ts';
 import type { PopAnswer } from '../audits/delivery-audit.ts';
@@ -259,7 +259,7 @@ export class AuditedEngine {
         },
         release: () => undefined,
       });
-    new LaneReads(Object.create(session, { submit: { value: submit } })).why({ queue, partition, group }, reply);
+    why.run(Object.create(session, { submit: { value: submit } }), { queue, partition, group }, reply);
   }
 
   #popAnswer(outcome: PopOutcome, { state }: Moment): PopAnswer {

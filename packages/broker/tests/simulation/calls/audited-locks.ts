@@ -1,5 +1,7 @@
 /** Calls about locks. The auditor hears of each arrival and each decision. */
+
 import type { LockOperation, LockOutcome } from '../../../src/core/mod.ts';
+import { runLocks } from '../../../src/features/locks/operations.ts';
 import type { OpenLockCall } from '../audits/lock-audit.ts';
 import type { AuditedCalls, Result } from './audited-engine.ts';
 
@@ -30,7 +32,7 @@ export class AuditedLocks {
         isStopping = () => session.parkedLocks.isClosed;
         call = { number: this.#arrived++, operation, deadlineUs: shard.nowUs() + waitMs * 1000 };
         audit.arrived(call);
-        shard.locks.run([operation], waitMs, reply);
+        shard.run(runLocks, { operations: [operation], waitMs }, reply);
       },
       (outcome, moment) => {
         if (call !== null) audit.decided(moment, call, outcome, isStopping());

@@ -13,10 +13,11 @@ import {
   type Refusal,
 } from '../../../src/core/mod.ts';
 import type { Engine, Reply } from '../../../src/engine/mod.ts';
+import { operations as registry } from '../../../src/features/operations.ts';
 import { asked, type Called, isRefused, orThrow } from '../../../src/routing/called.ts';
 import { Coordinator, type QueueChange } from '../../../src/routing/coordinator.ts';
-import { execute, fenced, idempotent, type Operation } from '../../../src/routing/operation.ts';
-import { type OperationName, operations } from '../../../src/routing/operations.ts';
+import { execute, fenced, idempotent, type PeerCall, served } from '../../../src/routing/operation.ts';
+import { operations } from '../../../src/routing/operations.ts';
 import { refreshMap } from '../../../src/routing/refresh-map.ts';
 import { Router, type Routing } from '../../../src/routing/router.ts';
 import { ShardMap, type TenantPlace } from '../../../src/routing/shard-map.ts';
@@ -46,10 +47,13 @@ const lateMsMax = 400;
 const deposed: Refusal = { ok: false, code: 'retry', message: 'the leader has changed' };
 const unknown: Refusal = { ok: false, code: 'outcome_unknown', message: 'no response' };
 
-const configure = idempotent((engine, options: { spread: number; leaseTime: number }, reply: Reply<null>) => {
-  const request = { queue, namespace: null, task: null, mode: 'merge', options } as const;
-  engine.configureQueue(request, { ...reply, encode: () => reply.encode(null) });
-});
+const configure = served(
+  idempotent('configure'),
+  (engine, options: { spread: number; leaseTime: number }, reply: Reply<null>) => {
+    const request = { queue, namespace: null, task: null, mode: 'merge', options } as const;
+    engine.configureQueue(request, { ...reply, encode: () => reply.encode(null) });
+  },
+);
 
 /** Runs before each write or call of a broker, and resolves when that may go out. */
 type Gate = () => Promise<void> | undefined;
@@ -137,7 +141,7 @@ export class PlacementWorld {
     const engine = this.#engine(shard);
     return new Promise((answered, failed) => {
       const call = { name: '', argument, keepsStamps: true };
-      execute({ engine, times: new Times(engine), view: null }, row as Operation, context, call, { answered, failed });
+      execute({ engine, times: new Times(engine), view: null }, row as PeerCall, context, call, { answered, failed });
     });
   }
 
@@ -159,7 +163,7 @@ export class PlacementWorld {
     const time = { nowMs: () => this.#scheduler.nowMs, after: this.#scheduler.after.bind(this.#scheduler) };
     const transports = shards.map((shard) => {
       const call: ShardTransport['call'] = (context, { name, argument }, sink) => {
-        const sent = this.#send(gate, shard, operations[name as OperationName], context, argument);
+        const sent = this.#send(gate, shard, registry.get(name), context, argument);
         this.#spawn(sent.then((result) => sink.answered({ result })));
         return () => undefined;
       };

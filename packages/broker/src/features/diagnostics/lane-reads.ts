@@ -1,4 +1,5 @@
 /** Reads about single lanes: why they do not move, which are in trouble, who works on them, and where a name occurs. */
+
 import { limits } from '@lanemq/protocol';
 import {
   type BrokerState,
@@ -11,38 +12,37 @@ import {
   type Subscription,
   type Worker,
 } from '../../core/mod.ts';
+import { slotOfName } from '../../runtime/changes/names.ts';
+import { filterView } from '../../runtime/links/route-views.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { utf8 } from '../../runtime/loop/text.ts';
+import { comparedPerRow, type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
+import { leasedFrom, readersOf, triedSince } from '../../runtime/reads/group-standing.ts';
+import { type BlockFacts, byTrouble, isInTrouble, viewStanding } from './lane-standing.ts';
 import type {
   FoundView,
   LanePlace,
   RankingRequest,
   RankingView,
-  Reply,
   StandingView,
   WhyRequest,
   WhyView,
+  WorkersFilter,
   WorkersView,
   WorkerView,
-} from '../../engine/mod.ts';
-import { slotOfName } from '../changes/names.ts';
-import { filterView } from '../links/route-views.ts';
-import { SimpleOperation } from '../loop/operations.ts';
-import type { Session } from '../loop/session.ts';
-import { utf8 } from '../loop/text.ts';
-import { comparedPerRow, type Walk, WalkOperation, walkStepRows } from '../loop/walk.ts';
-import { leasedFrom } from './group-standing.ts';
-import { type BlockFacts, byTrouble, isInTrouble, readersOf, triedSince, viewStanding } from './lane-standing.ts';
+} from './views.ts';
 
 /** Leases shown of one worker. */
-const leasesShown = 10;
+export const leasesShown = 10;
 
 export class LaneReads {
-  protected readonly session: Session;
+  readonly #session: Session;
   /** Facts that are looked up on disk when a decision needs them, or that are left out. */
   readonly #exact: BlockFacts;
   readonly #near: BlockFacts;
 
   constructor(session: Session) {
-    this.session = session;
+    this.#session = session;
     const { access, context, state } = session;
     const pidOf = (slot: number): number => state.partitions.pid[slot];
     this.#exact = {
@@ -55,14 +55,10 @@ export class LaneReads {
     this.#near = { stampAt: (slot, offset) => access.stampOf(slot, pidOf(slot), offset), firstFrom: () => 0 };
   }
 
-  why(request: WhyRequest, reply: Reply<WhyView | null>): void {
-    this.session.submit(new SimpleOperation(() => this.#why(request), reply));
-  }
-
-  #why({ queue: name, partition, group }: WhyRequest): WhyView | null | NeedsLoad {
-    const { context, state } = this.session;
+  why({ queue: name, partition, group }: WhyRequest): WhyView | null | NeedsLoad {
+    const { context, state } = this.#session;
     const queue = findQueue(context, name);
-    const slot = queue === undefined ? -1 : slotOfName(this.session, queue, partition);
+    const slot = queue === undefined ? -1 : slotOfName(this.#session, queue, partition);
     if (queue === undefined || slot < 0) return null;
     const groups: StandingView[] = [];
     const unmatched: NonNullable<WhyView['unmatched']>[number][] = [];
@@ -75,7 +71,7 @@ export class LaneReads {
         unmatched.push({ group: subscription.group, ...filterView(subscription.queue) });
         continue;
       }
-      const standing = viewStanding(this.session, this.#exact, subscription, own);
+      const standing = viewStanding(this.#session, this.#exact, subscription, own);
       if (standing === undefined) isKnown = false;
       else groups.push(standing);
     }
@@ -90,16 +86,8 @@ export class LaneReads {
     };
   }
 
-  rank(request: RankingRequest, reply: Reply<RankingView | null>): void {
-    this.#walk<RankingView | null>(() => this.#rank(request), reply);
-  }
-
-  #walk<Outcome extends object | null>(begin: () => Walk<Outcome>, reply: Reply<Outcome>): void {
-    this.session.submit(new WalkOperation(this.session.turns.budget, begin, reply));
-  }
-
-  *#rank(request: RankingRequest): Walk<RankingView | null> {
-    const queue = findQueue(this.session.context, request.queue);
+  *rank(request: RankingRequest): Walk<RankingView | null> {
+    const queue = findQueue(this.#session.context, request.queue);
     if (queue === undefined) return null;
     const groups = [...readersOf(queue)].filter(({ group }) => request.group === null || group === request.group);
     const found =
@@ -114,23 +102,23 @@ export class LaneReads {
       const standings = readers
         .slice(0, limits.peekGroupsMax)
         .map((reader) => {
-          const own = namesakeIn(this.session.state, reader.queue, slot);
-          return own < 0 ? undefined : viewStanding(this.session, this.#near, reader, own);
+          const own = namesakeIn(this.#session.state, reader.queue, slot);
+          return own < 0 ? undefined : viewStanding(this.#session, this.#near, reader, own);
         })
         .filter((standing) => standing !== undefined);
-      lanes.push({ ...placeOf(this.session.state, slot), standing: standings.sort(byTrouble)[0] ?? null, sinceUs });
+      lanes.push({ ...placeOf(this.#session.state, slot), standing: standings.sort(byTrouble)[0] ?? null, sinceUs });
     }
     return { lanes, total: found.total, isTotalExact: found.isTotalExact };
   }
 
   /** Lanes by name. Ends when the page is full. */
   *#named(queue: Queue, { prefix, limit }: RankingRequest): Generator<number, RankedSlots, undefined> {
-    const { partitions } = this.session.state;
+    const { partitions } = this.#session.state;
     const begin = utf8(prefix);
     const lanes: RankedSlot[] = [];
     let pid = 0;
     for (let isLeft = true; isLeft; ) {
-      const from = this.session.state.slotIndexAfter(queue, pid);
+      const from = this.#session.state.slotIndexAfter(queue, pid);
       const end = Math.min(queue.slotCount, from + walkStepRows);
       for (let index = from; index < end; index++) {
         const slot = queue.slots[index];
@@ -147,7 +135,7 @@ export class LaneReads {
 
   /** Ready lanes, in the order in which pops get them. */
   #waiting(groups: readonly Subscription[], limit: number): RankedSlots {
-    const { schedule } = this.session;
+    const { schedule } = this.#session;
     const lanes: RankedSlot[] = [];
     let total = 0;
     for (const subscription of groups) {
@@ -160,7 +148,7 @@ export class LaneReads {
 
   /** Lanes under a lease, or lanes in trouble: paused, damaged, failing, or hanging. The ones in this state for longest come first. */
   *#claimed(groups: ReadonlySet<number>, { sort, limit }: RankingRequest): Generator<number, RankedSlots, undefined> {
-    const { schedule, state } = this.session;
+    const { schedule, state } = this.#session;
     const { cursors, partitions, pausedPartitions } = state;
     const found: { readonly pid: number; readonly number: number; readonly sinceUs: number }[] = [];
     let total = 0;
@@ -192,10 +180,10 @@ export class LaneReads {
       const isWanted =
         sort === 'leased'
           ? cursors.hasLiveLease(row, schedule.nowUs)
-          : !pausedPartitions.has(partitions.pid[slot]) && !damage.has(row) && isInTrouble(this.session, row);
+          : !pausedPartitions.has(partitions.pid[slot]) && !damage.has(row) && isInTrouble(this.#session, row);
       if (!isWanted) continue;
       const leaseStamp = cursors.leaseStamp[claim];
-      const sinceUs = sort === 'leased' ? leaseStamp : triedSince(this.session, row) || leaseStamp;
+      const sinceUs = sort === 'leased' ? leaseStamp : triedSince(this.#session, row) || leaseStamp;
       find(slot, cursors.subscription[row], sinceUs);
     }
     keepOldest(found, limit);
@@ -208,19 +196,8 @@ export class LaneReads {
     return { lanes, total, isTotalExact: true };
   }
 
-  workers(
-    filter: { readonly queue: string | null; readonly group: string | null; readonly limit: number },
-    reply: Reply<WorkersView>,
-  ): void {
-    this.#walk(() => this.#workers(filter), reply);
-  }
-
-  *#workers(filter: {
-    readonly queue: string | null;
-    readonly group: string | null;
-    readonly limit: number;
-  }): Walk<WorkersView> {
-    const { context, parkedPops, schedule, state } = this.session;
+  *workers(filter: WorkersFilter): Walk<WorkersView> {
+    const { context, parkedPops, schedule, state } = this.#session;
     const { cursors } = state;
     const { tenant } = context;
     const found = new Map<string, FoundWorker>();
@@ -272,7 +249,7 @@ export class LaneReads {
   }
 
   #viewWorker({ rows, ...worker }: FoundWorker): WorkerView {
-    const { schedule, state } = this.session;
+    const { schedule, state } = this.#session;
     const { cursors, partitions } = state;
     keepOldest(rows, leasesShown);
     const lanes = rows
@@ -287,12 +264,8 @@ export class LaneReads {
     return { ...worker, lanes };
   }
 
-  find(text: string, reply: Reply<FoundView>): void {
-    this.#walk(() => this.#find(text), reply);
-  }
-
-  *#find(text: string): Walk<FoundView> {
-    const { context, hasher, state } = this.session;
+  *find(text: string): Walk<FoundView> {
+    const { context, hasher, state } = this.#session;
     const name = utf8(text);
     hasher.hash(name, 0, name.length);
     const hash = hasher.low;

@@ -3,8 +3,10 @@
  * the row of a request. If several rows match, the first one counts.
  */
 
-import { whoAmI } from './access/whoami-route.ts';
-import type { Route } from './call.ts';
+import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from '../features/diagnostics/http.ts';
+import { runLockOperations, showLocks } from '../features/locks/http.ts';
+import { whoAmI } from '../http/access/whoami-route.ts';
+import type { Route } from '../http/call.ts';
 import {
   changeDatabase,
   changeTable,
@@ -20,7 +22,7 @@ import {
   refuseLookUp,
   scanDelete,
   scanEdges,
-} from './edges/edge-routes.ts';
+} from '../http/edges/edge-routes.ts';
 import {
   commitQueue,
   createQueue,
@@ -33,10 +35,10 @@ import {
   pollQueue,
   purgeQueue,
   setActive,
-} from './edges/queue-v1-routes.ts';
-import { followEphemeral } from './ephemeral/follow-route.ts';
-import { popEphemeral } from './ephemeral/pop-route.ts';
-import { pushEphemeral } from './ephemeral/push-route.ts';
+} from '../http/edges/queue-v1-routes.ts';
+import { followEphemeral } from '../http/ephemeral/follow-route.ts';
+import { popEphemeral } from '../http/ephemeral/pop-route.ts';
+import { pushEphemeral } from '../http/ephemeral/push-route.ts';
 import {
   ackEphemeral,
   configureEphemeral,
@@ -46,15 +48,20 @@ import {
   resetEphemeral,
   setEphemeralSwitch,
   showEphemeralSwitch,
-} from './ephemeral/queue-routes.ts';
-import { keyShard, timerShard } from './forwarding/scoped-targets.ts';
-import { poppedPartition, poppedQueue } from './forwarding/spread-pop.ts';
-import { transactionShard } from './forwarding/spread-transaction.ts';
-import { changedStream, claimShard, stateShards, streamShard } from './forwarding/stream-targets.ts';
-import { configuredQueue, deletedQueue } from './forwarding/targets.ts';
-import { keyOperation, listKeyNamespaces, listKeysOfNamespace, runKeyOperations, watchKeys } from './keys/kv-routes.ts';
-import { runLockOperations, showLocks } from './keys/lock-routes.ts';
-import { ack } from './messages/ack-route.ts';
+} from '../http/ephemeral/queue-routes.ts';
+import { keyShard, timerShard } from '../http/forwarding/scoped-targets.ts';
+import { poppedPartition, poppedQueue } from '../http/forwarding/spread-pop.ts';
+import { transactionShard } from '../http/forwarding/spread-transaction.ts';
+import { changedStream, claimShard, stateShards, streamShard } from '../http/forwarding/stream-targets.ts';
+import { configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
+import {
+  keyOperation,
+  listKeyNamespaces,
+  listKeysOfNamespace,
+  runKeyOperations,
+  watchKeys,
+} from '../http/keys/kv-routes.ts';
+import { ack } from '../http/messages/ack-route.ts';
 import {
   cancelRedrive,
   deleteAddress,
@@ -63,19 +70,25 @@ import {
   redrive,
   replay,
   showRedrive,
-} from './messages/dead-letter-changes.ts';
-import { deadLetterCauses, listDeadLetters } from './messages/dead-letter-route.ts';
-import { cancelDue, listDue, moveDue } from './messages/due-routes.ts';
-import { changedPartitions, fetchOffsets, fetchRecords } from './messages/fetch-route.ts';
-import { followLane } from './messages/follow-route.ts';
-import { extendLease } from './messages/lease-route.ts';
-import { pop } from './messages/pop-route.ts';
-import { push } from './messages/push-route.ts';
-import { cancelTimer, listAllTimers, listTimers, peekTimer, runTimerOperations } from './messages/timer-routes.ts';
-import { transact } from './messages/transaction-route.ts';
-import { showAudit } from './operators/audit-route.ts';
-import { listMessages, peekPartition, showMessage } from './operators/browse-routes.ts';
-import { handOver, listMembers, removeMember, showCluster, showLiveness } from './operators/cluster-routes.ts';
+} from '../http/messages/dead-letter-changes.ts';
+import { deadLetterCauses, listDeadLetters } from '../http/messages/dead-letter-route.ts';
+import { cancelDue, listDue, moveDue } from '../http/messages/due-routes.ts';
+import { changedPartitions, fetchOffsets, fetchRecords } from '../http/messages/fetch-route.ts';
+import { followLane } from '../http/messages/follow-route.ts';
+import { extendLease } from '../http/messages/lease-route.ts';
+import { pop } from '../http/messages/pop-route.ts';
+import { push } from '../http/messages/push-route.ts';
+import {
+  cancelTimer,
+  listAllTimers,
+  listTimers,
+  peekTimer,
+  runTimerOperations,
+} from '../http/messages/timer-routes.ts';
+import { transact } from '../http/messages/transaction-route.ts';
+import { showAudit } from '../http/operators/audit-route.ts';
+import { listMessages, peekPartition, showMessage } from '../http/operators/browse-routes.ts';
+import { handOver, listMembers, removeMember, showCluster, showLiveness } from '../http/operators/cluster-routes.ts';
 import {
   partitionBacklogs,
   queueDepth,
@@ -86,7 +99,7 @@ import {
   statusPage,
   statusQueue,
   statusQueues,
-} from './operators/figures-routes.ts';
+} from '../http/operators/figures-routes.ts';
 import {
   deleteGroup,
   describeGroup,
@@ -96,14 +109,13 @@ import {
   seekGroup,
   showProgress,
   startGroupFrom,
-} from './operators/group-routes.ts';
-import { answerHealth } from './operators/health-route.ts';
-import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from './operators/lane-routes.ts';
-import { setMaintenance, showMaintenance } from './operators/maintenance-route.ts';
-import { answerMetrics, answerPrometheus } from './operators/metrics-route.ts';
-import { answerOpenApi } from './operators/openapi-route.ts';
-import { pause, resume } from './operators/pause-routes.ts';
-import { configure, deleteQueue, listQueues, queueDetail } from './operators/queue-routes.ts';
+} from '../http/operators/group-routes.ts';
+import { answerHealth } from '../http/operators/health-route.ts';
+import { setMaintenance, showMaintenance } from '../http/operators/maintenance-route.ts';
+import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
+import { answerOpenApi } from '../http/operators/openapi-route.ts';
+import { pause, resume } from '../http/operators/pause-routes.ts';
+import { configure, deleteQueue, listQueues, queueDetail } from '../http/operators/queue-routes.ts';
 import {
   parkedPops,
   partitionLiveness,
@@ -115,11 +127,11 @@ import {
   systemMetrics,
   workerMetrics,
   workload,
-} from './operators/series-routes.ts';
-import { setSwitches, showSwitches } from './operators/switch-route.ts';
-import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from './operators/tenant-routes.ts';
-import { recordTrace, traceNames, tracesByName, tracesOfMessage } from './operators/trace-routes.ts';
-import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from './route-row.ts';
+} from '../http/operators/series-routes.ts';
+import { setSwitches, showSwitches } from '../http/operators/switch-route.ts';
+import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
+import { recordTrace, traceNames, tracesByName, tracesOfMessage } from '../http/operators/trace-routes.ts';
+import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
 import {
   claimStreamPartitions,
   deleteStream,
@@ -128,7 +140,7 @@ import {
   readStreamState,
   registerStream,
   runStreamCycle,
-} from './streams/stream-routes.ts';
+} from '../http/streams/stream-routes.ts';
 
 const databases = '/graph/v3/databases';
 const tables = `${databases}/*/tables`;

@@ -3,6 +3,7 @@
  * head. The same rules decide what a pop gets (core/decisions/pop.ts, core/readiness/schedule.ts); the simulation compares
  * both.
  */
+
 import { limits, type Verdict } from '@lanemq/protocol';
 import {
   type BrokerState,
@@ -10,14 +11,13 @@ import {
   namesakeIn,
   nextRecord,
   type PauseTerms,
-  type Queue,
   type Subscription,
   waitsUntilUs,
 } from '../../core/mod.ts';
-import type { ReasonView, StandingView } from '../../engine/mod.ts';
-import { filterView, inflowOf } from '../links/route-views.ts';
-import type { Session } from '../loop/session.ts';
-import { blocksOf, boundsOf, type GroupStanding, standingOf } from './group-standing.ts';
+import { filterView, inflowOf } from '../../runtime/links/route-views.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { blocksOf, boundsOf, type GroupStanding, standingOf, triedSince } from '../../runtime/reads/group-standing.ts';
+import type { ReasonView, StandingView } from './views.ts';
 
 const usPerSecond = 1_000_000;
 
@@ -213,19 +213,6 @@ const rank: Readonly<Record<Verdict, number>> = { stuck: 0, waits: 1, moving: 2,
 /** The standing with the most trouble first; of equal ones that with the oldest head. */
 export function byTrouble(a: StandingView, b: StandingView): number {
   return rank[a.verdict] - rank[b.verdict] || b.headAgeUs - a.headAgeUs;
-}
-
-/** The groups of a queue that read it, or will. */
-export function* readersOf(queue: Queue): Generator<Subscription> {
-  for (const subscription of queue.groups) {
-    if (subscription.registered || subscription.placedCursors > 0) yield subscription;
-  }
-}
-
-/** Stamp since which the next record of a cursor is tried, as far as memory knows; 0 = not known. */
-export function triedSince({ access, schedule, state }: Session, row: number): number {
-  const slot = state.cursors.slot[row];
-  return schedule.notes.triedSinceUs(row, (offset) => access.stampOf(slot, state.partitions.pid[slot], offset));
 }
 
 /** True when the record at the head of a claim failed before, was lost before, or is tried for too long. */

@@ -1,9 +1,11 @@
 /** Ends the waits for a retry of a group in all lanes of a queue, as after an outage. Lanes under a lease are left alone. */
+
 import { decideTryNow, findQueue, nextRecord, type Subscription, waitsUntilUs } from '../../core/mod.ts';
-import type { GroupOnQueue, Reply, TriedLanes } from '../../engine/mod.ts';
-import type { Session } from '../loop/session.ts';
-import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
-import { comparedPerRow } from '../loop/walk.ts';
+import type { GroupOnQueue, Reply } from '../../engine/mod.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { comparedPerRow } from '../../runtime/loop/walk.ts';
+import type { TriedLanes } from './views.ts';
 
 /** Lanes that one slice changes. */
 const sliceLanes = 1000;

@@ -5,22 +5,17 @@
 
 import type * as Json from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
-import { defaultGroup } from '../core/mod.ts';
+import { type Times } from '../../answers/iso-time.ts';
+import { clockText, groupText, sentence } from '../../answers/mod.ts';
 import type {
   FoundView,
-  GroupOnQueue,
-  LaneChange,
-  LaneChangeOutcome,
-  ListedGroupRow,
   RankingRequest,
   RankingView,
   ReasonView,
   StandingView,
-  TriedLanes,
   WhyView,
   WorkersView,
-} from '../engine/mod.ts';
-import { isoTime, type Times } from './iso-time.ts';
+} from './views.ts';
 
 const usPerSecond = 1_000_000;
 
@@ -88,31 +83,6 @@ function inflowText({ queue }: Place, { inflow, verdict, head }: StandingView): 
   if (inflow === 'sources_deleted')
     return ` Queue ${queue} gets no new messages, because its sources or theirs were deleted: configure "from" again.`;
   return head < 0 && verdict === 'stuck' ? ' The backfill is stalled: see the log.' : ' The backfill has not finished.';
-}
-
-export function failingJson({ group, queue, failing }: ListedGroupRow, times: Times): Json.FailingLanes | null {
-  if (failing === null) return null;
-  const { lanes, sinceUs, lastError } = failing;
-  const since = sinceUs > 0 ? ` since ${clockText(sinceUs, times)}` : '';
-  const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
-  const text = sentence(`${groupText(group)} fails on ${counted(lanes, 'lane')} of ${queue}${since}${last}`);
-  return { lanes, since: times.textOrNull(sinceUs), lastError, text };
-}
-
-function groupText(group: string): string {
-  return group === defaultGroup ? 'queue mode' : `group ${group}`;
-}
-
-/** Makes a text a sentence. */
-function sentence(text: string): string {
-  return `${text.slice(0, 1).toUpperCase()}${text.slice(1)}.`;
-}
-
-/** A time of today without its date. */
-function clockText(stampUs: number, times: Times): string {
-  const text = times.text(stampUs);
-  const day = text.slice(0, 10);
-  return `${day === isoTime(times.now()).slice(0, 10) ? '' : `${day} `}${text.slice(11, 19)} UTC`;
 }
 
 function reasonText(place: Place, { group, head }: StandingView, reason: ReasonView, times: Times): string {
@@ -223,23 +193,4 @@ export function foundJson(text: string, view: FoundView, message: Json.Found['me
     message,
     isComplete: view.isComplete,
   };
-}
-
-function changedLane({ group, queue, partition }: LaneChange, { nextOffset }: LaneChangeOutcome) {
-  return { success: true, consumerGroup: group, queueName: queue, partitionName: partition, nextOffset } as const;
-}
-
-export function giveUpJson(
-  change: LaneChange & { readonly offset: number },
-  outcome: LaneChangeOutcome,
-): Json.GiveUpResult {
-  return { ...changedLane(change, outcome), offset: change.offset };
-}
-
-export function tryNowJson(change: LaneChange, outcome: LaneChangeOutcome): Json.TryNowResult {
-  return { ...changedLane(change, outcome), endedLease: outcome.endedLease };
-}
-
-export function tryAllNowJson({ group, queue }: GroupOnQueue, { lanes }: TriedLanes): Json.TryAllNowResult {
-  return { success: true, consumerGroup: group, queueName: queue, lanes };
 }

@@ -1,5 +1,6 @@
 /** Results of operations on locks, as the answers show them. */
 import type * as Json from '@lanemq/protocol';
+import type { Times } from '../../answers/iso-time.ts';
 import {
   type LockHolder,
   type LockOutcome,
@@ -7,8 +8,7 @@ import {
   type LockResult,
   lockKey,
   lockNamespace,
-} from '../core/mod.ts';
-import type { Times } from './iso-time.ts';
+} from '../../core/mod.ts';
 
 export function lockResultsJson({ results }: LockOutcome, times: Times): Json.LockResults {
   return { results: results.map((result, index) => resultJson(result, index, times)) };

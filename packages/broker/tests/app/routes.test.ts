@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import type { AuditEntry } from '@lanemq/protocol';
-import { routes } from '../../src/http/routes.ts';
+import { routes } from '../../src/app/routes.ts';
+import { TenantClient } from '../http/access/tenant-data.ts';
+import { exampleOf } from '../http/access/tenant-requests.ts';
+import { ask } from '../http/raw-client.ts';
+import { serve } from '../http/silent-engine.ts';
 import { openShard } from '../runtime/open-shard.ts';
-import { TenantClient } from './access/tenant-data.ts';
-import { exampleOf } from './access/tenant-requests.ts';
-import { ask } from './raw-client.ts';
-import { serve } from './silent-engine.ts';
 
 it('the audit log has an entry of each request to a route that names an action, and of no other', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'lanemq-routes-'));

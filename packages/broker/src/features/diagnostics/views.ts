@@ -1,7 +1,6 @@
-/** Engine calls about single lanes: why they do not move, which are in trouble, who works on them, and help. */
+/** Inputs and outputs of the diagnostics. */
 import type { FilteredGroup, LaneSort, Verdict, WaitReason, Why } from '@lanemq/protocol';
-import type { Worker } from '../core/mod.ts';
-import type { Reply } from './engine.ts';
+import type { Worker } from '../../core/mod.ts';
 
 /** A reason with stamps instead of times, and without its sentence. 0 = not known, or no end. */
 type Stamped<Reason> = Reason extends WaitReason
@@ -80,6 +79,13 @@ export interface WorkerView extends Worker {
   }[];
 }
 
+export interface WorkersFilter {
+  /** Null = any queue, any group. */
+  readonly queue: string | null;
+  readonly group: string | null;
+  readonly limit: number;
+}
+
 export interface WorkersView {
   readonly workers: readonly WorkerView[];
   readonly total: number;
@@ -105,34 +111,8 @@ export interface LaneChangeOutcome {
   readonly endedLease: boolean;
 }
 
-export interface GroupOnQueue {
-  readonly group: string;
-  readonly queue: string;
-}
-
 export interface TriedLanes {
   readonly missing: 'queue' | 'group' | null;
   /** Partitions whose next record waited for a retry, and does not any more. */
   readonly lanes: number;
-}
-
-export interface LaneEngine {
-  /** Null = the queue or the partition does not exist. */
-  why(request: WhyRequest, reply: Reply<WhyView | null>): void;
-  /** Null = the queue does not exist. */
-  rank(request: RankingRequest, reply: Reply<RankingView | null>): void;
-  /** Null = any queue, any group. */
-  workers(
-    filter: { readonly queue: string | null; readonly group: string | null; readonly limit: number },
-    reply: Reply<WorkersView>,
-  ): void;
-  find(text: string, reply: Reply<FoundView>): void;
-  /** Refused with `conflict` when the head of the group is not the record at `offset`. */
-  giveUp(
-    change: LaneChange & { readonly offset: number; readonly error: string | null },
-    reply: Reply<LaneChangeOutcome>,
-  ): void;
-  tryNow(change: LaneChange, reply: Reply<LaneChangeOutcome>): void;
-  /** Not atomic: partitions are changed one after the other, and the reply comes after the last. Safe to repeat. */
-  tryAllNow(place: GroupOnQueue, reply: Reply<TriedLanes>): void;
 }

@@ -1,16 +1,19 @@
 /** How a group stands in a lane of a broker in virtual time. */
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { LaneChangeOutcome, RankingView, SeekOutcome, StandingView, WhyView } from '../../../src/engine/mod.ts';
+import type { SeekOutcome } from '../../../src/engine/mod.ts';
+import { giveUp as giveUpHead, rank, why } from '../../../src/features/diagnostics/operations.ts';
+import type { LaneChangeOutcome, RankingView, StandingView, WhyView } from '../../../src/features/diagnostics/views.ts';
 import { segmentFolder } from '../../../src/storage/segments/segment-format.ts';
-import { MessageMachine } from '../message-machine.ts';
+import { MessageMachine } from '../../runtime/message-machine.ts';
 
 const minute = 60;
 const place = { queue: 'q', partition: 'p', group: 'g' };
 
 async function standing(machine: MessageMachine): Promise<StandingView> {
   const view = await machine.call<WhyView | null, WhyView | null>(
-    (reply) => machine.shard.lanes.why(place, reply),
+    (reply) => machine.shard.run(why, place, reply),
     (found) => found,
   );
   assert.ok(view !== null);
@@ -114,7 +117,7 @@ describe('a lane whose next message is damaged on disk', () => {
     withDamage(async (machine) => {
       const request = { queue: 'q', sort: 'stuck', prefix: '', group: null, limit: 10 } as const;
       const lanes = await machine.call<RankingView | null, RankingView['lanes']>(
-        (reply) => machine.shard.lanes.rank(request, reply),
+        (reply) => machine.shard.run(rank, request, reply),
         (view) => view?.lanes ?? [],
       );
       assert.deepEqual(
@@ -126,7 +129,7 @@ describe('a lane whose next message is damaged on disk', () => {
   it('cannot be given up: nothing of the message could be kept', () =>
     withDamage(async (machine) => {
       const giveUp = machine.call<LaneChangeOutcome, LaneChangeOutcome>(
-        (reply) => machine.shard.lanes.giveUp({ ...place, offset: 0, error: null }, reply),
+        (reply) => machine.shard.run(giveUpHead, { ...place, offset: 0, error: null }, reply),
         (outcome) => outcome,
       );
       await assert.rejects(giveUp, /damaged on disk.*seek the group to offset 3/);

@@ -1,0 +1,15 @@
+/** The registry: every operation that other shards and brokers may call, by peer name. */
+import { type PeerCall, servedByEngine } from '../routing/operation.ts';
+import { operations as kernel } from '../routing/operations.ts';
+import * as diagnostics from './diagnostics/operations.ts';
+import * as locks from './locks/operations.ts';
+
+const features = [diagnostics, locks];
+
+const calls = [
+  ...Object.values(kernel),
+  ...features.flatMap((feature) => Object.values(feature).flatMap(servedByEngine)),
+] as PeerCall[];
+
+export const operations: ReadonlyMap<string, PeerCall> = new Map(calls.map((call) => [call.peer.name, call]));
+if (operations.size < calls.length) throw new Error('two operations have the same peer name');
