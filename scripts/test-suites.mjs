@@ -26,7 +26,7 @@ const extended = [
   'tests/e2e/tls',
   'tests/client/processes',
   'tests/releases/migration',
-  'packages/broker/tests/backup/repair',
+  'packages/broker/tests/storage/backup/repair',
   'packages/broker/tests/app/routes',
   'packages/broker/tests/http/access/tenancy',
   'packages/broker/tests/runtime/upkeep/housekeeping',

@@ -1,8 +1,8 @@
 /** The adapter for NATS and the tests of its port, which are parts of the broker's package: loaded as they were compiled there. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as nats from '../../packages/broker/src/nats/mod.ts';
-import type * as cases from '../../packages/broker/tests/ports/shared-log-cases.ts';
+import type * as nats from '../../packages/broker/src/cluster/nats/mod.ts';
+import type * as cases from '../../packages/broker/tests/platform/ports/shared-log-cases.ts';
 import { repositoryRoot } from '../e2e/broker-process.ts';
 
 async function loadCompiled<Module>(path: string): Promise<Module> {
@@ -10,5 +10,8 @@ async function loadCompiled<Module>(path: string): Promise<Module> {
 }
 
 export type JetStreamLog = nats.JetStreamLog;
-export const { createStream, JetStreamLog, readSyncSetting } = await loadCompiled<typeof nats>('src/nats/mod.js');
-export const { readFrames, testSharedLog } = await loadCompiled<typeof cases>('tests/ports/shared-log-cases.js');
+export const { createStream, JetStreamLog, readSyncSetting } =
+  await loadCompiled<typeof nats>('src/cluster/nats/mod.js');
+export const { readFrames, testSharedLog } = await loadCompiled<typeof cases>(
+  'tests/platform/ports/shared-log-cases.js',
+);

@@ -6,14 +6,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
-import type * as tokens from '../../packages/broker/src/tokens/issued-tokens.ts';
+import type * as tokens from '../../packages/broker/src/http/tokens/issued-tokens.ts';
 import { brokerModule } from '../e2e/broker-module.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
-const { createToken, listTokens, revokeTokens } = await brokerModule<typeof tokens>('tokens/issued-tokens.js');
+const { createToken, listTokens, revokeTokens } = await brokerModule<typeof tokens>('http/tokens/issued-tokens.js');
 const args = ['--auth', 'tokens', '--public-paths', '/api/v1/raft/'];
 const patienceMs = 90_000;
 

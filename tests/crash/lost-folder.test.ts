@@ -17,7 +17,7 @@ import { eventually, passed } from '../e2e/clock.ts';
 import { serving } from './serving.ts';
 
 const patienceMs = 60_000;
-const lockHolder = join(repositoryRoot, 'packages/broker/dist/tests/system/lock-holder.js');
+const lockHolder = join(repositoryRoot, 'packages/broker/dist/tests/platform/system/lock-holder.js');
 
 /** Pushes one number after the other and remembers the answers. */
 class Pusher {

@@ -3,8 +3,8 @@
  * of the cost of a broker's start, and a host pays it once.
  */
 import { on } from 'node:events';
+import type * as server from '../../packages/broker/src/app/server.ts';
 import type * as command from '../../packages/broker/src/cli/serve.ts';
-import type * as server from '../../packages/broker/src/server.ts';
 import { brokerModule } from './broker-module.ts';
 
 export interface ServeOrder {
@@ -13,7 +13,7 @@ export interface ServeOrder {
 }
 
 const { serve } = await brokerModule<typeof command>('cli/serve.js');
-const { startBroker } = await brokerModule<typeof server>('server.js');
+const { startBroker } = await brokerModule<typeof server>('app/server.js');
 const { version } = await brokerModule<{ version: string }>('app/version.js');
 
 const terminal = {

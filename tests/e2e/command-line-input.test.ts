@@ -9,14 +9,14 @@ import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import type { Tools } from '../../packages/broker/src/cli/command.ts';
 import type * as cli from '../../packages/broker/src/cli/run.ts';
-import type * as config from '../../packages/broker/src/config/mod.ts';
+import type * as config from '../../packages/broker/src/platform/config/mod.ts';
 import { brokerModule } from './broker-module.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
 import { until } from './clock.ts';
 import { isOverTls } from './transport.ts';
 
 const { run } = await brokerModule<typeof cli>('cli/run.js');
-const { decodeLines } = await brokerModule<typeof config>('config/mod.js');
+const { decodeLines } = await brokerModule<typeof config>('platform/config/mod.js');
 const withoutBash = spawnSync('bash', ['-c', ':']).status !== 0;
 
 describe('command-line input', { skip: isOverTls }, () => {

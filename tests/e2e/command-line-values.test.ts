@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import { limits } from '@lanemq/protocol';
 import type { Tools } from '../../packages/broker/src/cli/command.ts';
 import type * as cli from '../../packages/broker/src/cli/run.ts';
-import type * as config from '../../packages/broker/src/config/mod.ts';
+import type * as config from '../../packages/broker/src/platform/config/mod.ts';
 import { freshName } from './broker-client.ts';
 import { brokerModule } from './broker-module.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
@@ -15,7 +15,7 @@ import { until } from './clock.ts';
 import { isOverTls } from './transport.ts';
 
 const { run } = await brokerModule<typeof cli>('cli/run.js');
-const { decodeLines } = await brokerModule<typeof config>('config/mod.js');
+const { decodeLines } = await brokerModule<typeof config>('platform/config/mod.js');
 
 const formats = ['table', 'json', 'jsonl'];
 const nested = (depth: number, inner = '1'): string => `${'['.repeat(depth)}${inner}${']'.repeat(depth)}`;

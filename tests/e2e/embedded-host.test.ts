@@ -84,7 +84,7 @@ describe('the host of an embedded broker', () => {
     ],
     'a scheduled task throws': [
       breakOnce(
-        'system/system-scheduler.js',
+        'platform/system/system-scheduler.js',
         'SystemScheduler',
         'soon',
         'original.call(this, () => { throw new Error("planted"); });',

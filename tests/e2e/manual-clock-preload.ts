@@ -1,7 +1,7 @@
 /** The broker's side of `ManualClock`. Node loads it first in each thread of the broker process. */
 import { BroadcastChannel, isMainThread, threadId, type Worker, workerData } from 'node:worker_threads';
-import type * as clocks from '../../packages/broker/src/system/system-clock.ts';
-import type * as schedulers from '../../packages/broker/src/system/system-scheduler.ts';
+import type * as clocks from '../../packages/broker/src/platform/system/system-clock.ts';
+import type * as schedulers from '../../packages/broker/src/platform/system/system-scheduler.ts';
 import { brokerModule } from './broker-module.ts';
 import type { ClockState } from './manual-clock.ts';
 
@@ -10,8 +10,8 @@ interface Timer {
   readonly task: () => void;
 }
 
-const { hostSources } = await brokerModule<typeof clocks>('system/system-clock.js');
-const { SystemScheduler } = await brokerModule<typeof schedulers>('system/system-scheduler.js');
+const { hostSources } = await brokerModule<typeof clocks>('platform/system/system-clock.js');
+const { SystemScheduler } = await brokerModule<typeof schedulers>('platform/system/system-scheduler.js');
 
 let state = JSON.parse(process.env['MANUAL_CLOCK_STATE'] ?? '') as ClockState;
 const timers = new Set<Timer>();

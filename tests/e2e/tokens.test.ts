@@ -6,14 +6,14 @@ import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
-import type * as tokens from '../../packages/broker/src/tokens/issued-tokens.ts';
+import type * as tokens from '../../packages/broker/src/http/tokens/issued-tokens.ts';
 import { brokerModule } from './broker-module.ts';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
 import { passed, until } from './clock.ts';
 import { clock } from './manual-clock.ts';
 import { operatorHeaders } from './tested-shards.ts';
 
-const { createToken } = await brokerModule<typeof tokens>('tokens/issued-tokens.js');
+const { createToken } = await brokerModule<typeof tokens>('http/tokens/issued-tokens.js');
 
 describe('a broker with --auth tokens', () => {
   let broker: BrokerProcess;

@@ -10,8 +10,8 @@ import { brokerEntry } from '../../scripts/lib/broker-child.ts';
 import { assertResponses, openFixture, send } from './fixture.ts';
 
 const load = (path: string) => import(join(brokerEntry, '../..', path));
-const { migrateDataFolder } = await load('migration/migrate.js');
-const { NodeDisk } = await load('system/node-disk.js');
+const { migrateDataFolder } = await load('storage/migration/migrate.js');
+const { NodeDisk } = await load('platform/system/node-disk.js');
 
 const migrate = (folder: string, packBytes?: number) => migrateDataFolder(folder, () => undefined, packBytes);
 const lanemq = (...args: string[]) => spawnSync(process.execPath, [brokerEntry, ...args], { encoding: 'utf8' });

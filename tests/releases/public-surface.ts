@@ -69,7 +69,7 @@ export async function publicSurface(checkout: string): Promise<string[]> {
   for (const { name } of (await broker('cli/commands.js')).commands) {
     await run(['help', name], {}, { out: (help: string) => names.push(...helpNames(name, help)) });
   }
-  for (const [name, { variable, alias }] of (await broker('config/parse.js')).optionRows) {
+  for (const [name, { variable, alias }] of (await broker('platform/config/parse.js')).optionRows) {
     names.push(`option ${name}`, `variable ${variable}`, `variable ${alias ?? variable}`);
   }
   for (const { method, path } of (await broker('app/routes.js')).routes) names.push(`route ${method} ${path}`);

@@ -9,7 +9,6 @@ const entryPoints: readonly string[] = [
   'packages/client/src/operator.ts',
   'packages/dashboard/src/main.tsx',
   'packages/broker/src/app/mod.ts',
-  'packages/broker/src/server.ts',
   'packages/broker/src/cli/main.ts',
   'packages/broker/tests/simulation/main.ts',
   'scripts/demo/main.ts',
@@ -89,7 +88,7 @@ const suiteFolders: readonly string[] = [
 /** Tests that cover several sources, or a program as a whole. */
 const testsOfSeveralFiles: Readonly<Record<string, string>> = {
   'packages/broker/tests/cli/process.test.ts': 'the executable as a process',
-  'packages/broker/tests/config/documents.test.ts': 'the pages made of tables',
+  'packages/broker/tests/platform/config/documents.test.ts': 'the pages made of tables',
   'packages/broker/tests/answers/byte-answers.test.ts': 'the writers of all answers',
   'packages/broker/tests/http/parameters.test.ts': 'query strings and the parameters of a pop',
   'packages/broker/tests/runtime/long-leases.test.ts': 'acks of many leases that are worked off slowly',

@@ -15,7 +15,7 @@ const pure = { packages: [], host: false } as const;
 
 /**
  * The table of allowed imports. All others are forbidden; a new line is a decision (docs/internals). `broker` is the
- * composition root: server.ts, app and backup.
+ * composition root: app and storage/backup.
  */
 export const importTable: Readonly<Record<string, Part>> = {
   protocol: { parts: [], ...pure },
@@ -146,7 +146,10 @@ export const pureParts: readonly string[] = [
   'cluster',
 ];
 
-const brokerFile = /^packages\/broker\/src\/([^/]+)\//;
+/** Directories below the top level that are parts of their own. */
+const nestedParts =
+  'platform/\\w+|storage/(?:log|folder|backup|migration)|cluster/(?:nats|transport)|http/tokens|runtime/ephemeral';
+const brokerFile = new RegExp(`^packages/broker/src/(${nestedParts}|[^/]+)/`);
 /** Directories that are compiled with another part. */
 const partOfFolder: Readonly<Record<string, string>> = {
   app: 'broker',
@@ -166,7 +169,7 @@ export function partOf(path: string): string | undefined {
   if (path.startsWith('packages/dashboard/src/')) return 'dashboard';
   if (!path.startsWith('packages/broker/src/')) return undefined;
   if (/\/features\/[^/]+\/http[^/]*$/.test(path)) return 'feature routes';
-  const folder = brokerFile.exec(path)?.[1] ?? 'broker';
+  const folder = brokerFile.exec(path)?.[1].split('/').at(-1) ?? 'broker';
   return partOfFolder[folder] ?? folder;
 }
 

@@ -144,7 +144,7 @@ describe('the rule on pure folders', () => {
   it('lets the same pass in comments, in strings and where the host is, and a Date of a given time', () => {
     assertNone(pureFoldersStayPure, {
       [`${src}/core/a.ts`]: "// Date.now()\nconst a = 'Math.random()';\nconst b = new Date(1);\n",
-      [`${src}/system/a.ts`]: 'const a = Date.now();\n',
+      [`${src}/platform/system/a.ts`]: 'const a = Date.now();\n',
     });
   });
 
@@ -252,7 +252,7 @@ describe('the rules on documents', () => {
 
   it('catches flags that no program has', () => {
     const files = {
-      [`${src}/config/option-table.ts`]: "flag: '--data-folder',\n",
+      [`${src}/platform/config/option-table.ts`]: "flag: '--data-folder',\n",
       'README.md': 'lanemq serve --data-folder x\n',
     };
     assertNone(flagsExist, files);

@@ -1,10 +1,10 @@
 /** Connects the options about tokens with what checks them. */
 
-import { type BrokerConfig, type LogLine, optionTable } from '../config/mod.ts';
 import { AuditNote, auditText, defaultCaller } from '../engine/mod.ts';
 import { type Identifier, type Identity, withoutAuthentication } from '../http/mod.ts';
+import type { ProviderOptions, TokenChange, TokenLog, TokenReplication } from '../http/tokens/mod.ts';
+import { type BrokerConfig, type LogLine, optionTable } from '../platform/config/mod.ts';
 import { readSystemKeys, type Shard, writeSystemKeys } from '../runtime/mod.ts';
-import type { ProviderOptions, TokenChange, TokenLog, TokenReplication } from '../tokens/mod.ts';
 import type { ClusterSide } from './cluster/cluster-side.ts';
 
 export interface Authentication {
@@ -26,7 +26,7 @@ export async function openAuthentication(
   if (config.auth === 'off')
     return { identifier: withoutAuthentication, connect: () => null, close: () => Promise.resolve() };
   // Brokers without authentication do not load jose.
-  const tokens = await import('../tokens/mod.ts');
+  const tokens = await import('../http/tokens/mod.ts');
   const provider = providerOf(config);
   const fault = provider === null ? null : tokens.algorithmFault(provider);
   if (fault !== null) throw new UnusableKeys(fault);

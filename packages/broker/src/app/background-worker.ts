@@ -4,10 +4,10 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../codec/hasher.ts';
+import { NodeDisk } from '../platform/system/node-disk.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { readSegment } from '../storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../storage/sidecars/sidecar-build.ts';
-import { NodeDisk } from '../system/node-disk.ts';
 import type { Job, JobAnswer } from './worker-background.ts';
 
 const port = parentPort;
@@ -26,8 +26,8 @@ async function work(job: Job): Promise<JobAnswer> {
       return { number: job.number, built: null };
     }
     // The thread starts for each segment of a quiet broker: loading the state's code would take longer than most indexes.
-    const { buildSnapshot } = await import('../folder/snapshots.ts');
-    const { tableCapacity } = await import('../config/mod.ts');
+    const { buildSnapshot } = await import('../storage/folder/snapshots.ts');
+    const { tableCapacity } = await import('../platform/config/mod.ts');
     const warnings: string[] = [];
     const built = await buildSnapshot(
       disk,

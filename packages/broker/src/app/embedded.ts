@@ -2,10 +2,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { type BrokerConfig, type LogLine, logText, optionTable } from '../config/mod.ts';
-import { type PlainOptions, parsePlainOptions } from '../config/plain-options.ts';
-import { type Broker, startBroker as startServer } from '../server.ts';
+import { type BrokerConfig, type LogLine, logText, optionTable } from '../platform/config/mod.ts';
+import { type PlainOptions, parsePlainOptions } from '../platform/config/plain-options.ts';
 import type { OpenSharedLog } from './cluster/open-shared-log.ts';
+import { type Broker, startBroker as startServer } from './server.ts';
 
 type Log = (line: LogLine) => void;
 

@@ -1,5 +1,6 @@
 /** The exports of the package `lanemq`. */
 
+export { type BrokerOptions, type EmbeddedBroker, startBroker } from './embedded.ts';
 export {
   type Broker,
   type BrokerConfig,
@@ -8,5 +9,4 @@ export {
   parseConfig,
   strangerAmong,
   verifyDataFolder,
-} from '../server.ts';
-export { type BrokerOptions, type EmbeddedBroker, startBroker } from './embedded.ts';
+} from './server.ts';

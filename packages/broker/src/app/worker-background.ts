@@ -4,8 +4,8 @@
  * all its code anew. The idle time is therefore long enough for load that comes in bursts.
  */
 import type { Worker } from 'node:worker_threads';
-import type { Background, BuiltSnapshot, LogAddress, SegmentRows } from '../ports/mod.ts';
-import { startThread } from '../transport/thread/start-thread.ts';
+import { startThread } from '../cluster/transport/thread/start-thread.ts';
+import type { Background, BuiltSnapshot, LogAddress, SegmentRows } from '../platform/ports/mod.ts';
 
 export type Job =
   | {

@@ -2,7 +2,7 @@
 
 import { parseArgs } from 'node:util';
 import { closestName, parseBoolean } from '@lanemq/protocol';
-import { oneLine, redactCredentials } from '../config/mod.ts';
+import { oneLine, redactCredentials } from '../platform/config/mod.ts';
 import { type ExitCode, exitCode, type Terminal } from './terminal.ts';
 
 /** What a flag or an operand names on the broker: the shell completes it. */

@@ -1,9 +1,9 @@
 /** `lanemq backup` copies a data folder; `lanemq restore` makes a data folder of a copy. */
 
-import type { BackupOrder } from '../backup/backup.ts';
-import { BackupError } from '../backup/backup-manifest.ts';
-import type { CopyFacts, CopyWatcher } from '../backup/folder-copy.ts';
-import { sizeText } from '../config/mod.ts';
+import { sizeText } from '../platform/config/mod.ts';
+import type { BackupOrder } from '../storage/backup/backup.ts';
+import { BackupError } from '../storage/backup/backup-manifest.ts';
+import type { CopyFacts, CopyWatcher } from '../storage/backup/folder-copy.ts';
 import { type FlagFacts, readFlags, usage } from './arguments.ts';
 import { stopSignal } from './serve.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';

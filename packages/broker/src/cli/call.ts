@@ -1,7 +1,7 @@
 /** Commands that call a broker: they share flags, the choice of the broker, the printer and the exit codes. */
 
 import { LaneError, type Logger } from '@lanemq/client';
-import { EncodingError, oneLine } from '../config/mod.ts';
+import { EncodingError, oneLine } from '../platform/config/mod.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import { readFlags, usage } from './arguments.ts';
 import { clientTlsAdvice, useClientTls } from './client-tls.ts';

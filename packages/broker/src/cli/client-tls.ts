@@ -1,7 +1,7 @@
 /** The CA and the client certificate with which the CLI calls a broker. */
 import { readFile } from 'node:fs/promises';
 import type { LaneError } from '@lanemq/client';
-import type { Environment } from '../config/mod.ts';
+import type { Environment } from '../platform/config/mod.ts';
 import { UsageError } from './values.ts';
 
 async function readPem(environment: Environment, variable: string): Promise<string | undefined> {

@@ -2,7 +2,14 @@
 
 import type { ClusterMemberRow } from '@lanemq/protocol';
 import type { CreatedCluster, createCluster } from '../app/cluster/create-cluster.ts';
-import { natsOptions, optionTable, parseInUnit, parseNatsConfig, refusalText, sizeText } from '../config/mod.ts';
+import {
+  natsOptions,
+  optionTable,
+  parseInUnit,
+  parseNatsConfig,
+  refusalText,
+  sizeText,
+} from '../platform/config/mod.ts';
 import { type FlagFacts, flagsHelp, type OperandFacts, operandsText, readFlags, usage } from './arguments.ts';
 import { callCommand } from './call.ts';
 import type { Command, Invocation } from './command.ts';

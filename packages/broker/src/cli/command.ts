@@ -1,7 +1,7 @@
 /** A line in the table of commands. Help, completion and docs/reference/cli.md are made from it. */
 
-import type { RepairReport } from '../backup/repair.ts';
-import type { Environment } from '../config/mod.ts';
+import type { Environment } from '../platform/config/mod.ts';
+import type { RepairReport } from '../storage/backup/repair.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import type { BackUp, RestoreBackup } from './backup.ts';
 import type { CreateCluster } from './cluster.ts';

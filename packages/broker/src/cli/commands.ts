@@ -3,7 +3,7 @@
  * from it.
  */
 
-import { optionsHelp } from '../config/mod.ts';
+import { optionsHelp } from '../platform/config/mod.ts';
 import { backup, backupFlags, restore, restoreFlags } from './backup.ts';
 import { cluster, clusterHelp, clusterOperands } from './cluster.ts';
 import type { Command } from './command.ts';

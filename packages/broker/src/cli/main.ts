@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setFlagsFromString } from 'node:v8';
 import { version } from '../app/version.ts';
-import { decodeLines, envFileErrors, secretVariables, variableName } from '../config/mod.ts';
+import { decodeLines, envFileErrors, secretVariables, variableName } from '../platform/config/mod.ts';
 import type { Tools } from './command.ts';
 import { serve } from './serve.ts';
 import { exitCode, type Terminal } from './terminal.ts';
@@ -86,9 +86,9 @@ if (envFileError !== undefined) {
 }
 
 /** Modules of the broker are loaded by the commands that need them: the others answer in a third of the time. */
-const server = () => import('../server.ts');
-const backups = () => import('../backup/backup.ts');
-const tokens = () => import('../tokens/mod.ts');
+const server = () => import('../app/server.ts');
+const backups = () => import('../storage/backup/backup.ts');
+const tokens = () => import('../http/tokens/mod.ts');
 
 const tools: Tools = {
   version,
@@ -96,9 +96,9 @@ const tools: Tools = {
   inspectFolder: async (folder) => (await server()).inspectDataFolder(await requireDataFolder(folder)),
   verifyFolder: async (folder) => (await server()).verifyDataFolder(await requireDataFolder(folder)),
   migrateFolder: async (folder, log) =>
-    (await import('../migration/migrate.ts')).migrateDataFolder(await actAsOwner(folder), log),
+    (await import('../storage/migration/migrate.ts')).migrateDataFolder(await actAsOwner(folder), log),
   repairFolder: async (folder, target) =>
-    (await import('../backup/repair.ts')).repairDataFolder(await actAsOwner(folder), target),
+    (await import('../storage/backup/repair.ts')).repairDataFolder(await actAsOwner(folder), target),
   backUp: async (order, watcher) => {
     await requireDataFolder(order.dataFolder);
     return (await backups()).backUp(order, watcher);

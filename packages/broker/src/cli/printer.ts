@@ -1,6 +1,6 @@
 /** Results of commands: a table with a sentence above it for people, the API's own rows as JSON for programs. */
 
-import { oneLine, terminalJson } from '../config/mod.ts';
+import { oneLine, terminalJson } from '../platform/config/mod.ts';
 import { stringifyExactly, withExactNumbers } from './exact-numbers.ts';
 import type { Terminal } from './terminal.ts';
 

@@ -6,7 +6,7 @@
 import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { decodeText, type Environment, optionTable, redactCredentials } from '../config/mod.ts';
+import { decodeText, type Environment, optionTable, redactCredentials } from '../platform/config/mod.ts';
 import { UsageError } from './values.ts';
 
 export interface Profile {

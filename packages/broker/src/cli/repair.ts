@@ -1,5 +1,5 @@
 /** `lanemq repair`: reports what a damaged data directory has lost, and writes a sound one with the rest. */
-import type { RepairReport, ShardRepair } from '../backup/repair.ts';
+import type { RepairReport, ShardRepair } from '../storage/backup/repair.ts';
 import { type FlagFacts, readFlags, usage } from './arguments.ts';
 import type { Command } from './command.ts';
 import { exitCode, failureText } from './terminal.ts';

@@ -1,7 +1,7 @@
 /** The command line: finds the command, prints help, and returns the exit code. */
 
 import { closestName } from '@lanemq/protocol';
-import { cleanEnvironment, type Environment, oneLine, redactUrls } from '../config/mod.ts';
+import { cleanEnvironment, type Environment, oneLine, redactUrls } from '../platform/config/mod.ts';
 import { flagsHelp, operandsText } from './arguments.ts';
 import type { Command, Tools } from './command.ts';
 import { commands } from './commands.ts';

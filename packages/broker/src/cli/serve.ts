@@ -10,7 +10,7 @@ import {
   oneLine,
   optionTable,
   parseConfig,
-} from '../config/mod.ts';
+} from '../platform/config/mod.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';
 
 /** A running broker, as this command uses it. */

@@ -1,4 +1,4 @@
-import { logText } from '../config/mod.ts';
+import { logText } from '../platform/config/mod.ts';
 
 /** What the commands know of the terminal. One object, so that tests see what a user would see. */
 export interface Terminal {

@@ -1,8 +1,8 @@
 /** `lanemq token create`, `list` and `revoke`: the tokens that a broker signs itself. */
 
 import { closestName, type Role, roles } from '@lanemq/protocol';
-import { parseInUnit } from '../config/mod.ts';
-import type { createToken, ListedToken, listTokens, revokeTokens, TokenRow } from '../tokens/mod.ts';
+import type { createToken, ListedToken, listTokens, revokeTokens, TokenRow } from '../http/tokens/mod.ts';
+import { parseInUnit } from '../platform/config/mod.ts';
 import { type FlagFacts, flagsHelp, type OperandFacts, readFlags, usage, type Values } from './arguments.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';
 

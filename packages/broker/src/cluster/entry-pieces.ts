@@ -3,7 +3,7 @@
  * travels in parts, in consecutive frames.
  */
 import { entryHeader, readU64 } from '../codec/format.ts';
-import type { LogAddress } from '../ports/mod.ts';
+import type { LogAddress } from '../platform/ports/mod.ts';
 import { type Frame, frameBodyBytesMax, frameKind, partHeaderBytes } from './frame.ts';
 
 const pieceBytesMax = frameBodyBytesMax - partHeaderBytes;

@@ -8,10 +8,10 @@
  * while the shared log answers: nobody is deposed because the log was away. The claim counts when it comes back as a frame.
  */
 import { entryHeader, readU64 } from '../codec/format.ts';
-import type { OpenedFolder } from '../folder/open-folder.ts';
-import { indexChanges } from '../folder/recovery.ts';
-import { Replay } from '../folder/replay.ts';
 import { FolderUpkeep } from '../runtime/mod.ts';
+import type { OpenedFolder } from '../storage/folder/open-folder.ts';
+import { indexChanges } from '../storage/folder/recovery.ts';
+import { Replay } from '../storage/folder/replay.ts';
 import { EntryJoiner, type SentEntry } from './entry-pieces.ts';
 import { decodeFacts, type Frame, frameKind, type Owner, type Release } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';

@@ -1,6 +1,6 @@
 /** What the brokers of a cluster know of the log that they share, and how they write into it. */
 import type { Hasher } from '../codec/mod.ts';
-import type { Clock, Random, Scheduler, SharedLog } from '../ports/mod.ts';
+import type { Clock, Random, Scheduler, SharedLog } from '../platform/ports/mod.ts';
 import {
   decodeFrame,
   encodeFacts,

@@ -15,8 +15,8 @@
  */
 import { readU64, writeU64 } from '../codec/format.ts';
 import type { Hasher } from '../codec/mod.ts';
-import type { Genesis } from '../folder/open-folder.ts';
-import { frameBytesMax } from '../ports/mod.ts';
+import { frameBytesMax } from '../platform/ports/mod.ts';
+import type { Genesis } from '../storage/folder/open-folder.ts';
 
 export const frameKind = {
   history: 1,

@@ -1,7 +1,7 @@
 import type { Hasher } from '../codec/mod.ts';
 import type { BrokerIdentity } from '../core/mod.ts';
-import { newGenesis } from '../folder/open-folder.ts';
-import type { Clock, Random } from '../ports/mod.ts';
+import type { Clock, Random } from '../platform/ports/mod.ts';
+import { newGenesis } from '../storage/folder/open-folder.ts';
 import { encodeFacts, encodeFrame, frameKind, type History } from './frame.ts';
 import { drawName, type Membership } from './membership.ts';
 

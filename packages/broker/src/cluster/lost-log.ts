@@ -2,7 +2,7 @@
  * Notices that the shared log has lost frames: a majority of its servers lost their disks, or was put back to an old backup. Whoever went on there
  * would lose what was answered. So the log is halted: nobody claims behind that frame, and an operator decides which data is true.
  */
-import type { Clock } from '../ports/mod.ts';
+import type { Clock } from '../platform/ports/mod.ts';
 import { encodeFacts, type Frame, frameKind } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';
 import { readThrough } from './read-through.ts';

@@ -1,4 +1,4 @@
-import { Histogram } from '../base/histogram.ts';
+import { Histogram } from '../platform/base/histogram.ts';
 
 /** What a broker has done in its cluster since its process started, for monitoring. */
 export class MemberCounts {

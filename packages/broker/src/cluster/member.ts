@@ -8,11 +8,11 @@
  * So a shard needs to know nothing of clusters: opening its folder takes until its broker decides.
  */
 import type { BrokerIdentity } from '../core/mod.ts';
-import type { KeptFolder } from '../folder/kept-folder.ts';
-import type { OpenedFolder } from '../folder/open-folder.ts';
-import { StateDiverged } from '../folder/replay.ts';
-import { type Disk, OwnerMoved, type SharedLogEnds } from '../ports/mod.ts';
+import { type Disk, OwnerMoved, type SharedLogEnds } from '../platform/ports/mod.ts';
 import type { Store } from '../runtime/mod.ts';
+import type { KeptFolder } from '../storage/folder/kept-folder.ts';
+import type { OpenedFolder } from '../storage/folder/open-folder.ts';
+import { StateDiverged } from '../storage/folder/replay.ts';
 import { Follower } from './follower.ts';
 import { BadFrame, decodeFacts, decodeFrame, frameKind, type History, type Owner } from './frame.ts';
 import { type ClusterHost, FrameCodec } from './frame-codec.ts';

@@ -2,8 +2,9 @@
  * `cluster.json` in a data folder: says that the folder belongs to a cluster, and how far it has read the shared log. It may be
  * older than the folder's entries: what is read twice is passed over.
  */
-import type { Genesis } from '../folder/open-folder.ts';
-import type { Disk, Random, ReadableDisk, ReadableFile } from '../ports/mod.ts';
+
+import type { Disk, Random, ReadableDisk, ReadableFile } from '../platform/ports/mod.ts';
+import type { Genesis } from '../storage/folder/open-folder.ts';
 import { replaceFile } from '../storage/replace-file.ts';
 import type { Owner } from './frame.ts';
 import type { ReadMark } from './frame-rule.ts';

@@ -14,9 +14,9 @@
  *
  * Reads are answered only while no other broker can have claimed: for 80 % of the lease after the newest confirmed frame was sent.
  */
-import { Fifo } from '../base/fifo.ts';
-import type { SoloLog } from '../log/solo-log.ts';
-import { type EntryDraft, type Log, type LogAddress, OwnerMoved, type ResidentBytes } from '../ports/mod.ts';
+import { Fifo } from '../platform/base/fifo.ts';
+import { type EntryDraft, type Log, type LogAddress, OwnerMoved, type ResidentBytes } from '../platform/ports/mod.ts';
+import type { SoloLog } from '../storage/log/solo-log.ts';
 import { EntryCutter, type EntryPiece } from './entry-pieces.ts';
 import { decodeFacts, type FrameKind, frameKind, type Owner } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';

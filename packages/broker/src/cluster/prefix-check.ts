@@ -3,7 +3,7 @@
  * so that entry comes by again. Two logs that went separate ways differ in its timestamp or its address, or one of them never reaches it.
  */
 import { entryHeader, readU64 } from '../codec/format.ts';
-import type { SoloLog } from '../log/solo-log.ts';
+import type { SoloLog } from '../storage/log/solo-log.ts';
 import type { LogMark } from '../storage/segments/log-mark.ts';
 import type { SentEntry } from './entry-pieces.ts';
 

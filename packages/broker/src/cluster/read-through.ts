@@ -1,4 +1,4 @@
-import type { SharedLog } from '../ports/mod.ts';
+import type { SharedLog } from '../platform/ports/mod.ts';
 
 /** Reads the frames behind `after` up to the place `last`. Rejects with errors of the log and of `take`. */
 export function readThrough(

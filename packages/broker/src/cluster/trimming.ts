@@ -1,4 +1,4 @@
-import type { SharedLogEnds } from '../ports/mod.ts';
+import type { SharedLogEnds } from '../platform/ports/mod.ts';
 
 /** A broker, as far as trimming the shared log concerns it. */
 export interface TrimReader {

@@ -7,7 +7,7 @@ import { recordHeaderBytes } from './format.ts';
 import type { Hasher } from './hasher.ts';
 import { utf8BytesMax, writeUtf8 } from './utf8.ts';
 
-/** The part of a log draft that writers need; see ports/log.ts. */
+/** The part of a log draft that writers need; see platform/ports/log.ts. */
 export interface RecordSpace {
   bytes: Uint8Array;
   view: DataView;

@@ -1,6 +1,6 @@
 /** Figures of queues and groups for monitoring. Nothing here names a partition or a worker. */
 
-/** Counts of durations by size; see base/histogram.ts for the bounds. */
+/** Counts of durations by size; see platform/base/histogram.ts for the bounds. */
 export interface Durations {
   readonly counts: readonly number[];
   /** Sum in seconds. */

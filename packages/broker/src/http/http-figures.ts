@@ -1,6 +1,7 @@
 /** What the threads of a broker count of the requests that clients send to them. */
-import { Histogram } from '../base/histogram.ts';
+
 import type { Durations } from '../engine/mod.ts';
+import { Histogram } from '../platform/base/histogram.ts';
 import type { NumberedReport } from './forwarding/shard-gate.ts';
 import { LastingCounters } from './operators/lasting-counters.ts';
 import { engineMetrics, type HttpMetricName, httpMetrics } from './operators/metrics-table.ts';

@@ -1,5 +1,5 @@
 /** Measures how late timers of the process are: everything else waits as long. */
-import { Histogram } from '../base/histogram.ts';
+import { Histogram } from '../platform/base/histogram.ts';
 
 const everyMs = 100;
 

@@ -1,7 +1,7 @@
 /** The HTTP API: `buildHttpServer(engine, options)`. */
 
-export { PeerDisk } from '../transport/peer/peer-disk.ts';
-export { Peers } from '../transport/peer/peers.ts';
+export { PeerDisk } from '../cluster/transport/peer/peer-disk.ts';
+export { Peers } from '../cluster/transport/peer/peers.ts';
 export type { AdmissionOptions } from './access/admission.ts';
 export { everybody, type Identifier, type Identity, introducedOnly, withoutAuthentication } from './access/identity.ts';
 export type { ClusterOptions } from './forwarding/options.ts';

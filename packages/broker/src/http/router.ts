@@ -5,8 +5,8 @@
  * such as a slash (sent as %2F), a percent sign or `..`, and never matches another name or route.
  */
 
+import { internalPrefix } from '../cluster/transport/peer/peer-headers.ts';
 import type { Refusal } from '../core/mod.ts';
-import { internalPrefix } from '../transport/peer/peer-headers.ts';
 import type { Finding } from './access/admission.ts';
 import { isPreflight, preflightHeaders, shareAnswer } from './access/cross-origin.ts';
 import { anonymousCall, enter, type Visit } from './access/enter.ts';

@@ -2,10 +2,13 @@
 
 import type { Socket } from 'node:net';
 import { BlockPopWriter, FramedPopWriter, PopAnswerWriter, Times } from '../answers/mod.ts';
-import { Histogram } from '../base/histogram.ts';
+import type { HttpTransport } from '../cluster/transport/forwarded.ts';
+import { type BrokerRefusal, refusalName } from '../cluster/transport/peer/peer-headers.ts';
+import { ThreadTransport } from '../cluster/transport/thread/thread-transport.ts';
 import { ByteWriter, keptBytesMax } from '../codec/mod.ts';
 import { type BrokerIdentity, type Refusal, tenantGone } from '../core/mod.ts';
 import type { Caller, Engine, HealthReport, TenantEngine } from '../engine/mod.ts';
+import { Histogram } from '../platform/base/histogram.ts';
 import type { QueueEngine } from '../routing/merge/spread-engine.ts';
 import { spreadEngine } from '../routing/merge/spread-engine.ts';
 import { isHandingOver } from '../routing/operation.ts';
@@ -13,9 +16,6 @@ import { Router } from '../routing/router.ts';
 import { ShardMap, type TenantPlace } from '../routing/shard-map.ts';
 import type { ShardTime } from '../routing/shard-time.ts';
 import type { Traffic } from '../routing/spread-traffic.ts';
-import type { HttpTransport } from '../transport/forwarded.ts';
-import { type BrokerRefusal, refusalName } from '../transport/peer/peer-headers.ts';
-import { ThreadTransport } from '../transport/thread/thread-transport.ts';
 import { Admission } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
 import { type Introduction, Introductions } from './access/introductions.ts';

@@ -1,4 +1,4 @@
-import type { Scheduler } from '../ports/mod.ts';
+import type { Scheduler } from '../platform/ports/mod.ts';
 
 /** The router's clock and timers. */
 export interface ShardTime extends Pick<Scheduler, 'after'> {

@@ -6,7 +6,7 @@
  * same segments and snapshots. Exactly those files existed when the second listing began. This matters because they
  * depend on each other: a segment is packed once the snapshots include its entries.
  */
-import type { LogAddress, ReadableDisk, ReadableFile } from '../ports/mod.ts';
+import type { LogAddress, ReadableDisk, ReadableFile } from '../platform/ports/mod.ts';
 import type { PackName } from './segments/pack-format.ts';
 import { segmentFolder } from './segments/segment-format.ts';
 import { segmentsAmong } from './segments/segment-list.ts';

@@ -4,7 +4,7 @@
  * Damaged logs can be read too: each damaged place is reported with its address, and reading continues at the next good
  * entry. In a folder that a broker is writing to, the end of the log is the one at the moment of the read.
  */
-import type { Disk, LogAddress } from '../ports/mod.ts';
+import type { Disk, LogAddress } from '../platform/ports/mod.ts';
 import { EntryScanner, type EntryVisitor, type ScanEnd, type ScanRange } from './segments/entry-scanner.ts';
 import { refuseLegacyLayout } from './segments/legacy-layout.ts';
 import type { Checksum } from './segments/log-checksum.ts';

@@ -1,4 +1,4 @@
-import type { Disk } from '../ports/mod.ts';
+import type { Disk } from '../platform/ports/mod.ts';
 
 /**
  * Replaces a small file as a whole, so that a crash leaves either the old one or the new one. Resolves when the new one is on disk.

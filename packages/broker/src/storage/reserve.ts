@@ -1,7 +1,7 @@
 /**
  * Room on the disk that is reserved for emergencies: files of zeros in `reserve/`, removed one by one when a write
  * finds no room. So acks, pops, deletions and everything else that frees room still work when another program has taken
- * the last byte, also after a start. Pushes are refused by then (folder/disk-watermark.ts), and never use the reserve.
+ * the last byte, also after a start. Pushes are refused by then (storage/folder/disk-watermark.ts), and never use the reserve.
  *
  * Every file has its length in its name, `<bytes>.<number>`. So a list of names tells the size of the reserve, and two
  * threads that take from it at the same time take different files.
@@ -10,7 +10,7 @@
  * it is final. So its use is ranked: live data is copied only while more than half of it is left
  * (`DiskWatermark.roomToCopy`), and every fourth file is for the log alone, which takes the other files first.
  */
-import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../ports/mod.ts';
+import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../platform/ports/mod.ts';
 import { packTemporaryPath } from './segments/pack-format.ts';
 
 const reserveFolder = 'reserve';

@@ -9,7 +9,7 @@
  * all of it is on disk, so a crash leaves earlier snapshots unchanged.
  */
 import { readU64, writeU64 } from '../codec/format.ts';
-import type { Disk, DiskFile, LogAddress } from '../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../platform/ports/mod.ts';
 import type { Checksum } from './segments/log-checksum.ts';
 
 export const snapshotFolder = 'snapshots';

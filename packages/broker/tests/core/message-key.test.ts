@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { type Broker, parseConfig, startBroker } from '../../src/server.ts';
+import { type Broker, parseConfig, startBroker } from '../../src/app/server.ts';
 import { binaryPush, binaryTransaction, flag } from '../codec/binary-bodies.ts';
 
 interface Pushed {

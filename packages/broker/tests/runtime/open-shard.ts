@@ -1,12 +1,13 @@
 /** A shard on a real folder, for tests without background work and disk failures. */
-import { openDataFolder } from '../../src/folder/open-folder.ts';
+
+import { CronCalendar } from '../../src/platform/system/cron-calendar.ts';
+import { NodeDisk } from '../../src/platform/system/node-disk.ts';
+import { SystemClock } from '../../src/platform/system/system-clock.ts';
+import { SystemRandom } from '../../src/platform/system/system-random.ts';
+import { SystemScheduler } from '../../src/platform/system/system-scheduler.ts';
 import { Shard, type Store } from '../../src/runtime/mod.ts';
+import { openDataFolder } from '../../src/storage/folder/open-folder.ts';
 import type { LogOptions } from '../../src/storage/segments/log-options.ts';
-import { CronCalendar } from '../../src/system/cron-calendar.ts';
-import { NodeDisk } from '../../src/system/node-disk.ts';
-import { SystemClock } from '../../src/system/system-clock.ts';
-import { SystemRandom } from '../../src/system/system-random.ts';
-import { SystemScheduler } from '../../src/system/system-scheduler.ts';
 
 function refuse(): never {
   throw new Error('no background work is expected here');

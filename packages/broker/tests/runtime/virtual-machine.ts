@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { createHasher } from '../../src/codec/mod.ts';
 import { type Caller, defaultCaller, type Reply } from '../../src/engine/mod.ts';
-import { hashState } from '../../src/folder/snapshots.ts';
-import { StateReplay } from '../../src/folder/state-replay.ts';
 import type { Shard, Store } from '../../src/runtime/mod.ts';
+import { hashState } from '../../src/storage/folder/snapshots.ts';
+import { StateReplay } from '../../src/storage/folder/state-replay.ts';
 import { verifyLog } from '../../src/storage/offline.ts';
 import { SimulatedDisk } from '../simulation/host/simulated-disk.ts';
 import { type ProcessHost, SimulatedProcess } from '../simulation/host/simulated-process.ts';

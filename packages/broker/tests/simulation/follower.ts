@@ -4,15 +4,15 @@
  */
 import assert from 'node:assert/strict';
 import { createHasher, readRecords } from '../../src/codec/mod.ts';
-import { openDataFolder } from '../../src/folder/open-folder.ts';
-import { buildSnapshot } from '../../src/folder/snapshots.ts';
-import type { Background, LogAddress } from '../../src/ports/mod.ts';
+import type { Background, LogAddress } from '../../src/platform/ports/mod.ts';
+import { SystemClock } from '../../src/platform/system/system-clock.ts';
 import type { Store } from '../../src/runtime/mod.ts';
 import { StoreAccess } from '../../src/runtime/store/store-access.ts';
 import { Reclaimer } from '../../src/runtime/upkeep/reclaimer.ts';
+import { openDataFolder } from '../../src/storage/folder/open-folder.ts';
+import { buildSnapshot } from '../../src/storage/folder/snapshots.ts';
 import { readSegment } from '../../src/storage/segments/log-reader.ts';
 import { buildSidecar } from '../../src/storage/sidecars/sidecar-build.ts';
-import { SystemClock } from '../../src/system/system-clock.ts';
 import type { SimulatedDisk } from './host/simulated-disk.ts';
 import { SimulatedRandom } from './host/simulated-random.ts';
 import type { SimulatedScheduler } from './host/simulated-scheduler.ts';

@@ -3,7 +3,6 @@
  * nothing of them; they wrap or replace its parts.
  */
 import assert from 'node:assert/strict';
-import { LinkedList } from '../../src/base/linked-list.ts';
 import { recordWriters } from '../../src/codec/mod.ts';
 import { EdgeState } from '../../src/core/edges/edge-state.ts';
 import {
@@ -26,9 +25,10 @@ import { KvHistory } from '../../src/core/state/kv-history.ts';
 import { KvTable } from '../../src/core/state/kv-table.ts';
 import { TimerTable } from '../../src/core/state/timer-table.ts';
 import type { Reply, SentTransaction } from '../../src/engine/mod.ts';
-import type { WhyView } from '../../src/features/diagnostics/views.ts';
 import { why } from '../../src/features/diagnostics/operations.ts';
-import type { Disk } from '../../src/ports/mod.ts';
+import type { WhyView } from '../../src/features/diagnostics/views.ts';
+import { LinkedList } from '../../src/platform/base/linked-list.ts';
+import type { Disk } from '../../src/platform/ports/mod.ts';
 import { MessageOperations } from '../../src/runtime/changes/message-operations.ts';
 import { TimerFiring } from '../../src/runtime/changes/timer-firing.ts';
 import { Waiters } from '../../src/runtime/loop/waiters.ts';

@@ -1,7 +1,7 @@
 import { createHasher } from '../../src/codec/mod.ts';
 import type { BrokerState } from '../../src/core/mod.ts';
-import { hashState } from '../../src/folder/snapshots.ts';
-import { StateReplay } from '../../src/folder/state-replay.ts';
+import { hashState } from '../../src/storage/folder/snapshots.ts';
+import { StateReplay } from '../../src/storage/folder/state-replay.ts';
 import { verifyLog } from '../../src/storage/offline.ts';
 import { Violation } from './audits/violation.ts';
 import type { SimulatedDisk } from './host/simulated-disk.ts';

@@ -6,10 +6,10 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { buildSnapshot, hashState } from '../../src/folder/snapshots.ts';
-import type { LogAddress } from '../../src/ports/mod.ts';
+import type { LogAddress } from '../../src/platform/ports/mod.ts';
 import type { Store } from '../../src/runtime/mod.ts';
 import { StoreAccess } from '../../src/runtime/store/store-access.ts';
+import { buildSnapshot, hashState } from '../../src/storage/folder/snapshots.ts';
 import { EdgeMachine } from '../runtime/edge-machine.ts';
 import { Follower, type SharedEntry } from './follower.ts';
 import type { SimulatedDisk } from './host/simulated-disk.ts';

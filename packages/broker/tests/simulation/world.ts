@@ -7,8 +7,8 @@
 import { createHasher } from '../../src/codec/mod.ts';
 import { type BrokerState, idText } from '../../src/core/mod.ts';
 import type { DuePage, PopRequest } from '../../src/engine/mod.ts';
-import { hashState } from '../../src/folder/snapshots.ts';
 import type { Store } from '../../src/runtime/mod.ts';
+import { hashState } from '../../src/storage/folder/snapshots.ts';
 import { type AuditCounts, Auditor } from './audits/auditor.ts';
 import type { PopAnswer } from './audits/delivery-audit.ts';
 import type { EdgeAudit } from './audits/edge-audit.ts';

@@ -2,7 +2,7 @@
 
 import { block, entryHeader, recordType, writeU64 } from '../../src/codec/format.ts';
 import { createHasher } from '../../src/codec/hasher.ts';
-import type { EntryHeader, Scheduler } from '../../src/ports/mod.ts';
+import type { EntryHeader, Scheduler } from '../../src/platform/ports/mod.ts';
 import type { Checksum } from '../../src/storage/segments/log-checksum.ts';
 import { segmentPath } from '../../src/storage/segments/segment-format.ts';
 import type { VisitSegment } from '../../src/storage/sidecars/sidecar-build.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SoloLog } from '../../src/log/solo-log.ts';
 import { SegmentedIndex } from '../../src/storage/index/index-segmented.ts';
+import { SoloLog } from '../../src/storage/log/solo-log.ts';
 import { readSegment } from '../../src/storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf } from '../../src/storage/sidecars/sidecar-build.ts';
 import { sidecarPath } from '../../src/storage/sidecars/sidecar-format.ts';

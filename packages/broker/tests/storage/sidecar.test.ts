@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BlockLocation } from '../../src/ports/mod.ts';
+import type { BlockLocation } from '../../src/platform/ports/mod.ts';
 import { SegmentedIndex } from '../../src/storage/index/index-segmented.ts';
 import { buildSidecar, listSidecars } from '../../src/storage/sidecars/sidecar-build.ts';
 import { SidecarDamage, sidecarBaseOf, sidecarPath } from '../../src/storage/sidecars/sidecar-format.ts';

@@ -4,10 +4,8 @@
  */
 
 import { hostname } from 'node:os';
-import { reportSync } from '../../backup/replica-sync.ts';
 import { ClusterMember, type MemberParts } from '../../cluster/member.ts';
 import { type TrimRule, trimBefore } from '../../cluster/trimming.ts';
-import type { BrokerConfig } from '../../config/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type {
   Caller,
@@ -21,9 +19,11 @@ import type {
 } from '../../engine/mod.ts';
 import { features } from '../../engine/mod.ts';
 import type { Peers } from '../../http/mod.ts';
+import type { TokenReplication } from '../../http/tokens/mod.ts';
+import type { BrokerConfig } from '../../platform/config/mod.ts';
+import type { NodeDisk } from '../../platform/system/node-disk.ts';
 import { callerFor, type Shard } from '../../runtime/mod.ts';
-import type { NodeDisk } from '../../system/node-disk.ts';
-import type { TokenReplication } from '../../tokens/mod.ts';
+import { reportSync } from '../../storage/backup/replica-sync.ts';
 import { fingerprintOf } from '../key-check.ts';
 import { version } from '../version.ts';
 import { ClusterNodes } from './cluster-nodes.ts';

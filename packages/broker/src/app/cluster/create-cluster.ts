@@ -1,18 +1,18 @@
 /** Begins a cluster: makes the logs that its brokers share, one for each shard. */
 
 import { resolve } from 'node:path';
-import { appendOffline, leaveCluster } from '../../backup/fork-history.ts';
 import { beginHistory, continueHistory } from '../../cluster/history.ts';
 import { writeMembership } from '../../cluster/membership.ts';
+import { createStreams, findStreams, type LinkOptions, readSyncSetting, streamName } from '../../cluster/nats/mod.ts';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
-import type { NatsConfig } from '../../config/mod.ts';
 import { inventoryOf, missingPlacements, nextPlacement, type PlacementInventory } from '../../core/mod.ts';
-import { StateReplay } from '../../folder/state-replay.ts';
-import { createStreams, findStreams, type LinkOptions, readSyncSetting, streamName } from '../../nats/mod.ts';
+import type { NatsConfig } from '../../platform/config/mod.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { SystemClock } from '../../platform/system/system-clock.ts';
+import { SystemRandom } from '../../platform/system/system-random.ts';
+import { appendOffline, leaveCluster } from '../../storage/backup/fork-history.ts';
+import { StateReplay } from '../../storage/folder/state-replay.ts';
 import { verifyLog } from '../../storage/offline.ts';
-import { NodeDisk } from '../../system/node-disk.ts';
-import { SystemClock } from '../../system/system-clock.ts';
-import { SystemRandom } from '../../system/system-random.ts';
 import { listShards, refuseFewerShards, shardLocation } from '../shards/shard-folders.ts';
 import { natsSettings } from './nats-settings.ts';
 

@@ -2,9 +2,9 @@
  * The further shards of a broker that belongs to a cluster. Their threads start when this broker has opened the first shard, which says who owns them.
  */
 
-import type { LogLine } from '../../config/mod.ts';
 import { type BrokerState, placementsOf, type TenantPlacements } from '../../core/mod.ts';
 import type { ClusterOptions } from '../../http/mod.ts';
+import type { LogLine } from '../../platform/config/mod.ts';
 import type { FirstShard, ShardThreads } from '../shards/shard-threads.ts';
 import { keepBalance } from './balance.ts';
 import type { ClusterSide } from './cluster-side.ts';

@@ -1,6 +1,6 @@
 /** Lends the files of the data folder to other brokers of the cluster, which copy them. */
 import type { LentFile, LentFolder } from '../../engine/mod.ts';
-import type { ReadableDisk, ReadableFile } from '../../ports/mod.ts';
+import type { ReadableDisk, ReadableFile } from '../../platform/ports/mod.ts';
 
 /** Files are given back when none was asked for in this time: the other broker is gone. */
 const idleMs = 120_000;

@@ -1,6 +1,6 @@
-import type { NatsConfig } from '../../config/mod.ts';
+import type { LinkOptions } from '../../cluster/nats/mod.ts';
 import { openClientTls } from '../../http/mod.ts';
-import type { LinkOptions } from '../../nats/mod.ts';
+import type { NatsConfig } from '../../platform/config/mod.ts';
 
 /** How `serve` and `cluster create` connect to NATS. Throws if a TLS file is invalid. */
 export function natsSettings(config: NatsConfig, name: string, log: LinkOptions['log']): LinkOptions {

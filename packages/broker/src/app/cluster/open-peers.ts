@@ -1,5 +1,5 @@
-import type { BrokerConfig } from '../../config/mod.ts';
 import { openClientTls, Peers } from '../../http/mod.ts';
+import type { BrokerConfig } from '../../platform/config/mod.ts';
 
 /** Loads the credentials for connections to other brokers. Throws if a TLS file is invalid. */
 export function openPeers(config: BrokerConfig, log: (level: 'info' | 'warn', text: string) => void): Peers {

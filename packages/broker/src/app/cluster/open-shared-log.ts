@@ -1,5 +1,5 @@
-import type { BrokerConfig } from '../../config/mod.ts';
-import type { SharedLog } from '../../ports/mod.ts';
+import type { BrokerConfig } from '../../platform/config/mod.ts';
+import type { SharedLog } from '../../platform/ports/mod.ts';
 import { nodeName } from './cluster-side.ts';
 import { natsSettings } from './nats-settings.ts';
 
@@ -12,7 +12,7 @@ export type OpenSharedLog = (
 
 export const openJetStream: OpenSharedLog = async (config, shard, log) => {
   // Only brokers of a cluster load the client of NATS.
-  const { JetStreamLog, streamName } = await import('../../nats/mod.ts');
+  const { JetStreamLog, streamName } = await import('../../cluster/nats/mod.ts');
   return new JetStreamLog({
     ...natsSettings(config, nodeName(config), log),
     stream: streamName(config.clusterName, shard),

@@ -5,17 +5,17 @@
 
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type CopyFacts, copyFolder } from '../../backup/folder-copy.ts';
 import { unfinishedCopy } from '../../cluster/member.ts';
 import { type Membership, readMembership, writeMembership } from '../../cluster/membership.ts';
 import { createHasher } from '../../codec/mod.ts';
 import type { KnownNode, NodeFacts } from '../../engine/mod.ts';
 import type { Peers } from '../../http/mod.ts';
 import { PeerDisk } from '../../http/mod.ts';
-import { OwnerMoved, type ReadableDisk } from '../../ports/mod.ts';
+import { OwnerMoved, type ReadableDisk } from '../../platform/ports/mod.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { type CopyFacts, copyFolder } from '../../storage/backup/folder-copy.ts';
 import { segmentFolder } from '../../storage/segments/segment-format.ts';
 import { snapshotFolder } from '../../storage/snapshot-file.ts';
-import { NodeDisk } from '../../system/node-disk.ts';
 
 /** Share of the disk that may be in use after the copy. */
 const fullShare = 0.85;

@@ -4,9 +4,9 @@
  */
 import { join } from 'node:path';
 import type { Tenants } from '../../core/mod.ts';
-import type { ReadableDisk } from '../../ports/mod.ts';
+import type { ReadableDisk } from '../../platform/ports/mod.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { segmentBaseOf, segmentFolder } from '../../storage/segments/segment-format.ts';
-import { NodeDisk } from '../../system/node-disk.ts';
 
 export const shardsFolder = 'shards';
 

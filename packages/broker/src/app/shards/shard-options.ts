@@ -1,14 +1,20 @@
 /** What all shards of a broker have in common: the options of the process, as the parts of a shard take them. */
 
-import { type BrokerConfig, isLoopback, type LogLine, stateLimitBytes, tableCapacity } from '../../config/mod.ts';
 import { operations } from '../../features/operations.ts';
-import type { KeptFolderParts } from '../../folder/kept-folder.ts';
 import { type AdmissionOptions, CertificateFiles, type HttpOptions, type TlsOptions } from '../../http/mod.ts';
 import { RouteTable } from '../../http/route-table.ts';
+import {
+  type BrokerConfig,
+  isLoopback,
+  type LogLine,
+  stateLimitBytes,
+  tableCapacity,
+} from '../../platform/config/mod.ts';
+import { AesCipher } from '../../platform/system/aes-cipher.ts';
+import { connectionsThatFit } from '../../platform/system/open-files.ts';
+import { SystemMemory } from '../../platform/system/system-memory.ts';
 import type { ShardOptions } from '../../runtime/mod.ts';
-import { AesCipher } from '../../system/aes-cipher.ts';
-import { connectionsThatFit } from '../../system/open-files.ts';
-import { SystemMemory } from '../../system/system-memory.ts';
+import type { KeptFolderParts } from '../../storage/folder/kept-folder.ts';
 import { routes } from '../routes.ts';
 
 /** EX_SOFTWARE of sysexits.h. */

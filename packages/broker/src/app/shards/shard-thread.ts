@@ -1,11 +1,8 @@
 /** Thread of one shard: opens its folder, serves the requests that other threads pass on, and listens beside the main thread. See shard-threads.ts. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../../codec/mod.ts';
-import type { BrokerConfig, LogLine } from '../../config/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import { allMembersHave } from '../../engine/mod.ts';
-import { KeptFolder } from '../../folder/kept-folder.ts';
-import { FolderSeries } from '../../folder/series-file.ts';
 import {
   buildHttpServer,
   type HttpOptions,
@@ -14,13 +11,16 @@ import {
   serveShard,
   withoutAuthentication,
 } from '../../http/mod.ts';
+import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
+import { CronCalendar } from '../../platform/system/cron-calendar.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { SystemClock } from '../../platform/system/system-clock.ts';
+import { SystemRandom } from '../../platform/system/system-random.ts';
+import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { Shard } from '../../runtime/mod.ts';
+import { KeptFolder } from '../../storage/folder/kept-folder.ts';
+import { FolderSeries } from '../../storage/folder/series-file.ts';
 import { ReservedDisk } from '../../storage/reserve.ts';
-import { CronCalendar } from '../../system/cron-calendar.ts';
-import { NodeDisk } from '../../system/node-disk.ts';
-import { SystemClock } from '../../system/system-clock.ts';
-import { SystemRandom } from '../../system/system-random.ts';
-import { SystemScheduler } from '../../system/system-scheduler.ts';
 import { ClusterSide } from '../cluster/cluster-side.ts';
 import { openJetStream } from '../cluster/open-shared-log.ts';
 import { tellView } from '../cluster/shard-view.ts';

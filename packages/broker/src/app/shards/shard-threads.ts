@@ -5,11 +5,11 @@
 
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import { counted } from '@lanemq/protocol';
-import type { BrokerConfig, LogLine } from '../../config/mod.ts';
+import { startThread } from '../../cluster/transport/thread/start-thread.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
-import { NodeDisk } from '../../system/node-disk.ts';
-import { startThread } from '../../transport/thread/start-thread.ts';
+import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { holdsLog, shardLocation } from './shard-folders.ts';
 import type { ShardCommand, ShardNews, ShardOrder } from './shard-thread.ts';
 import { serveSiblings } from './sibling-port.ts';

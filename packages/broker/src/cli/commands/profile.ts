@@ -1,6 +1,6 @@
 /** `lanemq profile`: names for brokers, with address and token. */
 
-import { redactCredentials } from '../../config/mod.ts';
+import { redactCredentials } from '../../platform/config/mod.ts';
 import { readFlags, usage } from '../arguments.ts';
 import { outputFlag, readFormat } from '../call.ts';
 import type { Command } from '../command.ts';

@@ -2,7 +2,7 @@
 
 import { type ConsumerList, type GroupRow, LaneError, type QueueOptionChanges, type QueueRow } from '@lanemq/client';
 import { closestName, parseBoolean, queueOptionTable } from '@lanemq/protocol';
-import { parseInUnit } from '../../config/mod.ts';
+import { parseInUnit } from '../../platform/config/mod.ts';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, limitFlag, queueOperand } from '../call.ts';
 import { effectiveOptions } from '../effective-options.ts';
 import { count, lengthText } from '../printer.ts';

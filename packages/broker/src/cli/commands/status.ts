@@ -2,7 +2,7 @@
 
 import { type GroupRow, LaneError, type QueueRow } from '@lanemq/client';
 import type { ClusterMembers, TenantRow, WhoAmI } from '@lanemq/protocol';
-import { redactCredentials } from '../../config/mod.ts';
+import { redactCredentials } from '../../platform/config/mod.ts';
 import { type Call, callCommand } from '../call.ts';
 import { count, lengthText } from '../printer.ts';
 import { escapeWord } from '../shell-words.ts';

@@ -5,7 +5,7 @@
  *
  * A request of a broker that one tenant uses passes with one comparison.
  */
-import { FairQueue } from '../../base/fair-queue.ts';
+import { FairQueue } from '../../platform/base/fair-queue.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import { announcedBytes } from '../exchange/exchange.ts';
 

@@ -11,7 +11,7 @@
  *   - a body that has waited for the wait time ± 25 % is refused. The spread keeps refused clients from returning
  *     together.
  */
-import { LinkedList, ListNode } from '../../base/linked-list.ts';
+import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 
 /**
  * A request whose body is charged to the budget. After each `ask` that returned false, `admitted` or `refused` is

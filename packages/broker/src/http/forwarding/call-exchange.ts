@@ -1,9 +1,10 @@
 /** POST /internal/shards/N/call: another broker runs an operation in a shard that this one owns. */
+
+import { callType, decodeCall, encodeCall } from '../../cluster/transport/peer/call-encoding.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { isRefused } from '../../routing/called.ts';
 import { ownerMoved } from '../../routing/shard-owner.ts';
 import { type CallResult, type Context, noTenant, type ShardCall } from '../../routing/transport.ts';
-import { callType, decodeCall, encodeCall } from '../../transport/peer/call-encoding.ts';
 import type { Call } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';

@@ -3,14 +3,19 @@
  * requests, including those to be denied and audited, go to the owner of shard 0.
  */
 
+import { PeerClient } from '../../cluster/transport/peer/peer-client.ts';
+import {
+  type BrokerRefusal,
+  linkPath,
+  readInternalPath,
+  refusalName,
+} from '../../cluster/transport/peer/peer-headers.ts';
+import { PeerTransport } from '../../cluster/transport/peer/peer-transport.ts';
+import { Presence } from '../../cluster/transport/peer/presence.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { defaultTenantName } from '../../core/mod.ts';
 import type { ClusterNode } from '../../engine/mod.ts';
 import { ownerMoved, ShardOwner } from '../../routing/shard-owner.ts';
-import { PeerClient } from '../../transport/peer/peer-client.ts';
-import { type BrokerRefusal, linkPath, readInternalPath, refusalName } from '../../transport/peer/peer-headers.ts';
-import { PeerTransport } from '../../transport/peer/peer-transport.ts';
-import { Presence } from '../../transport/peer/presence.ts';
 import { refuseAccess } from '../access/challenge.ts';
 import { anonymousCall, type Visit } from '../access/enter.ts';
 import { type Identity, mayUse } from '../access/identity.ts';

@@ -1,6 +1,7 @@
 /** POST /internal/folder, or /internal/shards/N/folder: another broker copies the data folder of this one, see peer-disk.ts. */
+
+import type { FolderRequest } from '../../cluster/transport/peer/peer-disk.ts';
 import type { LentFolder } from '../../engine/mod.ts';
-import type { FolderRequest } from '../../transport/peer/peer-disk.ts';
 import type { Call } from '../call.ts';
 import { parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
 

@@ -1,9 +1,10 @@
 /** Hands a client's request to the router. */
+
+import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import type { Receiver, Work } from '../../routing/delivery.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { type Cancel, type Context, noTenant, type Sink } from '../../routing/transport.ts';
-import type { ForwardedResponse, HttpTransport } from '../../transport/forwarded.ts';
 import type { Call, Route } from '../call.ts';
 import { smallBytes } from '../exchange/body-exchange.ts';
 import { forwardedHeaders } from './headers.ts';

@@ -1,9 +1,15 @@
 /** The headers of forwarded requests: which ones travel, and what they say about the sender. */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
+import {
+  clientName,
+  epochName,
+  forwardedName,
+  shardName,
+  tokenName,
+} from '../../cluster/transport/peer/peer-headers.ts';
 import type { Refusal } from '../../core/mod.ts';
-import type { ForwardedResponse } from '../../transport/forwarded.ts';
-import { clientName, epochName, forwardedName, shardName, tokenName } from '../../transport/peer/peer-headers.ts';
 import { type ClientRequest, headerOf, overrunName } from '../exchange/client-request.ts';
 
 const content: ReadonlySet<string> = new Set(['accept', 'content-type', 'content-encoding', 'last-event-id']);

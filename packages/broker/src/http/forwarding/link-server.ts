@@ -6,8 +6,8 @@ import {
   FrameWriter,
   frameBodyBytesMax,
   frameKind,
-} from '../../transport/peer/link-frames.ts';
-import { linkProtocol } from '../../transport/peer/peer-headers.ts';
+} from '../../cluster/transport/peer/link-frames.ts';
+import { linkProtocol } from '../../cluster/transport/peer/peer-headers.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import type { ClientResponse } from '../exchange/client-response.ts';
 import { WholeRequest } from '../exchange/whole-request.ts';

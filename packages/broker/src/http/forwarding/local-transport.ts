@@ -1,8 +1,9 @@
 /** The transport to the shard on this thread. The thread and peer transports end in it. */
+
+import type { ForwardedRequest, ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
+import { refusalOf } from '../../cluster/transport/peer/peer-headers.ts';
 import { execute, type OperationHost } from '../../routing/operation.ts';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from '../../routing/transport.ts';
-import type { ForwardedRequest, ForwardedResponse, HttpTransport } from '../../transport/forwarded.ts';
-import { refusalOf } from '../../transport/peer/peer-headers.ts';
 import type { Identifier, Identity } from '../access/identity.ts';
 import { WholeRequest } from '../exchange/whole-request.ts';
 import { runWhole } from '../router.ts';

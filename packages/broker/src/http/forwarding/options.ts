@@ -1,8 +1,8 @@
 /** Options of HTTP for a broker that belongs to a cluster. */
 
+import type { Peers } from '../../cluster/transport/peer/peers.ts';
 import type { TenantPlacements } from '../../core/mod.ts';
 import type { Caller, ClusterView } from '../../engine/mod.ts';
-import type { Peers } from '../../transport/peer/peers.ts';
 
 export interface ClusterOptions {
   /** The first shard. */

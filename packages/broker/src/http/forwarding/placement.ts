@@ -1,6 +1,7 @@
 /** Decides which shard serves a request of a known tenant, by the target of its route. */
 
 import type { Times } from '../../answers/mod.ts';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { AckItems, PushItems, Refusal } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { AskedShards } from '../../routing/merge/asked-shards.ts';
@@ -8,7 +9,6 @@ import { fenced } from '../../routing/operation.ts';
 import type { Routing } from '../../routing/router.ts';
 import { unspreadTenant } from '../../routing/shard-map.ts';
 import { SpreadTraffic } from '../../routing/spread-traffic.ts';
-import type { ForwardedResponse } from '../../transport/forwarded.ts';
 import type { Call, Route } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { coordinator, type Destination, Forward, type ForwardedRoute } from './forward.ts';

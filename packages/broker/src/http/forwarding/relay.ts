@@ -1,9 +1,9 @@
 /** Relays a request to the shard that serves it, and the response back, both unchanged. */
 import type { ErrorCode } from '@lanemq/protocol';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { type Refusal, stalePlacement } from '../../core/mod.ts';
 import type { Receiver } from '../../routing/delivery.ts';
 import type { Cancel } from '../../routing/transport.ts';
-import type { ForwardedResponse } from '../../transport/forwarded.ts';
 import { anonymous } from '../access/identity.ts';
 import type { Call, Route } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';

@@ -1,8 +1,9 @@
 /** The tenants of a cluster, from this broker's replica of shard 0, which may lag behind a deletion. */
+
+import type { HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Caller } from '../../engine/mod.ts';
 import type { PlacedTenant } from '../../routing/operations.ts';
 import type { TenantDirectory } from '../../routing/placed-tenants.ts';
-import type { HttpTransport } from '../../transport/forwarded.ts';
 
 /** Time in which the replica learns of a deletion. */
 const deletedMs = 10_000;

@@ -1,10 +1,10 @@
 /** Gives a request that was routed by a stale map to the owner of shard 0, whose map is current. */
 import { errorTable } from '@lanemq/protocol';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { refreshMap } from '../../routing/refresh-map.ts';
 import type { Routing } from '../../routing/router.ts';
 import type { TenantPlace } from '../../routing/shard-map.ts';
-import type { ForwardedResponse } from '../../transport/forwarded.ts';
 import type { Route } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';

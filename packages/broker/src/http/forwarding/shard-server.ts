@@ -1,8 +1,8 @@
 /** Connects this thread's shard to the other threads. */
 import type { MessagePort } from 'node:worker_threads';
+import { told } from '../../cluster/transport/thread/outbox.ts';
+import { serveThread } from '../../cluster/transport/thread/thread-server.ts';
 import type { Engine } from '../../engine/mod.ts';
-import { told } from '../../transport/thread/outbox.ts';
-import { serveThread } from '../../transport/thread/thread-server.ts';
 import type { HttpOptions, LogLine } from '../options.ts';
 import { Services } from '../services.ts';
 import { backendOptions, LocalTransport } from './local-transport.ts';

@@ -2,11 +2,11 @@
 
 import type { ErrorBody } from '@lanemq/protocol';
 import * as v from 'valibot';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { allMembersHave } from '../../engine/mod.ts';
 import { type Called, isRefused } from '../../routing/called.ts';
 import type { Coordinator, QueueChange } from '../../routing/coordinator.ts';
-import type { ForwardedResponse } from '../../transport/forwarded.ts';
 import { isObject, type JsonObject, parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
 import { asksForSpread, configureBody, forShards } from '../operators/configure-body.ts';
 import { Forward, noBody } from './forward.ts';

@@ -1,10 +1,10 @@
 /** A request of a tenant with spread queues, as the target of its route sees it. */
 import { errorTable } from '@lanemq/protocol';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { isUncertain } from '../../routing/idempotence.ts';
 import type { Pending, Routing } from '../../routing/router.ts';
 import { changing, type SpreadTenant, shardOfLane, shardsWithLanes } from '../../routing/shard-map.ts';
-import type { ForwardedResponse } from '../../transport/forwarded.ts';
 import type { Call, Route } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { coordinator, type Destination, Forward, type ForwardOptions } from './forward.ts';

@@ -1,6 +1,7 @@
 /** The metrics with labels: those of queues, groups and clusters, and durations. */
-import { histogramBounds } from '../../base/histogram.ts';
+
 import type { Durations } from '../../engine/mod.ts';
+import { histogramBounds } from '../../platform/base/histogram.ts';
 import type { NumberedReport } from '../forwarding/shard-gate.ts';
 import { reportOf, type ShardReport } from '../forwarding/thread-calls.ts';
 import type { Services } from '../services.ts';

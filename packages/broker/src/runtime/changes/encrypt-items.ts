@@ -1,6 +1,6 @@
 /** Encrypts the payloads for encrypted queues before a push is decided: the core stores bytes and knows no keys. */
 import { type PushItems, pushSlice } from '../../core/mod.ts';
-import type { PayloadCipher } from '../../ports/mod.ts';
+import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../loop/text.ts';
 
 /** Returns `items` itself when none belongs to an encrypted queue; 'no-key' when one does and the broker has no key. */

@@ -4,9 +4,9 @@
  * request of an owner takes the place of the first.
  */
 import { limits } from '@lanemq/protocol';
-import { LinkedList, ListNode } from '../../base/linked-list.ts';
 import { kvPlace, lockKey, lockNamespace } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
+import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import type { Operation } from '../loop/operations.ts';
 import { ParkedRequests, type Wait } from '../loop/parked.ts';
 import type { Session } from '../loop/session.ts';

@@ -12,7 +12,7 @@ import {
   pushSlice,
   type Run,
 } from '../../core/mod.ts';
-import type { PayloadCipher } from '../../ports/mod.ts';
+import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../loop/text.ts';
 import { uuidText } from '../reads/record-view.ts';
 

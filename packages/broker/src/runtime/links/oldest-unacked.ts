@@ -1,6 +1,6 @@
 /** Finds how far the groups of a queue with links have come, which decides what its origins must keep. */
 import { type BrokerState, completedRule, isPerPartition, type Queue } from '../../core/mod.ts';
-import type { RecordIndex } from '../../ports/mod.ts';
+import type { RecordIndex } from '../../platform/ports/mod.ts';
 
 const slotsPerStep = 2000;
 

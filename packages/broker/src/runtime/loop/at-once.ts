@@ -1,4 +1,4 @@
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 
 /** Elements after which the loop serves other work when none had to wait: half a millisecond to a millisecond. */
 const elementsPerPause = 256;

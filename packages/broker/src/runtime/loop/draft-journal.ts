@@ -4,7 +4,7 @@
  */
 import { type Hasher, type RecordOutput, readRecords, recordWriters } from '../../codec/mod.ts';
 import type { BrokerState, Journal } from '../../core/mod.ts';
-import type { EntryDraft } from '../../ports/mod.ts';
+import type { EntryDraft } from '../../platform/ports/mod.ts';
 
 type Method = (...facts: unknown[]) => void;
 type Writer = (output: RecordOutput, ...facts: unknown[]) => void;

@@ -3,7 +3,7 @@
 import { counted } from '@lanemq/protocol';
 import type { GivenUp } from '../../core/mod.ts';
 import { givenUpText } from '../../engine/mod.ts';
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 
 const roundMs = 60_000;
 /** Messages with their own line in each round; the others are counted. */

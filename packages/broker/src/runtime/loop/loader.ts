@@ -6,9 +6,10 @@
  *   removed meanwhile  the operation is decided on the data that is there now
  *   error of the disk  the session ends and the folder is opened again, see shard.ts
  */
-import { LinkedList, ListNode } from '../../base/linked-list.ts';
+
 import type { DamagedRecords, MissingRow, PopOutcome, Refusal } from '../../core/mod.ts';
 import type { ReadReply } from '../../engine/mod.ts';
+import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import { asError } from '../reads/failed-read.ts';
 import { NoRoomForLookups } from '../store/id-finder.ts';
 import { LoadPace } from '../store/load-pace.ts';

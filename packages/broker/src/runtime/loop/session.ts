@@ -23,7 +23,6 @@ import {
   Schedule,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
-import type { EphemeralQueues } from '../../ephemeral/ephemeral-queues.ts';
 import { DeadLetterChanges } from '../changes/dead-letter-changes.ts';
 import { DueOperations } from '../changes/due-operations.ts';
 import { EphemeralDeclarations } from '../changes/ephemeral-declarations.ts';
@@ -40,6 +39,7 @@ import { TimerOperations } from '../changes/timer-operations.ts';
 import { EdgeQueues } from '../edges/edge-queues.ts';
 import { EdgeTables } from '../edges/edge-tables.ts';
 import { PollWaiters } from '../edges/poll-waiters.ts';
+import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { Backfills } from '../links/backfills.ts';
 import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';

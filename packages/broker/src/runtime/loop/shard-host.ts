@@ -1,8 +1,8 @@
 import { limits, type TenantQuota } from '@lanemq/protocol';
 import { type BrokerState, noQuota } from '../../core/mod.ts';
 import type { Feature, Siblings } from '../../engine/mod.ts';
-import type { EphemeralSettings } from '../../ephemeral/options.ts';
-import type { Calendar, Clock, Memory, PayloadCipher, Scheduler, SeriesFile } from '../../ports/mod.ts';
+import type { Calendar, Clock, Memory, PayloadCipher, Scheduler, SeriesFile } from '../../platform/ports/mod.ts';
+import type { EphemeralSettings } from '../ephemeral/options.ts';
 import type { Store } from '../store/store.ts';
 import type { HousekeepingOptions } from '../upkeep/housekeeping.ts';
 

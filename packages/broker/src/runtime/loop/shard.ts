@@ -66,10 +66,10 @@ import type {
   TimerEngine,
   Views,
 } from '../../engine/mod.ts';
-import { EphemeralQueues } from '../../ephemeral/ephemeral-queues.ts';
-import { ephemeralDefaults } from '../../ephemeral/options.ts';
-import { OwnerMoved } from '../../ports/mod.ts';
+import { OwnerMoved } from '../../platform/ports/mod.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
+import { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
+import { ephemeralDefaults } from '../ephemeral/options.ts';
 import { asError } from '../reads/failed-read.ts';
 import { Meter } from '../reads/measurements.ts';
 import { givenUp } from '../store/given-up-store.ts';

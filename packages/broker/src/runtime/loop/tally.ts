@@ -1,8 +1,8 @@
 /** Counters of a shard since the process began. They go on when the folder is opened again. */
 
-import { Histogram } from '../../base/histogram.ts';
 import { recordBytes } from '../../codec/mod.ts';
 import { itemStatus, type PopOutcome, type PushOutcome } from '../../core/mod.ts';
+import { Histogram } from '../../platform/base/histogram.ts';
 import type { StoreDamage } from '../store/store-access.ts';
 import { MinuteSamples } from './minute-samples.ts';
 

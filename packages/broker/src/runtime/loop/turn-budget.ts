@@ -2,7 +2,7 @@
  * How much long work one turn takes on: all that is done in slices, walks and sliced operations alike, shares it. Without
  * it, many long reads at a time would each take their slice of the same turn, and pushes would wait for all of them.
  */
-import type { Clock } from '../../ports/mod.ts';
+import type { Clock } from '../../platform/ports/mod.ts';
 
 /** Rows of one turn: one to two milliseconds where rows are small and in memory. */
 export const rowsPerTurn = 5000;

@@ -7,10 +7,11 @@
  * is made durable the next turn is already running. Every answer, also of a read, waits until the entries it saw are
  * durable. A broken invariant ends the process: it must not guess.
  */
-import { FairQueue } from '../../base/fair-queue.ts';
-import { Fifo } from '../../base/fifo.ts';
+
 import { defaultTenant, type Refusal, stalePlacement, tenantGone, unknownTenant } from '../../core/mod.ts';
-import type { ClockFacts } from '../../ports/mod.ts';
+import { FairQueue } from '../../platform/base/fair-queue.ts';
+import { Fifo } from '../../platform/base/fifo.ts';
+import type { ClockFacts } from '../../platform/ports/mod.ts';
 import { asError } from '../reads/failed-read.ts';
 import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
 import { type Operation, refusals } from './operations.ts';

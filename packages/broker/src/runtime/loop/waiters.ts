@@ -3,7 +3,7 @@
  * waited longest for this partition, else the one that has waited longest for any. A woken pop that finds nothing parks
  * again.
  */
-import { LinkedList, ListNode } from '../../base/linked-list.ts';
+
 import {
   type BrokerState,
   type Queue,
@@ -14,6 +14,7 @@ import {
   type Worker,
 } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
+import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import type { ParkedCount } from '../tenants/tenant-pace.ts';
 
 /** A pop that can be parked. */

@@ -4,7 +4,7 @@ import { limits } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
 import { type BrokerState, type DeadLetterRecord, idText } from '../../core/mod.ts';
 import type { DeadLetterView, LetterFilter } from '../../engine/mod.ts';
-import type { PayloadCipher } from '../../ports/mod.ts';
+import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../loop/text.ts';
 import type { Walk } from '../loop/walk.ts';
 import type { StoreAccess } from '../store/store-access.ts';

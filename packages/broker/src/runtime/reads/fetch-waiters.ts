@@ -4,7 +4,7 @@
  */
 import { type BrokerState, type Queue, type Refusal, TenantNames } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
-import type { RecordIndex } from '../../ports/mod.ts';
+import type { RecordIndex } from '../../platform/ports/mod.ts';
 import type { ParkedCount } from '../tenants/tenant-pace.ts';
 
 export interface FetchWaiter {

@@ -11,7 +11,7 @@ import { limits } from '@lanemq/protocol';
 import { BlockReader } from '../../codec/mod.ts';
 import { type BrokerState, defaultGroup, type Queue } from '../../core/mod.ts';
 import type { MessageFilter, RecordView } from '../../engine/mod.ts';
-import type { PayloadCipher } from '../../ports/mod.ts';
+import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../loop/text.ts';
 import { comparedPerRow, type Walk, walkStepRows } from '../loop/walk.ts';
 import type { StoreAccess } from '../store/store-access.ts';

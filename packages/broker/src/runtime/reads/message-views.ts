@@ -25,7 +25,7 @@ import type {
   PeekView,
   RecordView,
 } from '../../engine/mod.ts';
-import type { PayloadCipher } from '../../ports/mod.ts';
+import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../loop/text.ts';
 import { type Walk, walkStepRows } from '../loop/walk.ts';
 import type { StoreAccess } from '../store/store-access.ts';

@@ -2,7 +2,7 @@
  * Lets the loop serve other work between the blocks of a long read. Blocks in memory are read without waiting, so a
  * read of thousands of them would otherwise block the loop.
  */
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 
 /** Bytes read without a pause: about a millisecond, most of it for checksums. */
 const piecesBytesMax = 512 * 1024;

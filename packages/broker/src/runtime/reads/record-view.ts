@@ -4,7 +4,7 @@ import type { MessageHeaders } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
 import { type BlockView, type BrokerIdentity, idText } from '../../core/mod.ts';
 import type { RecordView } from '../../engine/mod.ts';
-import type { PayloadCipher } from '../../ports/mod.ts';
+import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../loop/text.ts';
 
 /** UUID text of 16 stored bytes. */

@@ -8,9 +8,10 @@
  *
  * Waves bypass the log's cache, because a replay reads each block once.
  */
-import { Room } from '../../base/room.ts';
+
 import { type Hasher, isWholeBlock } from '../../codec/mod.ts';
-import type { Log, RecordIndex } from '../../ports/mod.ts';
+import { Room } from '../../platform/base/room.ts';
+import type { Log, RecordIndex } from '../../platform/ports/mod.ts';
 
 export const waveLimits = {
   /** Stored bytes of the blocks in one wave; a larger block is a wave of its own. */

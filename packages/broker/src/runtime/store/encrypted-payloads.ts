@@ -1,6 +1,6 @@
 /** Finds the encrypted payloads that a store retains. */
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 import type { Store } from './store.ts';
 import { StoreAccess, StoreDamage } from './store-access.ts';
 

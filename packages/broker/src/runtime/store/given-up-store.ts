@@ -1,5 +1,5 @@
 import { remainsOf } from '../../core/mod.ts';
-import type { EntryDraft, Log, RecordIndex } from '../../ports/mod.ts';
+import type { EntryDraft, Log, RecordIndex } from '../../platform/ports/mod.ts';
 import type { Segments, Store } from './store.ts';
 
 function closed(): never {

@@ -6,10 +6,11 @@
  * order of the log, and nothing else of their blocks. So each page of the log is read once however many ids it holds,
  * large payloads and blocks cost nothing, and only the answer for each id stays in memory.
  */
-import { Room } from '../../base/room.ts';
+
 import { type BlockReader, block, type Hasher, recordFlag } from '../../codec/mod.ts';
 import { type BlockView, hasId, isMessageKey, messageIdBytes } from '../../core/mod.ts';
-import type { BlockLocation, FoundId, Log, RecordIndex, ResidentBytes, Scheduler } from '../../ports/mod.ts';
+import { Room } from '../../platform/base/room.ts';
+import type { BlockLocation, FoundId, Log, RecordIndex, ResidentBytes, Scheduler } from '../../platform/ports/mod.ts';
 import { forEachAtOnce } from '../loop/at-once.ts';
 import { type IdLookups, lookupCell, lookupState, type Place } from './id-lookups.ts';
 

@@ -3,7 +3,7 @@
  * `id-finder.ts` fills in the results.
  */
 
-import type { BlockLocation, FoundId } from '../../ports/mod.ts';
+import type { BlockLocation, FoundId } from '../../platform/ports/mod.ts';
 
 export type Place = Pick<BlockLocation, 'address' | 'length' | 'count'>;
 

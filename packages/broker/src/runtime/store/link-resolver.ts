@@ -4,7 +4,7 @@
  */
 import { BlockReader, lostPayload, ResolvedBlock } from '../../codec/mod.ts';
 import { type BrokerState, isGone } from '../../core/mod.ts';
-import type { BlockLocation } from '../../ports/mod.ts';
+import type { BlockLocation } from '../../platform/ports/mod.ts';
 
 const windowMessages = 64;
 const windowBytes = 256 * 1024;

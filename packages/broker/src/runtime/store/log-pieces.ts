@@ -13,7 +13,7 @@
  * record: bytes of clients are never mistaken for a block. It ends early at a record that is not there, as in packed segments. A block that is not
  * found here, or is damaged, is read by itself: this is a short cut, and decides nothing.
  */
-import { Room } from '../../base/room.ts';
+
 import {
   block,
   entryHeader,
@@ -23,7 +23,8 @@ import {
   recordHeaderBytes,
   recordType,
 } from '../../codec/mod.ts';
-import type { Log, ResidentBytes } from '../../ports/mod.ts';
+import { Room } from '../../platform/base/room.ts';
+import type { Log, ResidentBytes } from '../../platform/ports/mod.ts';
 
 const pieceBytesMax = 1024 * 1024;
 /** Pieces in memory. */

@@ -5,8 +5,9 @@
  * The memory of copies is used again: a broker whose consumers are far behind copies hundreds of MB per second, and V8
  * marks its whole heap anew after every 30 MB of new buffers.
  */
-import { LinkedList, ListNode } from '../../base/linked-list.ts';
+
 import { blockCount } from '../../codec/mod.ts';
+import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 
 export const stagingLimits = {
   /** Memory of all staged blocks, bookkeeping included. */

@@ -3,7 +3,7 @@
  * fetches it, and the operation is decided again. Fetched blocks are checked, and then kept by slot until newer ones
  * take their room.
  */
-import { Room } from '../../base/room.ts';
+
 import { BlockReader, block, blockCount, type Hasher, hasLinks, isWholeBlock } from '../../codec/mod.ts';
 import {
   type BlockPlaces,
@@ -19,7 +19,8 @@ import {
   type Refusal,
   type SpanSearch,
 } from '../../core/mod.ts';
-import type { BlockLocation, FoundId, Log, RecordIndex, ResidentBytes, Scheduler } from '../../ports/mod.ts';
+import { Room } from '../../platform/base/room.ts';
+import type { BlockLocation, FoundId, Log, RecordIndex, ResidentBytes, Scheduler } from '../../platform/ports/mod.ts';
 import type { RemotePush } from '../changes/replay.ts';
 import { forEachAtOnce } from '../loop/at-once.ts';
 import type { ReadingPlace } from '../loop/loader.ts';

@@ -1,6 +1,6 @@
 import type { Hasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
-import type { Background, BlockLocation, BuiltSnapshot, Log, Random, RecordIndex } from '../../ports/mod.ts';
+import type { Background, BlockLocation, BuiltSnapshot, Log, Random, RecordIndex } from '../../platform/ports/mod.ts';
 
 /** A sealed segment of the log. */
 export interface StoredSegment {

@@ -2,9 +2,9 @@
  * Quotas of tenants on rates and on waiting requests. They belong to the process: after a start every tenant begins anew.
  */
 import { counted } from '@lanemq/protocol';
-import { Credits } from '../../base/credits.ts';
 import { defaultTenant, type Refusal, type Tenants } from '../../core/mod.ts';
-import type { Clock } from '../../ports/mod.ts';
+import { Credits } from '../../platform/base/credits.ts';
+import type { Clock } from '../../platform/ports/mod.ts';
 import type { SharedLimits } from './shared-limits.ts';
 
 const retryAfterSecondsMax = 60;

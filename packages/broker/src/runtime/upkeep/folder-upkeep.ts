@@ -2,7 +2,7 @@
  * Upkeep of a folder whose entries another broker decides: takes snapshots, and gives the room of removed data back to the disk. What is
  * removed is decided elsewhere.
  */
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 import type { Store } from '../store/store.ts';
 import { housekeepingDefaults } from './housekeeping.ts';
 import { Reclaimer, type ReclaimerHost } from './reclaimer.ts';

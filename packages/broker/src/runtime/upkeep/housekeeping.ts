@@ -25,7 +25,7 @@ import {
   type Trim,
 } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 import { measureHolders } from '../links/oldest-unacked.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { Store } from '../store/store.ts';

@@ -5,7 +5,7 @@
  * no reason to refuse: the heap is collected first.
  */
 import type { MemoryGate, Refusal } from '../../core/mod.ts';
-import type { Memory } from '../../ports/mod.ts';
+import type { Memory } from '../../platform/ports/mod.ts';
 import type { StateSize } from './state-size.ts';
 
 const miB = 1024 * 1024;

@@ -4,7 +4,7 @@
  */
 import type { Queue, QueueCounters, Refusal } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
-import type { SeriesFile } from '../../ports/mod.ts';
+import type { SeriesFile } from '../../platform/ports/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { type Walk, WalkOperation, walkStepRows } from '../loop/walk.ts';
 import { asError } from '../reads/failed-read.ts';

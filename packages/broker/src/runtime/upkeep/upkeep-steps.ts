@@ -1,4 +1,4 @@
-import type { Scheduler } from '../../ports/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
 
 /** Ends work that cannot go on, because the broker stops or opens its log again. */
 export class Interrupted extends Error {

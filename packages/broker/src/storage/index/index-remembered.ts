@@ -2,8 +2,8 @@
  * Places of blocks that were read from sidecars, kept for the synchronous look-up. Their number is bounded: the
  * partition that was loaded longest ago is removed first.
  */
-import { LinkedList, ListNode } from '../../base/linked-list.ts';
-import type { BlockLocation, LogAddress } from '../../ports/mod.ts';
+import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
+import type { BlockLocation, LogAddress } from '../../platform/ports/mod.ts';
 import type { BlockSink } from '../sidecars/sidecar-reader.ts';
 
 /** Cells of a row: firstOffset, count, stampUs, address, length. */

@@ -26,7 +26,7 @@ import type {
   RecordIndex,
   Scheduler,
   SegmentRows,
-} from '../../ports/mod.ts';
+} from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { removeSidecar, removeSidecarCopy } from '../sidecars/sidecar-copy.ts';
 import { SidecarDamage } from '../sidecars/sidecar-format.ts';

@@ -8,7 +8,7 @@
  * Memory of dropped extents is reused for new ones of the same length: a consumer that is far behind reads hundreds of
  * MB per second, and V8 marks its whole heap anew after every 30 MB of new buffers.
  */
-import type { Disk, DiskFile, LogAddress, ResidentBytes } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress, ResidentBytes } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import type { LogOptions } from './log-options.ts';

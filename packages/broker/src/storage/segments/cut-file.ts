@@ -1,5 +1,5 @@
 /** Saves the bytes that recovery cuts from the end of the log, as `segments/<address>.<number>.cut`. Nothing reads them back. */
-import type { Disk, LogAddress, ReadableFile } from '../../ports/mod.ts';
+import type { Disk, LogAddress, ReadableFile } from '../../platform/ports/mod.ts';
 import { isOutOfRoom } from '../reserve.ts';
 import { segmentFolder } from './segment-format.ts';
 

@@ -5,7 +5,7 @@
  * scan. The caller judges whether that is a torn tail or damage.
  */
 import { entryHeader } from '../../codec/format.ts';
-import type { LogAddress, ReadableFile } from '../../ports/mod.ts';
+import type { LogAddress, ReadableFile } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import {

@@ -3,7 +3,7 @@
  * of an entry tells the two apart.
  */
 import { entryHeader, readU64 } from '../../codec/format.ts';
-import type { LogAddress, ReadableDisk, ReadableFile } from '../../ports/mod.ts';
+import type { LogAddress, ReadableDisk, ReadableFile } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import { segmentBaseOf, segmentFolder, segmentHeader, segmentPath } from './segment-format.ts';
 

@@ -1,4 +1,4 @@
-import type { LogAddress } from '../../ports/mod.ts';
+import type { LogAddress } from '../../platform/ports/mod.ts';
 
 /**
  * The log on disk is damaged: bytes that had been synced are missing or changed. Never thrown for a tail that a crash

@@ -1,6 +1,6 @@
 /** Encoding and decoding of the frames and headers of entries. */
 import { entryHeader, readU64, recordHeaderBytes, writeU64 } from '../../codec/format.ts';
-import type { EntryHeader, LogAddress } from '../../ports/mod.ts';
+import type { EntryHeader, LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 
 /** No entry of any version is longer. */

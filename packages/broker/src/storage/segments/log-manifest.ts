@@ -6,7 +6,7 @@
  * The file is replaced as a whole, so a crash leaves either the old one or the new one.
  */
 import { readU64, writeU64 } from '../../codec/format.ts';
-import type { Disk, LogAddress, ReadableDisk, ReadableFile } from '../../ports/mod.ts';
+import type { Disk, LogAddress, ReadableDisk, ReadableFile } from '../../platform/ports/mod.ts';
 import { replaceFile } from '../replace-file.ts';
 import type { Checksum } from './log-checksum.ts';
 import { segmentFolder } from './segment-format.ts';

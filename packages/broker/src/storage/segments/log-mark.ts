@@ -2,7 +2,7 @@
  * A running broker identifies its log by the last durable entry. A folder that holds this entry in its place also holds
  * everything before it, or has damage that a start detects.
  */
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import { FolderLost } from '../folder-lost.ts';
 import { EntryScanner } from './entry-scanner.ts';
 import type { Checksum } from './log-checksum.ts';

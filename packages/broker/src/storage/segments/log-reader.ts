@@ -3,7 +3,7 @@
  *
  * Never writes. A log that a broker is appending to may be read up to a durable sequence.
  */
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import { EntryScanner, type EntryVisitor } from './entry-scanner.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';

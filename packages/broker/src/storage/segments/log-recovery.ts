@@ -11,7 +11,7 @@
  *   again;
  * - file and folder are synced, so that everything a reader sees from now on survives a power cut.
  */
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import { type CutBytes, cutTemporaryPath, saveCut } from './cut-file.ts';
 import { EntryScanner } from './entry-scanner.ts';
 import { refuseLegacyLayout } from './legacy-layout.ts';

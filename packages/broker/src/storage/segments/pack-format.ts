@@ -9,7 +9,7 @@
  * leftover.
  */
 import { readU64, writeU64 } from '../../codec/format.ts';
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { segmentFolder } from './segment-format.ts';

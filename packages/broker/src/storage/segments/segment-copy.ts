@@ -2,7 +2,7 @@
  * Copies a segment entry by entry, so that every byte of the copy was checked. The copy ends behind the last whole
  * entry: it does not contain the unfinished write at the end of a log that a broker is writing to.
  */
-import type { DiskFile, LogAddress, ReadableFile } from '../../ports/mod.ts';
+import type { DiskFile, LogAddress, ReadableFile } from '../../platform/ports/mod.ts';
 import { EntryScanner, type ScannedFile } from './entry-scanner.ts';
 import { isLegacyEntry, MigrationNeeded } from './legacy-layout.ts';
 import type { Checksum } from './log-checksum.ts';

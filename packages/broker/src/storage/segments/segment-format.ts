@@ -6,7 +6,7 @@
  * longer than their entries.
  */
 import { readU64, writeU64 } from '../../codec/format.ts';
-import type { LogAddress } from '../../ports/mod.ts';
+import type { LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import type { PackFacts } from './pack-format.ts';
 

@@ -1,5 +1,5 @@
 /** Lists the segments of a data folder, and checks that they follow each other. Never writes. */
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { type PackFacts, type PackName, packHeader, packNameOf, packPath, readPackHeader } from './pack-format.ts';

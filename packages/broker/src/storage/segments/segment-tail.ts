@@ -11,7 +11,7 @@
  * the disk out of order.
  */
 import { entryHeader } from '../../codec/format.ts';
-import type { LogAddress, ReadableFile } from '../../ports/mod.ts';
+import type { LogAddress, ReadableFile } from '../../platform/ports/mod.ts';
 import { isLegacyEntry, legacyEntryLength } from './legacy-layout.ts';
 import type { Checksum } from './log-checksum.ts';
 import {

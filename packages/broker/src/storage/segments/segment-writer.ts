@@ -17,7 +17,7 @@
  *
  * Calls must not overlap, except for `prepare`, which works in the background.
  */
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import type { LogOptions } from './log-options.ts';
 import { positionInSegment, segmentFolder, segmentPath, spareSegmentPath } from './segment-format.ts';
 

@@ -11,7 +11,7 @@
  * the draft is sealed: a decision may use it while it writes its records.
  */
 import { entryHeader } from '../../codec/format.ts';
-import type { EntryDraft, LogAddress, ResidentBytes } from '../../ports/mod.ts';
+import type { EntryDraft, LogAddress, ResidentBytes } from '../../platform/ports/mod.ts';
 import type { LogOptions } from './log-options.ts';
 
 interface Slab {

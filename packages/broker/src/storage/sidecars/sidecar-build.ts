@@ -7,7 +7,7 @@
  * which `removeUnfinishedSidecars` removes.
  */
 import { writeU64 } from '../../codec/format.ts';
-import type { Disk, DiskFile, EntryHeader, LogAddress, SegmentRows } from '../../ports/mod.ts';
+import type { Disk, DiskFile, EntryHeader, LogAddress, SegmentRows } from '../../platform/ports/mod.ts';
 import { idKeyHigh, pidKey } from '../index/filter-keys.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { segmentFolder } from '../segments/segment-format.ts';

@@ -1,5 +1,5 @@
 /** Reads a whole sidecar without using it as an index, to check or copy it. */
-import type { Disk, LogAddress } from '../../ports/mod.ts';
+import type { Disk, LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { page, pageHolds, readSidecarHeader, SidecarDamage, sidecarPath, sidecarPlan } from './sidecar-format.ts';
 

@@ -1,7 +1,7 @@
 /** The blocks and ids of one segment as columns, collected for its sidecar. */
 import { visitMessageKeys } from '../../codec/block-reader.ts';
 import { block, entryHeader, readU64, recordHeaderBytes, recordType } from '../../codec/format.ts';
-import type { EntryHeader, LogAddress, SegmentRows } from '../../ports/mod.ts';
+import type { EntryHeader, LogAddress, SegmentRows } from '../../platform/ports/mod.ts';
 import { idKeyHigh, idKeyLow, pidKey } from '../index/filter-keys.ts';
 import { assertStorage } from '../index/index-assert.ts';
 import { BlockRows } from '../index/index-blocks.ts';

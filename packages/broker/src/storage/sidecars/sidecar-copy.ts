@@ -3,7 +3,7 @@
  * segment exists. So before a segment is given up, its sidecar is checked and copied page by page: its ids then survive
  * damage to either file.
  */
-import type { Disk, LogAddress } from '../../ports/mod.ts';
+import type { Disk, LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 import { readSidecarPages } from './sidecar-check.ts';

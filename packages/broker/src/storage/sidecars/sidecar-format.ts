@@ -6,7 +6,7 @@
  * its segment, so the sidecar can be built again while the segment exists.
  */
 import { readU64, writeU64 } from '../../codec/format.ts';
-import type { LogAddress } from '../../ports/mod.ts';
+import type { LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 

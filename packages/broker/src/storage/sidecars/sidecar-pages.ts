@@ -6,7 +6,7 @@
  * that request the same page at the same time share one read. A retired file is closed after its last read, so its
  * descriptor cannot belong to another file during a read.
  */
-import type { Disk, DiskFile, LogAddress } from '../../ports/mod.ts';
+import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { page, pageHolds, SidecarDamage, sidecarPath } from './sidecar-format.ts';
 

@@ -5,7 +5,7 @@
  * per block and 0.1 bytes per id.
  */
 import { readU64 } from '../../codec/format.ts';
-import type { BlockLocation, FoundId, FoundRecord, LogAddress } from '../../ports/mod.ts';
+import type { BlockLocation, FoundId, FoundRecord, LogAddress } from '../../platform/ports/mod.ts';
 import {
   blockRow,
   idRow,

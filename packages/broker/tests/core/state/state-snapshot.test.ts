@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { type QueueOptions, queueOptionTable } from '@lanemq/protocol';
 import fc from 'fast-check';
 import { BrokerState, CursorRecord, StateLoader, saveState } from '../../../src/core/mod.ts';
-import { hashState } from '../../../src/folder/snapshots.ts';
+import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { snapshotChunkBytesMax } from '../../../src/storage/snapshot-file.ts';
 
 const options = Object.fromEntries(

@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { type Role, roles } from '@lanemq/protocol';
 import { routes } from '../../../src/app/routes.ts';
+import { createToken, revokeTokens, TokenIdentifier } from '../../../src/http/tokens/mod.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
-import { createToken, revokeTokens, TokenIdentifier } from '../../../src/tokens/mod.ts';
 import { openShard } from '../../runtime/open-shard.ts';
-import { checks, goodClaims, nowSeconds, secretProvider, signed } from '../../tokens/provider-tokens.ts';
 import { ask, type RawAnswer } from '../raw-client.ts';
 import { type RunningServer, serve } from '../silent-engine.ts';
+import { checks, goodClaims, nowSeconds, secretProvider, signed } from '../tokens/provider-tokens.ts';
 
 /** The contract's own words: which levels a role opens. Written down a second time on purpose. */
 const opened: Readonly<Record<Role, readonly string[]>> = {

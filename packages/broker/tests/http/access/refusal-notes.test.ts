@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { type AuditEntry, type AuditPage, limits } from '@lanemq/protocol';
+import { createToken, TokenIdentifier } from '../../../src/http/tokens/mod.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
-import { createToken, TokenIdentifier } from '../../../src/tokens/mod.ts';
 import { openShard } from '../../runtime/open-shard.ts';
-import { checks } from '../../tokens/provider-tokens.ts';
 import { ask } from '../raw-client.ts';
 import { type RunningServer, serve } from '../silent-engine.ts';
+import { checks } from '../tokens/provider-tokens.ts';
 
 describe('the audit log', () => {
   let folder: string;

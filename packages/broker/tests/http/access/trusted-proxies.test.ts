@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { isAddressRange } from '../../../src/config/address-range.ts';
 import { TrustedProxies } from '../../../src/http/access/trusted-proxies.ts';
+import { isAddressRange } from '../../../src/platform/config/address-range.ts';
 
 it('reads X-Forwarded-For from the right, as far as proxies are trusted', () => {
   const proxies = new TrustedProxies(['10.0.0.0/8', '::1']);

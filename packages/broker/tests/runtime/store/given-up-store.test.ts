@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm';
 import { beginHistory } from '../../../src/cluster/history.ts';
 import { createHasher, scanPushBody } from '../../../src/codec/mod.ts';
 import { defaultCaller } from '../../../src/engine/mod.ts';
-import { SystemClock } from '../../../src/system/system-clock.ts';
+import { SystemClock } from '../../../src/platform/system/system-clock.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { type ProcessHost, SimulatedProcess } from '../../simulation/host/simulated-process.ts';
 import { SimulatedRandom } from '../../simulation/host/simulated-random.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { SeriesInterval, SeriesView } from '../../../src/engine/mod.ts';
-import { FolderSeries } from '../../../src/folder/series-file.ts';
 import { SeriesTable, seriesFileBytes } from '../../../src/runtime/upkeep/series-table.ts';
+import { FolderSeries } from '../../../src/storage/folder/series-file.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { MessageMachine } from '../message-machine.ts';
 

@@ -28,7 +28,7 @@ import {
 } from '../../../src/engine/mod.ts';
 import { why } from '../../../src/features/diagnostics/operations.ts';
 import type { WhyView } from '../../../src/features/diagnostics/views.ts';
-import type { PayloadCipher } from '../../../src/ports/mod.ts';
+import type { PayloadCipher } from '../../../src/platform/ports/mod.ts';
 import type { Operation } from '../../../src/runtime/loop/operations.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
 import { messageIdOf } from '../../../src/runtime/reads/record-view.ts';

@@ -2,8 +2,8 @@
 import { encodeFrame, type Frame, frameKind, type Owner } from '../../../src/cluster/frame.ts';
 import { ownerLimits } from '../../../src/cluster/owner-log.ts';
 import type { Hasher } from '../../../src/codec/mod.ts';
-import { SoloLog } from '../../../src/log/solo-log.ts';
-import { SystemClock } from '../../../src/system/system-clock.ts';
+import { SystemClock } from '../../../src/platform/system/system-clock.ts';
+import { SoloLog } from '../../../src/storage/log/solo-log.ts';
 import { SimulatedConnection } from '../host/simulated-shared-log.ts';
 import { type ClusterFaults, type ClusterOptions, drawCluster } from './cluster-options.ts';
 import { runCluster, trimmed } from './cluster-world.ts';

@@ -1,4 +1,4 @@
-import type { PayloadCipher } from '../../../src/ports/mod.ts';
+import type { PayloadCipher } from '../../../src/platform/ports/mod.ts';
 
 const tag = 0xa5;
 

@@ -13,7 +13,7 @@
  * Faults to order: the Nth operation fails, the disk is full, bits flip, the name leads to another folder. The seed decides
  * everything.
  */
-import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../../../src/ports/mod.ts';
+import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../../../src/platform/ports/mod.ts';
 import { SimulatedRandom } from './simulated-random.ts';
 import type { SimulatedScheduler } from './simulated-scheduler.ts';
 

@@ -7,8 +7,6 @@
 import { ClusterMember } from '../../../src/cluster/member.ts';
 import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
-import { KeptFolder } from '../../../src/folder/kept-folder.ts';
-import { buildSnapshot } from '../../../src/folder/snapshots.ts';
 import type {
   Background,
   BuiltSnapshot,
@@ -24,15 +22,17 @@ import type {
   SeriesFile,
   SharedLog,
   WriteMode,
-} from '../../../src/ports/mod.ts';
+} from '../../../src/platform/ports/mod.ts';
+import { CronCalendar } from '../../../src/platform/system/cron-calendar.ts';
+import { SystemClock } from '../../../src/platform/system/system-clock.ts';
 import { type HousekeepingOptions, Shard, type Store } from '../../../src/runtime/mod.ts';
+import { KeptFolder } from '../../../src/storage/folder/kept-folder.ts';
+import { buildSnapshot } from '../../../src/storage/folder/snapshots.ts';
 import type { IndexOptions } from '../../../src/storage/index/index-segmented.ts';
 import { ReservedDisk } from '../../../src/storage/reserve.ts';
 import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
 import { readSegment } from '../../../src/storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../../../src/storage/sidecars/sidecar-build.ts';
-import { CronCalendar } from '../../../src/system/cron-calendar.ts';
-import { SystemClock } from '../../../src/system/system-clock.ts';
 import { copySimulatedFolder } from './simulated-copy.ts';
 import type { SimulatedDisk } from './simulated-disk.ts';
 import type { SimulatedRandom } from './simulated-random.ts';

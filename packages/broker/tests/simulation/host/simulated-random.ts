@@ -1,4 +1,4 @@
-import type { Random } from '../../../src/ports/mod.ts';
+import type { Random } from '../../../src/platform/ports/mod.ts';
 
 /** Random numbers from a seed: the same draws in the same order on every machine. A 32-bit generator of the PCG family. */
 export class SimulatedRandom implements Random {

@@ -2,7 +2,7 @@
  * Deferred work and time that move only when a test says so. Promises settle between the tasks, as they do between the
  * turns of a real loop.
  */
-import type { Scheduler } from '../../../src/ports/mod.ts';
+import type { Scheduler } from '../../../src/platform/ports/mod.ts';
 
 /** Turns that may follow each other while time stands still. */
 const turnsAtOnceMax = 100_000;

@@ -1,6 +1,6 @@
 /** The simulated log keeps the promises that the real one keeps (tests/cluster/shared-log.test.ts). */
 import { describe } from 'node:test';
-import { testSharedLog } from '../../ports/shared-log-cases.ts';
+import { testSharedLog } from '../../platform/ports/shared-log-cases.ts';
 import { SimulatedRandom } from './simulated-random.ts';
 import { SimulatedScheduler } from './simulated-scheduler.ts';
 import { SimulatedConnection, SimulatedSharedLog } from './simulated-shared-log.ts';

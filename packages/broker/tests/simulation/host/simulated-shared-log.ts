@@ -2,7 +2,7 @@
  * A log that simulated brokers share, with all that a real one does to them: appends and answers take their time, get lost, or arrive
  * minutes late; connections are cut in either direction; a majority of its servers is away.
  */
-import type { Scheduler, SharedLog, SharedLogEnds } from '../../../src/ports/mod.ts';
+import type { Scheduler, SharedLog, SharedLogEnds } from '../../../src/platform/ports/mod.ts';
 import type { SimulatedRandom } from './simulated-random.ts';
 import type { SimulatedScheduler } from './simulated-scheduler.ts';
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import type * as Json from '@lanemq/protocol';
 import { createHasher } from '../../../src/codec/mod.ts';
-import { DamagedLog } from '../../../src/folder/repair/damaged-log.ts';
-import type { Losses, LostMessages } from '../../../src/folder/repair/losses.ts';
-import { planFiles, writeFiles } from '../../../src/folder/repair/rewrite.ts';
-import { salvageState } from '../../../src/folder/repair/salvage-state.ts';
-import { buildSnapshot } from '../../../src/folder/snapshots.ts';
 import type { Store } from '../../../src/runtime/mod.ts';
+import { DamagedLog } from '../../../src/storage/folder/repair/damaged-log.ts';
+import type { Losses, LostMessages } from '../../../src/storage/folder/repair/losses.ts';
+import { planFiles, writeFiles } from '../../../src/storage/folder/repair/rewrite.ts';
+import { salvageState } from '../../../src/storage/folder/repair/salvage-state.ts';
+import { buildSnapshot } from '../../../src/storage/folder/snapshots.ts';
 import { inspectLog } from '../../../src/storage/offline.ts';
 import { segmentFolder } from '../../../src/storage/segments/segment-format.ts';
 import { sidecarPath } from '../../../src/storage/sidecars/sidecar-format.ts';

@@ -5,13 +5,13 @@
 
 import { holdsLog } from '../../../src/app/shards/shard-folders.ts';
 import { httpOptions } from '../../../src/app/shards/shard-options.ts';
-import { parseConfig } from '../../../src/config/mod.ts';
 import { WholeRequest } from '../../../src/http/exchange/whole-request.ts';
 import { allTaken, LinkedResponse } from '../../../src/http/forwarding/linked-response.ts';
 import { type ShardServer, serveShard } from '../../../src/http/forwarding/shard-server.ts';
 import { withoutAuthentication } from '../../../src/http/mod.ts';
 import { runWhole } from '../../../src/http/router.ts';
 import { Services } from '../../../src/http/services.ts';
+import { parseConfig } from '../../../src/platform/config/mod.ts';
 import type { HousekeepingOptions, Store } from '../../../src/runtime/mod.ts';
 import { Violation } from '../audits/violation.ts';
 import type { SimulatedDisk } from '../host/simulated-disk.ts';

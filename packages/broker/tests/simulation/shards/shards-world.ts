@@ -3,8 +3,8 @@
  * First faults happen, to one shard or to all; then they end, and the broker must work, with everything that it promised and all of it in its place.
  */
 import { createHasher } from '../../../src/codec/mod.ts';
-import { hashState } from '../../../src/folder/snapshots.ts';
 import type { Store } from '../../../src/runtime/mod.ts';
+import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { Violation } from '../audits/violation.ts';
 import { SimulatedDisk } from '../host/simulated-disk.ts';
 import { SimulatedRandom } from '../host/simulated-random.ts';

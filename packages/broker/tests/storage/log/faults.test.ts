@@ -1,7 +1,7 @@
 /** Makes the Nth disk operation fail, for N = 1, 2, 3 … until the scenario completes without reaching the failure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SoloLog } from '../../../src/log/solo-log.ts';
+import type { SoloLog } from '../../../src/storage/log/solo-log.ts';
 import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { append, durable, openLog, readAll, smallOptions } from './log-driver.ts';

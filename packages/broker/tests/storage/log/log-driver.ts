@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { createHasher } from '../../../src/codec/hasher.ts';
-import { SoloLog } from '../../../src/log/solo-log.ts';
-import type { Disk, Scheduler } from '../../../src/ports/mod.ts';
+import type { Disk, Scheduler } from '../../../src/platform/ports/mod.ts';
+import { SystemScheduler } from '../../../src/platform/system/system-scheduler.ts';
+import { SoloLog } from '../../../src/storage/log/solo-log.ts';
 import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
-import { SystemScheduler } from '../../../src/system/system-scheduler.ts';
 
 export const hasher = await createHasher(0, 0);
 

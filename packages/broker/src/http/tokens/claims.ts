@@ -1,0 +1,77 @@
+/** Reads an identity from the claims of a verified token. */
+import { limits, type Role, roles } from '@lanemq/protocol';
+import type { JWTPayload } from 'jose';
+import { tenantNameOf } from '../../core/mod.ts';
+import type { Identity } from '../mod.ts';
+
+/** Names under which a token tells what its holder may do. */
+export interface ClaimNames {
+  /** Claims that hold a role or a list of roles. A name with dots leads into objects, unless a claim has that very name. */
+  readonly roleClaims: readonly string[];
+  readonly tenantClaim: string;
+  /** The provider's name of each role. */
+  readonly roleNames: Readonly<Record<Role, string>>;
+}
+
+export const ownClaims: ClaimNames = {
+  roleClaims: ['role'],
+  tenantClaim: 'tenant',
+  roleNames: { admin: 'admin', 'read-write': 'read-write', 'read-only': 'read-only', 'write-only': 'write-only' },
+};
+
+/** An identity that a token gave. */
+export interface TokenIdentity extends Identity {
+  /** Id of a token that the broker made; null for a token of an identity provider. */
+  readonly ownId: string | null;
+  /** The `kid` of the provider's public key that verified the token. */
+  readonly keyId?: string;
+}
+
+/** Latest time that a Date can hold. */
+const latestMs = 8.64e15;
+
+/** Returns the reason when the claims are not those of a usable token. */
+export function identityOf(claims: JWTPayload, names: ClaimNames, ownId: string | null): TokenIdentity | string {
+  const { sub, exp } = claims;
+  if (sub !== undefined && typeof sub !== 'string') return 'Bad token: its subject is not a string';
+  if (sub !== undefined && Buffer.byteLength(sub) > limits.subjectBytesMax) {
+    return `Bad token: its subject is longer than ${limits.subjectBytesMax} bytes`;
+  }
+  const tenant = soleName(claimAt(claims, names.tenantClaim) ?? null, names.tenantClaim);
+  if (tenant !== null && typeof tenant !== 'string')
+    return `Bad token: its ${names.tenantClaim} is not a string or a list of one`;
+  const given = new Set(names.roleClaims.flatMap((name) => rolesAt(claims, name)));
+  return {
+    subject: sub === undefined || sub === '' ? null : sub,
+    roles: new Set(roles.filter((role) => given.has(names.roleNames[role]))),
+    tenant: tenant === null || tenant === '' ? null : tenantNameOf(tenant),
+    expiresAtMs: exp === undefined ? Number.POSITIVE_INFINITY : Math.min(exp * 1000, latestMs),
+    ownId,
+  };
+}
+
+/** Unwraps a multivalued claim with one value. Keycloak's `organization` may also be an object keyed by alias. */
+function soleName(value: unknown, claim: string): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  const names: unknown[] = Array.isArray(value) ? value : claim === 'organization' ? Object.keys(value) : [];
+  return (names.length === 1 && names[0]) || value;
+}
+
+/** Only OAuth scopes are split at spaces: a group named "former admin" must not grant `admin`. */
+function rolesAt(claims: object, name: string): unknown {
+  const value = claimAt(claims, name);
+  return typeof value === 'string' && (name === 'scope' || name === 'scp') ? value.split(' ') : value;
+}
+
+/** Follows a dotted path whose keys may contain dots, such as `kubernetes.io`. The longest key wins. */
+function claimAt(value: unknown, path: string): unknown {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const claims = value as Record<string, unknown>;
+  if (Object.hasOwn(claims, path)) return claims[path];
+  for (let dot = path.lastIndexOf('.'); dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
+    const key = path.slice(0, dot);
+    const found = Object.hasOwn(claims, key) ? claimAt(claims[key], path.slice(dot + 1)) : undefined;
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}

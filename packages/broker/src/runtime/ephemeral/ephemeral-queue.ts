@@ -1,0 +1,349 @@
+/**
+ * One ephemeral queue: its messages, stored once, and the groups that read them.
+ *
+ * A message stays until every group has settled it; without any group it waits for the first one. While the queue is followed,
+ * messages that no group waits for stay too, so that a follower who was away for a moment misses nothing. They make room first
+ * when the queue is full, and never cause a refusal.
+ */
+import type { EphemeralDrops, EphemeralOptionsInForce } from '@lanemq/protocol';
+import type { EphemeralDelivery, SentPayloads } from '../../engine/mod.ts';
+import { LinkedList } from '../../platform/base/linked-list.ts';
+import { type Delivery, EphemeralGroup } from './group.ts';
+import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
+import type { MessageMemory } from './message-memory.ts';
+
+/**
+ * Memory beside payloads and names, in bytes: growth of the process on Node 20, rounded up. For a message that includes what blocks of payloads
+ * hold beside those that are in use.
+ */
+const memoryOf = { queue: 2048, message: 512, partition: 400, group: 800, delivery: 150 } as const;
+/** Bytes of a character in a name. */
+const characterBytes = 2;
+
+const msPerSecond = 1000;
+
+export class EphemeralQueue {
+  readonly tenant: number;
+  readonly name: string;
+  /** Names the present contents, in ids. */
+  incarnation: string;
+  options: EphemeralOptionsInForce;
+  readonly messages: MessageList;
+  readonly #memory: MessageMemory;
+  readonly partitions = new Map<string, EphemeralPartition>();
+  readonly groups = new Map<string, EphemeralGroup>();
+  drops: { -readonly [Cause in keyof EphemeralDrops]: number } = { bounds: 0, ttl: 0, retry: 0 };
+  /** Payload bytes of all messages. */
+  bytes = 0;
+  /** Sequence of the newest message; 0 = there was none. */
+  last = 0;
+  /** Greatest sequence among the messages that are gone. */
+  goneThrough = 0;
+  lastUsedMs: number;
+  /** Time at which the last follower has gone. */
+  lastFollowedMs = 0;
+  /** Memory that is counted for the queue elsewhere. */
+  countedBytes = 0;
+  /** Messages that no group waits for, and that are kept for followers; the first to go first. */
+  readonly #spare = new LinkedList<EphemeralMessage>();
+  #spareBytes = 0;
+  /** Spare messages that a group might still ask for. */
+  #settled = 0;
+  #isFollowed = false;
+  #nameLength: number;
+  #deliveries = 0;
+
+  constructor(
+    tenant: number,
+    name: string,
+    incarnation: string,
+    options: EphemeralOptionsInForce,
+    { nowMs, memory }: { readonly nowMs: number; readonly memory: MessageMemory },
+  ) {
+    this.#memory = memory;
+    this.messages = new MessageList(memory);
+    this.tenant = tenant;
+    this.name = name;
+    this.incarnation = incarnation;
+    this.options = options;
+    this.lastUsedMs = nowMs;
+    this.#nameLength = name.length;
+  }
+
+  /** Messages that a group has to settle, or that wait for the first group. */
+  get pending(): number {
+    return this.messages.size - this.#settled;
+  }
+
+  /** Memory that the queue takes. */
+  get memory(): number {
+    return (
+      memoryOf.queue +
+      this.bytes +
+      this.messages.size * memoryOf.message +
+      this.partitions.size * memoryOf.partition +
+      this.groups.size * memoryOf.group +
+      this.#deliveries * memoryOf.delivery +
+      this.#nameLength * characterBytes
+    );
+  }
+
+  /** Memory that storing these messages takes. */
+  static memoryFor({ slices, count }: SentPayloads): number {
+    return bytesOf(slices, count) + count * memoryOf.message + memoryOf.partition;
+  }
+
+  /** False when the messages do not fit, and none may be dropped for them. */
+  hasRoomFor({ slices, count }: SentPayloads): boolean {
+    const { maxBytes, maxLength, policy } = this.options;
+    if (policy === 'dropOldest') return largestOf(slices, count) <= maxBytes;
+    return (
+      this.messages.size - this.#spare.size + count <= maxLength &&
+      this.bytes - this.#spareBytes + bytesOf(slices, count) <= maxBytes
+    );
+  }
+
+  /** Stores messages for which there is room, and drops what they need room for. */
+  push(partitionName: string, { bytes, slices, count }: SentPayloads, nowMs: number): void {
+    const partition = this.#partition(partitionName);
+    for (let i = 0; i < count; i++) {
+      const place = { sequence: ++this.last, partition };
+      const message = this.#memory.store(bytes, slices[2 * i], slices[2 * i + 1], place);
+      message.arrivedMs = nowMs;
+      message.waiting = this.groups.size;
+      message.deliveries = 0;
+      message.isSettled = false;
+      message.isGone = false;
+      this.messages.add(message);
+      partition.messages.add(message);
+      partition.bytes += message.bytes;
+      this.bytes += message.bytes;
+      if (message.waiting === 0) this.#place(message);
+    }
+    const { maxBytes, maxLength } = this.options;
+    while (this.messages.size > maxLength || this.bytes > maxBytes) this.#dropOne();
+  }
+
+  #partition(name: string): EphemeralPartition {
+    let partition = this.partitions.get(name);
+    if (partition === undefined) {
+      partition = new EphemeralPartition(name, this.#memory);
+      this.partitions.set(name, partition);
+      this.#nameLength += name.length;
+    }
+    return partition;
+  }
+
+  /** Drops the message that is needed least. */
+  #dropOne(): void {
+    const spare = this.#spare.oldest;
+    if (spare !== null) this.#remove(spare);
+    else if (this.messages.oldest !== null) this.#drop(this.messages.oldest, 'bounds');
+  }
+
+  /** Drops a message that groups wait for, or will. */
+  #drop(message: EphemeralMessage, cause: keyof EphemeralDrops): void {
+    this.drops[cause]++;
+    for (const group of this.groups.values()) if (group.awaits(message) && !group.hasGot(message)) group.skipped++;
+    this.#remove(message);
+  }
+
+  /** Drops the oldest messages until `bytes` of memory are free; false when that is not possible. */
+  dropFor(bytes: number): boolean {
+    const { memory } = this;
+    while (memory - this.memory < bytes && this.messages.size > 0) this.#dropOne();
+    return memory - this.memory >= bytes;
+  }
+
+  /** Drops up to half of the messages that are kept for followers alone; returns false when there are none. */
+  dropSpare(): boolean {
+    for (let left = Math.ceil(this.#spare.size / 2); left > 0; left--) this.#dropOne();
+    return this.#spare.size > 0;
+  }
+
+  /** Keeps a message to which nobody pays attention as long as it may be of use. */
+  #place(message: EphemeralMessage): void {
+    const isSpare = message.waiting === 0 && this.#isFollowed;
+    if (message.isSettled && !isSpare) this.#remove(message);
+    else if (isSpare && message.list === null) {
+      this.#spare.add(message);
+      this.#spareBytes += message.bytes;
+    } else if (!isSpare && message.list !== null) this.#leaveSpare(message);
+  }
+
+  #leaveSpare(message: EphemeralMessage): void {
+    this.#spare.remove(message);
+    this.#spareBytes -= message.bytes;
+  }
+
+  #remove(message: EphemeralMessage): void {
+    const { partition, sequence, bytes } = message;
+    if (message.list !== null) this.#leaveSpare(message);
+    if (message.isSettled) this.#settled--;
+    if (message.deliveries > 0) for (const group of this.groups.values()) this.#forgetDelivery(group, message);
+    partition.bytes -= bytes;
+    this.bytes -= bytes;
+    this.goneThrough = Math.max(this.goneThrough, sequence);
+    message.isGone = true;
+    this.#memory.free(message);
+    this.messages.noteGone();
+    partition.messages.noteGone();
+    if (partition.messages.size > 0) return;
+    this.partitions.delete(partition.name);
+    this.#nameLength -= partition.name.length;
+  }
+
+  #forgetDelivery(group: EphemeralGroup, message: EphemeralMessage): void {
+    const before = message.deliveries;
+    group.forget(message);
+    this.#deliveries += message.deliveries - before;
+  }
+
+  /** While a queue is followed, messages stay after they were settled, as long as there is room. */
+  set isFollowed(isFollowed: boolean) {
+    if (this.#isFollowed === isFollowed) return;
+    this.#isFollowed = isFollowed;
+    for (const message of this.#all()) if (message.waiting === 0) this.#place(message);
+  }
+
+  get isFollowed(): boolean {
+    return this.#isFollowed;
+  }
+
+  #all(): EphemeralMessage[] {
+    const all: EphemeralMessage[] = [];
+    this.messages.visit(0, (message) => all.push(message) > 0);
+    return all;
+  }
+
+  /** Adds a group. It begins with the oldest message that the other groups have not all settled. */
+  addGroup(name: string, nowMs: number): EphemeralGroup {
+    const group = new EphemeralGroup(name, nowMs);
+    this.groups.set(name, group);
+    this.#nameLength += name.length;
+    this.messages.visit(0, (message) => {
+      if (!message.isSettled) {
+        message.waiting++;
+        if (message.list !== null) this.#leaveSpare(message);
+      }
+      return true;
+    });
+    return group;
+  }
+
+  /** Forgets a group. What it has not settled waits for the others; if there are none, for the next group. */
+  removeGroup(group: EphemeralGroup): void {
+    this.groups.delete(group.name);
+    this.#nameLength -= group.name.length;
+    for (const message of this.#all()) {
+      if (!group.awaits(message)) continue;
+      this.#forgetDelivery(group, message);
+      message.waiting--;
+      if (message.waiting > 0) continue;
+      if (this.groups.size > 0) this.#settledByAll(message);
+      else this.#place(message);
+    }
+  }
+
+  #settledByAll(message: EphemeralMessage): void {
+    message.isSettled = true;
+    this.#settled++;
+    this.#place(message);
+  }
+
+  /** The group has settled the message, or has given it up. */
+  settle(group: EphemeralGroup, message: EphemeralMessage): void {
+    this.#forgetDelivery(group, message);
+    message.waiting--;
+    if (message.waiting === 0) this.#settledByAll(message);
+  }
+
+  /** Delivers messages that `group.available` has found for this pop. */
+  deliver(
+    group: EphemeralGroup,
+    partition: EphemeralPartition | null,
+    messages: readonly EphemeralMessage[],
+    how: { readonly isSettled: boolean; readonly nowMs: number },
+  ): EphemeralDelivery[] {
+    const attempts = group.take(partition, messages, this.partitions.size);
+    const expiresMs = how.nowMs + this.options.leaseSeconds * msPerSecond;
+    return messages.map((message, i) => {
+      const delivery = deliveryOf(message, attempts[i]);
+      if (how.isSettled) this.settle(group, message);
+      else {
+        const before = message.deliveries;
+        group.lease(message, expiresMs);
+        this.#deliveries += message.deliveries - before;
+      }
+      return delivery;
+    });
+  }
+
+  /** Ends a lease whose message was not settled: it comes again, or is dropped after its last retry. */
+  giveBack(group: EphemeralGroup, delivery: Delivery): void {
+    if (delivery.attempts < this.options.retryLimit) {
+      group.giveBack(delivery);
+      return;
+    }
+    this.drops.retry++;
+    this.settle(group, delivery.message);
+  }
+
+  /** Drops what is too old, and ends leases whose time is over. Returns true when a group may get something again. */
+  passTime(nowMs: number): boolean {
+    const { ttlSeconds } = this.options;
+    if (ttlSeconds > 0) {
+      const oldestMs = nowMs - ttlSeconds * msPerSecond;
+      for (
+        let { oldest } = this.messages;
+        oldest !== null && oldest.arrivedMs <= oldestMs;
+        { oldest } = this.messages
+      ) {
+        if (oldest.isSettled) this.#remove(oldest);
+        else this.#drop(oldest, 'ttl');
+      }
+    }
+    let isReturned = false;
+    for (const group of this.groups.values()) {
+      for (let delivery = group.expired(nowMs); delivery !== null; delivery = group.expired(nowMs)) {
+        this.giveBack(group, delivery);
+        isReturned = true;
+      }
+    }
+    return isReturned;
+  }
+
+  /** True while something of the queue ends by itself. */
+  get isTimed(): boolean {
+    return (this.options.ttlSeconds > 0 && this.messages.size > 0) || this.#deliveries > 0;
+  }
+
+  /** Drops all messages and groups. Returns the number of messages that were pending. */
+  reset(incarnation: string): number {
+    const { pending } = this;
+    for (const group of this.groups.values()) this.#nameLength -= group.name.length;
+    this.groups.clear();
+    for (const message of this.#all()) this.#remove(message);
+    this.#deliveries = 0;
+    this.incarnation = incarnation;
+    return pending;
+  }
+}
+
+/** The message as it is delivered, after this many earlier deliveries. */
+export function deliveryOf(message: EphemeralMessage, attempts: number): EphemeralDelivery {
+  const { sequence, partition, block, start, bytes } = message;
+  return { sequence, partition: partition.name, attempts, bytes: block.bytes, start, end: start + bytes };
+}
+
+function bytesOf(slices: readonly number[], count: number): number {
+  let bytes = 0;
+  for (let i = 0; i < 2 * count; i += 2) bytes += slices[i + 1] - slices[i];
+  return bytes;
+}
+
+function largestOf(slices: readonly number[], count: number): number {
+  let largest = 0;
+  for (let i = 0; i < 2 * count; i += 2) largest = Math.max(largest, slices[i + 1] - slices[i]);
+  return largest;
+}

@@ -1,0 +1,277 @@
+/**
+ * Followers of ephemeral queues. A follower has a place in the queue and no messages of its own: it takes what is behind its place
+ * when its client can read on. One that is too slow is told that it has missed something.
+ *
+ * Followers are woken some at a time, so that a push to a queue with thousands of them holds up nobody. What is pushed meanwhile they
+ * take together. A follower who is behind waits for another turn after each batch.
+ */
+import { limits } from '@lanemq/protocol';
+import type { EphemeralDelivery, EphemeralPlace, FollowedBatch, Follower, Following } from '../../engine/mod.ts';
+import type { Scheduler } from '../../platform/ports/mod.ts';
+import { deliveryOf, type EphemeralQueue } from './ephemeral-queue.ts';
+
+/** Followers that are woken before other work has its turn: about a millisecond. */
+const wokenInATurn = 128;
+/** A follower that gets more counts as several. */
+const bytesPerFollower = 8 * 1024;
+
+/** Followers of one partition of a queue, or of the whole queue. */
+class Audience {
+  readonly queue: EphemeralQueue;
+  readonly partition: string | null;
+  readonly members = new Set<Seat>();
+  isDue = false;
+  /** The batch that was taken last, and the places before and behind it: most members are at the same place. */
+  #batch: FollowedBatch | null = null;
+  #from = 0;
+  #through = 0;
+  /** The newest message when it was taken. */
+  #newest = 0;
+
+  /** Audiences that hold a batch. */
+  readonly #holders: Set<Audience>;
+
+  constructor(queue: EphemeralQueue, partition: string | null, holders: Set<Audience>) {
+    this.queue = queue;
+    this.partition = partition;
+    this.#holders = holders;
+  }
+
+  /** Messages from a sequence on. `through` is the place behind them. */
+  batchFrom(
+    from: number,
+    missed: FollowedBatch['missed'],
+  ): { readonly batch: FollowedBatch; readonly through: number } {
+    const { queue } = this;
+    const isSame = this.#from === from && this.#batch?.missed === missed && this.#newest === queue.last;
+    if (this.#batch !== null && isSame) return { batch: this.#batch, through: this.#through };
+    const messages: EphemeralDelivery[] = [];
+    let bytes = 0;
+    let through = queue.last;
+    const source = this.partition === null ? queue.messages : queue.partitions.get(this.partition)?.messages;
+    source?.visit(from, (message) => {
+      if (messages.length > 0 && bytes + message.bytes > limits.followerBytesMax) {
+        through = message.sequence - 1;
+        return false;
+      }
+      bytes += message.bytes;
+      messages.push(deliveryOf(message, 0));
+      return true;
+    });
+    const batch = { incarnation: queue.incarnation, missed, messages, encoded: null };
+    this.#holders.add(this);
+    this.#batch = batch;
+    this.#from = from;
+    this.#through = through;
+    this.#newest = queue.last;
+    return { batch, through };
+  }
+
+  /** Lets go of messages that may leave the queue. */
+  forgetBatch(): void {
+    this.#batch = null;
+  }
+}
+
+class Seat implements Following {
+  readonly follower: Follower;
+  readonly #audience: Audience;
+  readonly #wakeLater: (seat: Seat) => void;
+  readonly #leave: () => void;
+  /** Sequence of the first message that was not taken. */
+  #next: number;
+  /** Messages up to this sequence are gone, and the follower knows. */
+  #knownGone: number;
+  #isRestarted: boolean;
+
+  constructor(
+    audience: Audience,
+    follower: Follower,
+    from: { readonly next: number; readonly knownGone: number; readonly isRestarted: boolean },
+    wakeLater: (seat: Seat) => void,
+    leave: () => void,
+  ) {
+    this.#audience = audience;
+    this.follower = follower;
+    this.#next = from.next;
+    this.#knownGone = from.knownGone;
+    this.#isRestarted = from.isRestarted;
+    this.#wakeLater = wakeLater;
+    this.#leave = leave;
+  }
+
+  get #hasMissed(): boolean {
+    const { queue } = this.#audience;
+    return queue.goneThrough >= this.#next && queue.goneThrough > this.#knownGone;
+  }
+
+  get #hasMore(): boolean {
+    return this.#hasMissed || this.#isRestarted || this.#next <= this.#audience.queue.last;
+  }
+
+  canTake(): void {
+    if (this.#hasMore) this.#wakeLater(this);
+  }
+
+  take(): FollowedBatch | null {
+    if (!this.#hasMore) return null;
+    const { queue } = this.#audience;
+    const hasMissed = this.#hasMissed;
+    const missed = this.#isRestarted ? 'restarted' : hasMissed ? 'dropped' : null;
+    const { batch, through } = this.#audience.batchFrom(this.#next, missed);
+    this.#isRestarted = false;
+    this.#knownGone = queue.goneThrough;
+    this.#next = through + 1;
+    return missed === null && batch.messages.length === 0 ? null : batch;
+  }
+
+  get place(): EphemeralPlace {
+    return { incarnation: this.#audience.queue.incarnation, sequence: this.#next - 1 };
+  }
+
+  stop(): void {
+    if (this.#audience.members.delete(this)) this.#leave();
+  }
+}
+
+export class Followers {
+  /** All followers. */
+  count = 0;
+  readonly #scheduler: Scheduler;
+  /** By queue, and by partition; null = of the whole queue. */
+  readonly #audiences = new Map<EphemeralQueue, Map<string | null, Audience>>();
+  readonly #holders = new Set<Audience>();
+  readonly #due: Audience[] = [];
+  /** Followers who have taken a batch while there was more. */
+  #behind: Seat[] = [];
+  /** Members of an audience that are still to be woken. */
+  #waking: Iterator<Seat> | null = null;
+  #isScheduled = false;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  countOf(queue: EphemeralQueue): number {
+    let count = 0;
+    for (const { members } of this.#audiences.get(queue)?.values() ?? []) count += members.size;
+    return count;
+  }
+
+  /** @param left called when the follower has gone. */
+  add(
+    queue: EphemeralQueue,
+    partition: string | null,
+    from: EphemeralPlace | 'all' | 'new',
+    follower: Follower,
+    left: () => void,
+  ): Following {
+    let audiences = this.#audiences.get(queue);
+    if (audiences === undefined) {
+      audiences = new Map();
+      this.#audiences.set(queue, audiences);
+    }
+    let audience = audiences.get(partition);
+    if (audience === undefined) {
+      audience = new Audience(queue, partition, this.#holders);
+      audiences.set(partition, audience);
+    }
+    const { members } = audience;
+    const wakeLater = (behind: Seat): void => {
+      this.#behind.push(behind);
+      this.#schedule();
+    };
+    const seat = new Seat(audience, follower, beginning(queue, from), wakeLater, () => {
+      this.count--;
+      if (members.size === 0) this.#remove(queue, partition);
+      left();
+    });
+    members.add(seat);
+    this.count++;
+    return seat;
+  }
+
+  #remove(queue: EphemeralQueue, partition: string | null): void {
+    const audiences = this.#audiences.get(queue);
+    audiences?.delete(partition);
+    if (audiences?.size === 0) this.#audiences.delete(queue);
+  }
+
+  /** Something was pushed to the partition. */
+  wake(queue: EphemeralQueue, partition: string): void {
+    const audiences = this.#audiences.get(queue);
+    if (audiences === undefined) return;
+    for (const audience of [audiences.get(null), audiences.get(partition)]) {
+      if (audience === undefined || audience.isDue) continue;
+      audience.isDue = true;
+      this.#due.push(audience);
+    }
+    this.#schedule();
+  }
+
+  get #hasWork(): boolean {
+    return this.#due.length > 0 || this.#waking !== null || this.#behind.length > 0;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || !this.#hasWork) return;
+    this.#isScheduled = true;
+    this.#scheduler.soon(() => {
+      this.#isScheduled = false;
+      this.#wakeSome();
+      if (!this.#hasWork) this.#forgetBatches();
+      this.#schedule();
+    });
+  }
+
+  #forgetBatches(): void {
+    for (const audience of this.#holders) audience.forgetBatch();
+    this.#holders.clear();
+  }
+
+  /** Wakes those who are behind and those for whom something is new, half of the time each. */
+  #wakeSome(): void {
+    const behind = this.#behind;
+    let done = 0;
+    let left = wokenInATurn;
+    for (; done < behind.length && left > wokenInATurn / 2; done++) left -= wakeOne(behind[done]);
+    this.#behind = behind.slice(done);
+    for (let seat = this.#nextDue(); seat !== null; seat = left > 0 ? this.#nextDue() : null) left -= wakeOne(seat);
+  }
+
+  /** The next follower for whom something is new; null = there is none. */
+  #nextDue(): Seat | null {
+    for (;;) {
+      if (this.#waking === null) {
+        const audience = this.#due.shift();
+        if (audience === undefined) return null;
+        audience.isDue = false;
+        this.#waking = audience.members.values();
+      }
+      const next = this.#waking.next();
+      if (next.done !== true) return next.value;
+      this.#waking = null;
+    }
+  }
+
+  /** Ends all followers of a queue, or of all queues. */
+  end(queue?: EphemeralQueue): void {
+    for (const [each, audiences] of [...this.#audiences]) {
+      if (queue !== undefined && each !== queue) continue;
+      for (const { members } of [...audiences.values()]) for (const { follower } of [...members]) follower.end();
+    }
+  }
+}
+
+/** Returns for how many followers with little to read this one counts. */
+function wakeOne({ follower }: Seat): number {
+  return 1 + follower.wake() / bytesPerFollower;
+}
+
+function beginning(queue: EphemeralQueue, from: EphemeralPlace | 'all' | 'new') {
+  const { goneThrough: knownGone, last } = queue;
+  if (from === 'new') return { next: last + 1, knownGone, isRestarted: false };
+  if (from === 'all') return { next: 1, knownGone, isRestarted: false };
+  if (from.incarnation !== queue.incarnation) return { next: 1, knownGone, isRestarted: true };
+  return { next: Math.min(from.sequence, last) + 1, knownGone: 0, isRestarted: false };
+}

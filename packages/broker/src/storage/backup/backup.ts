@@ -1,0 +1,258 @@
+/**
+ * Backups: `backUp` copies a data folder, even while a broker writes to it, and `restoreBackup` makes a data folder from the
+ * copy. The broker takes no part (docs/internals/storage.md).
+ *
+ * Both fill a folder `unfinished` inside the target and move its content out once everything is there, checked and on disk.
+ * A crash before that leaves nothing that looks like a backup or a data folder.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
+import { join, relative, resolve, sep } from 'node:path';
+import { strangerAmong, verifyDataFolder } from '../../app/server.ts';
+import { holdsLog, listShards, shardLocation, shardsFolder } from '../../app/shards/shard-folders.ts';
+import { version } from '../../app/version.ts';
+import { createHasher, type Hasher } from '../../codec/mod.ts';
+import { readLedger, restoreLedger } from '../../http/tokens/mod.ts';
+import { optionTable } from '../../platform/config/mod.ts';
+import type { Disk } from '../../platform/ports/mod.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { LogDamage } from '../segments/log-damage.ts';
+import { segmentFolder } from '../segments/segment-format.ts';
+import { listSegments } from '../segments/segment-list.ts';
+import { listSnapshotMetas, snapshotFolder } from '../snapshot-file.ts';
+import { BackupError, type BackupManifest, manifestName, missingFiles, readManifest } from './backup-manifest.ts';
+import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
+import { forkHistory } from './fork-history.ts';
+import { awaitSync } from './replica-sync.ts';
+
+export interface BackupOrder {
+  readonly dataFolder: string;
+  /** Folder for the backup; must be empty or not exist. */
+  readonly target: string;
+  /** Folder of an earlier backup. Files unchanged since then become hard links to its files instead of copies. */
+  readonly since?: string;
+  /** True: a cluster member is copied as it is, even if it lacks acknowledged writes. */
+  readonly allowsStale?: boolean;
+}
+
+/**
+ * Copies a data folder as of one moment after the call, with or without a running broker. Rejects with BackupError, with
+ * LogDamage when a segment is damaged, or with an error of the disks; the target is then unchanged.
+ */
+export async function backUp(order: BackupOrder, watcher: CopyWatcher): Promise<CopyFacts> {
+  const beganAt = new Date().toISOString();
+  const source = new NodeDisk(resolve(order.dataFolder));
+  const target = resolve(order.target);
+  if (isInside(target, source.location)) {
+    throw new BackupError(
+      `${target} is inside the data directory: choose a directory outside it, preferably on another disk`,
+    );
+  }
+  const hasher = await createHasher(0, 0);
+  return fillFolder(target, async (copy) => {
+    const isSameDisk = (await stat(source.location)).dev === (await stat(copy.location)).dev;
+    const fullShare = isSameDisk ? optionTable.diskFullShare.default : 1;
+    const shards = await shardsToCopy(source);
+    return copyShards(copy, shards, async (shard, into) => {
+      const since = order.since === undefined ? null : shardLocation(resolve(order.since), shard);
+      // An earlier backup may have had fewer shards.
+      const earlier = since === null || (shard > 0 && !existsSync(since)) ? null : await openEarlier(since, watcher);
+      const from = new NodeDisk(shardLocation(source.location, shard));
+      if (order.allowsStale !== true) await awaitSync(from, Date.parse(beganAt), watcher);
+      const { facts, files } = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
+      await requireWhole(into, hasher, facts.lastSequence);
+      const tokens = await tokensOf(from, watcher);
+      const manifest: BackupManifest = {
+        format: 1,
+        version,
+        beganAt,
+        lastSequence: facts.lastSequence,
+        files,
+        ...tokens,
+      };
+      const all = shard === 0 && shards.length > 1 ? { ...manifest, shards: shards.slice(1) } : manifest;
+      await writeFile(join(into.location, manifestName), `${JSON.stringify(all)}\n`, { flush: true });
+      return facts;
+    });
+  });
+}
+
+async function tokensOf({ location }: NodeDisk, watcher: CopyWatcher): Promise<Pick<BackupManifest, 'tokens'>> {
+  if (!existsSync(join(location, 'tokens'))) return {};
+  try {
+    return { tokens: (await readLedger(location)).ledger.entries() };
+  } catch (error) {
+    // Only the owner of the data directory may read them.
+    watcher.warn(`the backup lacks the built-in tokens: ${(error as Error).message}`);
+    return {};
+  }
+}
+
+/** Shards that have a log: a broker that has never got further than to make the folder of one had no tenants in there. */
+async function shardsToCopy(source: NodeDisk): Promise<number[]> {
+  const [, ...others] = await listShards(source);
+  const found = [0];
+  for (const shard of others)
+    if (await holdsLog(new NodeDisk(shardLocation(source.location, shard)))) found.push(shard);
+  return found;
+}
+
+/**
+ * Copies all shards, the first one last: it knows the tenants of all, also those that began while the others were copied. Resolves with the facts of all
+ * copies together, and the end of the first shard's log.
+ */
+async function copyShards(
+  copy: NodeDisk,
+  shards: readonly number[],
+  copyShard: (shard: number, into: NodeDisk) => Promise<CopyFacts>,
+): Promise<CopyFacts> {
+  let sums = { files: 0, bytes: 0, sharedBytes: 0 };
+  for (const shard of shards.toReversed()) {
+    const into = shard === 0 ? copy : new NodeDisk(shardLocation(copy.location, shard));
+    for (const folder of dataFolders) await into.makeFolder(folder);
+    const facts = await copyShard(shard, into);
+    for (const folder of [...dataFolders, '']) await into.syncFolder(folder);
+    const { files, bytes, sharedBytes } = sums;
+    sums = { files: files + facts.files, bytes: bytes + facts.bytes, sharedBytes: sharedBytes + facts.sharedBytes };
+    if (shard === 0) return { ...facts, ...sums };
+  }
+  throw new Error('there is no first shard');
+}
+
+/**
+ * Makes a data folder from a backup and checks it completely: every checksum, and that the log can be replayed into a
+ * state. Rejects like `backUp`; the new folder is then unchanged. The backup is only read.
+ */
+export async function restoreBackup(from: string, dataFolder: string, watcher: CopyWatcher): Promise<CopyFacts> {
+  const source = resolve(from);
+  const { shards: others = [], tokens } = await requireBackup(source, watcher);
+  const shards = [0, ...others];
+  for (const shard of others) await requireBackup(shardLocation(source, shard), watcher);
+  const hasher = await createHasher(0, 0);
+  return fillFolder(resolve(dataFolder), async (copy) => {
+    const facts = await copyShards(copy, shards, async (shard, into) => {
+      const options = { earlier: null, fullShare: 1 };
+      const whole = new NodeDisk(shardLocation(source, shard));
+      return (await copyFolder(whole, into, hasher, options, watcher)).facts;
+    });
+    watcher.status('all files are copied; verifying');
+    const found = await unlessAborted(watcher.signal, verifyDataFolder(copy.location));
+    const wrong = [found, ...(found.shards ?? [])].flatMap(({ log, problems }) => [
+      ...log.damage.map(({ segment, reason }) => `${segment}: ${reason}`),
+      ...problems,
+    ]);
+    if (wrong.length > 0)
+      throw new BackupError(`${source} cannot be restored, use another backup: ${wrong.join('; ')}`);
+    for (const shard of shards) await forkHistory(new NodeDisk(shardLocation(copy.location, shard)));
+    if (tokens !== undefined && (await restoreLedger(copy.location, tokens)) > 0) {
+      watcher.warn('built-in tokens are restored, including any revoked after the backup: check lanemq token list');
+    }
+    return facts;
+  });
+}
+
+/** The manifest of a backup from which its data folder can be made. Rejects with BackupError when the log is not whole. */
+async function requireBackup(location: string, watcher: CopyWatcher): Promise<BackupManifest> {
+  const manifest = await readManifest(location);
+  if (manifest === null) {
+    throw new BackupError(`${location} is not a complete backup: it has no ${manifestName}, which is written last`);
+  }
+  for (const { path, text } of await missingFiles(location, manifest)) {
+    if (path.endsWith('.seg') || path.endsWith('.pack'))
+      throw new BackupError(`${text}: copy ${location} again, or use another backup`);
+    watcher.warn(`${text}: restoring without it`);
+  }
+  return manifest;
+}
+
+export function isInside(path: string, folder: string): boolean {
+  const way = relative(folder, path);
+  return way === '' || !(way === '..' || way.startsWith(`..${sep}`));
+}
+
+async function unlessAborted<Result>(signal: AbortSignal, work: Promise<Result>): Promise<Result> {
+  signal.throwIfAborted();
+  const aborted = new Promise<never>((_, reject) => {
+    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
+  });
+  return Promise.race([work, aborted]);
+}
+
+const unfinishedName = 'unfinished';
+/**
+ * Parts of a copy, in the order in which they are moved into place. Segments go first: if a broker has started to fill the
+ * folder meanwhile, moving them fails and nothing is moved. The manifest goes last: without it there is no backup.
+ */
+const contentNames = [segmentFolder, snapshotFolder, shardsFolder, 'tokens', manifestName] as const;
+const dataFolders = [segmentFolder, snapshotFolder] as const;
+
+/** Lets `fill` write into `copy` and moves the result to `location`, which must be empty or not exist. All or nothing. */
+export async function fillFolder<Result>(
+  location: string,
+  fill: (copy: NodeDisk) => Promise<Result>,
+  names: readonly string[] = contentNames,
+): Promise<Result> {
+  const target = new NodeDisk(location);
+  const copy = new NodeDisk(join(location, unfinishedName));
+  const isNew = await requireEmpty(location);
+  await target.makeFolder('');
+  // When two processes fill the same folder, only one of them can create this one.
+  await mkdir(copy.location);
+  const moved: string[] = [];
+  try {
+    const result = await fill(copy);
+    const made = await readdir(copy.location);
+    for (const name of names) {
+      if (!made.includes(name)) continue;
+      await rename(join(copy.location, name), join(location, name));
+      moved.push(name);
+    }
+    await rmdir(copy.location);
+    await target.syncFolder('');
+    return result;
+  } catch (error) {
+    for (const name of [...moved, unfinishedName]) await rm(join(location, name), { recursive: true, force: true });
+    // Fails when another process has put files there, which then stay.
+    if (isNew) await rmdir(location).catch(() => undefined);
+    throw error;
+  }
+}
+
+/** True when the folder does not exist. Rejects with BackupError when it is not empty. */
+async function requireEmpty(location: string): Promise<boolean> {
+  let names: string[];
+  try {
+    names = await readdir(location);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true;
+    throw error;
+  }
+  if (names.includes(unfinishedName)) {
+    const what = 'an interrupted or unfinished copy';
+    throw new BackupError(
+      `${location} holds ${what}: remove the directory if nothing is writing to it, or name another`,
+    );
+  }
+  const stranger = strangerAmong(names);
+  if (stranger === undefined) return false;
+  throw new BackupError(
+    `${location} is not empty (it holds ${stranger}), and nothing is overwritten: name a new directory`,
+  );
+}
+
+/** Refuses a copy from which no broker could start, because its source lacks a part of the log. */
+async function requireWhole(copy: Disk, hasher: Hasher, lastSequence: number): Promise<void> {
+  const segments = await listSegments(copy, hasher, (damage) => {
+    throw damage;
+  });
+  const [newest] = await listSnapshotMetas(copy, hasher, Number.POSITIVE_INFINITY);
+  const packed = segments.findLast(({ pack }) => pack !== null);
+  if (packed !== undefined && packed.roomEnd > (newest?.address ?? 0)) {
+    throw new LogDamage(packed.path, packed.base, 'no snapshot covers this compacted part of the log');
+  }
+  if (newest !== undefined && newest.sequence > lastSequence) {
+    const { path, base } = segments[segments.length - 1];
+    const reason = `the log ends with entry ${lastSequence}, and a snapshot holds entries up to ${newest.sequence}`;
+    throw new LogDamage(path, base, reason);
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * `replica.json` tells `lanemq backup` how current a cluster member's data directory is. A cluster acknowledges a write when NATS has it; every
+ * member's disk, the leader's too, gets it later, or never if the member is cut off. The file exists from a member's start to its clean stop.
+ */
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterMember } from '../../cluster/member.ts';
+import { readMembership } from '../../cluster/membership.ts';
+import type { Disk, SharedLog } from '../../platform/ports/mod.ts';
+import type { NodeDisk } from '../../platform/system/node-disk.ts';
+import { replaceFile } from '../replace-file.ts';
+import { BackupError } from './backup-manifest.ts';
+import type { CopyWatcher } from './folder-copy.ts';
+
+export const replicaFile = 'replica.json';
+
+const pollMs = 250;
+const pauseMs = 2000;
+/** Time that a backup gives a member to catch up. */
+const catchUpMs = 20_000;
+
+interface ReplicaSync {
+  /** The directory has every write that was acknowledged before this time of the machine's clock; 0 = unknown. */
+  readonly syncedAtMs: number;
+}
+
+/** Keeps the file of a locked directory current until the signal fires, then removes it. Never rejects. */
+export async function reportSync(
+  member: ClusterMember,
+  shared: SharedLog,
+  disk: Disk,
+  signal: AbortSignal,
+): Promise<void> {
+  const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal, ref: false });
+  const write = (sync: ReplicaSync): Promise<void> =>
+    replaceFile(disk, '', replicaFile, Buffer.from(JSON.stringify(sync)));
+  const confirm = async (): Promise<void> => {
+    const syncedAtMs = Date.now();
+    const { last } = await shared.ends();
+    // A NATS server without a quorum may report an old end, but delivers nothing after it.
+    while (member.progress.place <= last) await wait(pollMs);
+    const { sequence } = member.progress;
+    while ((member.store?.log.storedSequence ?? 0) < sequence) await wait(pollMs);
+    await write({ syncedAtMs });
+  };
+  // The member reports failures of NATS and of the disk. Here they leave the file stale, which fails backups.
+  const ignore = (): void => undefined;
+  await write({ syncedAtMs: 0 }).catch(ignore);
+  while (!signal.aborted) {
+    await confirm().catch(ignore);
+    await wait(pauseMs).catch(ignore);
+  }
+  await disk.remove(replicaFile).catch(ignore);
+}
+
+/** Removes the file that a crashed member has left. */
+export function forgetSync({ location }: Disk): Promise<void> {
+  return rm(join(location, replicaFile), { force: true });
+}
+
+/** Waits until a shard's directory has every write that was acknowledged before `sinceMs`. Rejects with BackupError when it does not catch up. */
+export async function awaitSync(disk: NodeDisk, sinceMs: number, watcher: CopyWatcher): Promise<void> {
+  const deadlineMs = performance.now() + catchUpMs;
+  for (let sync = await readSync(disk); sync !== null; sync = await readSync(disk)) {
+    // A time in the future was written before the clock was set back.
+    if (sync.syncedAtMs > sinceMs && sync.syncedAtMs <= Date.now()) return;
+    if (performance.now() > deadlineMs) {
+      const since = sync.syncedAtMs === 0 ? 'it started' : new Date(sync.syncedAtMs).toISOString();
+      throw new BackupError(
+        `the member on ${disk.location} has not been in sync with its cluster since ${since}, so acknowledged messages may be missing: back up another member, or pass --allow-stale`,
+      );
+    }
+    watcher.status('waiting for the member to catch up with its cluster');
+    await sleep(pollMs);
+    watcher.signal.throwIfAborted();
+  }
+  const membership = await readMembership(disk);
+  if (membership !== null && membership.isForked !== true)
+    watcher.warn(
+      `the cluster member on ${disk.location} is stopped or runs an older release: the backup lacks whatever that member has not replicated`,
+    );
+}
+
+async function readSync({ location }: Disk): Promise<ReplicaSync | null> {
+  try {
+    return JSON.parse(await readFile(join(location, replicaFile), 'utf8')) as ReplicaSync;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw error;
+  }
+}

@@ -1,0 +1,122 @@
+/** Claims as identity providers shape them, sent to a broker that uses a local JWKS server. */
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { after, describe, it } from 'node:test';
+import { exportJWK, generateKeyPair, SignJWT } from 'jose';
+import { startBroker } from '../../../src/app/mod.ts';
+import { identityOf, ownClaims } from '../../../src/http/tokens/claims.ts';
+
+const { publicKey, privateKey } = await generateKeyPair('ES256');
+const jwks = JSON.stringify({ keys: [{ ...(await exportJWK(publicKey)), kid: 'a' }] });
+const provider = createServer((_, response) => response.end(jwks)).listen(0, '127.0.0.1');
+await once(provider, 'listening');
+const logged: string[] = [];
+const options = {
+  auth: 'tokens',
+  jwtKeySetUrl: `http://127.0.0.1:${(provider.address() as AddressInfo).port}/`,
+  jwtKeySetTimeoutMs: 60_000,
+  jwtAudience: 'lanemq',
+  jwtRolesClaim: 'scope',
+  jwtTenantClaim: 'kubernetes.io.namespace',
+} as const;
+const broker = await startBroker({ ...options, log: ({ text }) => logged.push(text) });
+
+async function push(claims: object, url = broker.url): Promise<string> {
+  const token = await new SignJWT({ aud: 'lanemq', scope: 'read-write', ...claims })
+    .setProtectedHeader({ alg: 'ES256', kid: 'a' })
+    .setExpirationTime('1h')
+    .sign(privateKey);
+  const body = JSON.stringify({ items: [{ queue: 'orders', payload: 1 }] });
+  const headers = { authorization: `Bearer ${token}` };
+  const response = await fetch(`${url}/api/v1/push`, { method: 'POST', body, headers });
+  return `${response.status} ${await response.text()}`;
+}
+
+describe('identity provider claims', () => {
+  after(async () => {
+    await broker.stop();
+    provider.close().closeAllConnections();
+  });
+
+  it('splits scopes at spaces, but not role names', async () => {
+    assert.match(await push({ scope: 'openid read-write email' }), /^201/);
+    assert.match(await push({ scope: 'openid', role: 'former admin' }), /^403/);
+  });
+
+  it('accepts 200 groups', async () => {
+    assert.match(await push({ groups: Array.from({ length: 200 }, () => randomUUID()) }), /^201/);
+  });
+
+  it('matches client_id only when there is no aud', async () => {
+    const client = (id: string) => Object.fromEntries([['client_id', id]]);
+    assert.match(await push({ aud: undefined, ...client('lanemq') }), /^201/);
+    assert.match(await push({ aud: ['other', 'lanemq'] }), /^201/);
+    for (const claims of [{}, client('other'), { aud: 'not-lanemq', ...client('lanemq') }]) {
+      assert.match(await push({ aud: undefined, ...claims }), /^401.*audience/);
+    }
+  });
+
+  it('resolves a path whose keys contain dots', () => {
+    const names = { ...ownClaims, tenantClaim: options.jwtTenantClaim };
+    const identity = identityOf({ 'kubernetes.io': { namespace: 'shop' } }, names, null);
+    assert.equal(typeof identity === 'string' ? identity : identity.tenant, 'shop');
+  });
+
+  const shapes = [
+    ['Auth0', 'permissions', 'org_id', '{"sub":"auth0|1","permissions":["admin"],"org_id":"shop"}'],
+    ['Auth0, namespaced', 'https://a.example/roles', 'org_id', '{"https://a.example/roles":["admin"],"org_id":"shop"}'],
+    ['Cognito', 'cognito:groups', 'custom:tenant', '{"cognito:groups":["staff","admin"],"custom:tenant":"shop"}'],
+    ['Entra ID', 'scp', 'tid', '{"scp":"User.Read admin","tid":"shop"}'],
+    [
+      'Keycloak',
+      'realm_access.roles',
+      'organization',
+      '{"realm_access":{"roles":["admin"]},"organization":{"shop":{}}}',
+    ],
+    ['Okta', 'scp', 'team', '{"scp":["openid","admin"],"team":["shop"]}'],
+    [
+      'Kubernetes',
+      'kubernetes.io.serviceaccount.name',
+      'kubernetes.io.namespace',
+      '{"kubernetes.io":{"namespace":"shop","serviceaccount":{"name":"admin"}}}',
+    ],
+  ];
+  for (const [vendor, jwtRolesClaim, jwtTenantClaim, claims] of shapes) {
+    it(`reads the role and tenant of ${vendor}`, () => {
+      const names = { ...ownClaims, roleClaims: [jwtRolesClaim], tenantClaim: jwtTenantClaim };
+      const identity = identityOf(JSON.parse(claims), names, null);
+      assert.deepEqual(typeof identity === 'string' ? identity : [identity.tenant, ...identity.roles], [
+        'shop',
+        'admin',
+      ]);
+    });
+  }
+
+  it('rejects a tenant claim that does not name exactly one tenant', async () => {
+    for (const namespace of [[], [''], [null], ['a', 'b'], { id: 'a' }]) {
+      assert.match(await push({ 'kubernetes.io': { namespace } }), /^401.*not a string/);
+    }
+  });
+
+  it('logs a missing tenant claim under its default name too', async (context) => {
+    const levels: string[] = [];
+    const log = ({ level, text }: { level: string; text: string }) =>
+      text.includes('lacks the claim') && levels.push(level);
+    const plain = await startBroker({ ...options, jwtTenantClaim: 'tenant', logLevel: 'info', log });
+    context.after(() => plain.stop());
+    for (const claims of [{ sub: 'a' }, { tenant: 'shop' }, { sub: 'b' }]) await push(claims, plain.url);
+    assert.deepEqual(levels, ['info', 'warn']);
+  });
+
+  it('warns once per subject about a missing tenant claim, or rejects the token if it is required', async (context) => {
+    for (const sub of ['a', 'b', 'a']) assert.match(await push({ sub }), /^201/);
+    assert.equal(logged.filter((text) => /"[ab]" lacks .*--jwt-tenant required/.test(text)).length, 2);
+    const strict = await startBroker({ ...options, jwtTenant: 'required' });
+    context.after(() => strict.stop());
+    assert.match(await push({}, strict.url), /^401.*no tenant claim/);
+    assert.match(await push({ 'kubernetes.io': { namespace: 'default' } }, strict.url), /^201/);
+  });
+});

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import fc from 'fast-check';
+import { startBroker } from '../../../src/app/mod.ts';
+import { Ledger, type LedgerEntry } from '../../../src/http/tokens/ledger.ts';
+import { createToken, listTokens, revokeTokens } from '../../../src/http/tokens/mod.ts';
+import { signToken } from '../../../src/http/tokens/sign.ts';
+import type { TokenRow } from '../../../src/http/tokens/token-folder.ts';
+import { backUp, restoreBackup } from '../../../src/storage/backup/backup.ts';
+import { handmade } from './provider-tokens.ts';
+
+function rowOf(id: string, atMs: number): TokenRow {
+  const [createdAt, expiresAt] = [atMs, atMs + 5000].map((ms) => new Date(ms).toISOString());
+  return { id, name: 'ann', role: 'admin', tenant: 'shop', createdAt, expiresAt };
+}
+
+/** Starts a broker, and returns the status of a request with each token. */
+async function statuses(dataFolder: string, ...tokens: { token: string }[]): Promise<number[]> {
+  const broker = await startBroker({ dataFolder, auth: 'tokens', log: () => undefined });
+  const get = async ({ token }: { token: string }) =>
+    (await fetch(`${broker.url}/api/v1/resources/queues`, { headers: { authorization: token } })).status;
+  return Promise.all(tokens.map(get)).finally(() => broker.stop());
+}
+
+async function directoryWithTokens(t: TestContext) {
+  const root = await mkdtemp(join(tmpdir(), 'lanemq-ledger-'));
+  t.after(() => rm(root, { recursive: true }));
+  const data = join(root, 'data');
+  await statuses(data);
+  const create = (name: string) => createToken(data, { role: 'admin', name, tenant: null, days: 1 });
+  return { root, data, a: await create('a'), b: await create('b') };
+}
+
+test('the ledger does not depend on the order or repetition of its entries', () => {
+  const issuer = { kind: 'issuer', name: 'old', keyDigest: '', sealedKey: '' } as const;
+  const entries: LedgerEntry[] = [
+    { kind: 'token', row: rowOf('early', 5), digest: '' },
+    { kind: 'token', row: rowOf('valid', 20), digest: '' },
+    { kind: 'token', row: rowOf('revoked', 20), digest: '' },
+    { kind: 'revoked', id: 'revoked' },
+    { kind: 'revokedAll', atMs: 1 },
+    { kind: 'revokedAll', atMs: 10 },
+    { ...issuer, atMs: 20, ids: ['gossiped', 'withdrawn'] },
+    { ...issuer, atMs: 30, ids: ['gossiped', 'revoked', 'early'] },
+  ];
+  fc.assert(
+    fc.property(fc.shuffledSubarray([...entries, ...entries], { minLength: entries.length * 2 }), (shuffled) => {
+      assert.deepEqual(
+        new Ledger(shuffled).list().map(({ id }) => id),
+        ['gossiped', 'valid'],
+      );
+    }),
+  );
+});
+
+test('a row signs to the bytes that release 63253c20 issued', async () => {
+  const key = Buffer.alloc(32, 7);
+  const claims = { role: 'admin', tenant: 'shop', sub: 'ann', jti: 'id', iat: 1, exp: 6 };
+  assert.equal(
+    await signToken(rowOf('id', 1900), key),
+    handmade({ alg: 'HS256', typ: 'JWT', kid: 'lanemq' }, claims, key),
+  );
+});
+
+test('a backup restores tokens and revocations, and holds no secret', async (t) => {
+  const { root, data, a, b } = await directoryWithTokens(t);
+  await revokeTokens(data, { token: 'b' });
+  const warnings: string[] = [];
+  const watcher = { signal: t.signal, status: () => undefined, warn: (text: string) => void warnings.push(text) };
+  const [target, restored] = [join(root, 'backup'), join(root, 'restored')];
+  await backUp({ dataFolder: data, target }, watcher);
+  const manifest = await readFile(join(target, 'backup.json'), 'utf8');
+  const key = (await readFile(join(data, 'tokens/key'), 'utf8')).trim();
+  assert.ok(!manifest.includes(key) && !manifest.includes(a.token.split('.')[2]));
+  await restoreBackup(target, restored, watcher);
+  assert.match(warnings.join(), /revoked after the backup/);
+  assert.deepEqual(await listTokens(restored), [a.row]);
+  assert.deepEqual(await statuses(restored, a, b, { token: `${a.token}A` }), [200, 401, 401]);
+  await revokeTokens(restored, { token: 'a' });
+  assert.deepEqual(await statuses(restored, a), [401]);
+});
+
+test('deleting a file or the key while the broker is stopped revokes for good', async (t) => {
+  const { root, data, a, b } = await directoryWithTokens(t);
+  assert.deepEqual(await statuses(data, a, b), [200, 200]);
+  const file = join(data, 'tokens', `${a.row.id}.json`);
+  await cp(file, join(root, 'copy'));
+  await rm(file);
+  assert.deepEqual(await statuses(data, a, b), [401, 200]);
+  await cp(join(root, 'copy'), file);
+  assert.deepEqual(await statuses(data, a, b), [401, 200]);
+  await rm(join(data, 'tokens/key'));
+  assert.deepEqual(await statuses(data, b), [401]);
+});
+
+test('a damaged ledger stops the start and is named', async (t) => {
+  const { data } = await directoryWithTokens(t);
+  await writeFile(join(data, 'tokens/ledger'), '{');
+  await assert.rejects(listTokens(data), /tokens\/ledger cannot be read/);
+  await assert.rejects(statuses(data), /tokens\/ledger cannot be read/);
+});

@@ -1,0 +1,280 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { closestName, limits } from '@lanemq/protocol';
+import type { BrokerConfig } from '../../../src/platform/config/mod.ts';
+import { optionsHelp, optionTable, parseConfig, secretVariables } from '../../../src/platform/config/mod.ts';
+
+function accepted(args: readonly string[], environment: Readonly<Record<string, string>> = {}): BrokerConfig {
+  const parsed = parseConfig(args, environment);
+  assert.ok(parsed.ok, parsed.ok ? '' : parsed.errors.join('\n'));
+  return parsed.config;
+}
+
+function refused(args: readonly string[], environment: Readonly<Record<string, string>> = {}): readonly string[] {
+  const parsed = parseConfig(args, environment);
+  assert.ok(!parsed.ok, 'it was accepted');
+  return parsed.errors;
+}
+
+describe('a path in the variable of a secret', () => {
+  for (const variable of secretVariables) {
+    it(`is refused in ${variable}, and the error names the documented _FILE variable`, () => {
+      const [error] = refused([], { [variable]: `${process.execPath}\n` });
+      const [, named] = /names an existing file.* (LANEMQ_\w+_FILE) /.exec(error) ?? assert.fail(error);
+      assert.ok(optionsHelp().includes(`${named} (the path)`));
+      assert.ok(!error.includes(process.execPath));
+    });
+  }
+
+  it('gets a warning when the file is missing', () => {
+    const parsed = parseConfig(['--auth', 'tokens'], { LANEMQ_JWT_SECRET: '/run/secrets/volume-that-is-not-mounted' });
+    assert.ok(parsed.ok);
+    assert.match(parsed.warnings.join(), /^LANEMQ_JWT_SECRET looks like a path/);
+  });
+});
+
+describe('the configuration of a broker', () => {
+  it('is the defaults of the table when nothing is given, and frozen', () => {
+    const config = accepted([]);
+    for (const [name, facts] of Object.entries(optionTable)) {
+      assert.equal(config[name as keyof BrokerConfig], facts.default, name);
+    }
+    assert.equal(config.port, 6632);
+    assert.equal(config.host, '127.0.0.1');
+    assert.equal(config.maxBodyBytes, limits.bodyBytesMax);
+    assert.ok(Object.isFrozen(config));
+  });
+
+  it('takes a flag before its variable, the variable before its alias, the alias before the default', () => {
+    const alias = { QUEEN_MAX_BODY_BYTES: '2000' };
+    const variable = { ...alias, LANEMQ_MAX_BODY_BYTES: '3000' };
+    assert.equal(accepted([], alias).maxBodyBytes, 2000);
+    assert.equal(accepted([], variable).maxBodyBytes, 3000);
+    assert.equal(accepted(['--max-body-bytes', '4000'], variable).maxBodyBytes, 4000);
+  });
+
+  it('knows the variables of Queen brokers that the contract names', () => {
+    const key = '0123456789abcdefABCDEF0123456789'.repeat(2);
+    const config = accepted([], { DEFAULT_SUBSCRIPTION_MODE: 'all', QUEEN_ENCRYPTION_KEY: key });
+    assert.equal(config.defaultSubscriptionMode, 'all');
+    assert.deepEqual(config.encryptionKey, Uint8Array.from(Buffer.from(key, 'hex')));
+  });
+
+  it('takes an empty variable as not set', () => {
+    assert.equal(accepted([], { LANEMQ_PORT: '' }).port, 6632);
+  });
+
+  it('reads both spellings of a flag', () => {
+    assert.equal(accepted(['--port', '1']).port, 1);
+    assert.equal(accepted(['--port=1']).port, 1);
+    assert.equal(accepted(['--data=/a=b']).dataFolder, '/a=b');
+  });
+
+  it('reads bytes with binary units', () => {
+    assert.equal(accepted(['--segment-bytes', '1MiB']).segmentBytes, 1024 ** 2);
+    assert.equal(accepted(['--segment-bytes', '96 kib']).segmentBytes, 96 * 1024);
+    assert.equal(accepted(['--tail-bytes', '2GiB']).tailBytes, 2 * 1024 ** 3);
+  });
+
+  it('reads shares', () => {
+    assert.equal(accepted(['--disk-full-share', '0.9']).diskFullShare, 0.9);
+    assert.equal(accepted(['--disk-free-share', '.5']).diskFreeShare, 0.5);
+  });
+
+  for (const [flag, text] of [
+    ['--port', '65536'],
+    ['--port', '-1'],
+    ['--port', '1.5'],
+    ['--port', 'http'],
+    ['--port', '0x10'],
+    ['--port', ''],
+    ['--max-body-bytes', '1023'],
+    ['--max-body-bytes', '97MiB'],
+    ['--segment-bytes', '1e9'],
+    ['--segment-bytes', '64XB'],
+    ['--disk-full-share', '85'],
+    ['--disk-full-share', '85%'],
+    ['--default-subscription-mode', 'newest'],
+    ['--log-level', 'loud'],
+    ['--data', ''],
+  ]) {
+    it(`refuses ${flag} ${JSON.stringify(text)}, naming the option and the value`, () => {
+      const [error, ...more] = refused([flag, text]);
+      assert.deepEqual(more, []);
+      assert.ok(error.startsWith(`${flag} is ${JSON.stringify(text)}, but must be `), error);
+    });
+  }
+
+  it('names the bounds of what it refuses', () => {
+    assert.match(refused(['--port', '70000'])[0], /from 0 to 65535$/);
+    assert.match(refused(['--max-body-bytes', '1'])[0], /from 1 KiB to 96 MiB$/);
+    assert.match(refused([], { LANEMQ_LOG_LEVEL: 'x' })[0], /^LANEMQ_LOG_LEVEL .* error or warn or info or debug$/);
+  });
+
+  it('reads what may be secret from a file or a variable, never from the command line, and never shows it', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'lanemq-config-'));
+    const file = (name: string, text: string): string => {
+      writeFileSync(join(folder, name), text);
+      return join(folder, name);
+    };
+    try {
+      const key = 'ab'.repeat(32);
+      const secret = 'my secret of thirty-two characters';
+      const files = {
+        key: file('key', `${key}\n`),
+        secret: file('secret', `${secret}\n`),
+        wrong: file('wrong', secret),
+      };
+      for (const parsed of [
+        parseConfig(['--encryption-key-file', files.key, '--jwt-secret-file', files.secret, '--auth=tokens'], {}),
+        parseConfig([], {
+          LANEMQ_ENCRYPTION_KEY_FILE: files.key,
+          LANEMQ_JWT_SECRET_FILE: files.secret,
+          JWT_ENABLED: 'true',
+        }),
+        parseConfig([], { LANEMQ_ENCRYPTION_KEY: key, JWT_SECRET: secret, LANEMQ_AUTH: 'tokens' }),
+      ]) {
+        assert.ok(parsed.ok);
+        assert.equal(parsed.config.auth, 'tokens');
+        assert.equal(parsed.config.jwtSecret, secret);
+        assert.deepEqual(parsed.config.encryptionKey, Uint8Array.from(Buffer.from(key, 'hex')));
+        assert.deepEqual(parsed.warnings, []);
+        assert.doesNotMatch(parsed.sources.join(), /abab|my secret/);
+      }
+      const given = 'secret'.repeat(5);
+      for (const errors of [
+        refused(['--encryption-key-file', given]),
+        refused(['--encryption-key-file', files.wrong]),
+        refused([], { LANEMQ_ENCRYPTION_KEY: given }),
+        refused(['--encryption-key', given]),
+      ]) {
+        assert.equal(errors.length, 1);
+        assert.doesNotMatch(errors[0], /secret/);
+      }
+    } finally {
+      await rm(folder, { recursive: true });
+    }
+  });
+
+  it('accepts the encryption key on the command line, with a warning', () => {
+    const parsed = parseConfig(['--encryption-key', 'ab'.repeat(32)], { LANEMQ_ENCRYPTION_KEY: 'cd'.repeat(32) });
+    assert.ok(parsed.ok);
+    assert.deepEqual(parsed.config.encryptionKey, new Uint8Array(32).fill(0xab));
+    assert.match(parsed.warnings.join(), /^other users of this machine can see --encryption-key: /);
+    assert.doesNotMatch([...parsed.warnings, ...parsed.sources].join(), /abab/);
+    assert.match(refused(['--encryption-key', 'ab'.repeat(32), '--encryption-key-file', 'key']).join(), /given twice/);
+  });
+
+  it('warns of a provider whose tokens nobody needs, and of a secret that is too short', () => {
+    const warnings = (environment: Readonly<Record<string, string>>) => {
+      const parsed = parseConfig([], environment);
+      return parsed.ok ? parsed.warnings.join() : parsed.errors.join();
+    };
+    assert.match(warnings({ JWT_SECRET: 'x'.repeat(32) }), /enable it with --auth tokens/);
+    assert.match(warnings({ JWT_SECRET: 'x'.repeat(31), JWT_ENABLED: 'true' }), /fewer than 32 characters/);
+    assert.equal(warnings({ JWT_SECRET: 'x'.repeat(32), JWT_ENABLED: 'true' }), '');
+    assert.match(warnings({ JWT_JWKS_URL: 'file:///etc/passwd' }), /--jwt-jwks-url must be a URL/);
+    assert.match(
+      warnings({ LANEMQ_TRACE_URL: 'https://traces.example.com/' }),
+      /--trace-url must be an address with \{traceId\}/,
+    );
+  });
+
+  it('refuses unknown flags and says which one was probably meant', () => {
+    assert.deepEqual(refused(['--prot', '1']), ['unknown option --prot; did you mean --port?']);
+    assert.deepEqual(refused(['--colour', '1']), ['unknown option --colour']);
+  });
+
+  it('refuses a flag without a value, a flag that is given twice, and stray arguments', () => {
+    assert.deepEqual(refused(['--port']), ['--port needs a value']);
+    assert.deepEqual(refused(['--port', '1', '--port', '2']), ['--port is given twice']);
+    assert.deepEqual(refused(['6632']), ['unexpected argument "6632"']);
+  });
+
+  it('reports all mistakes at once', () => {
+    assert.equal(refused(['--port', 'x', '--nope', '1', '--log-level', 'y'], { LANEMQ_TAIL_BYTES: '1' }).length, 4);
+  });
+
+  it('refuses a disk that would count as free again while it still counts as full', () => {
+    assert.match(refused(['--disk-full-share', '0.7'])[0], /--disk-free-share \(0.8\) must not be above/);
+  });
+
+  it('listens in the open only when that is said, or when clients need certificates', () => {
+    const tls = ['--tls-cert', 'a', '--tls-key', 'b'];
+    for (const host of ['0.0.0.0', '::', '10.0.0.7', '127.0.0.1.test', 'broker']) {
+      const [error, ...more] = refused(['--host', host]);
+      assert.deepEqual(more, []);
+      assert.match(error, /^--host .* --auth tokens, .* --open-access allowed$/);
+      assert.equal(accepted(['--host', host, '--open-access', 'allowed']).host, host);
+      assert.equal(accepted(['--host', host, ...tls, '--tls-client-ca', 'c']).host, host);
+      const optional = ['--tls-client-ca', 'c', '--tls-client-certs', 'optional'];
+      assert.equal(refused(['--host', host, ...tls, ...optional]).length, 1);
+      assert.equal(refused(['--host', host, ...tls]).length, 1);
+    }
+    for (const host of ['127.0.0.1', '127.1.2.3', '::1', 'localhost'])
+      assert.equal(accepted(['--host', host]).host, host);
+  });
+
+  it('refuses parts of a certificate', () => {
+    for (const args of [
+      ['--tls-cert', 'a'],
+      ['--tls-key', 'b'],
+      ['--tls-client-ca', 'c'],
+    ]) {
+      assert.match(refused(args)[0], /need|must be set together/);
+    }
+  });
+
+  it('reads lists, and refuses what is no host name and no origin', () => {
+    assert.deepEqual(accepted(['--allowed-hosts', 'a.test, b']).allowedHosts, ['a.test', 'b']);
+    const origins = ['https://a.test', 'http://localhost:3000'];
+    assert.deepEqual(accepted(['--allowed-origins', origins.join(',')]).allowedOrigins, origins);
+    for (const text of ['a:80', 'http://a', 'a,,b', ''])
+      assert.equal(refused(['--allowed-hosts', text]).length, 1, text);
+    for (const text of ['a.test', 'https://a.test/', '*', 'null']) {
+      assert.match(refused(['--allowed-origins', text])[0], /must be origins such as https:/);
+    }
+  });
+
+  it('warns of a variable that nearly has the name of an option, and of no other', () => {
+    const parsed = parseConfig([], {
+      LANEMQ_PROT: '1',
+      LANEMQ_CRASH_ROUNDS: '2',
+      LANEMQ_URL: 'x',
+      LANEMQ_TOKEN: 'x',
+      LANEMQ_PROFILE: 'x',
+      PATH: 'x',
+    });
+    assert.ok(parsed.ok);
+    assert.deepEqual(parsed.warnings, ['the variable LANEMQ_PROT is not an option; did you mean LANEMQ_PORT?']);
+  });
+
+  it('gives every option a flag and a variable of its own', () => {
+    const names = Object.values(optionTable).flatMap((facts) => [
+      facts.flag,
+      facts.variable,
+      ...('alias' in facts ? [facts.alias] : []),
+    ]);
+    assert.equal(new Set(names).size, names.length);
+  });
+
+  it('shows every option in the help', () => {
+    const help = optionsHelp();
+    for (const { flag, variable } of Object.values(optionTable)) {
+      assert.ok(help.includes(`  ${flag} <`) && help.includes(variable), flag);
+    }
+  });
+});
+
+describe('the closest name', () => {
+  it('is the one with the fewest edits, and none when all are far', () => {
+    assert.equal(closestName('serv', ['inspect', 'serve']), 'serve');
+    assert.equal(closestName('SERVE', ['serve']), 'serve');
+    assert.equal(closestName('zebra', ['inspect', 'serve']), undefined);
+    assert.equal(closestName('x', []), undefined);
+  });
+});
