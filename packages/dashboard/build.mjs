@@ -57,7 +57,7 @@ const writeFiles = {
 const withoutConsumer = {
   name: 'without-consumer',
   setup(builder) {
-    builder.onLoad({ filter: /client[\\/]dist[\\/]consumer\.js$/ }, () => ({
+    builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/]consumer\.js$/ }, () => ({
       contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
     }));
   },

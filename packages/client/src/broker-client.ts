@@ -3,6 +3,8 @@
 
 import type { AckStatus, GroupDeletion, GroupStart } from '@lanemq/protocol';
 import { counted, parseBoolean } from '@lanemq/protocol';
+import { Admin } from './admin/admin.ts';
+import { type LaneClientConfig, readClientConfig } from './client-options.ts';
 import {
   type Ackable,
   type AckContext,
@@ -10,28 +12,26 @@ import {
   ackMessages,
   type RenewOutcome,
   type SingleAckOutcome,
-} from './ack.ts';
-import { AckSender } from './ack-sender.ts';
-import { Admin } from './admin.ts';
-import { BufferManager, type BufferStats } from './buffer.ts';
-import { type LaneClientConfig, readClientConfig } from './client-options.ts';
+} from './consumer/ack.ts';
+import { AckSender } from './consumer/ack-sender.ts';
+import { LeaseBook } from './consumer/lease.ts';
 import type { ClientContext, LateWork } from './context.ts';
 import type { Conventions } from './conventions.ts';
-import { Ephemeral } from './ephemeral.ts';
 import { LaneError } from './errors.ts';
 import { type Closer, environmentVariable, exitListeners, signalHandlers, startTimer } from './host.ts';
-import { KeyValue } from './kv.ts';
-import { KvSender } from './kv-sender.ts';
-import { LeaseBook } from './lease.ts';
-import { Lock, type LockOptions } from './lock.ts';
-import { Locks } from './locks.ts';
+import { KeyValue } from './keys/kv.ts';
+import { KvSender } from './keys/kv-sender.ts';
+import { Lock, type LockOptions } from './keys/lock.ts';
+import { Locks } from './keys/locks.ts';
 import { logOf } from './log.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
-import { Producer } from './producer.ts';
-import { NamespaceV1 } from './queue-v1.ts';
-import { Enqueuer } from './queue-v1-enqueue.ts';
+import { BufferManager, type BufferStats } from './producer/buffer.ts';
+import { Producer } from './producer/producer.ts';
+import { NamespaceV1 } from './queue-v1/queue-v1.ts';
+import { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
+import { Ephemeral } from './queues/ephemeral.ts';
 import { Tracing } from './tracing.ts';
-import { Transport } from './transport.ts';
+import { Transport } from './transport/transport.ts';
 
 const bufferMillis = 30_000;
 /** Part of the time of the handlers after which their signals fire. */

@@ -1,10 +1,11 @@
 /** Options of a client. */
-import type { TokenFunction } from './bearer-token.ts';
+
 import { CLIENT_DEFAULTS } from './defaults.ts';
-import type { LoadBalancingStrategy } from './endpoints.ts';
 import { LaneError } from './errors.ts';
 import type { Logger } from './log.ts';
 import type { TracingApi } from './tracing.ts';
+import type { TokenFunction } from './transport/bearer-token.ts';
+import type { LoadBalancingStrategy } from './transport/endpoints.ts';
 
 /** How calls are repeated after status 429. */
 export interface Retry429Options {

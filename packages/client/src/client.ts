@@ -3,10 +3,10 @@ import { BrokerClient } from './broker-client.ts';
 import { type LaneClientConfig, type LaneClientOptions, optionsOf } from './client-options.ts';
 import { laneConventions } from './conventions.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
-import { QueueBuilder } from './queue-builder.ts';
-import type { StandardSchema } from './schema.ts';
-import { Timers } from './timers.ts';
-import { Transaction } from './transaction.ts';
+import { QueueBuilder } from './queues/queue-builder.ts';
+import type { StandardSchema } from './queues/schema.ts';
+import { Timers } from './queues/timers.ts';
+import { Transaction } from './transactions/transaction.ts';
 
 /**
  * A client of one broker, at one address or several.

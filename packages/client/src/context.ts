@@ -1,14 +1,14 @@
 /** Objects that the parts of one client share. */
-import type { AckSender } from './ack-sender.ts';
-import type { BufferManager } from './buffer.ts';
+import type { AckSender } from './consumer/ack-sender.ts';
+import type { LeaseBook } from './consumer/lease.ts';
 import type { Conventions } from './conventions.ts';
-import type { KvSender } from './kv-sender.ts';
-import type { LeaseBook } from './lease.ts';
+import type { KvSender } from './keys/kv-sender.ts';
 import type { Log } from './log.ts';
-import type { Producer } from './producer.ts';
-import type { Enqueuer } from './queue-v1-enqueue.ts';
+import type { BufferManager } from './producer/buffer.ts';
+import type { Producer } from './producer/producer.ts';
+import type { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
 import type { Tracing } from './tracing.ts';
-import type { Transport } from './transport.ts';
+import type { Transport } from './transport/transport.ts';
 
 /** What `close` does with work that needs longer than it may. */
 export interface LateWork {

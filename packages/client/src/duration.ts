@@ -1,6 +1,6 @@
 /** Durations as strings: `'250ms'`, `'90s'`, `'1h30m'`, `'1w'`. */
 import { parseDuration } from '@lanemq/protocol';
-import { badArgument, shown } from './answers.ts';
+import { badArgument, shown } from './transport/answers.ts';
 
 /** The length in milliseconds. `name`: of the option that has the text. */
 export function durationMillis(name: string, text: string): number {

@@ -3,7 +3,7 @@
  * Codes of the broker come from the protocol's table; the client adds codes for failures that no answer reports.
  */
 import { type ErrorCode, errorTable, type PushResult } from '@lanemq/protocol';
-import type { SchemaIssue } from './schema.ts';
+import type { SchemaIssue } from './queues/schema.ts';
 
 /** Codes for failures that no answer of the broker reports. */
 export const clientErrorTable = {

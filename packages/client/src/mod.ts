@@ -136,29 +136,23 @@ export type {
   WorkerMetrics,
   Workload,
 } from '@lanemq/protocol';
-export type { Ackable, AckContext, AckOutcome, RenewOutcome, SingleAckOutcome } from './ack.ts';
-export { Admin, type Figures } from './admin.ts';
-export type { TokenFunction } from './bearer-token.ts';
+export { Admin, type Figures } from './admin/admin.ts';
+export { DeadLetterQueue, type RedriveOptions, type ReplayTarget } from './admin/dead-letters.ts';
+export type { LaneSelection, ListParameters } from './admin/diagnosis.ts';
+export type { DueFilter, DueTime } from './admin/due.ts';
+export type { PauseTerms, SeekEnd, SeekTarget } from './admin/groups.ts';
+export type { KeySelection } from './admin/inventory.ts';
 export { BrokerClient } from './broker-client.ts';
-export type { BufferOptions, BufferStats } from './buffer.ts';
 export { LaneClient } from './client.ts';
 export type { LaneClientConfig, LaneClientOptions, Retry429Options } from './client-options.ts';
-export type { BatchHandler, ConsumeOptions, MessageHandler } from './consumer.ts';
+export type { Ackable, AckContext, AckOutcome, RenewOutcome, SingleAckOutcome } from './consumer/ack.ts';
+export type { BatchHandler, ConsumeOptions, MessageHandler } from './consumer/consumer.ts';
+export type { HandlerContext } from './consumer/lease.ts';
+export { Message, type TraceNote } from './consumer/message.ts';
+export { HeldMessage } from './consumer/message-stream.ts';
+export type { AutopilotChoice } from './consumer/pop.ts';
 export type { RetryPolicy } from './conventions.ts';
-export { DeadLetterQueue, type RedriveOptions, type ReplayTarget } from './dead-letters.ts';
 export { BUFFER_DEFAULTS, CLIENT_DEFAULTS, CONSUME_DEFAULTS, POP_DEFAULTS, QUEUE_DEFAULTS } from './defaults.ts';
-export type { LaneSelection, ListParameters } from './diagnosis.ts';
-export type { DueFilter, DueTime } from './due.ts';
-export type { LoadBalancingStrategy } from './endpoints.ts';
-export {
-  Ephemeral,
-  type EphemeralAckable,
-  type EphemeralAckOptions,
-  type EphemeralFollowOptions,
-  type EphemeralPopOptions,
-  type EphemeralPushOptions,
-  type FollowedMessage,
-} from './ephemeral.ts';
 export {
   type ClientErrorCode,
   CONFLATION_UNSUPPORTED,
@@ -170,9 +164,6 @@ export {
   type LaneErrorFacts,
   LOCK_NOT_HELD,
 } from './errors.ts';
-export type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
-export type { PauseTerms, SeekEnd, SeekTarget } from './groups.ts';
-export type { KeySelection } from './inventory.ts';
 export {
   KeyValue,
   type KvBounds,
@@ -186,16 +177,13 @@ export {
   type KvScope,
   type KvWatched,
   type KvWritten,
-} from './kv.ts';
-export type { HandlerContext } from './lease.ts';
-export { Lock, type LockLossReason, type LockOptions, type LockWaitOptions } from './lock.ts';
-export { type LockAcquireOptions, type LockLifetime, type LockSlot, Locks } from './locks.ts';
+} from './keys/kv.ts';
+export { Lock, type LockLossReason, type LockOptions, type LockWaitOptions } from './keys/lock.ts';
+export { type LockAcquireOptions, type LockLifetime, type LockSlot, Locks } from './keys/locks.ts';
 export type { Logger } from './log.ts';
-export { Message, type TraceNote } from './message.ts';
-export { HeldMessage } from './message-stream.ts';
-export { CallbackOperation, ConsumeOperation } from './operations.ts';
-export type { AutopilotChoice } from './pop.ts';
-export { type MessageOptions, type PushedItem, PushOperation, type SentItem } from './push.ts';
+export type { BufferOptions, BufferStats } from './producer/buffer.ts';
+export { type MessageOptions, type PushedItem, PushOperation, type SentItem } from './producer/push.ts';
+export { newTransactionId } from './producer/transaction-id.ts';
 export {
   type PushItem,
   Queen,
@@ -203,16 +191,8 @@ export {
   QueenQueue,
   QueenTransaction,
   QueenTransactionQueue,
-} from './queen.ts';
-export { TimerBuilder, TransactionTimerBuilder } from './queen-timer.ts';
-export { type PushEntry, type PushOptions, QueueBuilder } from './queue-builder.ts';
-export {
-  type BufferedPush,
-  type CallOptions,
-  type ConfigureSettings,
-  type PopResult,
-  QueueCalls,
-} from './queue-calls.ts';
+} from './queen/queen.ts';
+export { TimerBuilder, TransactionTimerBuilder } from './queen/queen-timer.ts';
 export {
   type CommitPosition,
   NamespaceV1,
@@ -222,11 +202,47 @@ export {
   QueueV1,
   type QueueV1Depth,
   type QueueV1Settings,
-} from './queue-v1.ts';
-export type { ConsumeV1Options, MessageV1, MessageV1Handler } from './queue-v1-consumer.ts';
-export type { EnqueueItem } from './queue-v1-enqueue.ts';
-export type { ChangedPartitions, FetchedPartition, FetchOptions, FollowOptions } from './reads.ts';
-export type { SchemaIssue, StandardSchema } from './schema.ts';
+} from './queue-v1/queue-v1.ts';
+export type { ConsumeV1Options, MessageV1, MessageV1Handler } from './queue-v1/queue-v1-consumer.ts';
+export type { EnqueueItem } from './queue-v1/queue-v1-enqueue.ts';
+export {
+  Ephemeral,
+  type EphemeralAckable,
+  type EphemeralAckOptions,
+  type EphemeralFollowOptions,
+  type EphemeralPopOptions,
+  type EphemeralPushOptions,
+  type FollowedMessage,
+} from './queues/ephemeral.ts';
+export type {
+  FieldValue,
+  FilterField,
+  FilterTest,
+  QueueOf,
+  ReadFromOptions,
+  SourcePayload,
+} from './queues/filter-types.ts';
+export { CallbackOperation, ConsumeOperation } from './queues/operations.ts';
+export { type PushEntry, type PushOptions, QueueBuilder } from './queues/queue-builder.ts';
+export {
+  type BufferedPush,
+  type CallOptions,
+  type ConfigureSettings,
+  type PopResult,
+  QueueCalls,
+} from './queues/queue-calls.ts';
+export type { ChangedPartitions, FetchedPartition, FetchOptions, FollowOptions } from './queues/reads.ts';
+export type { SchemaIssue, StandardSchema } from './queues/schema.ts';
+export {
+  type CancelledTimer,
+  type PendingTimer,
+  type ScheduledTimer,
+  type TimerOptions,
+  type TimerRuns,
+  Timers,
+  type TimerTime,
+  TransactionTimers,
+} from './queues/timers.ts';
 export { type GateContext, type GateDecision, slidingWindowGate, tokenBucketGate } from './streams/gates.ts';
 export type { JoinOptions } from './streams/join.ts';
 export type { Aggregated, Aggregator, Aggregators, Extractors } from './streams/reducers.ts';
@@ -244,17 +260,13 @@ export {
   type WindowedStream,
 } from './streams/stream.ts';
 export type { CalendarUnit, WindowOptions } from './streams/windows.ts';
-export {
-  type CancelledTimer,
-  type PendingTimer,
-  type ScheduledTimer,
-  type TimerOptions,
-  type TimerRuns,
-  Timers,
-  type TimerTime,
-  TransactionTimers,
-} from './timers.ts';
 export type { TracingApi, TracingSpan } from './tracing.ts';
-export { type CommitOptions, Transaction, TransactionError, type TransactionOutcome } from './transaction.ts';
-export { newTransactionId } from './transaction-id.ts';
-export { type KvRequirement, TransactionKeys } from './transaction-keys.ts';
+export {
+  type CommitOptions,
+  Transaction,
+  TransactionError,
+  type TransactionOutcome,
+} from './transactions/transaction.ts';
+export { type KvRequirement, TransactionKeys } from './transactions/transaction-keys.ts';
+export type { TokenFunction } from './transport/bearer-token.ts';
+export type { LoadBalancingStrategy } from './transport/endpoints.ts';

@@ -1,7 +1,7 @@
 /** `@lanemq/client/operator`: the part of the client with which a web page shows a broker, in a third of the bytes. */
 
-export { Admin, type Figures } from './admin.ts';
+export { Admin, type Figures } from './admin/admin.ts';
+export { OperatorClient } from './admin/operator-client.ts';
 export type { LaneClientConfig, LaneClientOptions } from './client-options.ts';
 export { LaneError } from './errors.ts';
-export { KeyValue } from './kv.ts';
-export { OperatorClient } from './operator-client.ts';
+export { KeyValue } from './keys/kv.ts';

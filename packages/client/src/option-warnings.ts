@@ -1,7 +1,7 @@
 /** Warnings about options that are probably mistakes. Refusing them would break applications that run today. */
 import { closestName } from '@lanemq/protocol';
-import { badArgument } from './answers.ts';
 import type { Log } from './log.ts';
+import { badArgument } from './transport/answers.ts';
 
 const expiry = ['ttl', 'ttlSeconds', 'until', 'forever'];
 const windowing = ['eventTime', 'allowedLateness', 'onLate', 'gracePeriod', 'idleFlushMs'];

@@ -6,7 +6,7 @@
  * programs takes care of keys that another one has left behind.
  */
 import { LaneError } from '../errors.ts';
-import { newTransactionId } from '../transaction-id.ts';
+import { newTransactionId } from '../producer/transaction-id.ts';
 import { type ClockRules, type KeyState, quietClock, skewMsMax } from './key-state.ts';
 import type { KeyedOperator, Result } from './keyed-operator.ts';
 import type { Outputs } from './outputs.ts';

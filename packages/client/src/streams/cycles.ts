@@ -10,13 +10,13 @@
 
 import type { AckItem, StreamCycleReason, WireMessage } from '@lanemq/protocol';
 import { parseDate } from '@lanemq/protocol';
-import { withFittingErrors } from '../ack-errors.ts';
+import { withFittingErrors } from '../consumer/ack-errors.ts';
+import { Message } from '../consumer/message.ts';
+import { readMessage } from '../consumer/pop.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
-import { Message } from '../message.ts';
 import { warnOfSeconds } from '../option-warnings.ts';
-import { readMessage } from '../pop.ts';
-import { pause } from '../transport.ts';
+import { pause } from '../transport/transport.ts';
 import type { Closer } from './closer.ts';
 import { advance, type ClockRules, type KeyState, skewMsMax } from './key-state.ts';
 import type { KeyedEvent, Result } from './keyed-operator.ts';

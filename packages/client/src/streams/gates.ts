@@ -1,5 +1,5 @@
 /** Gates: functions that decide when a message may go on, and two that limit rates. */
-import { badArgument, shown } from '../answers.ts';
+import { badArgument, shown } from '../transport/answers.ts';
 
 /** Second argument of the function of a gate. */
 export interface GateContext<State = Record<string, unknown>> {

@@ -1,5 +1,5 @@
 /** Joins: messages of two queues with the same key, stored within some time of each other. */
-import { badArgument, shown } from '../answers.ts';
+import { badArgument, shown } from '../transport/answers.ts';
 import type { KeyState } from './key-state.ts';
 import type { KeyedEvent, KeyedOperator, Result } from './keyed-operator.ts';
 

@@ -1,9 +1,9 @@
 /** What a cycle gives: values go through the last steps, and are pushed or handed to the program's function. */
 
+import { Message } from '../consumer/message.ts';
 import { errorText } from '../log.ts';
-import { Message } from '../message.ts';
-import { type StandardSchema, validated } from '../schema.ts';
-import { newTransactionId } from '../transaction-id.ts';
+import { newTransactionId } from '../producer/transaction-id.ts';
+import { type StandardSchema, validated } from '../queues/schema.ts';
 import type { KeyState } from './key-state.ts';
 import type { Result } from './keyed-operator.ts';
 import { isShared, type Plan } from './plan.ts';

@@ -1,6 +1,6 @@
 /** A stream as it was put together: where it reads, what it does, and where it pushes. */
-import type { SourceQueue } from '../pop.ts';
-import type { StandardSchema } from '../schema.ts';
+import type { SourceQueue } from '../consumer/pop.ts';
+import type { StandardSchema } from '../queues/schema.ts';
 import type { GateContext, GateDecision } from './gates.ts';
 import type { KeyedOperator } from './keyed-operator.ts';
 import type { EventContext, ResultContext, Step } from './steps.ts';

@@ -1,6 +1,7 @@
 /** How the events of a window become one value. */
-import { badArgument, shown } from '../answers.ts';
+
 import type { Log } from '../log.ts';
+import { badArgument, shown } from '../transport/answers.ts';
 import { parseState, stringifyState } from './state-json.ts';
 import { isPromise } from './steps.ts';
 

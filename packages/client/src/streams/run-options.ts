@@ -1,6 +1,7 @@
 /** Options of a running stream, and what it tells. */
-import { badArgument, checkName, shown } from '../answers.ts';
-import type { PopSettings } from '../pop.ts';
+
+import type { PopSettings } from '../consumer/pop.ts';
+import { badArgument, checkName, shown } from '../transport/answers.ts';
 
 export interface RunOptions {
   /** Name of the query. Its state belongs to this name, and goes on when the program is started again. */

@@ -3,11 +3,11 @@
  * (closer.ts). Only one of them changes the state at a time. The next messages are fetched meanwhile.
  */
 import type { GroupProgress, StreamBody, StreamRegistration } from '@lanemq/protocol';
-import { badArgument, objectIn, pathSegment } from '../answers.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
-import { pause } from '../transport.ts';
+import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
+import { pause } from '../transport/transport.ts';
 import type { Frontier } from './closer.ts';
 import { type CycleHost, type Held, isFinal } from './cycles.ts';
 import { isShared, type Plan } from './plan.ts';

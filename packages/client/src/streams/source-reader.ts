@@ -3,13 +3,13 @@
  * several pops run side by side, and their messages are taken together.
  */
 import type { WireMessage } from '@lanemq/protocol';
-import { sendAcks } from '../ack.ts';
+import { sendAcks } from '../consumer/ack.ts';
+import { Lease } from '../consumer/lease.ts';
+import { popMessages, type SourceQueue } from '../consumer/pop.ts';
+import { popUntil } from '../consumer/pop-stop.ts';
+import { checkStart } from '../consumer/start-check.ts';
 import { isLaneError, LaneError } from '../errors.ts';
-import { Lease } from '../lease.ts';
-import { popMessages, type SourceQueue } from '../pop.ts';
-import { popUntil } from '../pop-stop.ts';
-import { checkStart } from '../start-check.ts';
-import { pause } from '../transport.ts';
+import { pause } from '../transport/transport.ts';
 import type { RunSettings } from './run-options.ts';
 
 const unreachablePauseMillis = 1000;

@@ -4,9 +4,9 @@
  * safe to remember what was read and written last: most cycles need no read.
  */
 import type { AckItem, StreamCycleDone, StreamCycleReason, StreamCycleRefused, StreamState } from '@lanemq/protocol';
-import { objectIn } from '../answers.ts';
 import { isLaneError } from '../errors.ts';
-import type { Transport } from '../transport.ts';
+import { objectIn } from '../transport/answers.ts';
+import type { Transport } from '../transport/transport.ts';
 import type { KeyState } from './key-state.ts';
 import { parseState, stringifyState } from './state-json.ts';
 

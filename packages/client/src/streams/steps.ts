@@ -1,5 +1,5 @@
 /** The steps of a stream that keep no state, and how a value goes through them. */
-import type { Message } from '../message.ts';
+import type { Message } from '../consumer/message.ts';
 
 /** Second argument of the functions of a stream, before a window, a join or a gate. */
 export interface EventContext {

@@ -1,11 +1,12 @@
 /** `Stream`: a chain of steps on the messages of a queue. Building it sends nothing; `run` starts it. */
-import { badArgument, checkName, shown } from '../answers.ts';
-import type { ScopeRule } from '../builder-scope.ts';
+
+import type { Message } from '../consumer/message.ts';
+import type { SourceQueue } from '../consumer/pop.ts';
 import type { Log } from '../log.ts';
-import type { Message } from '../message.ts';
 import { type OptionsOwner, warnOfUnknownOptions } from '../option-warnings.ts';
-import type { SourceQueue } from '../pop.ts';
-import { QueueCalls } from '../queue-calls.ts';
+import type { ScopeRule } from '../queues/builder-scope.ts';
+import { QueueCalls } from '../queues/queue-calls.ts';
+import { badArgument, checkName, shown } from '../transport/answers.ts';
 import type { GateContext, GateDecision } from './gates.ts';
 import { JoinOperator, type JoinOptions, type Unmatched } from './join.ts';
 import type { Branch, Gate, Plan, Sink } from './plan.ts';

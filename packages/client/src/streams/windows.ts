@@ -1,5 +1,5 @@
 /** Windows: which events belong together, and when their result is complete. */
-import { badArgument, shown } from '../answers.ts';
+import { badArgument, shown } from '../transport/answers.ts';
 import type { KeyState } from './key-state.ts';
 import type { KeyedEvent, KeyedOperator, Result } from './keyed-operator.ts';
 import type { Reducer } from './reducers.ts';

@@ -1,0 +1,203 @@
+/** Acks and lease renewals. */
+import type { AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { errorText } from '../log.ts';
+import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
+import type { Call, Transport } from '../transport/transport.ts';
+
+/** Fields by which an ack names its message; every delivered message has them. */
+export interface Ackable {
+  /** Number of the partition, as text. */
+  readonly partitionId: string;
+  /** Required unless `id` is given. */
+  readonly transactionId?: string;
+  /** A UUID of version 7. */
+  readonly id?: string;
+  /** Lease of the delivery. Absent: the ack counts whoever holds the lease. */
+  readonly leaseId?: string;
+  /** The group; null: queue mode. */
+  readonly consumerGroup?: string | null;
+  /** Position in the partition. With it, an ack of many messages takes fewer bytes. */
+  readonly offset?: number;
+  /** Overrides the status of the call. */
+  readonly _status?: AckStatus | boolean;
+  /** Overrides the error of the call. */
+  readonly _error?: string;
+}
+
+/** Group of an ack and, for other statuses than `completed`, its reason. */
+export interface AckContext {
+  /** Default: the group in which the message was delivered. */
+  readonly group?: string | null;
+  /** Kept with the message if it becomes a dead letter. */
+  readonly error?: string;
+}
+
+/** Result of the ack of one message. */
+export interface SingleAckOutcome extends Omit<AckResult, 'error'> {
+  /** Why the ack was refused; absent on success. */
+  readonly error?: string;
+}
+
+/** Result of the ack of several messages. */
+export interface AckOutcome {
+  /** True when every message was settled as asked. */
+  readonly success: boolean;
+  /** Number of messages in the call. */
+  readonly processed: number;
+  /** One result per message, in input order. */
+  readonly results: readonly AckResult[];
+  /** The first refusal's text; absent on success. */
+  readonly error?: string;
+}
+
+/** Result of a renewal. */
+export interface RenewOutcome {
+  /** Id of the lease; empty when the message had none. */
+  readonly leaseId: string;
+  /** False: no live lease has this id, or the broker could not be asked. */
+  readonly success: boolean;
+  /** The earliest new end of the lease as an ISO time; null when nothing was extended. */
+  readonly newExpiresAt: string | null;
+  /** Partitions whose lease was extended. */
+  readonly renewed: number;
+  /** Why there was no renewal; absent on success. */
+  readonly error?: string;
+}
+
+export async function ackMessages(
+  client: ClientContext,
+  messages: readonly Ackable[],
+  status: AckStatus | boolean,
+  context: AckContext,
+): Promise<AckOutcome> {
+  if (messages.length === 0) return { success: true, processed: 0, results: [] };
+  const items = messages.map((message) =>
+    ackItem(message, statusWord(message._status ?? status), message._error ?? context.error),
+  );
+  const group = context.group === undefined ? commonGroup(messages) : context.group;
+  const send = () => sendAcks(client, group, items, { messages });
+  const answered = ownAcks(client, items)?.then(send) ?? send();
+  for (const item of items) client.leases.find(item.leaseId)?.ackedByProgram(item, answered);
+  const outcome = await answered;
+  warnOfRefused(client, group, items, outcome.results);
+  const dead = items.filter((item, index) => item.status === 'failed' && outcome.results[index].dlq);
+  for (const { transactionId, partitionId, error = 'no reason was given' } of dead) {
+    const text = `message ${transactionId} of group ${group} has no retries left and is a dead letter now: ${error}`;
+    client.log.error('message.dead', text, { group, transactionId, partitionId, error });
+  }
+  return outcome;
+}
+
+/**
+ * Resolves when consumers have sent what they had to settle in the same partitions. An ack with `failed` gives back all from the first
+ * message on that is not settled yet: it must not overtake those that are. Undefined: there are none.
+ */
+export function ownAcks(client: ClientContext, items: readonly AckItem[]): Promise<unknown> | undefined {
+  const pending = items.flatMap(({ leaseId, partitionId }) => client.leases.find(leaseId)?.ownAcks(partitionId) ?? []);
+  return pending.length === 0 ? undefined : Promise.all(pending);
+}
+
+/** Logs refused acks: programs need not look at the outcome, and refused messages are delivered again. */
+function warnOfRefused(
+  client: ClientContext,
+  group: string | null,
+  items: readonly AckItem[],
+  results: readonly AckResult[],
+): void {
+  const refused = results.filter(({ success }) => !success);
+  if (refused.length === 0) return;
+  const [{ index, transactionId, error }] = refused;
+  const { partitionId, status } = items[index];
+  const who = group === null ? '' : ` of group ${group}`;
+  const more = refused.length === 1 ? '' : ` and ${refused.length - 1} more`;
+  const text =
+    `the ack '${status}' of message ${transactionId}${who}${more} was refused: ${error}. When a lease expires ` +
+    'before its ack, the message is redelivered: client.renew(message) extends the lease';
+  client.log.warn('ack.refused', text, { group, transactionId, partitionId, error });
+}
+
+/** How acks are sent. */
+export interface SendingAcks {
+  /** As in {@link Call}. */
+  readonly callerRepeats?: boolean;
+  /** The items' messages, for their offsets and trace contexts. */
+  readonly messages?: readonly Ackable[];
+}
+
+function operationOf(items: readonly AckItem[]): 'ack' | 'nack' {
+  return items.every(({ status }) => status === 'completed') ? 'ack' : 'nack';
+}
+
+/** Sends the acks of one group. An answer of an unknown shape counts as a refusal of all of them. */
+export async function sendAcks(
+  client: ClientContext,
+  group: string | null,
+  items: readonly AckItem[],
+  { callerRepeats = false, messages = items }: SendingAcks = {},
+): Promise<AckOutcome> {
+  const leases = items.map(({ leaseId }) => client.leases.find(leaseId));
+  for (const [index, lease] of leases.entries()) lease?.ackSent(items[index].partitionId);
+  let results: AckResult[] = [];
+  try {
+    const offsets = messages.map(({ offset }) => offset);
+    const send = () => client.acks.send(group, items, offsets, callerRepeats);
+    results = await (client.tracing?.settle(operationOf(items), { group }, messages, send) ?? send());
+  } finally {
+    for (const [index, lease] of leases.entries()) {
+      lease?.ackAnswered(items[index].partitionId, results[index]?.leaseReleased === true);
+    }
+  }
+  const refusal = results.find((result) => !result.success);
+  const outcome = { success: refusal === undefined, processed: items.length, results };
+  return refusal?.error == null ? outcome : { ...outcome, error: refusal.error };
+}
+
+/** @throws LaneError `bad_argument` when the message lacks its partitionId, or both transactionId and id. */
+export function ackItem(message: Ackable, status: AckStatus, error?: string): AckItem {
+  const { transactionId = message.id, partitionId, leaseId } = message;
+  if (transactionId === undefined || partitionId === undefined) {
+    throw badArgument('a message needs a partitionId and a transactionId (or id) to be acked');
+  }
+  return {
+    transactionId,
+    partitionId,
+    status,
+    ...(leaseId === undefined ? {} : { leaseId }),
+    ...(error === undefined ? {} : { error }),
+  };
+}
+
+/** Extends a lease to end at least `seconds` from now. */
+export async function extendLease(
+  transport: Transport,
+  leaseId: string,
+  seconds: number,
+  how: Pick<Call, 'signal' | 'attempts' | 'timeoutMillis'> = {},
+): Promise<ExtendResult> {
+  const path = `/api/v1/lease/${pathSegment(leaseId)}/extend`;
+  const body: ExtendBody = { seconds };
+  return objectIn(await transport.send({ method: 'POST', path, body, ...how }));
+}
+
+/** As {@link extendLease}, but never throws: a failure is in the outcome. */
+export async function renewLease(transport: Transport, leaseId: string, seconds: number): Promise<RenewOutcome> {
+  const none = { leaseId, success: false, newExpiresAt: null, renewed: 0 };
+  try {
+    const result: Partial<ExtendResult> = await extendLease(transport, leaseId, seconds);
+    if (result.success !== true) return { ...none, error: result.error ?? 'no live lease has this id' };
+    return { leaseId, success: true, newExpiresAt: result.newExpiresAt ?? null, renewed: result.renewed ?? 0 };
+  } catch (error) {
+    return { ...none, error: errorText(error) };
+  }
+}
+
+export function statusWord(status: AckStatus | boolean): AckStatus {
+  return typeof status === 'string' ? status : status ? 'completed' : 'failed';
+}
+
+export function commonGroup(messages: readonly Ackable[]): string | null {
+  const group = messages[0].consumerGroup ?? null;
+  if (messages.every((message) => (message.consumerGroup ?? null) === group)) return group;
+  throw badArgument('messages of two groups cannot be acked in one call');
+}

@@ -1,0 +1,177 @@
+/** Reads the binary answer of a pop: see `binaryForms` in the protocol. */
+import type { Delivery, MessageHeaders, WireMessage } from '@lanemq/protocol';
+import { idsFrom, uuidText } from '../producer/id-series.ts';
+
+const magic = 0x3142504c;
+const idBytes = 16;
+const flag = { transactionId: 1, traceId: 2, producerSub: 4, dueAt: 32, headers: 64 } as const;
+const ascii = { space: 0x20, quote: 0x22, comma: 0x2c, open: 0x5b, backslash: 0x5c, close: 0x5d } as const;
+
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const encoder = new TextEncoder();
+
+/** A message whose texts and payload are still to be read. */
+type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] };
+
+/**
+ * The answer as the JSON form has it. `parse` reads all payloads at once, as one list. @throws RangeError when the answer is cut off, and what
+ * `parse` throws.
+ */
+export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown): Partial<Delivery> {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (view.getUint32(0, true) !== magic) throw new RangeError('invalid pop response');
+  let at = 8 + view.getUint32(4, true);
+  const others = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Omit<Delivery, 'messages'>;
+  const { leaseId, consumerGroup } = others;
+  const messages: OpenMessage[] = [];
+  const values = new ValueList(bytes);
+  const text = (from: number): string =>
+    decoder.decode(bytes.subarray(from + 2, from + 2 + view.getUint16(from, true)));
+  let claims = view.getUint32(at, true);
+  for (at += 4; claims > 0; claims--) {
+    const partitionId = String(view.getBigUint64(at, true));
+    const partition = text(at + 8);
+    at += 10 + view.getUint16(at + 8, true);
+    const deliveryAttempt = view.getUint32(at, true);
+    const isRedriven = view.getUint8(at + 4) === 1;
+    let blocks = view.getUint32(at + 5, true);
+    for (at += 9; blocks > 0; blocks--) {
+      const firstOffset = numberAt(view, at);
+      const createdAt = timeText(numberAt(view, at + 8));
+      const idOf = idsFrom(bytes, at + 16);
+      const count = view.getUint32(at + 16 + idBytes, true);
+      const ends = at + 20 + idBytes;
+      const data = ends + count * 4;
+      at = data;
+      for (let i = 0; i < count; i++) {
+        const flags = view.getUint8(at++);
+        const id = idOf(i);
+        const message: OpenMessage = {
+          id,
+          transactionId: id,
+          traceId: null,
+          data: null,
+          producerSub: null,
+          createdAt,
+          partitionId,
+          partition,
+          leaseId,
+          consumerGroup,
+          deliveryAttempt,
+          offset: firstOffset + i,
+        };
+        if ((flags & flag.transactionId) !== 0) {
+          const end = at + 2 + view.getUint16(at, true);
+          message.transactionId = '';
+          values.addText(at + 2, end);
+          at = end;
+        }
+        if ((flags & flag.traceId) !== 0) {
+          message.traceId = uuidText(bytes, at);
+          at += idBytes;
+        }
+        if ((flags & flag.producerSub) !== 0) {
+          message.producerSub = text(at);
+          at += 2 + view.getUint16(at, true);
+        }
+        if ((flags & flag.dueAt) !== 0) at += 8;
+        if ((flags & flag.headers) !== 0) {
+          message.headers = JSON.parse(text(at)) as MessageHeaders;
+          at += 2 + view.getUint16(at, true);
+        }
+        if (isRedriven) message.redriven = true;
+        const end = data + view.getUint32(ends + i * 4, true);
+        values.add(at, end);
+        at = end;
+        messages.push(message);
+      }
+    }
+  }
+  const read = parse(values.json()) as unknown[];
+  let next = 0;
+  for (const message of messages) {
+    if (message.transactionId === '') message.transactionId = read[next++] as string;
+    message.data = read[next++];
+  }
+  return { ...others, messages };
+}
+
+/** Values of an answer as one JSON list: to read them one by one takes several times as long. */
+class ValueList {
+  readonly #source: Uint8Array;
+  #bytes: Uint8Array;
+  #length = 0;
+
+  constructor(source: Uint8Array) {
+    this.#source = source;
+    this.#bytes = new Uint8Array(source.length + 1024);
+  }
+
+  /** Adds the JSON text source[start, end). */
+  add(start: number, end: number): void {
+    this.#begin(end - start);
+    this.#bytes.set(this.#source.subarray(start, end), this.#length);
+    this.#length += end - start;
+  }
+
+  /** Adds the text source[start, end). */
+  addText(start: number, end: number): void {
+    this.#begin(end - start + 2);
+    const source = this.#source;
+    const bytes = this.#bytes;
+    let at = this.#length;
+    bytes[at++] = ascii.quote;
+    for (let i = start; i < end; i++) {
+      const byte = source[i];
+      if (byte < ascii.space || byte === ascii.quote || byte === ascii.backslash) {
+        this.#addEscaped(decoder.decode(source.subarray(start, end)));
+        return;
+      }
+      bytes[at++] = byte;
+    }
+    bytes[at++] = ascii.quote;
+    this.#length = at;
+  }
+
+  json(): string {
+    if (this.#length === 0) return '[]';
+    this.#ensure(1);
+    this.#bytes[this.#length++] = ascii.close;
+    return decoder.decode(this.#bytes.subarray(0, this.#length));
+  }
+
+  #addEscaped(text: string): void {
+    const json = encoder.encode(JSON.stringify(text));
+    this.#ensure(json.length);
+    this.#bytes.set(json, this.#length);
+    this.#length += json.length;
+  }
+
+  /** Writes what separates a value of `count` bytes from the one before, and makes room for it. */
+  #begin(count: number): void {
+    this.#ensure(count + 1);
+    this.#bytes[this.#length] = this.#length === 0 ? ascii.open : ascii.comma;
+    this.#length++;
+  }
+
+  #ensure(count: number): void {
+    if (this.#length + count <= this.#bytes.length) return;
+    const larger = new Uint8Array(Math.max(this.#length + count, this.#bytes.length * 2));
+    larger.set(this.#bytes.subarray(0, this.#length));
+    this.#bytes = larger;
+  }
+}
+
+function numberAt(view: DataView, at: number): number {
+  return view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32;
+}
+
+/** Formatting a date is slow, and neighbouring messages are mostly from the same second. */
+let formatted = { second: -1, text: '' };
+
+/** ISO time with microseconds. */
+function timeText(us: number): string {
+  const second = Math.floor(us / 1e6);
+  if (second !== formatted.second) formatted = { second, text: new Date(second * 1000).toISOString().slice(0, -4) };
+  return `${formatted.text}${String(us % 1e6).padStart(6, '0')}Z`;
+}

@@ -1,0 +1,329 @@
+/**
+ * The consumer: one fetcher (fetcher.ts) feeds `concurrency` slots. A slot runs one task at a time (delivery.ts): with
+ * `each()` the messages that a pop brought of one partition, otherwise the whole pop.
+ *
+ * Guarantees, as far as a client can give them:
+ * - a message is acked `completed` only after its handler returned, and `failed` with the error's text when it threw;
+ *   an ack by the program itself counts instead;
+ * - messages of one partition are handled one after the other. After a failed message, or a lost lease (lease.ts),
+ *   nothing more of that partition is handled from the same batch;
+ * - quick handlers run on while an ack travels; when the broker has confirmed nothing for 500 ms, the next message
+ *   waits for the ack;
+ * - with `each()`, no partition waits while a slot is free. A consumer that renews its leases fetches about a second of
+ *   work per slot, and returns partitions that it has not begun within a second: a handler that hangs holds up only its
+ *   own partition;
+ * - a stop lets running handlers end, settles their messages, and returns fetched but unhandled ones by `retry`, also
+ *   those that a poll under way still brings;
+ * - a handler that ends with the error `closed` while the client closes has not failed: its message is returned. The same holds for
+ *   every error after the client has told the handler by its signal that it closes;
+ * - when the client closes without a handler, the lease is kept: the handler may still be at work. It ends soon, because it was
+ *   renewed only for as long as the client waited;
+ * - unhandled messages are returned with the mark `unhandled`, so that they are not charged for a delivery;
+ * - one poll at a time waits at the broker.
+ */
+
+import type { WireMessage } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { afterTurn } from '../host.ts';
+import type { StandardSchema } from '../queues/schema.ts';
+import { ConsumerVoice } from './consumer-voice.ts';
+import { type ConsumerState, Delivery } from './delivery.ts';
+import { type Fetched, Fetcher } from './fetcher.ts';
+import { HandlerWatch } from './handler-watch.ts';
+import type { HandlerContext } from './lease.ts';
+import type { Message } from './message.ts';
+import type { PopSettings, PopTarget } from './pop.ts';
+import { batchMillis } from './pop-sizer.ts';
+
+/** Handles the messages of one pop. */
+export type BatchHandler<T> = (messages: readonly Message<T>[], context: HandlerContext) => unknown;
+
+/** Handles one message. */
+export type MessageHandler<T> = (message: Message<T>, context: HandlerContext) => unknown;
+
+/** How a consumer runs, apart from how it pops. */
+export interface ConsumeSettings {
+  readonly concurrency: number;
+  readonly limit: number | null;
+  readonly idleMillis: number | null;
+  readonly each: boolean;
+  readonly autoAck: boolean;
+  readonly renewLease: boolean;
+  readonly renewIntervalMillis: number | null;
+}
+
+/** Options of a call of `consume`. */
+export interface ConsumeOptions {
+  /** Ends the consumer: running handlers end and their messages are settled; unhandled messages are returned. */
+  readonly signal?: AbortSignal;
+  /**
+   * Called for errors that do not end the consumer, with the messages concerned: a handler that threw, a lost lease, an
+   * unreachable broker. Default: the logger.
+   */
+  readonly onTrouble?: (error: unknown, messages: readonly WireMessage[]) => void;
+}
+
+/** Callbacks for each handled message, or for each batch without `each()`. */
+export interface ConsumeCallbacks<T> {
+  onSuccess?: (handled: Message<T> | readonly Message<T>[], result: unknown) => unknown;
+  onError?: (handled: Message<T> | readonly Message<T>[], error: unknown) => unknown;
+}
+
+/** Everything that defines one consumer. */
+export interface ConsumerJob<T> {
+  readonly context: ClientContext;
+  readonly target: PopTarget;
+  readonly pop: PopSettings;
+  readonly settings: ConsumeSettings;
+  readonly schema: StandardSchema | null;
+  readonly handler: BatchHandler<T> | MessageHandler<T>;
+  readonly callbacks: ConsumeCallbacks<T>;
+  readonly options: ConsumeOptions;
+}
+
+/** Time after which a partition gives up its slot, when the fetcher has overestimated the handler's speed. */
+const sliceMillis = 2 * batchMillis;
+
+/**
+ * Resolves when the consumer was stopped; rejects when the broker refuses for good (4xx, an answer of unknown shape).
+ */
+export async function runConsumer<T>(job: ConsumerJob<T>): Promise<void> {
+  const { signal } = job.options;
+  if (signal?.aborted) return;
+  const consumer = new Consumer(job);
+  const stop = () => consumer.stop();
+  const late = { hurry: () => consumer.hurry(), leave: () => consumer.leave() };
+  const untrack = job.context.track((closesAtMs) => consumer.close(closesAtMs), late);
+  signal?.addEventListener('abort', stop, { once: true });
+  try {
+    await consumer.run();
+  } finally {
+    signal?.removeEventListener('abort', stop);
+    untrack();
+  }
+}
+
+/** A delivery from its arrival until its last ack is answered. */
+interface Open<T> {
+  readonly delivery: Delivery<T>;
+  /** Its message may be the one that crashes workers, which would cost every other leased message an attempt. */
+  readonly isRedelivery: boolean;
+  /** Tasks that wait or run. */
+  tasks: number;
+  returnTimer?: ReturnType<typeof setTimeout>;
+}
+
+interface Task<T> {
+  readonly open: Open<T>;
+  readonly messages: readonly WireMessage[];
+}
+
+class Consumer<T> {
+  readonly #job: ConsumerJob<T>;
+  readonly #state: ConsumerState;
+  readonly #voice: ConsumerVoice;
+  readonly #fetcher: Fetcher<T>;
+  readonly #open = new Set<Open<T>>();
+  /** Tasks that wait for a slot, oldest first. */
+  #ready: Task<T>[] = [];
+  /** One watch per slot, created when the slot is first used. */
+  readonly #watches: HandlerWatch[] = [];
+  readonly #freeWatches: HandlerWatch[] = [];
+  #freeSlots: number;
+  /** Open deliveries that only wait for their acks. */
+  #acking = 0;
+  #redeliveries = 0;
+  #lastMessageAtMs = 0;
+  #isScheduled = false;
+  #fault: { readonly error: unknown } | null = null;
+  #onEnded = () => {};
+
+  constructor(job: ConsumerJob<T>) {
+    const { limit, concurrency } = job.settings;
+    const unlimited = Number.POSITIVE_INFINITY;
+    this.#job = job;
+    this.#state = { isStopped: false, isHurried: false, closesAtMs: unlimited, left: Math.floor(limit ?? unlimited) };
+    this.#freeSlots = Math.max(1, Math.floor(concurrency));
+    this.#voice = new ConsumerVoice(job.context, job.target, job.options.onTrouble);
+    this.#fetcher = new Fetcher(job, this.#voice, {
+      onFetched: (fetched) => this.#accept(fetched),
+      onFatal: this.#fail,
+      onPollEnded: () => this.#schedule(),
+    });
+  }
+
+  async run(): Promise<void> {
+    if (this.#state.left <= 0) return;
+    await this.#fetcher.checkStart();
+    this.#lastMessageAtMs = performance.now();
+    await new Promise<void>((resolve) => {
+      this.#onEnded = resolve;
+      this.#advance();
+    });
+    for (const watch of this.#watches) watch.close();
+    if (this.#fault !== null) throw this.#fault.error;
+  }
+
+  stop(): void {
+    this.#state.isStopped = true;
+    for (const poll of this.#fetcher.polls) poll.stop();
+    this.#giveBack(this.#ready.splice(0));
+    this.#cutPolls();
+    this.#schedule();
+  }
+
+  /** Stops because the client closes, which waits for handlers until `closesAtMs`. */
+  close(closesAtMs: number): void {
+    this.#state.closesAtMs = closesAtMs;
+    this.stop();
+  }
+
+  hurry(): void {
+    this.#state.isHurried = true;
+    for (const { delivery } of this.#open) delivery.lease.hurry();
+  }
+
+  leave(): void {
+    for (const { messages } of this.#watches) {
+      const lease = this.#job.context.leases.find(messages[0]?.leaseId);
+      if (lease !== undefined) this.#voice.cutOff(messages, Math.ceil(lease.leftMillis / 1000));
+    }
+  }
+
+  readonly #fail = (error: unknown): void => {
+    this.#fault ??= { error };
+    this.stop();
+  };
+
+  /**
+   * After a stop: ends the polls under way soon after the last messages are settled. Until then each ack may release a
+   * partition, and the broker may answer a waiting poll with it at any moment.
+   */
+  #cutPolls(): void {
+    if (!this.#state.isStopped) return;
+    for (const poll of this.#fetcher.polls) {
+      if (this.#open.size > 0) poll.hold();
+      else poll.cutSoon();
+    }
+  }
+
+  /** Advances at the end of the turn, so that slots freed together share a pop. */
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    afterTurn(() => {
+      this.#isScheduled = false;
+      this.#advance();
+    });
+  }
+
+  #advance(): void {
+    const { isStopped, left } = this.#state;
+    const { idleMillis, concurrency } = this.#job.settings;
+    const isQuiet = this.#open.size === 0 && this.#fetcher.polls.size === 0;
+    const isIdle = isQuiet && idleMillis !== null && performance.now() - this.#lastMessageAtMs >= idleMillis;
+    if (isStopped) {
+      if (isQuiet) this.#onEnded();
+    } else if (isIdle || (left <= 0 && this.#open.size === 0)) this.stop();
+    else if (this.#acking <= concurrency) {
+      this.#fetcher.fetch({
+        free: this.#freeSlots - this.#ready.length,
+        allowed: left - this.#ready.length,
+        mayPrefetch: this.#redeliveries === 0,
+        timeoutMillis: this.#pollTimeoutMillis(),
+      });
+    }
+  }
+
+  #pollTimeoutMillis(): number {
+    const { timeoutMillis } = this.#job.pop;
+    const { idleMillis } = this.#job.settings;
+    if (idleMillis === null) return timeoutMillis;
+    const leftMillis = Math.ceil(this.#lastMessageAtMs + idleMillis - performance.now());
+    // While handlers run the consumer is not idle, and this poll may end before they do.
+    return Math.max(1, Math.min(timeoutMillis, this.#open.size > 0 ? idleMillis : leftMillis));
+  }
+
+  #accept(fetched: Fetched): void {
+    const { each, renewLease } = this.#job.settings;
+    const parts = each ? fetched.partitions : [fetched.messages];
+    const open: Open<T> = {
+      delivery: new Delivery(this.#job, this.#state, this.#voice, fetched),
+      isRedelivery: fetched.messages[0].deliveryAttempt > 1,
+      tasks: parts.length,
+    };
+    this.#open.add(open);
+    if (open.isRedelivery) this.#redeliveries += 1;
+    this.#cutPolls();
+    for (const messages of parts) this.#ready.push({ open, messages });
+    if (this.#state.isStopped) this.#giveBack(this.#ready.splice(0));
+    while (this.#freeSlots > 0 && this.#ready.length > 0) void this.#runSlot();
+    // Without renewals, the end of the lease frees the partitions for other workers.
+    if (this.#ready.length > 0 && renewLease)
+      open.returnTimer = setTimeout(() => this.#returnWaiting(open), batchMillis);
+  }
+
+  #returnWaiting(open: Open<T>): void {
+    const waiting = this.#ready.filter((task) => task.open === open);
+    if (waiting.length === 0) return;
+    this.#ready = this.#ready.filter((task) => task.open !== open);
+    this.#fetcher.sizer.reset();
+    this.#giveBack(waiting);
+  }
+
+  #giveBack(tasks: readonly Task<T>[]): void {
+    for (const { open, messages } of tasks) {
+      open.delivery.giveBack(messages);
+      if (--open.tasks === 0) void this.#finish(open);
+    }
+  }
+
+  /** Occupies a slot for as long as there are tasks. */
+  async #runSlot(): Promise<void> {
+    const { sizer, choosesBatch, choosesWidth, waitsAtBroker } = this.#fetcher;
+    const watch = this.#freeWatches.pop() ?? this.#newWatch();
+    this.#freeSlots -= 1;
+    for (let task = this.#ready.shift(); task !== undefined; task = this.#ready.shift()) {
+      const { open, messages } = task;
+      const { delivery } = open;
+      try {
+        if (this.#job.settings.each) {
+          const beganAtMs = performance.now();
+          const untilMs = choosesBatch ? beganAtMs + sliceMillis : Number.POSITIVE_INFINITY;
+          sizer.handled(await delivery.handleEach(messages, watch, untilMs), performance.now() - beganAtMs);
+          if (delivery.isUnconfirmed) await delivery.settler.flushed();
+        } else await delivery.handleBatch(messages, watch);
+      } catch (error) {
+        this.#fail(error);
+      }
+      if (--open.tasks === 0) {
+        const finished = this.#finish(open);
+        const runsAheadOfAcks = choosesBatch && choosesWidth && waitsAtBroker && !open.isRedelivery;
+        if (!runsAheadOfAcks) await finished;
+      }
+      this.#schedule();
+    }
+    this.#freeSlots += 1;
+    this.#freeWatches.push(watch);
+  }
+
+  #newWatch(): HandlerWatch {
+    const watch = new HandlerWatch((messages, seconds) => this.#voice.runsLong(messages, seconds));
+    this.#watches.push(watch);
+    return watch;
+  }
+
+  async #finish(open: Open<T>): Promise<void> {
+    clearTimeout(open.returnTimer);
+    this.#acking += 1;
+    await open.delivery.settler.flushed().catch(this.#fail);
+    this.#acking -= 1;
+    open.delivery.lease.close();
+    this.#open.delete(open);
+    if (open.isRedelivery) this.#redeliveries -= 1;
+    this.#lastMessageAtMs = performance.now();
+    this.#fetcher.released();
+    this.#cutPolls();
+    this.#schedule();
+  }
+}

@@ -1,0 +1,250 @@
+/** The messages of one pop under their lease: calls the handler, and turns its outcome into acks. */
+import type { WireMessage } from '@lanemq/protocol';
+import { isLaneError } from '../errors.ts';
+import { errorText } from '../log.ts';
+import type { BatchHandler, ConsumeCallbacks, ConsumerJob, MessageHandler } from './consumer.ts';
+import type { ConsumerVoice } from './consumer-voice.ts';
+import type { Fetched } from './fetcher.ts';
+import type { HandlerWatch } from './handler-watch.ts';
+import { type HandlerContext, Lease } from './lease.ts';
+import { Message } from './message.ts';
+import { readMessage } from './pop.ts';
+import { Settler } from './settler.ts';
+
+/** Thrown by the client's own handlers: the message is returned, neither completed nor failed. */
+export class GiveBack extends Error {
+  /** False: the program has not seen the message. */
+  readonly isBegun: boolean;
+
+  constructor(isBegun: boolean) {
+    super('the message is released');
+    this.isBegun = isBegun;
+  }
+}
+
+/** State that a consumer shares with its deliveries. */
+export interface ConsumerState {
+  isStopped: boolean;
+  /** True when running handlers were told that the client closes. */
+  isHurried: boolean;
+  /** Until when the closing client waits for handlers. */
+  closesAtMs: number;
+  /** Messages that `limit` still allows to begin. */
+  left: number;
+}
+
+/** After so many milliseconds without a confirmed ack, handling waits for the acks under way. */
+const unconfirmedMillisMax = 500;
+/** Time from the last moment at which a closing client waits for a handler to the earliest end of its lease. */
+const leaseRestMillis = 10_000;
+
+export class Delivery<T> {
+  readonly lease: Lease;
+  readonly settler: Settler;
+  readonly #job: ConsumerJob<T>;
+  readonly #state: ConsumerState;
+  readonly #voice: ConsumerVoice;
+
+  constructor(job: ConsumerJob<T>, state: ConsumerState, voice: ConsumerVoice, fetched: Fetched) {
+    const { context, target, settings } = job;
+    const { messages: wire, partitions, askedAtMs, leaseMillis } = fetched;
+    this.#job = job;
+    this.#state = state;
+    this.#voice = voice;
+    this.lease = new Lease(context, {
+      leaseId: wire[0].leaseId,
+      partitionIds: partitions.map(([{ partitionId }]) => partitionId),
+      askedAtMs,
+      lengthMillis: leaseMillis,
+      renews: settings.renewLease,
+      intervalMillis: settings.renewIntervalMillis,
+      isNeeded: () => !state.isStopped,
+      neededMillis: () => state.closesAtMs + leaseRestMillis - performance.now(),
+      onLost: (reason, lost) =>
+        this.#voice.leaseLost(
+          reason,
+          wire.filter(({ partitionId }) => lost.includes(partitionId)),
+        ),
+    });
+    this.settler = new Settler(context, target.group, this.lease, {
+      onFailed: (failed) => this.#voice.failed(failed),
+      onTrouble: (error, messages) => this.#voice.ackDelayed(error, messages),
+      isPatient: () => !state.isStopped,
+    });
+  }
+
+  /** True when the next message has to wait for the acks under way. */
+  get isUnconfirmed(): boolean {
+    return performance.now() - this.settler.confirmedAtMs > unconfirmedMillisMax;
+  }
+
+  /** Returns messages that no handler has seen, unless their partition is lost or released. */
+  giveBack(messages: readonly WireMessage[]): void {
+    const { lease, settler } = this;
+    settler.giveBackUnhandled(
+      messages.filter(({ partitionId }) => !lease.isLost(partitionId) && !lease.isReleased(partitionId)),
+    );
+  }
+
+  /** Passes the messages to one call of the handler. */
+  async handleBatch(wire: readonly WireMessage[], watch: HandlerWatch): Promise<void> {
+    const { lease, settler } = this;
+    const { handler, callbacks } = this.#job;
+    if (lease.isDoubtful) await lease.confirm();
+    const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
+    const taken = this.#state.isStopped ? [] : held.slice(0, this.#state.left);
+    this.#state.left -= taken.length;
+    const { valid, messages, refused } = await this.#readBatch(taken);
+    try {
+      if (messages.length > 0) {
+        const result = await this.#call(watch, valid, (handling) => (handler as BatchHandler<T>)(messages, handling));
+        if (this.#acksItself()) {
+          await this.#tell('onSuccess', messages, result, valid);
+          for (const message of await leftToConsumer(valid, lease)) settler.complete(message);
+        } else await callbacks.onSuccess?.(messages, result);
+      }
+    } catch (error) {
+      await this.#failed(error, valid, messages);
+    }
+    // After the handled messages: acks of one lease are sent in the order of the partition.
+    for (const { wire, error } of refused) await this.#failed(error, [wire], []);
+    await settler.flushed();
+    this.giveBack(held.slice(taken.length));
+  }
+
+  /** The messages whose payload passes the schema; in each partition only those before the first that does not. */
+  async #readBatch(taken: readonly WireMessage[]) {
+    const { context, schema, target } = this.#job;
+    const valid: WireMessage[] = [];
+    const messages: Message<T>[] = [];
+    const refused: { wire: WireMessage; error: unknown }[] = [];
+    for (const wire of taken) {
+      if (refused.some((earlier) => earlier.wire.partitionId === wire.partitionId)) continue;
+      try {
+        messages.push(await readMessage<T>(context, schema, wire, target.queue));
+        valid.push(wire);
+      } catch (error) {
+        refused.push({ wire, error });
+      }
+    }
+    return { valid, messages, refused };
+  }
+
+  /**
+   * Handles the messages of one partition in order, and resolves with the number begun. Those not begun by `untilMs` are
+   * returned, unless the application acks: a return would also redeliver what it has handled and not yet acked.
+   */
+  async handleEach(messages: readonly WireMessage[], watch: HandlerWatch, untilMs: number): Promise<number> {
+    const { lease, settler } = this;
+    const { context, schema, target, handler, callbacks } = this.#job;
+    const state = this.#state;
+    const acksItself = this.#acksItself();
+    let begun = 0;
+    for (const wire of messages) {
+      if (this.isUnconfirmed) await settler.flushed();
+      if (lease.isDoubtful) await lease.confirm();
+      if (state.isStopped || state.left <= 0 || lease.isLost(wire.partitionId)) break;
+      if (begun > 0 && acksItself && performance.now() > untilMs) break;
+      state.left -= 1;
+      begun += 1;
+      const read: Message<T>[] = [];
+      try {
+        const message =
+          schema === null
+            ? new Message<T>(context, wire, wire.data as T, target.queue)
+            : await readMessage<T>(context, schema, wire, target.queue);
+        read.push(message);
+        const result = await this.#call(watch, [wire], (handling) => (handler as MessageHandler<T>)(message, handling));
+        if (callbacks.onSuccess !== undefined) {
+          await (acksItself ? this.#tell('onSuccess', message, result, [wire]) : callbacks.onSuccess(message, result));
+        }
+        const programAck = lease.hasProgramAcks ? await lease.programAck(wire) : null;
+        if (programAck === null && acksItself) settler.complete(wire);
+        if (programAck !== null && programAck !== 'completed') break;
+      } catch (error) {
+        await this.#failed(error, [wire], read);
+        const isLeftToProgram = this.#hasCallbacks() && !acksItself;
+        if (isLeftToProgram || (await lease.programAck(wire)) !== null) break;
+        // The ack of the failure returns the rest.
+        return begun;
+      }
+    }
+    if (begun < messages.length) this.giveBack(messages.slice(begun));
+    return begun;
+  }
+
+  async #failed(error: unknown, wire: readonly WireMessage[], messages: readonly Message<T>[]): Promise<void> {
+    const { lease, settler } = this;
+    const isClosing = this.#state.isHurried || (this.#state.isStopped && isLaneError(error, 'closed'));
+    if (error instanceof GiveBack || isClosing) {
+      if (!(error instanceof GiveBack) || error.isBegun) settler.giveBack(wire);
+      else settler.giveBackUnhandled(wire);
+      return;
+    }
+    const { callbacks, settings } = this.#job;
+    this.#voice.threw(error, wire);
+    const handled = settings.each ? messages[0] : messages;
+    // The program never saw a payload that the schema refuses, and so cannot ack it.
+    if (this.#acksItself() || messages.length === 0) {
+      if (messages.length > 0) await this.#tell('onError', handled, error, wire);
+      // A handler may have thrown because its lease was lost: its message has not failed.
+      const lost = wire.filter(({ partitionId }) => lease.isLost(partitionId));
+      this.#voice.failed(lost.map((message) => ({ message, error: errorText(error), result: 'lost' })));
+      const held = wire.filter((message) => !lost.includes(message));
+      for (const message of await leftToConsumer(held, lease)) settler.fail(message, errorText(error));
+    } else if (callbacks.onError !== undefined) await callbacks.onError(handled, error);
+    else this.#voice.leftUnacked(error, wire);
+  }
+
+  /** Calls `onSuccess` or `onError` of a consumer that acks by itself: an error in them changes no ack. */
+  async #tell(
+    name: keyof ConsumeCallbacks<T>,
+    handled: Message<T> | readonly Message<T>[],
+    outcome: unknown,
+    wire: readonly WireMessage[],
+  ): Promise<void> {
+    try {
+      await this.#job.callbacks[name]?.(handled, outcome);
+    } catch (error) {
+      this.#voice.callbackThrew(name, error, wire);
+    }
+  }
+
+  /** False: the program acks the handled messages. */
+  #acksItself(): boolean {
+    const { context, settings } = this.#job;
+    return settings.autoAck && !(context.conventions.callbacksAck && this.#hasCallbacks());
+  }
+
+  #hasCallbacks(): boolean {
+    const { callbacks } = this.#job;
+    return callbacks.onSuccess !== undefined || callbacks.onError !== undefined;
+  }
+
+  async #call(
+    watch: HandlerWatch,
+    wire: readonly WireMessage[],
+    run: (handling: HandlerContext) => unknown,
+  ): Promise<unknown> {
+    const handling = this.lease.begin(wire.map(({ partitionId }) => partitionId));
+    watch.begin(wire);
+    try {
+      return await this.#traced(wire, () => run(handling));
+    } finally {
+      watch.end();
+      this.lease.finish(handling);
+    }
+  }
+
+  #traced(wire: readonly WireMessage[], run: () => unknown): unknown {
+    const { context, target } = this.#job;
+    return context.tracing === null ? run() : context.tracing.process(target, wire, run);
+  }
+}
+
+/** Messages that the consumer has to ack: the program has neither acked them nor released their partition. */
+async function leftToConsumer(messages: readonly WireMessage[], lease: Lease): Promise<readonly WireMessage[]> {
+  const programAcks = await Promise.all(messages.map((message) => lease.programAck(message)));
+  if (programAcks.every((status) => status === null)) return messages;
+  return messages.filter(({ partitionId }, index) => programAcks[index] === null && !lease.isReleased(partitionId));
+}

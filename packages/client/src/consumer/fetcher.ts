@@ -1,0 +1,192 @@
+/**
+ * Fetches for all slots of a consumer. One poll, the main one, waits at the broker while a slot is free. Each full
+ * response allows two further pops that do not wait, so the number of pops in flight grows with the backlog.
+ */
+import type { WireMessage } from '@lanemq/protocol';
+import { isLaneError, LaneError } from '../errors.ts';
+import { pause } from '../transport/transport.ts';
+import type { ConsumerJob } from './consumer.ts';
+import type { ConsumerVoice } from './consumer-voice.ts';
+import { type AutopilotChoice, type PopSettings, popMessages } from './pop.ts';
+import { PopSizer } from './pop-sizer.ts';
+import { PopStop } from './pop-stop.ts';
+import { checkStart } from './start-check.ts';
+
+/** The messages of one pop, and the facts of their lease. */
+export interface Fetched {
+  readonly messages: readonly WireMessage[];
+  /** The same messages, grouped by partition. */
+  readonly partitions: readonly (readonly WireMessage[])[];
+  readonly askedAtMs: number;
+  readonly leaseMillis: number | null;
+}
+
+/** What a consumer can take, in tasks: a task is a partition with `each()`, else a whole pop. */
+export interface Demand {
+  /** Free slots, less the tasks that wait for one. */
+  readonly free: number;
+  /** Tasks that `limit` leaves room for. */
+  readonly allowed: number;
+  readonly mayPrefetch: boolean;
+  readonly timeoutMillis: number;
+}
+
+export interface FetcherEvents {
+  readonly onFetched: (fetched: Fetched) => void;
+  readonly onFatal: (error: unknown) => void;
+  readonly onPollEnded: () => void;
+}
+
+const emptyPollPauseMillis = 100;
+const emptyPollPauseMillisMax = 1000;
+const unreachablePauseMillis = 1000;
+
+export class Fetcher<T> {
+  readonly sizer = new PopSizer();
+  /** Polls under way, each with its own signals: one signal for all would collect a listener per poll. */
+  readonly polls = new Set<PopStop>();
+  /** Whether the fetcher chooses the number of messages, and of partitions, of a pop. */
+  readonly choosesBatch: boolean;
+  readonly choosesWidth: boolean;
+  /** False: polls return at once. Those by namespace or task always do. */
+  readonly waitsAtBroker: boolean;
+  readonly #job: ConsumerJob<T>;
+  readonly #voice: ConsumerVoice;
+  readonly #events: FetcherEvents;
+  #hasMainPoll = false;
+  /** Pops that may start beside the main poll. */
+  #credits = 0;
+  /** Tasks expected from the polls under way. */
+  #expected = 0;
+  #lastTasks = 1;
+  #emptyPauseMillis = emptyPollPauseMillis;
+  /**
+   * Name of the last poll that came back empty. Polls of one partition register no group: without this name, each poll
+   * would count as the first of a new group, and messages pushed between two polls would be skipped.
+   */
+  #emptyPoll = '0';
+
+  constructor(job: ConsumerJob<T>, voice: ConsumerVoice, events: FetcherEvents) {
+    const { pop, settings, target } = job;
+    this.#job = job;
+    this.#voice = voice;
+    this.#events = events;
+    const isAdaptive = pop.autopilot && settings.each && settings.renewLease;
+    this.choosesBatch = isAdaptive && pop.batch === 0;
+    this.choosesWidth = isAdaptive && pop.partitions === null && target.queue !== '' && target.partition === null;
+    this.waitsAtBroker = pop.wait && target.queue !== '';
+  }
+
+  async checkStart(): Promise<void> {
+    const check = new PopStop(false);
+    this.polls.add(check);
+    try {
+      await checkStart(this.#job.context, this.#job.target, this.#job.pop, check.signal);
+    } finally {
+      check.hold();
+      this.polls.delete(check);
+    }
+  }
+
+  /** Acks have released partitions, which only a poll that waits at the broker would notice. */
+  released(): void {
+    if (!this.waitsAtBroker) this.#credits ||= 1;
+  }
+
+  /** Starts the pops that the demand calls for. */
+  fetch({ free, allowed, mayPrefetch, timeoutMillis }: Demand): void {
+    const { pop, settings } = this.#job;
+    // An explicit batch size also bounds what the application wants leased at a time.
+    const prefetches = mayPrefetch && this.choosesWidth && this.choosesBatch;
+    const prefetch = prefetches ? this.sizer.prefetch(Math.floor(settings.concurrency)) : 0;
+    // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
+    while (this.polls.size < Math.floor(settings.concurrency)) {
+      const room = Math.min(free + prefetch, allowed) - this.#expected;
+      const isMain = !this.#hasMainPoll && free > 0;
+      if (room <= 0 || (!isMain && this.#credits === 0)) return;
+      // While the slots have work, wait until a wide pop is possible.
+      if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
+      const width = this.choosesWidth ? Math.min(room, this.sizer.width) : null;
+      const batch = this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch;
+      const asked = { ...pop, batch, partitions: width ?? pop.partitions, wait: isMain && pop.wait, timeoutMillis };
+      void this.#poll(asked, isMain, width ?? this.#lastTasks);
+    }
+  }
+
+  async #poll(asked: PopSettings, isMain: boolean, tasks: number): Promise<void> {
+    const poll = new PopStop(asked.wait);
+    this.polls.add(poll);
+    this.#expected += tasks;
+    this.#credits = Math.max(0, this.#credits - 1);
+    if (isMain) this.#hasMainPoll = true;
+    try {
+      const fetched = await this.#pop(asked, isMain, poll);
+      if (fetched !== null) {
+        this.#learn(asked, fetched);
+        this.#events.onFetched(fetched);
+      }
+    } catch (error) {
+      if (!isLaneError(error, 'aborted')) this.#events.onFatal(error);
+    }
+    if (isMain) this.#hasMainPoll = false;
+    this.#expected -= tasks;
+    poll.hold();
+    this.polls.delete(poll);
+    this.#events.onPollEnded();
+  }
+
+  /** Null when the queue had no messages or the broker was unreachable. */
+  async #pop(asked: PopSettings, isMain: boolean, poll: PopStop): Promise<Fetched | null> {
+    const { context, target } = this.#job;
+    const askedAtMs = performance.now();
+    try {
+      const settings = target.partition === null ? asked : { ...asked, continues: this.#emptyPoll };
+      const { messages, autopilot, leaseMillis, name } = await popMessages(context, target, settings, poll, true);
+      this.#emptyPoll = name ?? this.#emptyPoll;
+      this.#voice.answered();
+      if (messages.length > 0) return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis };
+      this.#credits = 0;
+      const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
+      if (isMain && wasPrompt) await this.#pauseAfterEmptyPoll(autopilot, poll.signal);
+    } catch (error) {
+      if (!(error instanceof LaneError) || !error.retriable) throw error;
+      this.#credits = 0;
+      this.#voice.unanswered(error);
+      await pause(unreachablePauseMillis, poll.signal);
+    }
+    return null;
+  }
+
+  #learn(asked: PopSettings, { messages, partitions }: Fetched): void {
+    const { settings, target } = this.#job;
+    const width = asked.partitions ?? 1;
+    const isFull = partitions.length >= width || messages.length >= asked.batch;
+    if (this.choosesWidth && isFull) this.sizer.filled(partitions.length, width);
+    // A redelivered message comes alone, whatever the backlog.
+    const mayHaveMore = target.partition === null && (!this.choosesWidth || isFull || messages[0].deliveryAttempt > 1);
+    this.#credits = mayHaveMore ? Math.min(this.#credits + 2, Math.ceil(settings.concurrency) + 1) : 0;
+    this.#lastTasks = settings.each ? partitions.length : 1;
+    this.#emptyPauseMillis = emptyPollPauseMillis;
+  }
+
+  /**
+   * Pauses after a poll that was empty at once. Polls by namespace or task never wait at the broker, and would spin.
+   */
+  async #pauseAfterEmptyPoll(autopilot: AutopilotChoice | null, signal: AbortSignal): Promise<void> {
+    const pauseMillis = autopilot?.waitMillis ?? this.#emptyPauseMillis;
+    if (this.#job.pop.wait) {
+      this.#emptyPauseMillis = Math.min(emptyPollPauseMillisMax, this.#emptyPauseMillis * 2);
+    }
+    await pause(pauseMillis, signal);
+  }
+}
+
+function byPartition(messages: readonly WireMessage[]): WireMessage[][] {
+  const partitions = new Map<string, WireMessage[]>();
+  for (const message of messages) {
+    const earlier = partitions.get(message.partitionId);
+    if (earlier === undefined) partitions.set(message.partitionId, [message]);
+    else earlier.push(message);
+  }
+  return [...partitions.values()];
+}

@@ -1,0 +1,343 @@
+/**
+ * The lease of one delivery while its messages are handled.
+ *
+ * - The client renews the lease in the background, each time for its full length, until `close`.
+ * - Between renewals the client asks whether the lease still exists: a seek or the deletion of its group ends it early.
+ * - The lease is lost when the broker says so, or when it must have expired by this machine's clock without an answer
+ *   of the broker. Handlers with messages of a lost partition are told at once.
+ * - Acks release partitions one by one, whoever sends them; a released partition is not lost.
+ */
+import type { AckItem, AckStatus, ExtendResult, WireMessage } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { LaneError } from '../errors.ts';
+import { startTimer } from '../host.ts';
+import { errorText } from '../log.ts';
+import { pause } from '../transport/transport.ts';
+import { extendLease } from './ack.ts';
+
+/** Second argument of a handler. */
+export interface HandlerContext {
+  /**
+   * Fires when the client learns that the lease was lost while the handler runs. Its reason is a LaneError
+   * `lease_lost`. Another worker may have the same messages by then: a seek and the deletion of the group end a lease
+   * at once, and a consumer that renews its leases learns it within 5 s.
+   *
+   * Fires too when the client closes and the handler has run for most of the time that it has (`closeTimeoutMillis`). The reason is then
+   * `closed`, and the message of a handler that throws is returned: it has not failed.
+   */
+  readonly signal: AbortSignal;
+}
+
+/** The context of one call of a handler. Its signal is made on first use: most handlers never use it. */
+class Handling implements HandlerContext {
+  readonly partitionIds: readonly string[];
+  #stop: AbortController | null = null;
+  #reason: LaneError | null = null;
+
+  constructor(partitionIds: readonly string[]) {
+    this.partitionIds = partitionIds;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#stop === null) {
+      this.#stop = new AbortController();
+      if (this.#reason !== null) this.#stop.abort(this.#reason);
+    }
+    return this.#stop.signal;
+  }
+
+  lose(reason: LaneError): void {
+    this.#reason ??= reason;
+    this.#stop?.abort(reason);
+  }
+}
+
+/** Facts of a lease when its messages arrive. */
+export interface LeaseTerms {
+  readonly leaseId: string;
+  readonly partitionIds: readonly string[];
+  /** When the pop was sent, by `performance.now()`: the lease began then or later. */
+  readonly askedAtMs: number;
+  /** Length of the lease; null: the broker does not say. */
+  readonly lengthMillis: number | null;
+  readonly renews: boolean;
+  /** Longest time between two renewals; null: a third of the length. */
+  readonly intervalMillis: number | null;
+  /** False when no further handler will begin, so that the lease need not be confirmed. */
+  readonly isNeeded: () => boolean;
+  /** Time for which the lease may still be needed: no renewal asks for more. Default: no limit. */
+  readonly neededMillis?: () => number;
+  /** Called once for every lost partition, together with the others lost at the same moment. */
+  readonly onLost: (reason: LaneError, partitionIds: readonly string[]) => void;
+}
+
+interface ProgramAck {
+  readonly status: AckStatus;
+  readonly answered: Promise<unknown>;
+}
+
+/** Assumed length of a lease when the broker does not say. */
+const lengthMillisDefault = 60_000;
+/** Longest time between two requests about the lease while a handler runs. */
+const newsMillisMax = 5000;
+const againMillisMax = 1000;
+const timeoutMillisMin = 1000;
+
+export class Lease {
+  readonly #context: ClientContext;
+  readonly #terms: LeaseTerms;
+  readonly #lengthMillis: number;
+  /** Partitions neither released by an ack nor lost. */
+  readonly #open: Set<string>;
+  readonly #lost = new Set<string>();
+  /** Number of acks under way by partition: a partition that they release is not lost. */
+  readonly #acking = new Map<string, number>();
+  /** Acks sent by the program itself, by partition and message. */
+  readonly #programAcks = new Map<string, ProgramAck>();
+  #isOver = false;
+  /** Created with the first renewal, which most leases never need. */
+  #over: AbortController | null = null;
+  readonly #handlings = new Set<Handling>();
+  #confirming: Promise<void> | null = null;
+  /** Resolves when the acks that the consumer itself has made in the partition are answered. */
+  ownAcks: (partitionId: string) => Promise<void> | undefined = () => undefined;
+  #renewTimer: ReturnType<typeof setTimeout> | undefined;
+  #endTimer: ReturnType<typeof setTimeout> | undefined;
+  #renewing: Promise<void> | null = null;
+  /** When the lease expires unless renewed, and from when on it is confirmed before a handler begins. */
+  #endsAtMs: number;
+  #doubtfulAtMs: number;
+  #renewalDueAtMs: number;
+  /** Why the lease was not renewed, for the message about its loss. */
+  #unrenewed = 'no renewal was confirmed';
+
+  constructor(context: ClientContext, terms: LeaseTerms) {
+    this.#context = context;
+    this.#terms = terms;
+    this.#lengthMillis = terms.lengthMillis ?? lengthMillisDefault;
+    this.#open = new Set(terms.partitionIds);
+    const nowMs = performance.now();
+    this.#doubtfulAtMs = terms.lengthMillis === null ? nowMs : terms.askedAtMs + this.#lengthMillis / 2;
+    // A pop that waited long does not tell when its lease began: the lease is confirmed before a handler begins.
+    this.#endsAtMs = (terms.renews && nowMs < this.#doubtfulAtMs ? terms.askedAtMs : nowMs) + this.#lengthMillis;
+    context.leases.add(terms.leaseId, this);
+    this.#renewalDueAtMs = terms.askedAtMs + this.#intervalMillis;
+    // At least half of the lease is left, else it is confirmed at once: quick handlers end before the first request.
+    if (terms.renews) this.#speakAt(nowMs + Math.min(this.#pauseMillis, this.#lengthMillis / 6));
+    else if (terms.lengthMillis === null) this.#endsAtMs = Number.POSITIVE_INFINITY;
+    this.#watchEnd();
+  }
+
+  /** True: `confirm` has to be awaited before a message is begun. */
+  get isDoubtful(): boolean {
+    return this.#terms.renews && performance.now() >= this.#doubtfulAtMs;
+  }
+
+  /** Resolves once the broker has renewed the lease, or the lease is lost or over. */
+  confirm(): Promise<void> {
+    this.#confirming ??= this.#confirm().finally(() => {
+      this.#confirming = null;
+    });
+    return this.#confirming;
+  }
+
+  async #confirm(): Promise<void> {
+    while (this.isDoubtful && this.#open.size > 0 && this.#terms.isNeeded()) {
+      await this.#renew();
+      if (!this.isDoubtful || this.#open.size === 0) return;
+      await pause(this.#againMillis, this.#overSignal).catch(() => {});
+    }
+  }
+
+  /** Time until the lease ends unless it is renewed. */
+  get leftMillis(): number {
+    return Math.max(0, this.#endsAtMs - performance.now());
+  }
+
+  /** True: another worker may have the partition. */
+  isLost(partitionId: string): boolean {
+    if (performance.now() >= this.#endsAtMs) this.#end();
+    return this.#lost.has(partitionId);
+  }
+
+  /** Called before a handler begins with messages of these partitions. */
+  begin(partitionIds: readonly string[]): Handling {
+    const handling = new Handling(partitionIds);
+    this.#handlings.add(handling);
+    return handling;
+  }
+
+  finish(handling: Handling): void {
+    this.#handlings.delete(handling);
+  }
+
+  /** Tells the running handlers that the client closes without them. */
+  hurry(): void {
+    const message = 'the client is closing, and the handler is about to time out';
+    for (const handling of this.#handlings) handling.lose(new LaneError({ code: 'closed', message }));
+  }
+
+  lose(partitionIds: Iterable<string>, why: string): void {
+    const found = [...new Set(partitionIds)].filter((id) => this.#open.delete(id));
+    if (found.length === 0) return;
+    for (const id of found) this.#lost.add(id);
+    const reason = new LaneError({ code: 'lease_lost', message: `the lease is lost: ${why}` });
+    for (const handling of this.#handlings) {
+      if (handling.partitionIds.some((id) => found.includes(id))) handling.lose(reason);
+    }
+    this.#terms.onLost(reason, found);
+  }
+
+  /** Notes an ack that the program sends by itself. `answered` resolves with false when nothing of it was done. */
+  ackedByProgram({ partitionId, transactionId, status }: AckItem, answered: Promise<unknown>): void {
+    this.#programAcks.set(`${partitionId} ${transactionId}`, { status, answered });
+  }
+
+  get hasProgramAcks(): boolean {
+    return this.#programAcks.size > 0;
+  }
+
+  /** Status of the program's own ack, once the broker has answered it or could not; null: the program did not ack. */
+  async programAck({ partitionId, transactionId, id }: WireMessage): Promise<AckStatus | null> {
+    if (this.#programAcks.size === 0) return null;
+    const ack =
+      this.#programAcks.get(`${partitionId} ${transactionId}`) ?? this.#programAcks.get(`${partitionId} ${id}`);
+    if (ack === undefined) return null;
+    const [answer] = await Promise.allSettled([ack.answered]);
+    return answer.status === 'fulfilled' && answer.value === false ? null : ack.status;
+  }
+
+  /** True: acks have ended the lease of this partition. */
+  isReleased(partitionId: string): boolean {
+    return !this.#open.has(partitionId) && !this.#lost.has(partitionId);
+  }
+
+  ackSent(partitionId: string): void {
+    this.#acking.set(partitionId, (this.#acking.get(partitionId) ?? 0) + 1);
+  }
+
+  ackAnswered(partitionId: string, isReleased: boolean): void {
+    const others = (this.#acking.get(partitionId) ?? 1) - 1;
+    if (others === 0) this.#acking.delete(partitionId);
+    else this.#acking.set(partitionId, others);
+    if (isReleased) this.#open.delete(partitionId);
+  }
+
+  /** Called when no handler has messages of the lease any more. */
+  close(): void {
+    this.#isOver = true;
+    this.#over?.abort();
+    clearTimeout(this.#renewTimer);
+    clearTimeout(this.#endTimer);
+    this.#context.leases.remove(this.#terms.leaseId, this);
+  }
+
+  get #overSignal(): AbortSignal {
+    this.#over ??= new AbortController();
+    return this.#over.signal;
+  }
+
+  get #intervalMillis(): number {
+    return this.#terms.intervalMillis ?? this.#lengthMillis / 3;
+  }
+
+  /** Time from one request about the lease to the next. */
+  get #pauseMillis(): number {
+    return Math.min(newsMillisMax, this.#intervalMillis);
+  }
+
+  get #againMillis(): number {
+    return Math.min(againMillisMax, this.#lengthMillis / 10);
+  }
+
+  #speakAt(atMs: number): void {
+    clearTimeout(this.#renewTimer);
+    if (this.#isOver) return;
+    this.#renewTimer = startTimer(() => void this.#renew(), Math.max(0, atMs - performance.now()));
+  }
+
+  #renew(): Promise<void> {
+    this.#renewing ??= this.#renewOnce().finally(() => {
+      this.#renewing = null;
+    });
+    return this.#renewing;
+  }
+
+  /**
+   * Renews the lease when the renewal cannot wait for the next request, else only asks whether the lease still exists.
+   */
+  async #renewOnce(): Promise<void> {
+    if (this.#open.size === 0) return;
+    const sentAtMs = performance.now();
+    const isRenewal = this.isDoubtful || sentAtMs + this.#pauseMillis >= this.#renewalDueAtMs;
+    // The broker never shortens a lease: extending by one second changes nothing, and the answer tells the time left.
+    const lengthMillis = Math.min(this.#lengthMillis, this.#terms.neededMillis?.() ?? Number.POSITIVE_INFINITY);
+    const seconds = isRenewal ? Math.max(1, Math.round(lengthMillis / 1000)) : 1;
+    const patienceMillis = isRenewal ? this.#lengthMillis / 3 : newsMillisMax;
+    try {
+      const answer = await extendLease(
+        this.#context.transport,
+        this.#terms.leaseId,
+        seconds,
+        // One try: this class makes the next one, and knows when it is too late.
+        { signal: this.#overSignal, attempts: 1, timeoutMillis: Math.max(timeoutMillisMin, patienceMillis) },
+      );
+      this.#take(answer, sentAtMs, isRenewal ? seconds * 1000 : null);
+      this.#speakAt(sentAtMs + this.#pauseMillis);
+    } catch (error) {
+      if (this.#isOver) return;
+      this.#unrenewed = errorText(error);
+      this.#speakAt(performance.now() + this.#againMillis);
+    }
+  }
+
+  /** `renewedMillis`: the length that was asked for; null: the request only asked whether the lease exists. */
+  #take(answer: ExtendResult, sentAtMs: number, renewedMillis: number | null): void {
+    const isSettled = (id: string) => !this.#open.has(id) || this.#acking.has(id);
+    const held = answer.success ? answer.partitionIds : [];
+    // An answer that names no partitions is about all of them.
+    if (held !== undefined) {
+      const missing = this.#terms.partitionIds.filter((id) => !held.includes(id) && !isSettled(id));
+      this.lose(missing, answer.error ?? 'the broker ended it');
+    }
+    if (!answer.success) return;
+    const lengthMillis = answer.leaseMs ?? renewedMillis;
+    if (lengthMillis === null) return;
+    if (renewedMillis !== null) {
+      this.#renewalDueAtMs = sentAtMs + this.#intervalMillis;
+      this.#unrenewed =
+        lengthMillis < renewedMillis ? 'its queue limits leases (maxLeaseSeconds)' : 'no renewal was confirmed';
+    }
+    this.#endsAtMs = sentAtMs + lengthMillis;
+    this.#doubtfulAtMs = sentAtMs + lengthMillis / 2;
+    this.#watchEnd();
+  }
+
+  #watchEnd(): void {
+    clearTimeout(this.#endTimer);
+    if (this.#isOver || this.#endsAtMs === Number.POSITIVE_INFINITY) return;
+    this.#endTimer = startTimer(() => (this.leftMillis > 0 ? this.#watchEnd() : this.#end()), this.leftMillis);
+  }
+
+  #end(): void {
+    const { renews } = this.#terms;
+    this.lose(this.#open, renews ? `it has expired, and ${this.#unrenewed}` : 'it has expired, and renewLease is off');
+  }
+}
+
+/** Leases whose messages are with handlers, by id: acks look them up here. */
+export class LeaseBook {
+  readonly #leases = new Map<string, Lease>();
+
+  add(leaseId: string, lease: Lease): void {
+    this.#leases.set(leaseId, lease);
+  }
+
+  remove(leaseId: string, lease: Lease): void {
+    if (this.#leases.get(leaseId) === lease) this.#leases.delete(leaseId);
+  }
+
+  find(leaseId: string | undefined): Lease | undefined {
+    return leaseId === undefined ? undefined : this.#leases.get(leaseId);
+  }
+}

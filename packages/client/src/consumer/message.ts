@@ -1,0 +1,100 @@
+/** A delivered message. */
+import type { MessageHeaders, TraceBody, WireMessage } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { errorText } from '../log.ts';
+
+/** A trace: a note of a consumer about a message. */
+export interface TraceNote {
+  /** Names by which the trace can be found. */
+  readonly traceName: string | readonly string[];
+  /** Default `info`. */
+  readonly eventType?: string;
+  /** Any JSON, at most 64 KiB. */
+  readonly data?: unknown;
+}
+
+/** Fields of a message apart from its payload. */
+type MessageFacts = Omit<WireMessage, 'data' | 'headers'> & { readonly headers?: MessageHeaders | null };
+
+/** One delivered message. `T` is the type of its payload. */
+export class Message<T = unknown> {
+  /** A UUID of version 7. */
+  readonly id: string;
+  /** Names the message in its partition. */
+  readonly transactionId: string;
+  /** A UUID, or null. */
+  readonly traceId: string | null;
+  /** The pushed value; with a schema, the value that the schema returned. */
+  readonly data: T;
+  /** Texts that travel with the message beside its payload; null when there are none. */
+  readonly headers: MessageHeaders | null;
+  /** User who pushed the message, where the broker knows users; else null. */
+  readonly producerSub: string | null;
+  /** ISO time with microseconds; all messages of one push to one partition share it. */
+  readonly createdAt: string;
+  /** Names the partition in acks; a decimal number as text. */
+  readonly partitionId: string;
+  /** Name of the partition. */
+  readonly partition: string;
+  /** One lease covers all messages of one pop; empty with commit on delivery. */
+  readonly leaseId: string;
+  /** The group; null: queue mode. */
+  readonly consumerGroup: string | null;
+  /** 1 at the first delivery. */
+  readonly deliveryAttempt: number;
+  /** Position in the partition, from 0, without gaps. */
+  readonly offset: number;
+  readonly #context: ClientContext;
+  readonly #queue: string;
+
+  /** @internal */
+  constructor(context: ClientContext, wire: MessageFacts, data: T, queue = '') {
+    this.#queue = queue;
+    this.#context = context;
+    this.id = wire.id;
+    this.transactionId = wire.transactionId;
+    this.traceId = wire.traceId;
+    this.data = data;
+    this.headers = wire.headers ?? null;
+    this.producerSub = wire.producerSub;
+    this.createdAt = wire.createdAt;
+    this.partitionId = wire.partitionId;
+    this.partition = wire.partition;
+    this.leaseId = wire.leaseId;
+    this.consumerGroup = wire.consumerGroup;
+    this.deliveryAttempt = wire.deliveryAttempt;
+    this.offset = wire.offset;
+  }
+
+  /**
+   * Name of the queue. Empty after a pop by namespace or task, whose response does not name it.
+   *
+   * @example
+   * console.log(message.queue, message.partition);
+   */
+  get queue(): string {
+    return this.#queue;
+  }
+
+  /**
+   * Stores a trace of the message, to be found by name or by message later (`client.admin`). Never throws: a failure is
+   * logged, and returns `false`.
+   *
+   * @example
+   * await message.trace({ traceName: 'order-9137', data: { step: 'charged' } });
+   */
+  async trace(note: TraceNote): Promise<boolean> {
+    const { traceName, eventType = 'info', data } = note;
+    const { transactionId, partitionId, consumerGroup } = this;
+    const traceNames = typeof traceName === 'string' ? [traceName] : traceName;
+    const body: TraceBody = { transactionId, partitionId, consumerGroup, traceNames, eventType, data };
+    try {
+      await this.#context.transport.send({ method: 'POST', path: '/api/v1/traces', body, repeatable: false });
+      return true;
+    } catch (error) {
+      const text = `a trace of message ${transactionId} was not stored: ${errorText(error)}`;
+      this.#context.log.warn('trace.failed', text, { transactionId, error: errorText(error) });
+      return false;
+    }
+  }
+}

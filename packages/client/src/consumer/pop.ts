@@ -1,0 +1,249 @@
+/** Pops: requests for messages, and their answers. */
+import { binaryForms, type Delivery, type FilterCondition, type WireMessage } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import type { RetryPolicy } from '../conventions.ts';
+import { isLaneError, LaneError } from '../errors.ts';
+import { isProcess, programName } from '../host.ts';
+import { filterParameter, filtersUnsupported, requireFilters } from '../queues/filters.ts';
+import { type StandardSchema, validated } from '../queues/schema.ts';
+import { arrayIn, badArgument, objectIn, pathSegment } from '../transport/answers.ts';
+import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
+import type { BinaryForm, Call } from '../transport/transport.ts';
+import { sendAcks } from './ack.ts';
+import { readPopped } from './binary-pop.ts';
+import { Message } from './message.ts';
+import type { PopStop } from './pop-stop.ts';
+
+/** Where a pop looks for messages. */
+export interface PopTarget {
+  /** Empty: by `namespace` and `task`. */
+  readonly queue: string;
+  /** null: any partition of the queue. */
+  readonly partition: string | null;
+  /** null: the queue's default group. */
+  readonly group: string | null;
+  readonly namespace: string | null;
+  readonly task: string | null;
+}
+
+/** Options of a pop. */
+export interface PopSettings {
+  /** 0: the broker chooses. */
+  readonly batch: number;
+  readonly partitions: number | null;
+  readonly autopilot: boolean;
+  readonly wait: boolean;
+  readonly timeoutMillis: number;
+  readonly leaseSeconds: number | null;
+  readonly subscriptionMode: string | null;
+  readonly subscriptionFrom: string | null;
+  readonly commitOnDelivery: boolean;
+  readonly conflation: boolean;
+  readonly where: readonly FilterCondition[] | null;
+  /** null: the broker's default. */
+  readonly retryPolicy: RetryPolicy | null;
+  /**
+   * Name of the last poll that came back empty; `0` at the first poll, absent for a single pop. A new group also gets
+   * the messages pushed between the two polls.
+   */
+  readonly continues?: string;
+}
+
+/** A queue that a stream reads. `T` is the type of its payloads. */
+export interface SourceQueue<T = unknown> {
+  readonly context: ClientContext;
+  readonly target: PopTarget;
+  readonly pop: PopSettings;
+  readonly schema: StandardSchema<unknown, T> | null;
+}
+
+/** Values that the broker chose, where the pop left them open. */
+export interface AutopilotChoice {
+  /** Partitions per pop. */
+  readonly partitions?: number;
+  /** Messages per pop. */
+  readonly batch?: number;
+  /** Pause after an empty poll, in milliseconds. */
+  readonly waitMillis?: number;
+}
+
+export interface PopAnswer {
+  readonly messages: readonly WireMessage[];
+  /** null: the answer does not say. */
+  readonly autopilot: AutopilotChoice | null;
+  /** How long the lease lasts; null: the answer does not say. */
+  readonly leaseMillis: number | null;
+  /** Name of this poll, for `continues` of the next one; null: none. */
+  readonly name: string | null;
+}
+
+const popGraceMillis = 5000;
+const popped: BinaryForm = { type: binaryForms.popped, read: readPopped };
+
+/** Name that pops say; null: none, in a browser. */
+const consumer = isProcess ? programName() : null;
+
+export function affinityKeyOf(target: PopTarget): string {
+  const group = target.group ?? '__QUEUE_MODE__';
+  if (target.queue === '') return `${target.namespace ?? ''}:${target.task ?? ''}:${group}`;
+  return `${target.queue}:${target.partition ?? '*'}:${group}`;
+}
+
+/**
+ * `isConsumer`: the answer tells the length of the lease, and the caller repeats failed polls by itself.
+ *
+ * @throws LaneError; `conflation_unsupported` when conflation was asked for and is not in force.
+ */
+export async function popMessages(
+  context: ClientContext,
+  target: PopTarget,
+  settings: PopSettings,
+  { signal, cut }: PopStop,
+  isConsumer = false,
+): Promise<PopAnswer> {
+  const { wait, timeoutMillis } = settings;
+  const path = `${popPath(target)}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`;
+  const longPoll = {
+    waitMillis: timeoutMillis,
+    shortened: waitInQuery(path, 'timeout'),
+    isEmpty: (body: unknown) => !isConsumer && hasNoMessages(body),
+  };
+  const call: Call = {
+    method: 'GET',
+    path,
+    signal,
+    cut,
+    waiting: wait,
+    callerRepeats: isConsumer,
+    affinityKey: affinityKeyOf(target),
+    ...(context.conventions.usesBinaryForms ? { accepts: popped } : {}),
+    ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
+  };
+  const answer = await (settings.where === null ? context.transport.send(call) : sendFiltered(context, target, call));
+  const name = answer.headers.get('lanemq-pop');
+  if (answer.body === null) return { messages: [], autopilot: null, leaseMillis: null, name };
+  const body = objectIn<Partial<Delivery>>(answer);
+  const messages = arrayIn<WireMessage>(answer, body.messages);
+  if (settings.where !== null && body.filtered !== true && messages.length > 0) {
+    if (!settings.commitOnDelivery) await release(context, target, messages);
+    throw filtersUnsupported(context);
+  }
+  if (settings.conflation) checkConflation(context, target, body, answer.status);
+  const leaseMillis = typeof body.leaseMs === 'number' ? body.leaseMs : null;
+  return { messages, autopilot: autopilotOf(body.autopilot), leaseMillis, name };
+}
+
+async function sendFiltered(context: ClientContext, target: PopTarget, call: Call) {
+  const { queue, group } = target;
+  if (queue === '' || !group)
+    throw badArgument('a filter needs a queue and a group: client.queue(…).group(…).where(…)');
+  const shared = {
+    signal: call.signal,
+    affinityKey: affinityKeyOf(target),
+    callerRepeats: call.callerRepeats === true,
+  };
+  await requireFilters(context, shared);
+  try {
+    return await context.transport.send(call);
+  } catch (error) {
+    if (error instanceof LaneError && (error.status === 414 || error.status === 431)) {
+      const { code, status, outcomeUnknown } = error;
+      const advice = 'raise that limit, or shorten the filter';
+      const message = `a proxy or an older broker refused the pop's URL of ${call.path.length} bytes: ${advice}`;
+      throw new LaneError({ code, status, message, outcomeUnknown, cause: error });
+    }
+    if (!isLaneError(error, 'queue_not_found')) throw error;
+    // Other pops create their queue, so that a consumer can start before its producer.
+    await context.transport.send({ ...shared, method: 'POST', path: '/api/v1/configure', body: { queue } });
+    return await context.transport.send(call);
+  }
+}
+
+/** Returns messages without counting their delivery. If that fails, they come again when the lease expires. */
+async function release(context: ClientContext, { group }: PopTarget, messages: readonly WireMessage[]): Promise<void> {
+  const heads = messages.filter(({ partitionId }, i) => partitionId !== messages[i - 1]?.partitionId);
+  const items = heads.map(
+    ({ transactionId, partitionId, leaseId }) =>
+      ({ transactionId, partitionId, leaseId, status: 'retry', unhandled: true }) as const,
+  );
+  await sendAcks(context, group, items, { callerRepeats: true }).catch(() => {});
+}
+
+/** A delivered message for handlers, with its payload checked. @throws LaneError `bad_payload`. */
+export async function readMessage<T>(
+  context: ClientContext,
+  schema: StandardSchema | null,
+  wire: WireMessage,
+  queue: string,
+): Promise<Message<T>> {
+  const data = schema === null ? wire.data : await validated(schema, wire.data);
+  return new Message<T>(context, wire, data as T, queue);
+}
+
+function checkConflation(context: ClientContext, target: PopTarget, body: Partial<Delivery>, status: number): void {
+  if (body.conflation === true) return;
+  if (body.conflationConflict !== true) {
+    const message = 'conflation was requested, but the broker did not confirm it';
+    throw new LaneError({ code: 'conflation_unsupported', status, message });
+  }
+  const { queue, group } = target;
+  const name = JSON.stringify(['conflation', queue, group]);
+  if (context.said.has(name)) return;
+  context.said.add(name);
+  const text = `group ${group} of queue ${queue} gets every message: its first pop was made without conflation()`;
+  context.log.warn('conflation.conflict', text, { queue, group });
+}
+
+function autopilotOf(value: unknown): AutopilotChoice | null {
+  if (typeof value !== 'object' || value === null) return null;
+  const { partitions, batch, waitMs } = value as Record<'partitions' | 'batch' | 'waitMs', unknown>;
+  return {
+    ...(typeof partitions === 'number' ? { partitions } : {}),
+    ...(typeof batch === 'number' ? { batch } : {}),
+    ...(typeof waitMs === 'number' ? { waitMillis: waitMs } : {}),
+  };
+}
+
+function popPath(target: PopTarget): string {
+  if (target.queue !== '') {
+    const pinned = target.partition === null ? '' : `/partition/${pathSegment(target.partition || 'Default')}`;
+    return `/api/v1/pop/queue/${pathSegment(target.queue)}${pinned}`;
+  }
+  if (target.namespace !== null || target.task !== null) return '/api/v1/pop';
+  throw badArgument('a pop needs the name of a queue, or a namespace or task');
+}
+
+function popQuery(
+  target: PopTarget,
+  settings: PopSettings,
+  tellsLease: boolean,
+  namesItself: boolean,
+): URLSearchParams {
+  const query = new URLSearchParams();
+  const { autopilot, batch, partitions } = settings;
+  if (batch > 0) query.set('batch', String(batch));
+  else if (!autopilot) query.set('batch', '1');
+  query.set('wait', String(settings.wait));
+  query.set('timeout', String(settings.timeoutMillis));
+  if (target.group !== null) query.set('consumerGroup', target.group);
+  if (namesItself && consumer !== null) query.set('consumer', consumer);
+  const bothSet = batch > 0 && partitions !== null;
+  // A consumer states a width of 1 too: for a conflating group, the broker's default is the batch size.
+  if (partitions !== null && (partitions > 1 || (autopilot && (tellsLease || !bothSet))))
+    query.set('partitions', String(partitions));
+  if (target.queue === '') {
+    if (target.namespace !== null) query.set('namespace', target.namespace);
+    if (target.task !== null) query.set('task', target.task);
+  }
+  if (settings.leaseSeconds !== null) query.set('leaseSeconds', String(settings.leaseSeconds));
+  if (settings.subscriptionMode !== null) query.set('subscriptionMode', settings.subscriptionMode);
+  if (settings.subscriptionFrom !== null) query.set('subscriptionFrom', settings.subscriptionFrom);
+  if (settings.commitOnDelivery) query.set('autoAck', 'true');
+  else if (settings.retryPolicy !== null) query.set('retryPolicy', settings.retryPolicy);
+  if (tellsLease) query.set('tellLease', 'true');
+  if (settings.continues !== undefined) query.set('continues', settings.continues);
+  if (settings.where !== null) query.set('where', filterParameter(settings.where));
+  if (settings.conflation) query.set('conflation', 'true');
+  if (autopilot && !bothSet) query.set('autopilot', 'true');
+  return query;
+}

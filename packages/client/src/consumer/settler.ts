@@ -1,0 +1,207 @@
+/**
+ * Sends the acks of one batch. One request travels at a time; acks made meanwhile go with the next one, so quick
+ * handlers do not pay a round trip per message, and slow ones are acked at once. While the broker is unreachable, an
+ * ack is repeated as long as the lease may live: a restart of the broker must not make handled messages come again.
+ */
+import type { AckItem, AckResult, WireMessage } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { isLaneError, LaneError } from '../errors.ts';
+import { afterTurn } from '../host.ts';
+import { pause } from '../transport/transport.ts';
+import { ackItem, sendAcks } from './ack.ts';
+import { cutError } from './ack-errors.ts';
+import type { Lease } from './lease.ts';
+
+export interface SettlerEvents {
+  /** Called with messages that failed, and the broker's answers. */
+  readonly onFailed: (failed: readonly FailedMessage[]) => void;
+  /** Called with messages whose ack has not reached the broker yet. */
+  readonly onTrouble: (error: LaneError, messages: readonly WireMessage[]) => void;
+  /** False: an ack is given up after the tries of the transport. */
+  readonly isPatient: () => boolean;
+}
+
+/** A message whose handler threw. */
+export interface FailedMessage {
+  readonly message: WireMessage;
+  readonly error: string;
+  /** The broker's answer to the ack; `lost`: another worker may have the message; `untold`: the broker did not answer. */
+  readonly result: AckResult | 'lost' | 'untold';
+}
+
+interface Entry {
+  readonly message: WireMessage;
+  readonly item: AckItem;
+}
+
+/** The acks of one request, by partition. */
+interface Round {
+  readonly entries: Map<string, Entry[]>;
+  readonly answered: Promise<void>;
+}
+
+const againMillis = 500;
+
+export class Settler {
+  readonly #context: ClientContext;
+  readonly #group: string | null;
+  readonly #lease: Lease;
+  readonly #events: SettlerEvents;
+  #waiting: Round | null = null;
+  #sending: Round | null = null;
+  #fatal: unknown = null;
+  /** When the broker last confirmed the lease, by the pop or by an ack. */
+  confirmedAtMs = performance.now();
+
+  constructor(context: ClientContext, group: string | null, lease: Lease, events: SettlerEvents) {
+    this.#context = context;
+    this.#group = group;
+    this.#lease = lease;
+    this.#events = events;
+    lease.ownAcks = (partitionId) =>
+      [this.#waiting, this.#sending].find((round) => round?.entries.has(partitionId))?.answered;
+  }
+
+  complete(message: WireMessage): void {
+    this.#add(message, ackItem(message, 'completed'));
+  }
+
+  fail(message: WireMessage, error: string): void {
+    this.#add(message, ackItem(message, 'failed', cutError(error)));
+  }
+
+  /** Returns messages with which no handler has begun: their delivery does not count. */
+  giveBackUnhandled(messages: readonly WireMessage[]): void {
+    for (const message of messages) this.#add(message, { ...ackItem(message, 'retry'), unhandled: true });
+  }
+
+  /** Returns messages with which a handler began and did not end. */
+  giveBack(messages: readonly WireMessage[]): void {
+    for (const message of messages) this.#add(message, ackItem(message, 'retry'));
+  }
+
+  /** Resolves when the acks made so far are answered; rejects when the broker refused a request for good. */
+  async flushed(): Promise<void> {
+    await (this.#waiting ?? this.#sending)?.answered;
+    if (this.#fatal !== null) throw this.#fatal;
+  }
+
+  #add(message: WireMessage, item: AckItem): void {
+    this.#waiting ??= { entries: new Map(), answered: this.#sendNext() };
+    const { entries } = this.#waiting;
+    const earlier = entries.get(message.partitionId);
+    if (earlier === undefined) entries.set(message.partitionId, [{ message, item }]);
+    else earlier.push({ message, item });
+  }
+
+  async #sendNext(): Promise<void> {
+    await (this.#sending?.answered ?? new Promise<void>(afterTurn));
+    const round = this.#waiting as Round;
+    this.#sending = round;
+    this.#waiting = null;
+    const batch: Entry[] = [];
+    for (const entries of round.entries.values()) batch.push(...entries);
+    try {
+      await this.#send(batch);
+    } catch (error) {
+      this.#fatal ??= error;
+    }
+    this.#sending = null;
+  }
+
+  async #send(batch: readonly Entry[]): Promise<void> {
+    const sent = sentFor(batch);
+    const entries = [...new Set(sent)];
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        const { results } = await sendAcks(
+          this.#context,
+          this.#group,
+          entries.map(({ item }) => item),
+          { callerRepeats: true, messages: entries.map(({ message }) => message) },
+        );
+        const resultOf = new Map(entries.map((entry, index) => [entry, results[index]]));
+        this.#answered(
+          batch,
+          sent.map((entry) => resultOf.get(entry) as AckResult),
+        );
+        return;
+      } catch (error) {
+        const isTransient = error instanceof LaneError && error.retriable;
+        if (isTransient && isFirst) this.#events.onTrouble(error, messagesOf(batch));
+        const isOurs = batch.some(({ message }) => !this.#lease.isLost(message.partitionId));
+        if (isTransient && isOurs && this.#events.isPatient()) {
+          await pause(againMillis, new AbortController().signal);
+          continue;
+        }
+        // The outcome of these acks is unknown: the messages may come again when the lease ends, here or at other
+        // workers.
+        this.#tellFailed(batch, null);
+        this.#lease.lose(partitionsOf(batch), 'an ack did not reach the broker');
+        if (!isTransient && !isLaneError(error, 'closed')) this.#fatal ??= error;
+        return;
+      }
+    }
+  }
+
+  #answered(batch: readonly Entry[], results: readonly AckResult[]): void {
+    const refused = batch.filter((_, index) => !results[index].success);
+    if (refused.length === 0) this.confirmedAtMs = performance.now();
+    // A refused return does no harm: the message is not leased by this consumer any more.
+    else if (refused.some(({ item }) => item.status !== 'retry')) {
+      const why = results.find((result) => !result.success)?.error;
+      this.#lease.lose(partitionsOf(refused), `an ack was refused, ${why}`);
+    }
+    this.#tellFailed(batch, results);
+  }
+
+  #tellFailed(batch: readonly Entry[], results: readonly AckResult[] | null): void {
+    const failed: FailedMessage[] = [];
+    for (const [index, { message, item }] of batch.entries()) {
+      if (item.status !== 'failed') continue;
+      const result = results?.[index] ?? 'untold';
+      const isLost = result === 'untold' ? this.#lease.isLost(message.partitionId) : !result.success;
+      failed.push({ message, error: item.error ?? '', result: isLost ? 'lost' : result });
+    }
+    if (failed.length > 0) this.#events.onFailed(failed);
+  }
+}
+
+/**
+ * For each ack the one that is sent for it. `completed` settles a message and all before it in its partition, so one item speaks for neighbours
+ * that are all completed: that of the last one.
+ */
+function sentFor(batch: readonly Entry[]): readonly Entry[] {
+  const sent = [...batch];
+  for (let end = batch.length; end > 0; ) {
+    const last = sent[end - 1];
+    let start = end - 1;
+    while (start > 0 && areNeighbours(batch[start - 1], batch[start])) start--;
+    // Where ids repeat, the broker takes the first message with the id.
+    if (!hasId(sent, start, end - 1, last.item.transactionId)) sent.fill(last, start, end);
+    end = start;
+  }
+  return sent;
+}
+
+function areNeighbours(before: Entry, behind: Entry): boolean {
+  return (
+    before.item.status === 'completed' &&
+    behind.item.status === 'completed' &&
+    before.message.partitionId === behind.message.partitionId &&
+    before.message.offset < behind.message.offset
+  );
+}
+
+function hasId(entries: readonly Entry[], start: number, end: number, transactionId: string): boolean {
+  for (let i = start; i < end; i++) if (entries[i].item.transactionId === transactionId) return true;
+  return false;
+}
+
+function messagesOf(batch: readonly Entry[]): WireMessage[] {
+  return batch.map(({ message }) => message);
+}
+
+function partitionsOf(batch: readonly Entry[]): string[] {
+  return batch.map(({ message }) => message.partitionId);
+}

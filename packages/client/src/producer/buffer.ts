@@ -1,0 +1,408 @@
+/**
+ * Pushes collected by the client in one buffer per queue. A request holds messages of all partitions of its queue, and
+ * of no other queue: the broker refuses a whole request when a queue in it is full or lacks its key.
+ *
+ * Guarantees:
+ * - one request of a buffer travels at a time, so messages are stored in the order in which they were added;
+ * - a batch that failed stays in front and is sent again after a pause, with the same transactionIds;
+ * - when the broker refuses a request for its content, smaller requests follow until the message to blame is alone:
+ *   only that message is given up, and its push is told;
+ * - at `maxSize` messages an add waits for room, so memory is bounded while the broker is unreachable.
+ */
+
+import type { PushResult } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
+import { BUFFER_DEFAULTS } from '../defaults.ts';
+import { isLaneError, LaneError } from '../errors.ts';
+import { startTimer } from '../host.ts';
+import { errorText, type Log } from '../log.ts';
+import { type AsyncContext, currentContext, sharedContext } from '../transport/async-context.ts';
+import { isAboutContent } from '../transport/merger.ts';
+import { abortedError, closedError, pause } from '../transport/transport.ts';
+import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
+
+/** Options of a buffer. Numbers of 0 or less count as not given. */
+export interface BufferOptions {
+  /** Messages that make a request full; a full request is sent at once. Default 100. */
+  readonly messageCount?: number;
+  /** Milliseconds after which a request is sent although it is not full. Default 1,000. */
+  readonly timeMillis?: number;
+  /** Most messages in the buffer; further adds wait for room. Default 4 × `messageCount`, at least `messageCount`. */
+  readonly maxSize?: number;
+  /** Pause in milliseconds after a request that failed. Default 250. */
+  readonly retryDelayMillis?: number;
+}
+
+/** State of the buffers of a client. */
+export interface BufferStats {
+  /** Buffers that hold messages. */
+  readonly activeBuffers: number;
+  /** Messages in all buffers. */
+  readonly totalBufferedMessages: number;
+  /** Age of the oldest buffered message in milliseconds; 0 when all buffers are empty. */
+  readonly oldestBufferAge: number;
+  /** Requests that were answered. */
+  readonly flushesPerformed: number;
+}
+
+/** Sends items and resolves with a result for each. */
+type Send = (items: readonly OutgoingItem[], signal: AbortSignal) => Promise<PushResult[]>;
+
+interface Entry {
+  readonly outgoing: OutgoingItem;
+  readonly callbacks: PushCallbacks;
+  /** Of the push, for its callbacks. */
+  readonly context: AsyncContext;
+  readonly addedAtMs: number;
+}
+
+type Limits = Required<BufferOptions>;
+
+const waitingSaidEveryMillis = 30_000;
+
+export class BufferManager {
+  readonly #buffers = new Map<string, MessageBuffer>();
+  readonly #send: Send;
+  readonly #log: Log;
+  readonly #onAdd: () => void;
+  /** Pushes that were called and are not in their buffer yet. */
+  readonly #coming = new Set<Promise<void>>();
+  #isClosed = false;
+
+  /** `onAdd` is called before messages are buffered. */
+  constructor(send: Send, log: Log, onAdd: () => void) {
+    this.#send = send;
+    this.#log = log;
+    this.#onAdd = onAdd;
+  }
+
+  /**
+   * Makes flushes and `close` wait for a push, which calls the returned function when it has added its messages or
+   * failed.
+   */
+  expect(): () => void {
+    let came!: () => void;
+    const coming = new Promise<void>((resolve) => {
+      came = resolve;
+    });
+    this.#coming.add(coming);
+    return () => {
+      this.#coming.delete(coming);
+      came();
+    };
+  }
+
+  /** Resolves when all items have room in their buffer. The first add to a buffer fixes its options. */
+  async add(
+    queue: string,
+    items: readonly OutgoingItem[],
+    options: BufferOptions,
+    callbacks: PushCallbacks,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    if (this.#isClosed) throw closedError();
+    if (items.length === 0) return;
+    this.#onAdd();
+    let buffer = this.#buffers.get(queue);
+    if (buffer === undefined) {
+      buffer = new MessageBuffer(queue, this.#send, this.#log, limitsOf(options));
+      this.#buffers.set(queue, buffer);
+    }
+    await buffer.add(items, callbacks, signal);
+  }
+
+  /** Resolves when every message now in the buffer is stored or reported as refused. */
+  async flush(queue: string): Promise<void> {
+    await Promise.all(this.#coming);
+    await this.#buffers.get(queue)?.flush();
+  }
+
+  async flushAll(): Promise<void> {
+    await Promise.all(this.#coming);
+    await Promise.all([...this.#buffers.values()].map((buffer) => buffer.flush()));
+  }
+
+  /**
+   * Refuses further adds, and sends the buffered messages within `deadlineMillis`. Resolves with the number left
+   * unsent.
+   */
+  async close(deadlineMillis: number): Promise<number> {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const deadline = new Promise<void>((resolve) => {
+      timer = startTimer(resolve, deadlineMillis);
+    });
+    await Promise.race([Promise.all(this.#coming), deadline]);
+    clearTimeout(timer);
+    this.#isClosed = true;
+    const left = await Promise.all([...this.#buffers.values()].map((buffer) => buffer.close(deadlineMillis)));
+    return left.reduce((sum, count) => sum + count, 0);
+  }
+
+  /** Logs the buffered messages as lost: for a process that exits without `close`. */
+  sayWhatIsLost(): void {
+    for (const buffer of this.#buffers.values()) buffer.sayWhatIsLost();
+  }
+
+  stats(): BufferStats {
+    const buffers = [...this.#buffers.values()];
+    const nowMs = performance.now();
+    const oldestAtMs = Math.min(nowMs, ...buffers.map((buffer) => buffer.oldestAtMs ?? nowMs));
+    return {
+      activeBuffers: buffers.filter((buffer) => buffer.size > 0).length,
+      totalBufferedMessages: buffers.reduce((sum, buffer) => sum + buffer.size, 0),
+      oldestBufferAge: nowMs - oldestAtMs,
+      flushesPerformed: buffers.reduce((sum, buffer) => sum + buffer.flushes, 0),
+    };
+  }
+}
+
+class MessageBuffer {
+  readonly #queue: string;
+  readonly #send: Send;
+  readonly #log: Log;
+  readonly #limits: Limits;
+  readonly #entries: Entry[] = [];
+  readonly #end = new AbortController();
+  /** Messages added and sent so far; up to `#flushTo`, messages are sent without waiting for a full request. */
+  #added = 0;
+  #sent = 0;
+  #flushTo = 0;
+  /** The latest add: adds take their room in the order of their calls. */
+  #lastAdd: Promise<unknown> = Promise.resolve();
+  #roomWaiter: (() => void) | null = null;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #draining: Promise<void> | null = null;
+  /** Most messages of the next request; fewer than `messageCount` while a refused message is searched for. */
+  #batchMax: number;
+  #saidWaitingAtMs = Number.NEGATIVE_INFINITY;
+  flushes = 0;
+
+  constructor(queue: string, send: Send, log: Log, limits: Limits) {
+    this.#queue = queue;
+    this.#batchMax = limits.messageCount;
+    this.#send = send;
+    this.#log = log;
+    this.#limits = limits;
+  }
+
+  get size(): number {
+    return this.#entries.length;
+  }
+
+  get oldestAtMs(): number | undefined {
+    return this.#entries[0]?.addedAtMs;
+  }
+
+  async add(items: readonly OutgoingItem[], callbacks: PushCallbacks, signal: AbortSignal | undefined): Promise<void> {
+    const before = this.#lastAdd;
+    const added = before.then(() => this.#addInTurn(items, callbacks, signal));
+    this.#lastAdd = added.catch(() => {});
+    await added;
+  }
+
+  async #addInTurn(
+    items: readonly OutgoingItem[],
+    callbacks: PushCallbacks,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const context = currentContext();
+    for (const outgoing of items) {
+      if (this.#entries.length >= this.#limits.maxSize) await this.#room(signal);
+      if (this.#end.signal.aborted) throw closedError();
+      if (signal?.aborted) throw abortedError();
+      this.#entries.push({ outgoing, callbacks, context, addedAtMs: performance.now() });
+      this.#added += 1;
+      this.#wake();
+    }
+  }
+
+  async flush(): Promise<void> {
+    // Earlier adds that the program did not await take their room first.
+    await this.#lastAdd;
+    this.#flushTo = this.#added;
+    this.#wake();
+    while (this.#draining !== null && this.#sent < this.#flushTo) await this.#draining;
+  }
+
+  async close(deadlineMillis: number): Promise<number> {
+    const timer = startTimer(() => {
+      this.#end.abort();
+      this.#roomWaiter?.();
+    }, deadlineMillis);
+    await this.flush();
+    clearTimeout(timer);
+    clearTimeout(this.#timer);
+    this.#end.abort();
+    this.#roomWaiter?.();
+    this.sayWhatIsLost();
+    const left = this.#entries.splice(0);
+    await this.#giveUp(left, closedError());
+    return left.length;
+  }
+
+  sayWhatIsLost(): void {
+    const messages = this.#entries.length;
+    if (messages === 0) return;
+    const text =
+      `${counted(messages, 'buffered message')} of ${this.#queue} may be lost: the broker did not respond before ` +
+      'shutdown';
+    this.#log.error('buffer.lost', text, { queue: this.#queue, messages });
+  }
+
+  async #room(signal: AbortSignal | undefined): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const wake = () => {
+        signal?.removeEventListener('abort', wake);
+        this.#roomWaiter = null;
+        resolve();
+      };
+      this.#roomWaiter = wake;
+      signal?.addEventListener('abort', wake, { once: true });
+    });
+  }
+
+  /** Sends when a request is full or a flush was asked for; otherwise starts the timer of the next request. */
+  #wake(): void {
+    if (this.#draining !== null) return;
+    if (this.#isDue()) {
+      clearTimeout(this.#timer);
+      this.#timer = undefined;
+      this.#draining = sharedContext.runInAsyncScope(() => this.#drain());
+    } else if (this.#entries.length > 0) {
+      this.#timer ??= startTimer(() => {
+        this.#timer = undefined;
+        this.#flushTo = this.#added;
+        this.#wake();
+      }, this.#limits.timeMillis);
+    }
+  }
+
+  #isDue(): boolean {
+    return (
+      this.#entries.length >= this.#limits.messageCount || (this.#entries.length > 0 && this.#sent < this.#flushTo)
+    );
+  }
+
+  async #drain(): Promise<void> {
+    while (this.#isDue() && !this.#end.signal.aborted) await this.#sendBatch();
+    this.#draining = null;
+    if (!this.#end.signal.aborted) this.#wake();
+  }
+
+  async #sendBatch(): Promise<void> {
+    const { messageCount, retryDelayMillis } = this.#limits;
+    const batch = batchOf(this.#entries, this.#batchMax);
+    try {
+      const items = batch.map((entry) => entry.outgoing);
+      const results = await this.#send(items, this.#end.signal);
+      this.flushes += 1;
+      this.#batchMax = Math.min(messageCount, this.#batchMax * 2);
+      this.#remove(batch.length);
+      await this.#report(batch, results);
+    } catch (error) {
+      if (this.#end.signal.aborted) return;
+      if (error instanceof LaneError && error.retriable) {
+        this.#sayItWaits(error);
+        await pause(retryDelayMillis, this.#end.signal).catch(() => {});
+      } else if (batch.length > 1 && isAboutContent(error)) {
+        // The broker stored nothing of the batch.
+        this.#batchMax = Math.ceil(batch.length / 2);
+      } else {
+        this.#remove(batch.length);
+        await this.#giveUp(batch, error);
+      }
+    }
+  }
+
+  #sayItWaits({ message: error }: LaneError): void {
+    const nowMs = performance.now();
+    if (nowMs - this.#saidWaitingAtMs < waitingSaidEveryMillis) return;
+    this.#saidWaitingAtMs = nowMs;
+    const messages = this.#entries.length;
+    const text = `waiting for the broker to accept ${counted(messages, 'buffered message')} of ${this.#queue}: ${error}`;
+    this.#log.warn('buffer.waits', text, { queue: this.#queue, messages, error });
+  }
+
+  #remove(count: number): void {
+    this.#entries.splice(0, count);
+    this.#sent += count;
+    this.#roomWaiter?.();
+  }
+
+  async #report(batch: readonly Entry[], results: readonly PushResult[]): Promise<void> {
+    for (const [callbacks, indexes] of byCallbacks(batch)) {
+      const items = indexes.map((index) => batch[index].outgoing.item);
+      const own = indexes.map((index) => results[index]);
+      await this.#told(batch[indexes[0]].context, async () => {
+        // `onSuccess` was called when the messages were buffered.
+        const refusal = await report(items, own, { ...callbacks, onSuccess: () => {} });
+        if (refusal !== null && callbacks.onError === undefined) throw refusal;
+      });
+    }
+  }
+
+  async #giveUp(batch: readonly Entry[], error: unknown): Promise<void> {
+    if (batch.length === 0) return;
+    const fault = error instanceof LaneError ? error : new LaneError({ code: 'network', message: String(error) });
+    for (const [callbacks, indexes] of byCallbacks(batch)) {
+      await this.#told(batch[indexes[0]].context, async () => {
+        if (callbacks.onError === undefined) throw fault;
+        await callbacks.onError(
+          indexes.map((index) => batch[index].outgoing.item),
+          fault,
+        );
+      });
+    }
+  }
+
+  /**
+   * Runs the callbacks of a buffered push. Nobody awaits that push any more, so errors without a callback are logged.
+   */
+  async #told(context: AsyncContext, tell: () => Promise<void>): Promise<void> {
+    try {
+      await context.runInAsyncScope(tell);
+    } catch (error) {
+      const queue = this.#queue;
+      // Messages left at the end were logged as lost already.
+      if (isLaneError(error, 'closed')) return;
+      const text = `buffered messages of ${queue} were refused and are not stored: ${errorText(error)}`;
+      this.#log.error('buffer.refused', text, { queue, error: errorText(error) });
+    }
+  }
+}
+
+/** The first entries that can share a request. The broker deduplicates within one, even without a dedup window. */
+function batchOf(entries: readonly Entry[], countMax: number): Entry[] {
+  const ids = new Set<string>();
+  const batch: Entry[] = [];
+  for (const entry of entries) {
+    const { item, hasGeneratedId } = entry.outgoing;
+    const id = hasGeneratedId || !item.transactionId ? null : `${item.partition} ${item.transactionId}`;
+    if (batch.length === countMax || (id !== null && ids.has(id))) break;
+    if (id !== null) ids.add(id);
+    batch.push(entry);
+  }
+  return batch;
+}
+
+function byCallbacks(batch: readonly Entry[]): Map<PushCallbacks, number[]> {
+  const groups = new Map<PushCallbacks, number[]>();
+  for (let i = 0; i < batch.length; i++) {
+    const group = groups.get(batch[i].callbacks);
+    if (group === undefined) groups.set(batch[i].callbacks, [i]);
+    else group.push(i);
+  }
+  return groups;
+}
+
+function limitsOf(options: BufferOptions): Limits {
+  const given = (value: number | undefined, otherwise: number) =>
+    value !== undefined && value > 0 ? value : otherwise;
+  const messageCount = given(options.messageCount, BUFFER_DEFAULTS.messageCount);
+  return {
+    messageCount,
+    timeMillis: given(options.timeMillis, BUFFER_DEFAULTS.timeMillis),
+    maxSize: Math.max(messageCount, given(options.maxSize, 4 * messageCount)),
+    retryDelayMillis: given(options.retryDelayMillis, BUFFER_DEFAULTS.retryDelayMillis),
+  };
+}

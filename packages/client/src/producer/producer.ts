@@ -1,0 +1,149 @@
+/** Sends pushes. Concurrent pushes to a queue share requests, and each partition stores them in call order. */
+import { binaryForms, type MessageHeaders, type PushResult } from '@lanemq/protocol';
+import { afterLostAnswer, LaneError } from '../errors.ts';
+import type { Tracing } from '../tracing.ts';
+import { arrayIn } from '../transport/answers.ts';
+import { sendInBestForm } from '../transport/binary-fallback.ts';
+import { type MergedCall, Merger, type RequestOptions } from '../transport/merger.ts';
+import type { Call, Transport } from '../transport/transport.ts';
+import { binaryPush, readPushed } from './binary-push.ts';
+import { itemText, type OutgoingItem } from './push.ts';
+
+/** Smaller pushes gain nothing from the binary form. */
+const binaryItemsMin = 8;
+/** Field names and fixed-length options of an item in JSON. */
+const itemOverhead = 100;
+
+export class Producer {
+  readonly #transport: Transport;
+  readonly #tracing: Tracing | null;
+  #usesBinary: boolean;
+  readonly #merger = new Merger<OutgoingItem, PushResult>({
+    itemsMax: 1000,
+    requestsMax: 8,
+    isPipelined: true,
+    send: (items, options) => this.#request(items, options),
+    knownResult: (item) => this.#storedResult(item),
+  });
+  /** Items that one shard stored while another refused the request. They are never sent again. */
+  #stored: WeakMap<OutgoingItem, PushResult> | null = null;
+  /** By queue: the turn of the latest push that waits for a schema validation. */
+  readonly #turns = new Map<string, Promise<void>>();
+
+  constructor(transport: Transport, tracing: Tracing | null, usesBinary: boolean) {
+    this.#transport = transport;
+    this.#tracing = tracing;
+    this.#usesBinary = usesBinary;
+  }
+
+  /** Settles like `validation`, but after the earlier pushes to the queue. Undefined: there is nothing to wait for. */
+  inCallOrder(queue: string, validation: Promise<void> | undefined): Promise<void> | undefined {
+    const previous = this.#turns.get(queue);
+    if (previous === undefined && validation === undefined) return undefined;
+    const turn = Promise.allSettled([previous, validation]).then(() => validation);
+    const forget = () => this.#turns.get(queue) === turn && this.#turns.delete(queue);
+    this.#turns.set(queue, turn);
+    turn.then(forget, forget);
+    return turn;
+  }
+
+  /** Sends items of one queue, and resolves with a result for each, refusals included. */
+  send(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
+    return this.#traced(items, (sent) => this.#merger.send(sent[0].item.queue, mergedCall(sent, signal)));
+  }
+
+  /** Like `send`, for a buffer, which batches, orders and retries by itself. */
+  sendBatch(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
+    return this.#traced(items, (sent) => this.#request(sent, { signal, callerRepeats: true }));
+  }
+
+  /** For a buffer, whose requests belong to no caller: gives each item the trace context of the current one. */
+  withTraceContext(items: readonly OutgoingItem[]): readonly OutgoingItem[] {
+    const headers = this.#tracing?.activeHeaders() ?? {};
+    return Object.keys(headers).length === 0 ? items : items.map((item) => withHeaders(item, headers));
+  }
+
+  #traced(
+    items: readonly OutgoingItem[],
+    send: (items: readonly OutgoingItem[]) => Promise<PushResult[]>,
+  ): Promise<PushResult[]> {
+    if (items.length === 0) return Promise.resolve([]);
+    if (this.#tracing === null) return send(items);
+    return this.#tracing.push(
+      items,
+      (headers) => send(items.map((item) => withHeaders(item, headers))),
+      (results) => ({ isRefused: results.some(({ status }) => status === 'error'), id: results[0].message_id }),
+    );
+  }
+
+  #storedResult(item: OutgoingItem): PushResult | undefined {
+    return this.#stored?.get(item.original ?? item);
+  }
+
+  async #request(
+    items: readonly OutgoingItem[],
+    options: RequestOptions & Pick<Call, 'callerRepeats'>,
+  ): Promise<PushResult[]> {
+    const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
+    try {
+      const results = unsent.length === 0 ? [] : await this.#post(unsent, options);
+      if (unsent.length === items.length) return results;
+      let next = 0;
+      return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
+    } catch (error) {
+      if (!(error instanceof LaneError) || error.results.length !== unsent.length) throw error;
+      this.#stored ??= new WeakMap();
+      for (const [index, item] of unsent.entries()) {
+        if (error.results[index].status !== 'error') this.#stored.set(item.original ?? item, error.results[index]);
+      }
+      return await this.#request(items, options).catch((next: unknown) => {
+        const mayBeStored = error.outcomeUnknown || options.callerRepeats === true;
+        throw mayBeStored && next instanceof LaneError ? afterLostAnswer(next) : next;
+      });
+    }
+  }
+
+  async #post(
+    items: readonly OutgoingItem[],
+    options: RequestOptions & Pick<Call, 'callerRepeats'>,
+  ): Promise<PushResult[]> {
+    const affinityKey = `${items[0].item.queue}:${commonPartition(items) ?? '*'}:__QUEUE_MODE__`;
+    const call = { method: 'POST', path: '/api/v1/push', affinityKey, ...options } as const;
+    const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
+    const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
+    const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
+    const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
+    const answer = await sendInBestForm(this.#transport, call, binary, json, () => {
+      this.#usesBinary = false;
+    });
+    return arrayIn<PushResult>(answer, answer.body, items.length);
+  }
+}
+
+function mergedCall(items: readonly OutgoingItem[], signal: AbortSignal | undefined): MergedCall<OutgoingItem> {
+  const keys: string[] = [];
+  const ids: string[] = [];
+  let size = 0;
+  for (const { item, payloadText, hasGeneratedId } of items) {
+    const { queue, partition, transactionId, headers } = item;
+    if (keys.at(-1) !== partition) keys.push(partition);
+    // The broker deduplicates within a request even when the queue has no dedup window.
+    if (!hasGeneratedId && transactionId) ids.push(`${partition} ${transactionId}`);
+    size += itemOverhead + `${queue}${partition}${transactionId}`.length + payloadText.length;
+    if (headers !== undefined) size += JSON.stringify(headers).length;
+  }
+  return { items, size, keys, ids, signal };
+}
+
+function withHeaders(outgoing: OutgoingItem, headers: MessageHeaders): OutgoingItem {
+  return {
+    ...outgoing,
+    original: outgoing,
+    item: { ...outgoing.item, headers: { ...headers, ...outgoing.item.headers } },
+  };
+}
+
+function commonPartition(items: readonly OutgoingItem[]): string | null {
+  const { partition } = items[0].item;
+  return items.every(({ item }) => item.partition === partition) ? partition : null;
+}

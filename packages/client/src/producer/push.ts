@@ -1,0 +1,253 @@
+/** Pushes: values into items, and results into callbacks. */
+import { closestName, type MessageHeaders, type NewMessage, type PushResult } from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { LaneError } from '../errors.ts';
+import { type StandardSchema, validated } from '../queues/schema.ts';
+import { badArgument, checkName } from '../transport/answers.ts';
+import { jsonOf, snapshot } from '../transport/snapshot.ts';
+import type { Transport } from '../transport/transport.ts';
+import { newTransactionId } from './transaction-id.ts';
+
+/** Options of a message beside its value. */
+export interface MessageOptions {
+  /** Name of the partition. Default: the one that `partition()` named, else `Default`. */
+  readonly partition?: string;
+  /**
+   * Names the message in its partition: a second push with this transactionId stores nothing within the queue's dedup
+   * window, an hour by default. Default: a new UUID of version 7.
+   */
+  readonly transactionId?: string;
+  /** A UUID that is delivered with the message if it is pushed in a transaction. Default: none. */
+  readonly traceId?: string;
+  /** Texts that travel with the message beside its value. Default: none. */
+  readonly headers?: MessageHeaders;
+  /**
+   * Delay of the delivery in whole milliseconds; later messages of the partition wait behind it. Not together with
+   * `dueAt`.
+   */
+  readonly delayMs?: number;
+  /** Time of the delivery, instead of `delayMs`: ISO-8601, or milliseconds since 1970. At most 366 days ahead. */
+  readonly dueAt?: string | number;
+}
+
+/** Names of all message options; the type makes the compiler complain when one is missing. */
+const messageOptions: { readonly [Name in keyof Required<MessageOptions>]: true } = {
+  partition: true,
+  transactionId: true,
+  traceId: true,
+  headers: true,
+  delayMs: true,
+  dueAt: true,
+};
+export const messageOptionNames: readonly string[] = Object.keys(messageOptions);
+
+/** @throws LaneError `bad_argument` for an unknown option, which would have no effect, or a name that is no string. */
+export function checkMessageOptions(options: MessageOptions): void {
+  if ('partition' in options) checkName('the partition of a push', options.partition);
+  if (options.transactionId !== undefined) checkName('the transactionId of a push', options.transactionId);
+  const unknown = Object.keys(options).find((name) => !messageOptionNames.includes(name));
+  if (unknown === undefined) return;
+  const closest = closestName(unknown, messageOptionNames);
+  const known = closest === undefined ? `there are ${messageOptionNames.join(', ')}` : `did you mean ${closest}?`;
+  throw badArgument(`a push has no option ${unknown}: ${known}`);
+}
+
+/** An item as it was sent. */
+export interface SentItem extends NewMessage {
+  /** Name of the partition. */
+  readonly partition: string;
+  /** Names the message in its partition. */
+  readonly transactionId: string;
+}
+
+/** An item with the broker's result; without `result` when the request failed as a whole. */
+export type PushedItem = SentItem & { readonly result?: PushResult };
+
+/** Callbacks of a push. */
+export interface PushCallbacks {
+  onSuccess?: (items: readonly PushedItem[]) => unknown;
+  onDuplicate?: (items: readonly PushedItem[], error: LaneError) => unknown;
+  onError?: (items: readonly PushedItem[], error: LaneError) => unknown;
+}
+
+/**
+ * A push in progress: a promise, with callbacks declared on the same expression.
+ *
+ * @example
+ * await client
+ *   .queue('orders')
+ *   .push({ order: 1 }, { transactionId: 'order-1' })
+ *   .onDuplicate((items) => console.log(`known: ${items[0].transactionId}`));
+ */
+export class PushOperation<Result> extends Promise<Result> {
+  readonly #callbacks: PushCallbacks;
+
+  /** @internal `run` is called a microtask later, when the callbacks are known. */
+  constructor(run: (callbacks: PushCallbacks) => Promise<Result>) {
+    let resolve!: (result: Promise<Result>) => void;
+    super((resolver) => {
+      resolve = resolver;
+    });
+    const callbacks: PushCallbacks = {};
+    this.#callbacks = callbacks;
+    queueMicrotask(() => resolve(run(callbacks)));
+  }
+
+  /** `then` returns a plain promise. */
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  /**
+   * Called with the items that were stored, or taken into the buffer.
+   *
+   * @example
+   * await client
+   *   .queue<Order>('orders')
+   *   .push({ orderId: 9137 })
+   *   .onSuccess((items) => console.log(items));
+   */
+  onSuccess(callback: (items: readonly PushedItem[]) => unknown): this {
+    this.#callbacks.onSuccess = callback;
+    return this;
+  }
+
+  /**
+   * Called with the items whose transactionId the partition knew already; `result` has id and offset of the first
+   * message.
+   *
+   * @example
+   * await client
+   *   .queue<Order>('orders')
+   *   .push({ orderId: 9137 }, { transactionId: 'order-9137' })
+   *   .onDuplicate((items) => console.log(items));
+   */
+  onDuplicate(callback: (items: readonly PushedItem[], error: LaneError) => unknown): this {
+    this.#callbacks.onDuplicate = callback;
+    return this;
+  }
+
+  /**
+   * Called with the items that were not stored; the push then does not reject. One that failed as a whole resolves with
+   * null.
+   *
+   * @example
+   * await client
+   *   .queue<Order>('orders')
+   *   .push({ orderId: 9137 })
+   *   .onError((_items, error) => pageSomebody(error.message));
+   */
+  onError(callback: (items: readonly PushedItem[], error: LaneError) => unknown): PushOperation<Result | null> {
+    this.#callbacks.onError = callback;
+    return this as PushOperation<Result | null>;
+  }
+}
+
+/** An item with its payload as JSON text, taken at the call of the push. */
+export interface OutgoingItem {
+  readonly item: SentItem;
+  readonly payloadText: string;
+  /** True when the client generated the transactionId, so that no other item has it. */
+  readonly hasGeneratedId?: boolean;
+  /** The item that this one is a copy of, with trace headers added. */
+  readonly original?: OutgoingItem;
+}
+
+/** @throws LaneError `bad_argument` when the payload has no JSON form. */
+export function outgoingItem(
+  queue: string,
+  partition: string,
+  payload: unknown,
+  { transactionId, traceId, headers, delayMs, dueAt }: MessageOptions,
+): OutgoingItem {
+  const item: SentItem = {
+    queue,
+    partition,
+    transactionId: transactionId === undefined ? newTransactionId() : transactionId,
+    payload,
+    ...(traceId === undefined ? {} : { traceId }),
+    ...(headers === undefined ? {} : { headers: snapshot(headers) }),
+    ...(delayMs === undefined ? {} : { delayMs }),
+    ...(dueAt === undefined ? {} : { dueAt: snapshot(dueAt) }),
+  };
+  const payloadText = jsonOf(payload, 'the pushed value');
+  if (payloadText !== undefined) return { item, payloadText, hasGeneratedId: transactionId === undefined };
+  throw badArgument(`the pushed value is not JSON-serializable: ${typeof payload}`);
+}
+
+/** Validates the payload as consumers will read it. @throws LaneError `bad_payload` */
+export function validateOutgoing(
+  { parse }: Transport,
+  schema: StandardSchema,
+  { payloadText }: OutgoingItem,
+): Promise<unknown> {
+  return validated(schema, parse(payloadText));
+}
+
+/** An item as it travels. */
+export function itemText({ item, payloadText }: OutgoingItem, traceHeaders: MessageHeaders | null): string {
+  const { payload: _, ...facts } = item;
+  const text = JSON.stringify(
+    traceHeaders === null ? facts : { ...facts, headers: { ...traceHeaders, ...item.headers } },
+  );
+  return `${text.slice(0, -1)},"payload":${payloadText}}`;
+}
+
+/** Sends a push and tells its callbacks. */
+export async function runPush(
+  context: ClientContext,
+  outgoing: readonly OutgoingItem[],
+  callbacks: PushCallbacks,
+  signal: AbortSignal | undefined,
+): Promise<PushResult[] | null> {
+  const items = outgoing.map(({ item }) => item);
+  let results: PushResult[];
+  try {
+    results = await context.producer.send(outgoing, signal);
+  } catch (error) {
+    if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
+    await callbacks.onError(items, error);
+    return null;
+  }
+  const refusal = await report(items, results, callbacks);
+  if (refusal !== null && callbacks.onError === undefined) throw refusal;
+  return results;
+}
+
+/** Calls each callback with its items. Returns an error when items were refused, else null. */
+export async function report(
+  items: readonly SentItem[],
+  results: readonly PushResult[],
+  callbacks: PushCallbacks,
+): Promise<LaneError | null> {
+  const refusal = refusalOf(results);
+  const isPlain = callbacks.onSuccess === undefined && callbacks.onDuplicate === undefined;
+  if (isPlain && (refusal === null || callbacks.onError === undefined)) return refusal;
+  const pushed = items.map((item, index): PushedItem => ({ ...item, result: results[index] }));
+  const duplicates = pushed.filter(({ result }) => result?.status === 'duplicate');
+  const stored = pushed.filter(({ result }) => isStored(result));
+  const refused = pushed.filter(({ result }) => !isStored(result) && result?.status !== 'duplicate');
+  if (duplicates.length > 0 && callbacks.onDuplicate !== undefined) {
+    const message = `${duplicates.length} of ${results.length} pushed items were duplicates`;
+    await callbacks.onDuplicate(duplicates, new LaneError({ code: 'items_refused', message, results }));
+  }
+  if (refusal !== null) await callbacks.onError?.(refused, refusal);
+  if (stored.length > 0) await callbacks.onSuccess?.(stored);
+  return refusal;
+}
+
+function refusalOf(results: readonly PushResult[]): LaneError | null {
+  const refused = results.filter((result) => !isStored(result) && result.status !== 'duplicate').length;
+  if (refused === 0) return null;
+  const message = `${refused} of ${results.length} pushed items were not stored`;
+  return new LaneError({ code: 'items_refused', status: 201, message, results });
+}
+
+/** Older brokers say `buffered` for an accepted item. */
+function isStored(result: PushResult | undefined): boolean {
+  return result?.status === 'queued' || result?.status === 'buffered';
+}
+
+export function isUuid(text: string): boolean {
+  return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(text);
+}

@@ -1,0 +1,95 @@
+/**
+ * Builder settings that a final call cannot honour. They are never dropped silently: the call logs a warning, or throws
+ * if it would destroy more than the builder names.
+ */
+import { filterText, type GroupOnQueue, type QueueOptionChanges } from '@lanemq/protocol';
+import { groupPath } from '../admin/groups.ts';
+import type { ClientContext } from '../context.ts';
+import { isLaneError } from '../errors.ts';
+import { badArgument, objectIn } from '../transport/answers.ts';
+import type { QueueSettings } from './queue-calls.ts';
+
+/** Whether a builder method has changed its setting. */
+const isSet = {
+  partition: ({ partition }) => partition !== null,
+  group: ({ group }) => group !== null,
+  where: ({ where }) => where !== null,
+  limit: ({ limit }) => limit !== null,
+  idleMillis: ({ idleMillis }) => idleMillis !== null,
+  concurrency: ({ concurrency }) => concurrency > 1,
+  commitOnDelivery: ({ commitOnDelivery }) => commitOnDelivery,
+  autoAck: ({ autoAck }) => !autoAck,
+  batch: ({ batch }) => batch > 0,
+  partitions: ({ partitions }) => partitions !== null,
+} satisfies Record<string, (settings: QueueSettings) => boolean>;
+
+export type BuilderSetting = keyof typeof isSet;
+
+export interface ScopeRule {
+  /** As the user writes it: `delete()`. */
+  readonly call: string;
+  readonly ignores: readonly BuilderSetting[];
+  /** What the call does instead, or what to use: completes "… cannot honour partition(): ". */
+  readonly effect: string;
+  readonly isDestructive?: boolean;
+}
+
+/** @throws LaneError `bad_argument` when the call is destructive and the builder has a setting that it ignores. */
+export function checkScope(context: ClientContext, settings: QueueSettings, rule: ScopeRule): void {
+  const ignored = rule.ignores.filter((name) => isSet[name](settings));
+  if (ignored.length === 0) return;
+  const text = `${rule.call} cannot honour ${ignored.map((name) => `${name}()`).join(' and ')}: ${rule.effect}`;
+  if (rule.isDestructive) refuseWidening(context, text);
+  else context.log.warnOnce('setting.ignored', text);
+}
+
+/** @throws LaneError `bad_argument`. `Queen` only warns, because `queen-mq` makes such calls. */
+export function refuseWidening({ conventions, log }: ClientContext, text: string): void {
+  if (conventions.isOutspoken) throw badArgument(`${text}. Nothing was changed`);
+  log.alert('call.widened', text);
+}
+
+/** A call on a group honours `where()` only if that is the group's own filter. */
+export async function checkGroupFilter(
+  context: ClientContext,
+  queue: string,
+  settings: QueueSettings,
+  rule: Omit<ScopeRule, 'ignores'>,
+): Promise<void> {
+  const { group, where } = settings;
+  if (where === null) return;
+  if (group !== null) {
+    const stored = await groupOn(context, queue, group);
+    if (stored === undefined || stored.where === filterText(where)) return;
+  }
+  checkScope(context, settings, { ...rule, ignores: ['where'] });
+}
+
+async function groupOn({ transport }: ClientContext, queue: string, group: string): Promise<GroupOnQueue | undefined> {
+  try {
+    const queues = objectIn<Record<string, GroupOnQueue>>(
+      await transport.send({ method: 'GET', path: groupPath(group, null) }),
+    );
+    return Object.hasOwn(queues, queue) ? queues[queue] : undefined;
+  } catch (error) {
+    if (isLaneError(error, 'not_found')) return undefined;
+    throw error;
+  }
+}
+
+const expiringOptions = [
+  'ttl',
+  'maxWaitTimeSeconds',
+  'retentionEnabled',
+  'retentionSeconds',
+  'completedRetentionSeconds',
+] as const;
+const deadLetterOptions = ['deadLetterQueue', 'dlqAfterMaxRetries'] as const;
+
+/** The options whose values make a queue delete, skip or drop messages. */
+export function deletingOptions(options: QueueOptionChanges): string[] {
+  return [
+    ...expiringOptions.filter((name) => options[name]),
+    ...deadLetterOptions.filter((name) => options[name] === false),
+  ];
+}

@@ -1,0 +1,193 @@
+/** Queues of `LaneClient`: `push` takes a plain value, and the options of its message beside it. */
+import type { PushResult } from '@lanemq/protocol';
+import { warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
+import type { BufferOptions } from '../producer/buffer.ts';
+import {
+  checkMessageOptions,
+  isUuid,
+  type MessageOptions,
+  messageOptionNames,
+  type OutgoingItem,
+  outgoingItem,
+  type PushOperation,
+} from '../producer/push.ts';
+import { badArgument, shown } from '../transport/answers.ts';
+import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
+import type { StandardSchema } from './schema.ts';
+
+/** A value for `pushMany`, with the options of its message. */
+export interface PushEntry<T> extends MessageOptions {
+  /** The value that handlers get as `data`. */
+  readonly value: T;
+}
+
+/** Options of `push`. */
+export interface PushOptions extends MessageOptions, CallOptions {}
+
+/**
+ * Made by `client.queue(name)`. `In` is the type of pushed values, `Out` the type that handlers get; a schema may make
+ * them differ. A builder never changes: each method returns a new one, so a builder may be kept and used again.
+ *
+ * @example
+ * const orders = client.queue<Order>('orders');
+ * await orders.partition('customer-42').push({ orderId: 9137 });
+ * await orders
+ *   .group('billing')
+ *   .subscriptionMode('all')
+ *   .each()
+ *   .consume((order) => charge(order.data), { signal });
+ */
+export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> extends QueueCalls<In, Out, Modes> {
+  /**
+   * Stores a value as one message. The value arrives as it was pushed, whatever keys it has; its JSON is taken at the
+   * call. Resolves once the message is durable; with `buffer()` once the message is in the buffer.
+   *
+   * Repeated after a broken connection or a 5xx, with the same transactionId, so nothing is stored twice. A
+   * transactionId that the partition knows already stores nothing, and the result says `duplicate`.
+   *
+   * @throws LaneError `bad_payload` when the schema does not take the value, `bad_argument` (also for an option that
+   * does not exist), `queue_full`, `storage_full`, `name_too_long`, …; with `onError` declared nothing is thrown.
+   *
+   * @example
+   * const orders = client.queue<Order>('orders').partition('customer-42');
+   * const { status, offset } = await orders.push({ orderId: 9137 }, { transactionId: 'order-9137' });
+   */
+  push(
+    value: In,
+    { signal, ...options }: PushOptions = {},
+  ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult> {
+    this.#warnOfEnvelope(value);
+    return this.pushed(
+      () => [this.#outgoing(value, options)],
+      signal,
+      ([result]) => result,
+    );
+  }
+
+  /**
+   * Stores many values with one request, in one partition or in many. The values of one partition are stored in one
+   * step and in their order; partitions are independent of each other. Resolves with the broker's result for each; else
+   * as {@link push}.
+   *
+   * @throws LaneError `items_refused` when the broker stored only some.
+   *
+   * @example
+   * await client.queue<Order>('orders').pushMany([
+   *   { partition: 'customer-42', value: { orderId: 9137 }, transactionId: 'order-9137' },
+   *   { partition: 'customer-7', value: { orderId: 9138 }, transactionId: 'order-9138' },
+   * ]);
+   */
+  pushMany(
+    entries: readonly PushEntry<In>[],
+    callOptions: CallOptions = {},
+  ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
+    warnOfUnknownOptions(this.context.log, 'pushMany', callOptions);
+    const make = () => {
+      if (!Array.isArray(entries)) {
+        throw badArgument(`pushMany needs an array, as in pushMany([{ value: event }]), got ${shown(entries)}`);
+      }
+      return entries.map((entry: PushEntry<In>) => {
+        if (!('value' in Object(entry))) {
+          throw badArgument('an entry of pushMany has what is pushed as its value: pushMany([{ value: event }])');
+        }
+        const { value, ...options } = entry;
+        return this.#outgoing(value, options);
+      });
+    };
+    return this.pushed(make, callOptions.signal, (results) => results);
+  }
+
+  /**
+   * Collects pushes in the client and sends many with one request; see {@link BufferOptions}. Default off.
+   *
+   * @example
+   * const orders = client.queue<Order>('orders').buffer({ messageCount: 100, timeMillis: 50 });
+   * await orders.partition('customer-42').push({ orderId: 9137 });
+   * await orders.flushBuffer();
+   */
+  buffer(options: BufferOptions = {}): QueueBuilder<In, Out, Modes | 'buffered'> {
+    warnOfUnknownOptions(this.context.log, 'buffer', options);
+    return this.changed({ buffer: { ...options } });
+  }
+
+  /**
+   * Gives the handler of a consumer one message at a time, instead of the array of one pop.
+   *
+   * @example
+   * await client
+   *   .queue<Order>('orders')
+   *   .group('billing')
+   *   .each()
+   *   .consume((order) => charge(order.data.orderId), { signal });
+   */
+  each(): QueueBuilder<In, Out, Modes | 'each'> {
+    return this.changed({ each: true });
+  }
+
+  /**
+   * Settles messages at delivery instead of leasing them, with `pop`: at most once, because a lost answer loses its
+   * messages.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('metrics').commitOnDelivery().wait(false).pop();
+   */
+  commitOnDelivery(on = true): QueueBuilder<In, Out, Modes | 'commitOnDelivery'> {
+    return this.changed({ commitOnDelivery: on });
+  }
+
+  /** @internal What `push` would send, for a transaction. */
+  entry(
+    value: In,
+    options: MessageOptions,
+  ): { readonly outgoing: OutgoingItem; readonly schema: StandardSchema | null } {
+    this.#warnOfEnvelope(value);
+    return { outgoing: this.#outgoing(value, options), schema: this.schema };
+  }
+
+  /** @internal The one place where a group stands, for a transaction. */
+  groupPlace(): { readonly queue: string; readonly partition: string; readonly consumerGroup: string } {
+    const { partition, group } = this.settings;
+    if (partition !== null && group !== null) return { queue: this.name, partition, consumerGroup: group };
+    throw badArgument('a position needs a partition and a group: client.queue(…).partition(…).group(…)');
+  }
+
+  #outgoing(value: In, options: MessageOptions): OutgoingItem {
+    checkMessageOptions(options);
+    if (options.dueAt !== undefined) warnOfSeconds(this.context.log, 'dueAt', options.dueAt);
+    const { traceId, partition } = options;
+    if (traceId !== undefined && !isUuid(traceId)) throw badArgument(`traceId must be a UUID, got "${traceId}"`);
+    return outgoingItem(this.name, partition || (this.settings.partition ?? 'Default'), value, options);
+  }
+
+  /**
+   * Warns when a pushed value looks like an envelope of another client: its transactionId, say, is stored and has no
+   * effect.
+   */
+  #warnOfEnvelope(value: unknown): void {
+    const list: readonly unknown[] = Array.isArray(value) ? value : [value];
+    if (list.length === 0 || !list.every(isEnvelope)) return;
+    const name = JSON.stringify(['envelope', this.name]);
+    if (this.context.said.has(name)) return;
+    this.context.said.add(name);
+    const keys = Object.keys(list[0])
+      .filter((key) => messageOptionNames.includes(key))
+      .join(', ');
+    const meant = Array.isArray(value) ? `pushMany([{ value, ${keys} }, …])` : `push(value, { ${keys} })`;
+    const text = `the value pushed to ${this.name} is stored as it stands, and its ${keys} has no effect. Was ${meant} meant? To keep pushing envelopes, use import { Queen as LaneClient } from '@lanemq/client' or 'lanemq/client'.`;
+    this.context.log.warn('push.envelope', text, { queue: this.name });
+  }
+}
+
+/** Options that payloads hardly ever have as keys. */
+const tellingNames = ['transactionId', 'delayMs', 'dueAt'];
+
+/** True for an object that holds a payload and message options, and nothing else. */
+function isEnvelope(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false;
+  const keys = Object.keys(value);
+  const payloads = keys.filter((key) => ['payload', 'data', 'value'].includes(key));
+  const options = keys.filter((key) => messageOptionNames.includes(key));
+  return (
+    payloads.length === 1 && options.some((key) => tellingNames.includes(key)) && keys.length === options.length + 1
+  );
+}

@@ -1,0 +1,985 @@
+/**
+ * Calls on a queue: a name, then options one behind the other, then a call that sends a request. Subclasses add pushes:
+ * `QueueBuilder`, and `QueenQueue` for programs written for `queen-mq`.
+ */
+import type {
+  ConfigureBody,
+  DueChange,
+  DuePage,
+  FetchedRecord,
+  Filter,
+  FoundOffset,
+  GroupFilterSet,
+  PauseResult,
+  PushResult,
+  QueueConfiguration,
+  QueueDeletion,
+  QueueOptionChanges,
+  ReadingOptions,
+  SeekResult,
+} from '@lanemq/protocol';
+import { DeadLetterQueue } from '../admin/dead-letters.ts';
+import { changeDue, type DueFilter, type DueTime, listDue } from '../admin/due.ts';
+import { deleteGroup, type PauseTerms, type SeekTarget, seekGroup, setFilter, setPaused } from '../admin/groups.ts';
+import { atLeast } from '../client-options.ts';
+import {
+  type BatchHandler,
+  type ConsumeCallbacks,
+  type ConsumeOptions,
+  type ConsumerJob,
+  type ConsumeSettings,
+  type MessageHandler,
+  runConsumer,
+} from '../consumer/consumer.ts';
+import type { Message } from '../consumer/message.ts';
+import { type HeldMessage, messageStream } from '../consumer/message-stream.ts';
+import {
+  type AutopilotChoice,
+  type PopSettings,
+  type PopTarget,
+  popMessages,
+  readMessage,
+  type SourceQueue,
+} from '../consumer/pop.ts';
+import { popUntil } from '../consumer/pop-stop.ts';
+import { checkStart } from '../consumer/start-check.ts';
+import type { ClientContext } from '../context.ts';
+import type { RetryPolicy } from '../conventions.ts';
+import { CONSUME_DEFAULTS } from '../defaults.ts';
+import { LaneError } from '../errors.ts';
+import { refuseUnknownOptions, warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
+import type { BufferOptions } from '../producer/buffer.ts';
+import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../producer/push.ts';
+import { badArgument, checkName, objectIn, pathSegment, shown } from '../transport/answers.ts';
+import { snapshot } from '../transport/snapshot.ts';
+import { checkGroupFilter, checkScope, deletingOptions, type ScopeRule } from './builder-scope.ts';
+import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
+import { filtersUnsupported, requireFilters, withConditions, withNormalPaths } from './filters.ts';
+import { CallbackOperation, ConsumeOperation } from './operations.ts';
+import {
+  type ChangedPartitions,
+  changedSince,
+  type FetchedPartition,
+  type FetchOptions,
+  type FollowOptions,
+  fetchOffsets,
+  fetchPartitions,
+  followPartition,
+} from './reads.ts';
+import type { StandardSchema } from './schema.ts';
+
+/** How `configure` treats options that the call does not name. */
+export interface ConfigureSettings {
+  /** `merge` keeps the options that are not named, `replace` resets them. Default `merge`. */
+  readonly mode?: 'merge' | 'replace';
+}
+
+/** Options of a single call. */
+export interface CallOptions {
+  /** Ends the call. */
+  readonly signal?: AbortSignal;
+}
+
+/** Messages of a pop, and the values that the broker chose. */
+export interface PopResult<T> {
+  /** The leased messages. */
+  readonly messages: Message<T>[];
+  /** null: the broker does not say. */
+  readonly autopilot: AutopilotChoice | null;
+}
+
+/** Result of a buffered push. */
+export interface BufferedPush {
+  /** The messages wait in the buffer. */
+  readonly buffered: true;
+  /** Number of messages. */
+  readonly count: number;
+}
+
+/** Options that change the parameters or the result of the final call. */
+export type Mode = 'each' | 'buffered' | 'commitOnDelivery';
+
+/** The handler of `consume`: of single messages with `each()`; none at all with `commitOnDelivery()`. */
+type HandlerOf<T, Modes extends Mode> = 'commitOnDelivery' extends Modes
+  ? never
+  : 'each' extends Modes
+    ? MessageHandler<T>
+    : BatchHandler<T>;
+
+/** First argument of the callbacks of `consume`. */
+type HandledOf<T, Modes extends Mode> = 'each' extends Modes ? Message<T> : readonly Message<T>[];
+
+export interface QueueSettings extends PopSettings, ConsumeSettings {
+  readonly partition: string | null;
+  readonly group: string | null;
+  readonly namespace: string | null;
+  readonly task: string | null;
+  readonly options: QueueOptionChanges & ReadingOptions;
+  readonly buffer: BufferOptions | null;
+}
+
+const noOptions = {};
+const wholeGroup = 'it applies to every partition of the group';
+const everyMessage = 'it applies to messages whether they match or not';
+const everyGroup = 'it changes the message for every group';
+
+function initialSettings({ autopilotDefault: autopilot, conventions }: ClientContext): QueueSettings {
+  return {
+    ...CONSUME_DEFAULTS,
+    renewLease: conventions.renewsLeases,
+    retryPolicy: conventions.retryPolicy,
+    partition: null,
+    group: null,
+    namespace: null,
+    task: null,
+    options: noOptions,
+    where: null,
+    buffer: null,
+    batch: 0,
+    partitions: null,
+    autopilot,
+    leaseSeconds: null,
+    commitOnDelivery: false,
+    each: false,
+    renewIntervalMillis: null,
+  };
+}
+
+/**
+ * Made by `client.queue(name)`. `In` is the type of pushed values, `Out` the type that handlers get; a schema may make
+ * them differ. A builder never changes: each method returns a new one, so a builder may be kept and used again.
+ *
+ * @example
+ * const orders = client.queue<Order>('orders');
+ * await orders.partition('customer-42').push({ orderId: 9137 });
+ * await orders
+ *   .group('billing')
+ *   .subscriptionMode('all')
+ *   .each()
+ *   .consume((order) => charge(order.data), { signal });
+ */
+export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = never> {
+  /** The queue's name. Empty: pops select queues by `namespace` and `task`. */
+  readonly name: string;
+  /** @internal */
+  protected readonly context: ClientContext;
+  /** @internal */
+  protected readonly schema: StandardSchema | null;
+  /** @internal */
+  protected readonly settings: QueueSettings;
+
+  /** @internal */
+  constructor(context: ClientContext, name: string, schema: StandardSchema | null, settings?: QueueSettings) {
+    this.context = context;
+    this.name = name;
+    this.schema = schema;
+    this.settings = settings ?? initialSettings(context);
+  }
+
+  /**
+   * A label of the queue, set by `create`. A pop without a queue name selects queues by it.
+   *
+   * @example
+   * const [message] = await client.queue('').namespace('shop').batch(1).pop();
+   */
+  namespace(label: string): this {
+    return this.changed({ namespace: label });
+  }
+
+  /**
+   * The second label of the queue; see {@link namespace}.
+   *
+   * @example
+   * const [message] = await client.queue('').task('billing').batch(1).pop();
+   */
+  task(label: string): this {
+    return this.changed({ task: label });
+  }
+
+  /**
+   * Options for `create`; several calls add up. Times are seconds unless the name says otherwise.
+   *
+   * @example
+   * await client.queue('orders').config({ leaseTime: 30 }).create();
+   */
+  config(options: QueueOptionChanges & ReadingOptions): this {
+    return this.changed({ options: { ...this.settings.options, ...snapshot(options) } });
+  }
+
+  /**
+   * Names one partition. Default: pushes go to `Default`, pops and consumers look at every partition.
+   *
+   * @throws LaneError `bad_argument` when the name is no string. (`Queen`: a missing name means `Default`.)
+   *
+   * @example
+   * await client.queue<Order>('orders').partition('customer-42').push({ orderId: 9137 });
+   */
+  partition(name: string): this {
+    if (this.context.conventions.isOutspoken) checkName('the name of a partition', name);
+    return this.changed({ partition: name || 'Default' });
+  }
+
+  /**
+   * Names a consumer group: each group gets every message. Default: queue mode, one group shared by all who name none.
+   *
+   * @throws LaneError `bad_argument` when the name is no string. (`Queen`: a missing name means queue mode.)
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').pop();
+   */
+  group(name: string): this {
+    if (this.context.conventions.isOutspoken) checkName('the name of a group', name);
+    return this.changed({ group: name ?? null });
+  }
+
+  /**
+   * Adds conditions to the filter, as text or as an array. They are not checked against the payload type.
+   *
+   * @throws LaneError `bad_where`, with the position of the error.
+   *
+   * @example
+   * await client.queue('orders').group('eu').where("headers.country in ('DE', 'FR')").wait(false).pop();
+   */
+  where(filter: Filter): this;
+  /**
+   * Adds a condition to the filter of the group, or of a source of {@link readFrom}. All conditions must match. The
+   * group's first pop stores its filter. Field and value are checked against the type of pushed payloads.
+   *
+   * @example
+   * await client.queue<Order>('orders').group('recent').where('data.orderId', '>', 9000).wait(false).pop();
+   */
+  where<T, Field extends string>(
+    // Using `In` here would make a typed queue unassignable to an untyped one.
+    this: QueueOf<T>,
+    field: FilterField<T, Field>,
+    ...test: FilterTest<FieldValue<T, Field>>
+  ): this;
+  where(...parts: unknown[]): this {
+    return this.changed({
+      where: snapshot(withConditions(this.settings.where, parts.length > 1 ? [parts] : parts[0])),
+    });
+  }
+
+  /**
+   * Replaces the stored filter of the group with that of {@link where}, for later pushes. Consumers that still send the
+   * old filter end with `where_mismatch`.
+   *
+   * @throws LaneError `not_found` unless the group has a filter, `conflict` during its backfill.
+   *
+   * @example
+   * const group = client.queue<Order>('orders').group('newest');
+   * await group.where('data.orderId', '>', 9000).wait(false).pop();
+   * await group.where('data.orderId', '>', 9500).replaceFilter();
+   */
+  async replaceFilter(): Promise<GroupFilterSet> {
+    const { group, where } = this.settings;
+    if (group === null || where === null) throw badArgument('call group(…) and where(…) before replaceFilter()');
+    this.checkScope({ call: 'replaceFilter()', ignores: ['partition'], effect: wholeGroup, isDestructive: true });
+    await requireFilters(this.context);
+    return await setFilter(this.context.transport, group, { queue: this.name, where });
+  }
+
+  /**
+   * Makes this a reading queue, which receives the messages of other queues without copying their payloads. `where()`
+   * and `partition()` on a source select its messages. Another call replaces sources, filters and `partitionBy` for
+   * later pushes; `configure({ from: null })` detaches the queue.
+   *
+   * @throws LaneError `source_not_found`, `bad_source`, `route_loop`, `filters_unsupported`.
+   *
+   * @example
+   * const recent = client.queue<Order>('orders').where('data.orderId', '>', 9000);
+   * await client.queue<Order>('orders-by-id').readFrom(recent, { partitionBy: 'data.orderId' });
+   */
+  readFrom<T, Sources extends QueueOf<T> | readonly QueueOf<T>[], Field extends string>(
+    this: QueueOf<T>,
+    sources: Sources,
+    options?: ReadFromOptions<SourcePayload<Sources>, Field>,
+  ): Promise<QueueConfiguration>;
+  async readFrom(sources: unknown, options: ReadingOptions = {}): Promise<QueueConfiguration> {
+    warnOfUnknownOptions(this.context.log, 'readFrom', options);
+    const from = [sources].flat().map((source) => {
+      if (!(source instanceof QueueCalls)) throw badArgument(`a source must be client.queue(…), got ${shown(source)}`);
+      source.checkScope({ call: 'readFrom()', ignores: ['group', 'limit'], effect: 'it reads the whole source' });
+      const { partition } = source.settings;
+      const where = [...(source.settings.where ?? []), ...(this.settings.where ?? [])];
+      if (partition !== null) where.push({ field: 'partition', op: '=', value: partition });
+      return { queue: source.name, where: where.length === 0 ? null : where };
+    });
+    const { partitionBy = 'same', start = 'now' } = options;
+    return await this.configure({ from, where: this.settings.options.where ?? null, partitionBy, start });
+  }
+
+  /**
+   * Where a group starts that is new on the queue: `all` with the messages that are there, `new` with later ones.
+   * Default: the broker's.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('audit').subscriptionMode('all').pop();
+   */
+  subscriptionMode(mode: 'all' | 'new' | (string & {})): this {
+    return this.changed({ subscriptionMode: mode });
+  }
+
+  /**
+   * Time from which a group that is new on the queue starts: `now` or ISO.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('live').subscriptionFrom('now').wait(false).pop();
+   */
+  subscriptionFrom(time: 'now' | (string & {})): this {
+    return this.changed({ subscriptionFrom: time });
+  }
+
+  /**
+   * Delivers only the newest message of each partition: a property of the group, fixed by its first pop. Default off.
+   *
+   * @example
+   * const latest = await client.queue('orders').group('screen').conflation().wait(false).pop();
+   */
+  conflation(on = true): this {
+    return this.changed({ conflation: on });
+  }
+
+  /**
+   * Most messages of a pop, over all partitions. Default 0: the broker chooses, or, for a consumer with `each()`, as
+   * many as its handler manages in about a second; 1 when autopilot is off.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').batch(100).pop();
+   */
+  batch(count: number): this {
+    return this.changed({ batch: count });
+  }
+
+  /**
+   * Most partitions of a pop, 1 to 64. Default: the broker chooses; 1 when autopilot is off.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').partitions(10).batch(100).pop();
+   */
+  partitions(count: number): this {
+    return this.changed({ partitions: atLeast('partitions', count, 1) });
+  }
+
+  /**
+   * Lets the broker choose `batch` and `partitions` where they are not set. Default on.
+   *
+   * @example
+   * await client.queue('orders').group('billing').autopilot().consume((messages) => charge(messages), { signal });
+   */
+  autopilot(on = true): this {
+    return this.changed({ autopilot: on });
+  }
+
+  /**
+   * Whether a pop waits at the broker while there are no messages. Default true.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').wait(false).pop();
+   */
+  wait(on: boolean): this {
+    return this.changed({ wait: on });
+  }
+
+  /**
+   * How long a pop waits for messages, in milliseconds, at most 60,000. Default 30,000.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').timeoutMillis(200).pop();
+   */
+  timeoutMillis(millis: number): this {
+    return this.changed({ timeoutMillis: atLeast('timeoutMillis', millis, 0) });
+  }
+
+  /**
+   * Length of the lease in seconds. Default: the queue's `leaseTime` when it was set, else 60.
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').leaseSeconds(120).pop();
+   */
+  leaseSeconds(seconds: number): this {
+    return this.changed({ leaseSeconds: atLeast('leaseSeconds', seconds, 1) });
+  }
+
+  /**
+   * What happens to messages that fail: see {@link RetryPolicy}. Default `backoff`. (`Queen`: `immediate`.)
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .group('billing')
+   *   .retryPolicy('immediate')
+   *   .consume((messages) => charge(messages), { signal });
+   */
+  retryPolicy(policy: RetryPolicy): this {
+    return this.changed({ retryPolicy: policy });
+  }
+
+  /**
+   * Number of handlers that a consumer runs side by side; one partition is with one of them at a time. Default 1.
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .group('billing')
+   *   .concurrency(10)
+   *   .consume((messages) => charge(messages), { signal });
+   */
+  concurrency(count: number): this {
+    return this.changed({ concurrency: atLeast('concurrency', count, 1) });
+  }
+
+  /**
+   * Ends a consumer after so many messages. Default: no limit.
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .group('billing')
+   *   .limit(1)
+   *   .consume((messages) => charge(messages), { signal });
+   */
+  limit(count: number): this {
+    return this.changed({ limit: atLeast('limit', count, 0) });
+  }
+
+  /**
+   * Ends a consumer after so many milliseconds without a message. Default: no limit.
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .group('billing')
+   *   .idleMillis(200)
+   *   .consume((messages) => charge(messages), { signal });
+   */
+  idleMillis(millis: number): this {
+    return this.changed({ idleMillis: atLeast('idleMillis', millis, 0) });
+  }
+
+  /**
+   * Whether a consumer acks messages when its handler returned, and fails them when it threw. Default true.
+   *
+   * @example
+   * await client
+   *   .queue<Order>('orders')
+   *   .group('billing')
+   *   .autoAck(false)
+   *   .each()
+   *   .consume(async (order) => {
+   *     await charge(order.data.orderId);
+   *     await client.ack(order);
+   *   }, { signal });
+   */
+  autoAck(on: boolean): this {
+    return this.changed({ autoAck: on });
+  }
+
+  /**
+   * Whether a consumer keeps its lease while its handler runs, however long that takes: it renews the lease by its full
+   * length every `intervalMillis`, by default a third of that length, and checks at least every 5 s that the lease
+   * still exists. Default true. (`Queen`: false.) Without renewals the lease expires while a slow handler runs, and
+   * another worker may get the same messages.
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .group('billing')
+   *   .leaseSeconds(30)
+   *   .renewLease(true, 5000)
+   *   .consume((messages) => charge(messages), { signal });
+   */
+  renewLease(on = true, intervalMillis?: number): this {
+    const interval = intervalMillis === undefined ? null : atLeast('intervalMillis', intervalMillis, 1);
+    return this.changed({ renewLease: on, renewIntervalMillis: interval });
+  }
+
+  /**
+   * Creates the queue, or changes the options that `config` names. (`Queen` also sends the defaults of all others.)
+   *
+   * @throws LaneError `bad_request` when an option is out of its bounds.
+   *
+   * @example
+   * await client.queue('orders').config({ leaseTime: 30, dedupWindowSeconds: 86_400 }).create();
+   */
+  create(): CallbackOperation<QueueConfiguration> {
+    const { options, namespace, task } = this.settings;
+    // A reading queue refuses storage options, even at their defaults.
+    const defaults = options.from == null ? this.context.conventions.createdWith : {};
+    return new CallbackOperation(() => this.#configure({ ...defaults, ...options }, { namespace, task }));
+  }
+
+  /**
+   * Changes options of the queue; creates the queue when it does not exist. Options apply to the whole queue, so after
+   * `partition()`, `group()` or `where()` this warns, as does {@link create}.
+   *
+   * @throws LaneError `bad_request` when an option is out of its bounds, `bad_argument` for an option that deletes
+   * messages after one of those three. (`Queen` only warns.)
+   *
+   * @example
+   * await client.queue('orders').configure({ leaseTime: 60 });
+   */
+  configure(
+    options: QueueOptionChanges & ReadingOptions = {},
+    settings: ConfigureSettings = {},
+  ): Promise<QueueConfiguration> {
+    const { options: configured, namespace, task } = this.settings;
+    return this.#configure({ ...configured, ...options }, { namespace, task, ...settings });
+  }
+
+  /**
+   * Deletes the queue with its partitions, groups and dead letters. After `group()`, deletes only that group from the
+   * queue. Deleting what does not exist is no error. (`Queen`: always deletes the queue, and warns.)
+   *
+   * @throws LaneError `has_readers` if other queues read it or link to its messages. With `force`, they lose them.
+   * `bad_argument` after `partition()`, or after a `where()` that is not the group's filter.
+   *
+   * @example
+   * await client.queue('scratch').create();
+   * await client.queue('scratch').group('reports').delete();
+   * await client.queue('scratch').delete();
+   */
+  delete(options?: { readonly force?: boolean }): CallbackOperation<QueueDeletion> {
+    const { context, name: queue, settings } = this;
+    const group = context.conventions.isOutspoken ? settings.group : null;
+    const given = { ...options };
+    return new CallbackOperation(async () => {
+      refuseUnknownOptions('delete', given);
+      const effect = group === null ? 'it deletes the whole queue' : 'it deletes the whole group';
+      const rule = { call: 'delete()', effect, isDestructive: true };
+      if (group === null) {
+        this.checkScope({ ...rule, ignores: ['partition', 'group', 'where'] });
+        const path = `/api/v1/resources/queues/${pathSegment(queue)}${given.force === true ? '?force=true' : ''}`;
+        return objectIn(await context.transport.send({ method: 'DELETE', path }));
+      }
+      this.checkScope({ ...rule, ignores: ['partition'] });
+      await checkGroupFilter(context, queue, settings, rule);
+      const existed = (await deleteGroup(context.transport, group, queue, true)).queues.length > 0;
+      return { deleted: existed, existed, queue };
+    });
+  }
+
+  /**
+   * Sends the buffered messages of this queue, of all partitions, and resolves when each is stored or refused.
+   *
+   * @example
+   * await client.queue('orders').flushBuffer();
+   */
+  flushBuffer(): Promise<void> {
+    return this.context.buffers.flush(this.name);
+  }
+
+  /**
+   * Leases messages: no other worker of the group gets them until they are acked or the lease ends. Waits for messages
+   * unless `wait(false)` was called. An empty array means that there were none.
+   *
+   * @throws LaneError when the broker does not answer or refuses; `bad_payload` when a payload does not pass the
+   * schema: the messages come again when their lease ends. (`Queen`: most failures give an empty array.)
+   *
+   * @example
+   * const messages = await client.queue('orders').group('billing').batch(10).pop();
+   * await client.ack(messages);
+   */
+  async pop(options: CallOptions = {}): Promise<Message<Out>[]> {
+    return (await this.popResult(options)).messages;
+  }
+
+  /**
+   * As {@link pop}, with the values that the broker chose.
+   *
+   * @throws LaneError when the broker does not answer or refuses; `bad_payload` as with `pop`.
+   *
+   * @example
+   * const { messages } = await client.queue('orders').group('billing').popResult({ signal });
+   */
+  async popResult(options: CallOptions = {}): Promise<PopResult<Out>> {
+    const { signal } = options;
+    warnOfUnknownOptions(this.context.log, 'pop', options);
+    const { limit, batch, commitOnDelivery } = this.settings;
+    if (limit !== null && (batch <= 0 || batch > limit)) {
+      this.checkScope({ call: 'pop()', ignores: ['limit'], effect: 'use batch()', isDestructive: commitOnDelivery });
+    }
+    this.#warnOfUnsentConfig();
+    await checkStart(this.context, this.#target(), this.settings, signal);
+    const pop = () =>
+      popUntil(signal, this.settings.wait, (stop) => popMessages(this.context, this.#target(), this.settings, stop));
+    const { messages: wire, autopilot } = await (this.context.tracing?.receive(this.#target(), pop) ?? pop());
+    const messages: Message<Out>[] = [];
+    for (const each of wire) messages.push(await readMessage<Out>(this.context, this.schema, each, this.name));
+    return { messages, autopilot };
+  }
+
+  /**
+   * Pops and handles messages until its signal fires, its limit is reached, `idleMillis` passed without a message, or
+   * the client is closed. A handler that returns acks its messages; one that throws fails them with the error's text.
+   * At a stop, fetched but unhandled messages are returned. `onSuccess` and `onError` of the result are called after
+   * each handler. Messages acked by the program are not acked again. (`Queen`: with `onSuccess` or `onError`, only the
+   * program acks.)
+   *
+   * @throws LaneError when the broker refuses for good, `bad_argument` without a handler. An unreachable broker is
+   * waited for.
+   *
+   * @example
+   * const stop = new AbortController();
+   * await client
+   *   .queue<Order>('orders')
+   *   .group('billing')
+   *   .concurrency(10)
+   *   .each()
+   *   .consume(async (order) => charge(order.partition, order.data), { signal: stop.signal });
+   */
+  consume(handler: HandlerOf<Out, Modes>, options: ConsumeOptions = {}): ConsumeOperation<HandledOf<Out, Modes>> {
+    const given = { ...options };
+    return new ConsumeOperation(async (callbacks) => {
+      if (this.settings.commitOnDelivery) {
+        throw badArgument('commitOnDelivery() is a pop() option; consume() always leases its messages');
+      }
+      if (typeof handler !== 'function') {
+        const parameter = this.settings.each ? 'message' : 'messages';
+        throw badArgument(
+          `consume needs a handler, as in consume(async (${parameter}) => { … }), got ${shown(handler)}`,
+        );
+      }
+      await runConsumer(this.#job(handler, given, callbacks as ConsumeCallbacks<Out>));
+    });
+  }
+
+  /**
+   * Messages as an async iterable: asking for the next message acks the one before. A loop left by `break` or an error
+   * returns the current message; a loop ended by its signal, `limit` or `idleMillis` acks the last one. The `signal` of
+   * a message fires when its lease was lost.
+   *
+   * @throws LaneError as `consume`.
+   *
+   * @example
+   * for await (const order of client.queue<Order>('orders').group('billing').limit(100).messages()) {
+   *   await charge(order.partition, order.data, order.signal);
+   * }
+   */
+  messages(options: ConsumeOptions = {}): AsyncIterableIterator<HeldMessage<Out>> {
+    const effect = 'it leases one message at a time';
+    this.checkScope({ call: 'messages()', ignores: ['concurrency', 'commitOnDelivery'], effect });
+    const one = this.changed({ each: true, concurrency: 1, commitOnDelivery: false });
+    const given = { ...options };
+    return messageStream<Out>((handler, signal) => one.#job(handler, { ...given, signal }, {}), given.signal);
+  }
+
+  /**
+   * Reads partitions by offset, up to where each ended when it was first read. Needs no group, leases nothing and moves
+   * no position. A partition that was never written has no records; one whose start retention removed is read from its
+   * oldest record.
+   *
+   * @throws LaneError `bad_argument`, `bad_answer`.
+   *
+   * @example
+   * const read = await client.queue<Order>('orders').fetch('customer-42');
+   * for (const { offset, payload } of read.get('customer-42')?.records ?? []) console.log(offset, payload);
+   */
+  async fetch(
+    partitions: string | readonly string[],
+    options: FetchOptions = {},
+  ): Promise<Map<string, FetchedPartition<In>>> {
+    warnOfUnknownOptions(this.context.log, 'fetch', options);
+    this.#refuseFilter('fetch');
+    const { offsets = {}, after = {} } = options;
+    return await fetchPartitions<In>(
+      this.context.transport,
+      this.name,
+      typeof partitions === 'string' ? partitions : [...partitions],
+      { ...options, ...snapshot({ offsets, after }) },
+    );
+  }
+
+  /**
+   * Yields the messages of a partition as they are stored: for a page or a program that only looks on. Needs no group, leases
+   * nothing and moves no position. After a broken connection it goes on where it was.
+   *
+   * @throws LaneError `not_found` when there is no such queue.
+   *
+   * @example
+   * await client.queue<Order>('orders').partition('customer-42').push({ orderId: 9137 });
+   * for await (const { offset, payload } of client.queue<Order>('orders').follow('customer-42', { from: 'all' })) {
+   *   console.log(offset, payload.orderId);
+   *   break;
+   * }
+   */
+  follow(partition: string, options: FollowOptions = {}): AsyncGenerator<FetchedRecord<In>, void, undefined> {
+    warnOfUnknownOptions(this.context.log, 'follow', options);
+    this.#refuseFilter('follow');
+    return followPartition<In>(this.context, this.name, partition, options);
+  }
+
+  /**
+   * The first record of each partition at or after a time: epoch milliseconds or ISO. An entry's partition defaults to
+   * the one that `partition()` named.
+   *
+   * @example
+   * const places = await client.queue('orders').fetchOffsets([{ partition: 'customer-42', timestamp: Date.now() - 60_000 }]);
+   */
+  fetchOffsets(
+    entries: readonly { readonly partition?: string; readonly timestamp: number | string }[],
+  ): Promise<FoundOffset[]> {
+    this.checkScope({ call: 'fetchOffsets()', ignores: ['where'], effect: everyMessage });
+    for (const { timestamp } of entries) warnOfSeconds(this.context.log, 'timestamp', timestamp);
+    const placed = entries.map(({ partition = this.settings.partition ?? undefined, timestamp }) =>
+      partition === undefined ? { timestamp } : { partition, timestamp },
+    );
+    return fetchOffsets(this.context.transport, this.name, placed);
+  }
+
+  /**
+   * Partitions written since a time; without a time all partitions. Give `safeTime` as the next `since`: no write is
+   * missed between the two. A queue that does not exist has none.
+   *
+   * @throws LaneError `bad_request` when the broker cannot read the time.
+   *
+   * @example
+   * const { partitions } = await client.queue('orders').changedSince(Date.now() - 60_000);
+   */
+  changedSince(since?: Date | number | string): Promise<ChangedPartitions> {
+    this.checkScope({ call: 'changedSince()', ignores: ['partition', 'where'], effect: 'it lists the whole queue' });
+    warnOfSeconds(this.context.log, 'the time of changedSince', since);
+    return changedSince(this.context.transport, this.name, since);
+  }
+
+  /**
+   * Dead letters of one group, or of the whole queue. Default: the group that `group()` named.
+   *
+   * @example
+   * const { total } = await client.queue('orders').dlq('billing').get();
+   */
+  dlq(group?: string): DeadLetterQueue<Out> {
+    const settings = { ...this.settings, group: group ?? this.settings.group };
+    return new DeadLetterQueue<Out>(this.context, this.name, settings, this.schema);
+  }
+
+  /**
+   * Moves the group's position, in the named partition or in all. With `until` the group gets a part of the past once
+   * more, and then goes on where it was. Safe to repeat.
+   *
+   * @throws LaneError `bad_argument` when no group was named, `not_found`.
+   *
+   * @example
+   * await client.queue('orders').group('billing').seek({ toEnd: true });
+   */
+  async seek(target: SeekTarget): Promise<SeekResult> {
+    const { group, partition } = this.settings;
+    if (group === null) throw badArgument('a seek needs a group: call group(name) first');
+    const sent = snapshot(target);
+    await this.#checkGroupFilter('seek()', true);
+    return await seekGroup(this.context, group, this.name, partition, sent);
+  }
+
+  /**
+   * Stops deliveries: to the named group, of the named partition, or, without either, of the whole queue. Pushes go on,
+   * leases stay, and the pause survives restarts. Operators see who paused, and why, where they ask why a lane stands still.
+   *
+   * @throws LaneError `not_found`, `too_many_paused`.
+   *
+   * @example
+   * const orders = client.queue('orders').partition('customer-42');
+   * await orders.pause({ by: 'anna', reason: 'the bank is closed', until: new Date(Date.now() + 3_600_000) });
+   * await orders.resume();
+   */
+  async pause(terms: PauseTerms = {}): Promise<PauseResult> {
+    const sent = snapshot(terms);
+    await this.#checkGroupFilter('pause()', false);
+    return await setPaused(this.context.transport, this.#target(), sent);
+  }
+
+  /**
+   * Ends the pause of the same queue, partition or group.
+   *
+   * @example
+   * await client.queue('orders').partition('customer-42').resume();
+   */
+  async resume(): Promise<PauseResult> {
+    await this.#checkGroupFilter('resume()', false);
+    return await setPaused(this.context.transport, this.#target(), null);
+  }
+
+  /**
+   * Messages that wait for their due time, in the named partition or in the whole queue; the earliest first.
+   *
+   * @example
+   * const { messages } = await client.queue('orders').due();
+   */
+  due(filter: DueFilter = {}): Promise<DuePage> {
+    warnOfUnknownOptions(this.context.log, 'due', filter);
+    this.checkScope({
+      call: 'due()',
+      ignores: ['where', 'limit'],
+      effect: 'it selects by partition and by its argument',
+    });
+    return listDue(this.context.transport, this.name, this.settings.partition, filter);
+  }
+
+  /**
+   * Gives a waiting message another due time. `id` is its message id or, when a partition was named, its transactionId.
+   *
+   * @throws LaneError `not_waiting` when the message is due already or was cancelled, `not_found`.
+   *
+   * @example
+   * const orders = client.queue<Order>('orders').partition('customer-43');
+   * const { message_id: id } = await orders.push({ orderId: 9137 }, { delayMs: 60_000 });
+   * await orders.moveDue(id, { delayMs: 1000 });
+   */
+  async moveDue(id: string, time: DueTime): Promise<DueChange> {
+    this.checkScope({ call: 'moveDue()', ignores: ['group'], effect: everyGroup });
+    return await changeDue(this.context.transport, this.name, this.settings.partition, id, time);
+  }
+
+  /**
+   * Cancels a waiting message: it is never delivered. Ids and errors as with `moveDue`; safe to repeat.
+   *
+   * @example
+   * const orders = client.queue<Order>('orders').partition('customer-43');
+   * const { message_id: id } = await orders.push({ orderId: 9137 }, { delayMs: 60_000 });
+   * await orders.cancelDue(id);
+   */
+  async cancelDue(id: string): Promise<DueChange> {
+    this.checkScope({ call: 'cancelDue()', ignores: ['group', 'where'], effect: everyGroup, isDestructive: true });
+    return await changeDue(this.context.transport, this.name, this.settings.partition, id, null);
+  }
+
+  /**
+   * @internal `make` runs at once and takes the JSON of the pushed values: the program may change its objects
+   * afterwards.
+   */
+  protected pushed<Result>(
+    make: () => readonly OutgoingItem[],
+    signal: AbortSignal | undefined,
+    resultOf: (results: PushResult[]) => unknown,
+  ): PushOperation<Result> {
+    const { context, schema, settings } = this;
+    const { buffer } = settings;
+    const made = attempt(make);
+    this.#warnOfUnsentConfig();
+    const came = buffer === null ? () => {} : context.buffers.expect();
+    return new PushOperation<Result>(async (callbacks) => {
+      let outgoing: readonly OutgoingItem[];
+      let added: Promise<void>;
+      try {
+        outgoing = made();
+        const turn = context.producer.inCallOrder(
+          this.name,
+          schema === null ? undefined : validateAll(context, schema, outgoing),
+        );
+        if (turn !== undefined) await turn;
+        if (buffer === null) {
+          const results = await runPush(context, outgoing, callbacks, signal);
+          return (results === null ? null : resultOf(results)) as Result;
+        }
+        added = context.buffers.add(this.name, context.producer.withTraceContext(outgoing), buffer, callbacks, signal);
+      } finally {
+        came();
+      }
+      const sent = outgoing.map(({ item }) => item);
+      try {
+        await added;
+      } catch (error) {
+        if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
+        await callbacks.onError(sent, error);
+        return null as Result;
+      }
+      await callbacks.onSuccess?.(sent);
+      return { buffered: true, count: sent.length } as Result;
+    });
+  }
+
+  /** @internal Reports the settings that a call on this builder cannot honour. */
+  checkScope(rule: ScopeRule): void {
+    checkScope(this.context, this.settings, rule);
+  }
+
+  #checkGroupFilter(call: string, isDestructive: boolean): Promise<void> {
+    return checkGroupFilter(this.context, this.name, this.settings, { call, effect: everyMessage, isDestructive });
+  }
+
+  #warnOfUnsentConfig(): void {
+    if (this.settings.options === noOptions || this.context.said.has(`configured ${this.name}`)) return;
+    this.context.log.warnOnce('setting.ignored', `config() of ${this.name} has no effect until create() is called`);
+  }
+
+  #refuseFilter(call: string): void {
+    if (this.settings.where !== null) throw badArgument(`${call}() cannot filter: use a group or a reading queue`);
+  }
+
+  async #configure(
+    options: QueueOptionChanges & ReadingOptions,
+    settings: ConfigureSettings & { readonly namespace: string | null; readonly task: string | null },
+  ): Promise<QueueConfiguration> {
+    const { where } = this.settings;
+    const deleting = deletingOptions(options);
+    this.checkScope({
+      call: 'configuring a queue',
+      ignores: options.from == null ? ['partition', 'group', 'where'] : ['partition', 'group'],
+      effect: `${deleting.length > 0 ? `${deleting.join(' and ')} can delete messages, and ` : ''}options apply to all of ${this.name}`,
+      isDestructive: deleting.length > 0,
+    });
+    this.context.said.add(`configured ${this.name}`);
+    const filter = options.from != null && where !== null ? { where } : {};
+    const body: ConfigureBody = snapshot({
+      queue: this.name,
+      options: withNormalPaths({ ...filter, ...options }),
+      ...settings,
+    });
+    if (options.from != null) await requireFilters(this.context);
+    const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body });
+    const made: QueueConfiguration = objectIn(answer);
+    if (options.from != null && made.route === undefined) throw filtersUnsupported(this.context);
+    for (const warning of made.warnings ?? []) {
+      const text = `the options of ${this.name} were applied, but: ${warning}`;
+      this.context.log.warn('queue.options', text, { queue: this.name, warning });
+    }
+    return made;
+  }
+
+  #job(
+    handler: BatchHandler<Out> | MessageHandler<Out>,
+    options: ConsumeOptions,
+    callbacks: ConsumeCallbacks<Out>,
+  ): ConsumerJob<Out> {
+    const { context, schema, settings } = this;
+    warnOfUnknownOptions(this.context.log, 'consume', options);
+    this.#warnOfUnsentConfig();
+    return { context, target: this.#target(), pop: settings, settings, schema, handler, callbacks, options };
+  }
+
+  /** @internal What a stream needs to read the queue. */
+  source(): SourceQueue<Out> {
+    const schema = this.schema as StandardSchema<unknown, Out> | null;
+    return { context: this.context, target: this.#target(), pop: this.settings, schema };
+  }
+
+  #target(): PopTarget {
+    const { partition, group, namespace, task } = this.settings;
+    return { queue: this.name, partition, group, namespace, task };
+  }
+
+  /** @internal A copy with other settings. The caller knows the type that the settings give it. */
+  protected changed<Changed = this>(changes: Partial<QueueSettings>): Changed {
+    const Same = this.constructor as new (...parts: ConstructorParameters<typeof QueueCalls>) => Changed;
+    return new Same(this.context, this.name, this.schema, { ...this.settings, ...changes });
+  }
+}
+
+/** Runs `make` now. The returned function returns or throws what `make` did. */
+function attempt<Value>(make: () => Value): () => Value {
+  try {
+    const value = make();
+    return () => value;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
+  }
+}
+
+async function validateAll(
+  context: ClientContext,
+  schema: StandardSchema,
+  outgoing: readonly OutgoingItem[],
+): Promise<void> {
+  for (const item of outgoing) await validateOutgoing(context.transport, schema, item);
+}

@@ -1,0 +1,340 @@
+/**
+ * Reads by offset, which need no group and lease nothing: the loops over pages that callers of the routes would write.
+ */
+import type {
+  ChangedBody,
+  ChangedEntry,
+  ChangedPage,
+  ChangedPartition,
+  FetchBody,
+  FetchedEntry,
+  FetchedRecord,
+  FoundOffset,
+  MissedEvent,
+  OffsetsBody,
+} from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { LaneError } from '../errors.ts';
+import { arrayIn, badArgument, objectIn, pathSegment, queryOf } from '../transport/answers.ts';
+import type { LongPoll } from '../transport/long-poll.ts';
+import { serverEvents } from '../transport/server-events.ts';
+import type { Answer, Transport } from '../transport/transport.ts';
+
+/** Limits of a fetch. */
+export interface FetchOptions {
+  /** First offset to read, by partition. Default 0 each. */
+  readonly offsets?: Readonly<Record<string, number>>;
+  /**
+   * Last record that was read, by partition; takes precedence over `offsets`. Unlike a bare offset it is checked, with one more request:
+   * see `restarted` in the result.
+   */
+  readonly after?: Readonly<Record<string, Pick<FetchedRecord, 'offset' | 'ts'>>>;
+  /** Most payload bytes of one request; further requests read the rest. Default 8 MiB. */
+  readonly maxBytes?: number;
+  /**
+   * Milliseconds to wait when there is nothing to read yet, at most 30,000. Default 0.
+   */
+  readonly waitMillis?: number;
+  /**
+   * True: return what one request read, at most `maxBytes`; the next call goes on at `nextOffset`. So a lane of any size can be
+   * read in pages. Default false: read on to where the lane ended.
+   */
+  readonly once?: boolean;
+  /** Ends the read. */
+  readonly signal?: AbortSignal;
+}
+
+/** Where following a partition begins, and how it ends. */
+export interface FollowOptions {
+  /** `all`: with the oldest record; a number: with the record of this offset. Default `new`: with the next one. */
+  readonly from?: 'all' | 'new' | number;
+  /** Called when retention has removed unread records (`removed`), and when offsets repeat because the queue was recreated or restored (`restarted`). */
+  readonly onMissed?: (reason: MissedEvent['reason']) => unknown;
+  /** Ends the loop. */
+  readonly signal?: AbortSignal;
+}
+
+/** Records read from one partition. */
+export interface FetchedPartition<T = unknown> {
+  /** Name of the partition. */
+  readonly partition: string;
+  /** In the order of their offsets. */
+  readonly records: readonly FetchedRecord<T>[];
+  /** Offset of the next record that will be written. */
+  readonly highWatermark: number;
+  /** Oldest offset that is kept. */
+  readonly logStartOffset: number;
+  /** Offset at which the next read continues. */
+  readonly nextOffset: number;
+  /** Set when the record in `after` was lost, because the queue was recreated or restored. `records` begin with the first one written since. */
+  readonly restarted?: true;
+}
+
+/** Partitions that were written since a time. */
+export interface ChangedPartitions {
+  /** In the order of their creation. */
+  readonly partitions: readonly ChangedPartition[];
+  /** The next `since`: no write is missed between the two. By the broker's clock, not this machine's. */
+  readonly safeTime: string;
+}
+
+interface Progress<T> {
+  readonly records: FetchedRecord<T>[];
+  highWatermark: number;
+  logStartOffset: number;
+  nextOffset: number;
+  /** High watermark of the first answer: the read ends there, and does not follow records written meanwhile. */
+  end: number | null;
+}
+
+const entriesPerCall = 1000;
+const maxBytesDefault = 8 * 1024 * 1024;
+const waitGraceMillis = 5000;
+
+export async function fetchPartitions<T>(
+  transport: Transport,
+  queue: string,
+  partitions: string | readonly string[],
+  options: FetchOptions,
+): Promise<Map<string, FetchedPartition<T>>> {
+  const after = Object.entries(options.after ?? {});
+  const offsets = { ...options.offsets, ...Object.fromEntries(after.map(([name, { offset }]) => [name, offset + 1])) };
+  const read = await fetchFromOffsets<T>(transport, queue, partitions, { ...options, offsets });
+  // Checked after the read: a record that is still there was there during it.
+  const lost = await lostPositions(
+    transport,
+    queue,
+    after.filter(([name]) => read.has(name)),
+  );
+  if (lost.size === 0) return read;
+  const again = { ...options, offsets: Object.fromEntries(lost), waitMillis: 0 };
+  for (const [name, found] of await fetchFromOffsets<T>(transport, queue, [...lost.keys()], again))
+    read.set(name, { ...found, restarted: true });
+  return read;
+}
+
+/** Partitions that no longer have their last read record for another reason than retention, each with the offset of its first newer one. */
+async function lostPositions(
+  transport: Transport,
+  queue: string,
+  after: readonly (readonly [string, Pick<FetchedRecord, 'offset' | 'ts'>])[],
+): Promise<Map<string, number>> {
+  const lost = new Map<string, number>();
+  for (let i = 0; i < after.length; i += entriesPerCall) {
+    const chunk = after.slice(i, i + entriesPerCall);
+    const found = await fetchOffsets(
+      transport,
+      queue,
+      chunk.map(([partition, { ts }]) => ({ partition, timestamp: ts })),
+    );
+    for (const [at, [name, last]] of chunk.entries()) {
+      const first = found[at].offset ?? found[at].highWatermark;
+      if (first <= last.offset && found[at].ts !== last.ts) lost.set(name, first);
+    }
+  }
+  return lost;
+}
+
+async function fetchFromOffsets<T>(
+  transport: Transport,
+  queue: string,
+  partitions: string | readonly string[],
+  options: FetchOptions,
+): Promise<Map<string, FetchedPartition<T>>> {
+  const names = [...new Set(typeof partitions === 'string' ? [partitions] : partitions)];
+  const { offsets = {}, maxBytes = maxBytesDefault, signal } = options;
+  checkFetch(queue, names, offsets, maxBytes);
+  const progress = new Map<string, Progress<T>>(
+    names.map((name) => [
+      name,
+      {
+        records: [],
+        highWatermark: 0,
+        logStartOffset: 0,
+        nextOffset: Object.hasOwn(offsets, name) ? offsets[name] : 0,
+        end: null,
+      },
+    ]),
+  );
+  // Only the first request waits: later ones ask for records that are known to exist.
+  let waitMillis = options.waitMillis ?? 0;
+  for (let pending: readonly string[] = names; pending.length > 0; waitMillis = 0) {
+    const again: string[] = [];
+    for (let i = 0; i < pending.length; i += entriesPerCall) {
+      const chunk = pending.slice(i, i + entriesPerCall);
+      const entries = await fetchOnce(transport, queue, chunk, progress, maxBytes, waitMillis, signal);
+      again.push(...takeEntries(queue, chunk, entries, progress));
+    }
+    pending = options.once === true ? [] : again;
+  }
+  return new Map(
+    [...progress].map(([partition, { records, highWatermark, logStartOffset, nextOffset }]) => [
+      partition,
+      { partition, records, highWatermark, logStartOffset, nextOffset },
+    ]),
+  );
+}
+
+function checkFetch(
+  queue: string,
+  names: readonly string[],
+  offsets: Readonly<Record<string, number>>,
+  maxBytes: number,
+): void {
+  if (queue === '') throw badArgument('a fetch needs the name of a queue');
+  if (names.some((name) => typeof name !== 'string' || name === '')) {
+    throw badArgument('a partition to fetch must have a name that is not empty');
+  }
+  for (const [name, offset] of Object.entries(offsets)) {
+    if (!Number.isSafeInteger(offset) || offset < 0) {
+      throw badArgument(`offsets["${name}"] must be a non-negative integer, got ${offset}`);
+    }
+  }
+  if (!Number.isSafeInteger(maxBytes) || maxBytes < 1) {
+    throw badArgument(`maxBytes must be a positive integer, got ${maxBytes}`);
+  }
+}
+
+async function fetchOnce<T>(
+  transport: Transport,
+  queue: string,
+  chunk: readonly string[],
+  progress: ReadonlyMap<string, Progress<T>>,
+  maxBytes: number,
+  waitMillis: number,
+  signal: AbortSignal | undefined,
+): Promise<FetchedEntry<T>[]> {
+  const entries: FetchBody['entries'] = chunk.map((partition) => ({
+    queue,
+    partition,
+    offset: progress.get(partition)?.nextOffset ?? 0,
+    maxBytes,
+  }));
+  const longPoll: LongPoll = {
+    waitMillis,
+    shortened: (maxWaitMs) => ({ body: { entries, maxBytes, maxWaitMs } }),
+    isEmpty: (body) => (body as { entries: FetchedEntry[] }).entries.every(({ records }) => !records?.length),
+  };
+  const answer = await transport.send({
+    method: 'POST',
+    path: '/api/v1/fetch',
+    body: { entries, maxBytes, ...(waitMillis > 0 ? { maxWaitMs: waitMillis } : {}) } satisfies FetchBody,
+    signal,
+    affinityKey: `${queue}:*:__READ__`,
+    ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + waitGraceMillis, longPoll } : {}),
+  });
+  return arrayIn(answer, objectIn<{ entries?: unknown }>(answer).entries, chunk.length);
+}
+
+/** Adds an answer to the progress. Returns the partitions to ask again. */
+function takeEntries<T>(
+  queue: string,
+  chunk: readonly string[],
+  entries: readonly FetchedEntry<T>[],
+  progress: ReadonlyMap<string, Progress<T>>,
+): string[] {
+  const again: string[] = [];
+  const starved: string[] = [];
+  let delivered = 0;
+  for (let i = 0; i < chunk.length; i++) {
+    const name = chunk[i];
+    const entry = entries[i];
+    const state = progress.get(name);
+    if (state === undefined) continue;
+    state.highWatermark = entry.highWatermark;
+    state.logStartOffset = entry.logStartOffset;
+    if (entry.error === 'OFFSET_OUT_OF_RANGE' && state.nextOffset < entry.logStartOffset) {
+      // Retention removed the start: the remaining records begin here.
+      state.nextOffset = entry.logStartOffset;
+      again.push(name);
+      continue;
+    }
+    if (entry.error === 'OFFSET_OUT_OF_RANGE' || entry.error === 'UNKNOWN_TOPIC_OR_PARTITION') continue;
+    if (entry.error !== undefined) {
+      throw new LaneError({ code: 'bad_answer', status: 200, message: `${queue}/${name}: ${entry.error}` });
+    }
+    state.end ??= entry.highWatermark;
+    for (const { offset, transactionId, payload, ts, headers, dueAt, cancelled } of entry.records) {
+      const record = { offset, transactionId, payload, ts };
+      const isPlain = headers === undefined && dueAt === undefined && cancelled === undefined;
+      state.records.push(
+        isPlain
+          ? record
+          : { ...record, ...(headers && { headers }), ...(dueAt && { dueAt }), ...(cancelled && { cancelled }) },
+      );
+      state.nextOffset = offset + 1;
+    }
+    delivered += entry.records.length;
+    if (state.nextOffset >= state.end) continue;
+    (entry.records.length > 0 ? again : starved).push(name);
+  }
+  // An empty entry is asked again only when its call read something: otherwise another call would read as little.
+  return delivered > 0 ? [...again, ...starved] : again;
+}
+
+export async function fetchOffsets(
+  transport: Transport,
+  queue: string,
+  entries: readonly { readonly partition?: string; readonly timestamp: number | string }[],
+): Promise<FoundOffset[]> {
+  const body: OffsetsBody = { entries: entries.map((entry) => ({ queue, ...entry })) };
+  const affinityKey = `${queue}:*:__READ__`;
+  const answer = await transport.send({ method: 'POST', path: '/api/v1/fetch/offsets', body, affinityKey });
+  return arrayIn(answer, objectIn<{ entries?: unknown }>(answer).entries, entries.length);
+}
+
+export async function changedSince(
+  transport: Transport,
+  queue: string,
+  since: Date | number | string | undefined,
+): Promise<ChangedPartitions> {
+  if (queue === '') throw badArgument('changedSince needs the name of a queue');
+  const from = since === undefined ? undefined : isoTime(since);
+  const partitions: ChangedPartition[] = [];
+  let safeTime: string | undefined;
+  for (let after: string | null = null; ; ) {
+    const body: ChangedBody = {
+      entries: [{ queue, limit: entriesPerCall, ...(from === undefined ? {} : { since: from }), after }],
+    };
+    const answer: Answer = await transport.send({
+      method: 'POST',
+      path: '/api/v1/partitions/changed',
+      body,
+      affinityKey: `${queue}:*:__READ__`,
+    });
+    const page: ChangedPage = objectIn(answer);
+    // Pages may come from different nodes: the smallest time holds for all. ISO texts of one format compare as times.
+    const known: string = safeTime ?? page.safeTime;
+    safeTime = page.safeTime < known ? page.safeTime : known;
+    const [row] = arrayIn<ChangedEntry>(answer, page.entries, 1);
+    if (row.error === 'UNKNOWN_TOPIC_OR_PARTITION') return { partitions, safeTime };
+    if (row.error !== undefined) {
+      throw new LaneError({ code: 'bad_answer', status: answer.status, message: `${queue}: ${row.error}` });
+    }
+    for (const partition of arrayIn<ChangedPartition>(answer, row.partitions)) partitions.push(partition);
+    if (row.next == null) return { partitions, safeTime };
+    after = row.next;
+  }
+}
+
+/** ISO text of a time. A text is sent unchanged: the broker reads more digits than this machine's `Date` has. */
+function isoTime(time: Date | number | string): string {
+  if (typeof time === 'string' && time !== '') return time;
+  const date = typeof time === 'string' ? new Date(Number.NaN) : new Date(time);
+  if (Number.isNaN(date.getTime())) throw badArgument(`a time must be a Date, milliseconds or ISO-8601, got ${time}`);
+  return date.toISOString();
+}
+
+/** Yields the records of a partition as they are written, until the signal fires. */
+export async function* followPartition<T>(
+  context: ClientContext,
+  queue: string,
+  partition: string,
+  { from, onMissed, signal }: FollowOptions,
+): AsyncGenerator<FetchedRecord<T>, void, undefined> {
+  const lane = `/api/v1/resources/queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}`;
+  for await (const { event, data } of serverEvents(context, `${lane}/events${queryOf({ from })}`, signal)) {
+    if (event === 'message') yield context.transport.parse(data) as FetchedRecord<T>;
+    else if (event === 'missed') onMissed?.((JSON.parse(data) as MissedEvent).reason);
+  }
+}

@@ -1,0 +1,17 @@
+/** Runs deferred work in the async context of its caller, as `AsyncLocalStorage` and tracers see it. */
+import { builtinModule } from '../host.ts';
+
+export interface AsyncContext {
+  runInAsyncScope<Result>(work: () => Result): Result;
+}
+
+const hooks = builtinModule?.('node:async_hooks') as { AsyncResource: new (type: string) => AsyncContext } | undefined;
+const none: AsyncContext = { runInAsyncScope: (work) => work() };
+
+/** Does nothing in a browser, or before Node 20.16. */
+export function currentContext(): AsyncContext {
+  return hooks === undefined ? none : new hooks.AsyncResource('LaneMQ');
+}
+
+/** For work that belongs to several callers: the context in which the SDK was loaded. */
+export const sharedContext: AsyncContext = currentContext();

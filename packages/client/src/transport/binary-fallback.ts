@@ -1,0 +1,26 @@
+/** Sends a request in its binary form, and again as JSON when a broker or proxy refuses that. */
+import { afterLostAnswer, LaneError } from '../errors.ts';
+import type { Answer, Call, Transport } from './transport.ts';
+
+const refusalsOfForm: ReadonlySet<number> = new Set([400, 403, 415]);
+
+/** `onJsonOnly` is called when the binary form was refused and the same content was accepted as JSON. */
+export async function sendInBestForm(
+  transport: Transport,
+  call: Call,
+  binary: Pick<Call, 'bodyBytes' | 'headers' | 'accepts'> | null,
+  json: () => string,
+  onJsonOnly: () => void,
+): Promise<Answer> {
+  try {
+    return await transport.send({ ...call, ...(binary ?? { bodyText: json() }) });
+  } catch (refusal) {
+    if (binary === null || !(refusal instanceof LaneError) || !refusalsOfForm.has(refusal.status)) throw refusal;
+    if (refusal.results.length > 0) throw refusal;
+    const answer = await transport.send({ ...call, bodyText: json() }).catch((error: unknown) => {
+      throw refusal.outcomeUnknown && error instanceof LaneError ? afterLostAnswer(error) : error;
+    });
+    onJsonOnly();
+    return answer;
+  }
+}

@@ -1,0 +1,351 @@
+/**
+ * Merges concurrent calls into shared requests.
+ *
+ * - Calls are sent at the end of the event-loop turn in which they were made. There is no linger timer.
+ * - Calls with a common ordering key are sent in call order, and never in two requests at once, so a retry cannot
+ *   reorder them.
+ * - A request that is refused for its content is halved until the offending call is alone. A call is never split.
+ * - The size and number of requests in flight are bounded; further calls wait, which slows callers that await them.
+ * - A call that is refused for lack of capacity retries outside that bound, so it holds up only calls with its keys.
+ * - A lone call is sent in its caller's async context, and a shared request in that of no caller.
+ * - A call that has waited through all the retries of another request does not get a retry budget of its own.
+ */
+
+import { afterLostAnswer, LaneError } from '../errors.ts';
+import { afterTurn } from '../host.ts';
+import { type AsyncContext, currentContext, sharedContext } from './async-context.ts';
+import { abortedError, type Call } from './transport.ts';
+
+export interface MergedCall<Item> {
+  readonly items: readonly Item[];
+  /** Approximate length on the wire, in UTF-16 code units. */
+  readonly size: number;
+  /** Ordering keys. */
+  readonly keys?: readonly string[];
+  /** Calls with a common id do not share a request. */
+  readonly ids?: readonly string[];
+  /** As in {@link Call}. `mayFollow` must keep calls that differ in this apart. */
+  readonly repeatable?: boolean;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Options that the merger sets on a request. */
+export type RequestOptions = Pick<Call, 'signal' | 'retriesRefusal' | 'repeatable'>;
+
+/** A route that takes a list. */
+export interface MergedRoute<Item, Result> {
+  readonly itemsMax: number;
+  /** Requests in flight per channel. */
+  readonly requestsMax: number;
+  /** Sends a burst as two requests, so that the broker works on one while the application prepares the other. */
+  readonly isPipelined?: boolean;
+  /** Resolves with one result per item. */
+  readonly send: (items: readonly Item[], options: RequestOptions) => Promise<Result[]>;
+  /** False if a call may not share a request with the previous call that has one of its keys. */
+  readonly mayFollow?: (call: MergedCall<Item>, previous: MergedCall<Item>) => boolean;
+  /** True for a result that another call with the same key may have caused: its call is sent again alone. */
+  readonly isRefusal?: (result: Result) => boolean;
+  /** The result of an item that took effect although its request failed. */
+  readonly knownResult?: (item: Item) => Result | undefined;
+}
+
+interface Pending<Item, Result> {
+  readonly call: MergedCall<Item>;
+  readonly sequence: number;
+  readonly context: AsyncContext;
+  readonly resolve: (results: Result[]) => void;
+  readonly reject: (error: unknown) => void;
+  /** Most calls in a request with this one. */
+  callsMax: number;
+  /** An earlier request with this call may have taken effect. */
+  outcomeUnknown: boolean;
+  /** It was refused alone for lack of capacity. */
+  isRefused: boolean;
+  isDone: boolean;
+  /** Set while the call is in flight. */
+  onAbort: (() => void) | null;
+}
+
+/** At most 768 KiB as UTF-8, below nginx's default body limit of 1 MiB. */
+const sizeMax = 256 * 1024;
+/** Fewer calls do not pay for a request of their own. */
+const pipelinedCallsMin = 32;
+/** Bounds the search for calls that can overtake blocked ones. */
+const skippedMax = 2048;
+/** Codes of retriable refusals that a part of the request might not get. */
+const capacityCodes: readonly string[] = ['queue_full', 'too_many_due', 'memory_pressure'];
+const none: readonly string[] = [];
+
+export class Merger<Item, Result extends object> {
+  readonly #route: MergedRoute<Item, Result>;
+  readonly #channels = new Map<string, Channel<Item, Result>>();
+
+  constructor(route: MergedRoute<Item, Result>) {
+    this.#route = route;
+  }
+
+  /** Only calls of the same channel share requests. A result's `index` counts from the first item of its own call. */
+  send(channelName: string, call: MergedCall<Item>): Promise<Result[]> {
+    if (call.signal?.aborted) return Promise.reject(abortedError());
+    let channel = this.#channels.get(channelName);
+    if (channel === undefined) {
+      channel = new Channel(this.#route, () => this.#channels.delete(channelName));
+      this.#channels.set(channelName, channel);
+    }
+    return channel.add(call);
+  }
+}
+
+class Channel<Item, Result extends object> {
+  readonly #route: MergedRoute<Item, Result>;
+  readonly #onIdle: () => void;
+  #waiting: Pending<Item, Result>[] = [];
+  readonly #keysInFlight = new Set<string>();
+  /** One listener per signal, however many calls share it. */
+  readonly #bySignal = new Map<AbortSignal, { calls: Set<Pending<Item, Result>>; listener: () => void }>();
+  #requests = 0;
+  /** Requests of refused calls, which mostly wait for their next attempt. They are not among `#requests`. */
+  #refusedRequests = 0;
+  #callsInFlight = 0;
+  #sequence = 0;
+  /** Calls with a lower sequence number have waited through a full series of refusals. */
+  #overdueBefore = 0;
+  #isScheduled = false;
+
+  constructor(route: MergedRoute<Item, Result>, onIdle: () => void) {
+    this.#route = route;
+    this.#onIdle = onIdle;
+  }
+
+  add(call: MergedCall<Item>): Promise<Result[]> {
+    return new Promise((resolve, reject) => {
+      const pending: Pending<Item, Result> = {
+        call,
+        sequence: this.#sequence++,
+        context: currentContext(),
+        resolve,
+        reject,
+        callsMax: this.#route.itemsMax,
+        outcomeUnknown: false,
+        isRefused: false,
+        isDone: false,
+        onAbort: null,
+      };
+      this.#schedule();
+      if (call.signal) this.#watch(call.signal, pending);
+      this.#waiting.push(pending);
+    });
+  }
+
+  #watch(signal: AbortSignal, pending: Pending<Item, Result>): void {
+    if (this.#bySignal.get(signal)?.calls.add(pending)) return;
+    const calls = new Set([pending]);
+    const listener = () => {
+      for (const aborted of calls) {
+        if (aborted.onAbort === null) this.#fail(aborted, abortedError());
+        else aborted.onAbort();
+      }
+      this.#schedule();
+    };
+    signal.addEventListener('abort', listener);
+    this.#bySignal.set(signal, { calls, listener });
+  }
+
+  #finish(pending: Pending<Item, Result>): void {
+    pending.isDone = true;
+    const { signal } = pending.call;
+    if (!signal) return;
+    const watched = this.#bySignal.get(signal);
+    if (!watched?.calls.delete(pending) || watched.calls.size > 0) return;
+    signal.removeEventListener('abort', watched.listener);
+    this.#bySignal.delete(signal);
+  }
+
+  #fail(pending: Pending<Item, Result>, error: unknown): void {
+    this.#finish(pending);
+    pending.reject(pending.outcomeUnknown && error instanceof LaneError ? afterLostAnswer(error) : error);
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    afterTurn(() => {
+      this.#isScheduled = false;
+      while (this.#waiting.length > 0 && this.#requests < this.#route.requestsMax) {
+        const batch = this.#takeBatch();
+        if (batch.length === 0) break;
+        void (batch.length === 1 ? batch[0].context : sharedContext).runInAsyncScope(() => this.#send(batch));
+      }
+      if (this.#requests + this.#refusedRequests === 0 && !this.#isScheduled) this.#onIdle();
+    });
+  }
+
+  #takeBatch(): Pending<Item, Result>[] {
+    const batch: Pending<Item, Result>[] = [];
+    const skipped: Pending<Item, Result>[] = [];
+    const skippedKeys = new Set<string>();
+    const takenIds = new Set<string>();
+    const lastTaken = new Map<string, MergedCall<Item>>();
+    const isBlocked = (key: string) => this.#keysInFlight.has(key) || skippedKeys.has(key);
+    const isTaken = (id: string) => takenIds.has(id);
+    const { itemsMax, requestsMax, isPipelined, mayFollow } = this.#route;
+    const half = Math.ceil((this.#waiting.length + this.#callsInFlight) / 2);
+    const splitAt = isPipelined && half >= pipelinedCallsMin ? half : -1;
+    let callsMax = itemsMax;
+    let items = 0;
+    let size = 0;
+    let at = 0;
+    for (; at < this.#waiting.length && skipped.length < skippedMax; at++) {
+      const pending = this.#waiting[at];
+      if (pending.isDone) continue;
+      const { keys = none, ids = none } = pending.call;
+      const conflicts =
+        lastTaken.size > 0 &&
+        keys.some((key) => {
+          const previous = lastTaken.get(key);
+          return previous !== undefined && mayFollow?.(pending.call, previous) === false;
+        });
+      const lacksSlot = pending.isRefused && this.#refusedRequests >= requestsMax;
+      if (conflicts || lacksSlot || keys.some(isBlocked) || ids.some(isTaken)) {
+        for (const key of keys) skippedKeys.add(key);
+        skipped.push(pending);
+        continue;
+      }
+      items += pending.call.items.length;
+      size += pending.call.size;
+      callsMax = Math.min(callsMax, pending.callsMax);
+      if (batch.length > 0 && (items > itemsMax || size > sizeMax || batch.length >= callsMax)) break;
+      // With a common key, the second request would have to wait for the first.
+      if (batch.length === splitAt && !batch.some(({ call }) => shareKey(call, pending.call))) break;
+      for (const id of ids) takenIds.add(id);
+      if (mayFollow !== undefined) for (const key of keys) lastTaken.set(key, pending.call);
+      batch.push(pending);
+    }
+    this.#waiting.splice(0, at, ...skipped);
+    return batch;
+  }
+
+  async #send(batch: readonly Pending<Item, Result>[]): Promise<void> {
+    const items: Item[] = [];
+    for (const { call } of batch) {
+      for (const item of call.items) items.push(item);
+      for (const key of call.keys ?? none) this.#keysInFlight.add(key);
+    }
+    const sentBefore = this.#sequence;
+    const isOverdue = batch[batch.length - 1].sequence < this.#overdueBefore;
+    const { repeatable = true } = batch[0].call;
+    let isRefused = false;
+    let isDeferred = false;
+    const retriesRefusal = (error: LaneError): boolean => {
+      if (isOverdue || !isAboutContent(error)) return !isOverdue;
+      if (batch.length > 1 || isRefused) return isRefused;
+      isDeferred = this.#refusedRequests >= this.#route.requestsMax;
+      if (isDeferred) return false;
+      isRefused = true;
+      this.#requests -= 1;
+      this.#refusedRequests += 1;
+      this.#schedule();
+      return true;
+    };
+    this.#requests += 1;
+    this.#callsInFlight += batch.length;
+    try {
+      this.#deliver(
+        batch,
+        await this.#route.send(items, { signal: this.#signalOf(batch), retriesRefusal, repeatable }),
+      );
+    } catch (error) {
+      const isSentAgain = isDeferred || (batch.length > 1 && isAboutContent(error));
+      for (const pending of batch) {
+        if (this.#resolveIfKnown(pending)) continue;
+        pending.outcomeUnknown ||= error instanceof LaneError && error.outcomeUnknown;
+        pending.isRefused = isDeferred;
+        if (isSentAgain) pending.callsMax = Math.ceil(batch.length / 2);
+        else this.#fail(pending, error);
+      }
+      const ranOut = error instanceof LaneError && error.retriable && (repeatable || !error.outcomeUnknown);
+      if (!isSentAgain && ranOut && !(isOverdue && lacksCapacity(error))) this.#expire(sentBefore, error);
+    }
+    if (isRefused) this.#refusedRequests -= 1;
+    else this.#requests -= 1;
+    this.#callsInFlight -= batch.length;
+    for (const pending of batch) {
+      pending.onAbort = null;
+      for (const key of pending.call.keys ?? none) this.#keysInFlight.delete(key);
+    }
+    const again = batch.filter(({ isDone }) => !isDone);
+    if (again.length > 0) this.#waiting = again.concat(this.#waiting);
+    this.#schedule();
+  }
+
+  #resolveIfKnown(pending: Pending<Item, Result>): boolean {
+    const { items } = pending.call;
+    const known = items.map((item) => this.#route.knownResult?.(item)).filter((result) => result !== undefined);
+    pending.outcomeUnknown ||= known.length > 0;
+    if (known.length < items.length) return false;
+    this.#finish(pending);
+    pending.resolve(known.map((result, index) => ({ ...result, index })));
+    return true;
+  }
+
+  /** A shared request is aborted only when all of its calls are. */
+  #signalOf(batch: readonly Pending<Item, Result>[]): AbortSignal | undefined {
+    if (batch.length === 1) {
+      // The transport knows whether the request has left, and rejects accordingly.
+      batch[0].onAbort = () => {};
+      return batch[0].call.signal;
+    }
+    const abortable = batch.filter(({ call }) => call.signal);
+    if (abortable.length === 0) return undefined;
+    const controller = new AbortController();
+    let left = batch.length;
+    for (const pending of abortable) {
+      pending.onAbort = () => {
+        this.#fail(pending, abortedError(true));
+        if (--left === 0) controller.abort();
+      };
+    }
+    return controller.signal;
+  }
+
+  #deliver(batch: readonly Pending<Item, Result>[], results: readonly Result[]): void {
+    const { isRefusal } = this.#route;
+    let at = 0;
+    for (const pending of batch) {
+      const own = results.slice(at, at + pending.call.items.length);
+      if (at > 0) for (const [index, result] of own.entries()) if ('index' in result) result.index = index;
+      at += own.length;
+      if (isRefusal !== undefined && own.some(isRefusal) && batch.some((other) => shareKey(pending.call, other.call))) {
+        pending.callsMax = 1;
+        continue;
+      }
+      this.#finish(pending);
+      pending.resolve(own);
+    }
+  }
+
+  /** A request has run out of retries. Calls that waited all that time fail too; after a refusal they get one attempt. */
+  #expire(before: number, cause: LaneError): void {
+    const { code, message, status, retryAfterSeconds } = cause;
+    if (lacksCapacity(cause)) {
+      this.#overdueBefore = Math.max(this.#overdueBefore, before);
+      return;
+    }
+    const error = new LaneError({ code, message, status, retryAfterSeconds, outcomeUnknown: false, cause });
+    for (const pending of this.#waiting) if (pending.sequence < before) this.#fail(pending, error);
+  }
+}
+
+function shareKey(a: MergedCall<unknown>, b: MergedCall<unknown>): boolean {
+  return a !== b && (a.keys ?? none).some((key) => b.keys?.includes(key));
+}
+
+function lacksCapacity({ status, code }: LaneError): boolean {
+  return status === 429 || capacityCodes.includes(code);
+}
+
+/** True when a single call, or the size of the request, may have caused the error. */
+export function isAboutContent(error: unknown): boolean {
+  if (!(error instanceof LaneError)) return true;
+  return [400, 403, 404, 409, 413, 422].includes(error.status) || capacityCodes.includes(error.code);
+}

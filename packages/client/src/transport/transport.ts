@@ -1,0 +1,519 @@
+/**
+ * Sends a request and repeats it as the contract allows. After 5xx and broken connections the next address is tried at
+ * once; when all have failed, a pause follows that doubles, a few times or for half a minute. After 429 the same
+ * address is asked again when the time that the broker names has passed. Other 4xx are never repeated.
+ *
+ * A call may therefore reach the broker more than once. Pushes carry transactionIds, acks and leases are remembered by
+ * the broker, reads and most changes are idempotent. Other calls are marked `repeatable: false`, and are repeated only
+ * while it is certain that nothing was done.
+ */
+
+import type { ErrorBody, ErrorBodyV1, ErrorCode, PushResult } from '@lanemq/protocol';
+import { counted } from '@lanemq/protocol';
+import type { ClientSettings } from '../client-options.ts';
+import type { Conventions } from '../conventions.ts';
+import { CLIENT_DEFAULTS } from '../defaults.ts';
+import { afterLostAnswer, LaneError, type LaneErrorCode } from '../errors.ts';
+import { afterTurn, startTimer } from '../host.ts';
+import { errorText, type Log, networkReason, reasonText } from '../log.ts';
+import { warnOfUnknownOptions } from '../option-warnings.ts';
+import { AddressCheck } from './address-check.ts';
+import { BearerToken } from './bearer-token.ts';
+import { type Endpoint, Endpoints } from './endpoints.ts';
+import { checkedHeaders } from './header-values.ts';
+import { type FetchInit, hostFetch } from './host-fetch.ts';
+import { type LongPoll, LongPolls } from './long-poll.ts';
+import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
+import { follow, isRedirect, type Send } from './redirects.ts';
+import { jsonOf } from './snapshot.ts';
+
+/** A binary form of an answer. */
+export interface BinaryForm {
+  readonly type: string;
+  /** Gives what the JSON form holds. Errors make the answer a bad one. */
+  readonly read: (bytes: Uint8Array, parse: (json: string) => unknown) => unknown;
+}
+
+/** One call of a route. */
+export interface Call {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  /** Path and query, beginning with a slash. */
+  readonly path: string;
+  /** Headers beside those of the client. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Body, sent as JSON. */
+  readonly body?: unknown;
+  /** Body as JSON text, for numbers that `JSON.stringify` cannot write. */
+  readonly bodyText?: string;
+  /** Body in a binary form, whose type is in `headers`. */
+  readonly bodyBytes?: Uint8Array<ArrayBuffer>;
+  /** A binary form in which the answer may come; else it is JSON. */
+  readonly accepts?: BinaryForm;
+  /** Ends the call. An answer whose head has arrived is still read to its end, so that a claim is not lost. */
+  readonly signal?: AbortSignal | undefined;
+  /** Ends a request under way in place of `signal`, which then only prevents further ones (pop-stop.ts). */
+  readonly cut?: AbortSignal;
+  /** Time limit of one request instead of the client's. */
+  readonly timeoutMillis?: number;
+  /** Number of tries instead of the client's. */
+  readonly attempts?: number;
+  /** The caller repeats the call by itself, and hears of a failure after a few tries. */
+  readonly callerRepeats?: boolean;
+  /** True for a long poll, which repeats 429 without limit. */
+  readonly waiting?: boolean;
+  readonly longPoll?: LongPoll;
+  /** Replaces the client's `parse` option. */
+  readonly parse?: ClientSettings['parse'];
+  /** Returns false for a 429 or `memory_pressure` that the caller wants at once, without retries. */
+  readonly retriesRefusal?: (error: LaneError) => boolean;
+  /** Subject of the call, for the choice of an address. */
+  readonly affinityKey?: string;
+  /** True for an answer without an end: its body is the stream itself, and the signal ends it. */
+  readonly isStream?: boolean;
+  /** False: a second execution would have a second effect. Default true. */
+  readonly repeatable?: boolean;
+}
+
+/** A 2xx answer. */
+export interface Answer {
+  readonly status: number;
+  /** The parsed JSON; null when there was no body. A `ReadableStream` for a call with `isStream`. */
+  readonly body: unknown;
+  /** The body as it came. */
+  readonly text: string;
+  readonly headers: HttpResponse['headers'];
+  /** True: the answer to an earlier try was lost, and what the call asked for may have been done then. */
+  readonly isAfterLostAnswer?: true;
+}
+
+/** What is known of the tries of one call. */
+interface Tries {
+  /** True: the answer to one of them was lost, and it may have been done. */
+  hasLostAnswer: boolean;
+}
+
+const retryDelayMillisMax = 30_000;
+/**
+ * Without a number of tries: time from the first try to the latest beginning of the last one, and the longest pause.
+ */
+const patienceMillis = 30_000;
+const patientDelayMillisMax = 5000;
+const probeTimeoutMillis = 2000;
+/** Shorter than the keep-alive timeout of any server. */
+const unpolledMillisMax = 250;
+const warningsMax = 100;
+/** A warning is logged after every so many 429 answers in a row. */
+const refusalsPerWord = 10;
+
+export class Transport {
+  readonly log: Log;
+  /** The client's `parse` option, for payloads that are not in a JSON response. */
+  readonly parse: ClientSettings['parse'];
+  readonly #settings: ClientSettings;
+  readonly #isPatient: boolean;
+  readonly #endpoints: Endpoints;
+  readonly #token: BearerToken;
+  readonly #longPolls = new LongPolls();
+  readonly #fetch: Send;
+  /**
+   * Requests and pauses under way, each with its own controller: one signal for all would collect a listener for each.
+   */
+  readonly #active = new Set<AbortController>();
+  readonly #addressCheck: AddressCheck | null;
+  /** Warnings of the broker that were logged. */
+  readonly #warnings = new Set<string>();
+  #isClosed = false;
+  /** The client's headers, once a request has checked them. */
+  #headers: Readonly<Record<string, string>> | undefined;
+  /** The event loop has read its sockets since this time. */
+  #polledSinceMs = Number.NEGATIVE_INFINITY;
+
+  constructor(settings: ClientSettings, log: Log, { isOutspoken, isPatient }: Conventions) {
+    warnOfUnknownOptions(log, 'the client', settings.given);
+    warnOfUnknownOptions(log, 'retry429', settings.retry429);
+    this.#settings = settings;
+    this.#isPatient = isPatient;
+    this.log = log;
+    this.parse = settings.parse;
+    this.#fetch = settings.setsHost ? hostFetch() : fastFetch;
+    this.#token = new BearerToken(settings.bearerToken);
+    this.#endpoints = new Endpoints(settings.urls, {
+      strategy: settings.strategy,
+      hashRing: settings.hashRing,
+      healthRetryAfterMillis: settings.healthRetryAfterMillis,
+      probe: async (url) => (await this.#health(url)) !== null,
+    });
+    const instanceAt = async (url: string) => {
+      const health = await this.#health(url);
+      return health === null ? null : (health.instance ?? '');
+    };
+    const checksAddresses = isOutspoken && settings.urls.length > 1;
+    this.#addressCheck = checksAddresses ? new AddressCheck(this.#endpoints.all, instanceAt, log) : null;
+  }
+
+  /** Ends all requests under way; later calls are refused with the code `closed`. */
+  close(): void {
+    this.#isClosed = true;
+    for (const controller of this.#active) controller.abort();
+  }
+
+  /** Resolves with a 2xx answer; rejects with a {@link LaneError} once no further try is allowed. */
+  async send(call: Call): Promise<Answer> {
+    const tries: Tries = { hasLostAnswer: false };
+    try {
+      const answer = await this.#sendRepeatedly(call, bodyOf(call), tries);
+      return tries.hasLostAnswer ? { ...answer, isAfterLostAnswer: true } : answer;
+    } catch (error) {
+      throw tries.hasLostAnswer && error instanceof LaneError ? afterLostAnswer(error) : error;
+    }
+  }
+
+  async #sendRepeatedly(call: Call, body: FetchInit['body'], tries: Tries): Promise<Answer> {
+    const { enableFailover } = this.#settings;
+    const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
+    const isPatient = this.#isPatient && call.callerRepeats !== true;
+    // null: as many tries as begin within `patienceMillis`.
+    const attempts = call.attempts ?? this.#settings.retryAttempts ?? (isPatient ? null : fewAttempts);
+    let startedAtMs = performance.now();
+    let failedRounds = 0;
+    let refusals = 0;
+    let isRenewed = false;
+    let candidates = this.#endpoints.order(call.affinityKey ?? '');
+    for (let at = 0; ; ) {
+      const endpoint = candidates[at];
+      let token: string | null = null;
+      try {
+        const given = this.#token.current();
+        token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
+        const sentAtMs = performance.now();
+        // While the event loop was blocked, the server may have closed an idle connection. A request that is written to
+        // it has an unknown outcome.
+        if (sentAtMs - this.#polledSinceMs > unpolledMillisMax) await socketsPolled();
+        const answer = await (call.longPoll === undefined
+          ? this.#sendOnce(call, body, endpoint, token)
+          : this.#longPolls.send(call, call.longPoll, (poll) =>
+              this.#sendOnce(poll, poll === call ? body : bodyOf(poll), endpoint, token),
+            ));
+        this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
+        if (endpoint.isDown) this.#endpoints.markUp(endpoint);
+        this.#addressCheck?.answered(endpoint);
+        return answer;
+      } catch (error) {
+        if (error instanceof LaneError && error.status === 401 && !isRenewed && this.#token.refused(token)) {
+          isRenewed = true;
+          continue;
+        }
+        if (error instanceof LaneError && error.outcomeUnknown) tries.hasLostAnswer = true;
+        if (!(error instanceof LaneError) || !error.retriable || error.results.length > 0) throw error;
+        if (error.status === 429) {
+          refusals += 1;
+          if (refusals >= this.#refusalsMax(call) || call.retriesRefusal?.(error) === false) throw error;
+          if (refusals % refusalsPerWord === 0) {
+            const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
+            this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
+          }
+          await this.#pause(this.#refusalPauseMillis(refusals, error.retryAfterSeconds), call.signal);
+          continue;
+        }
+        if (error.code === 'memory_pressure' && call.retriesRefusal?.(error) === false) throw error;
+        const isAnswerless = error.code !== 'no_token';
+        if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
+        if (call.repeatable === false && error.outcomeUnknown) throw error;
+        at += 1;
+        if (enableFailover && isAnswerless && at < candidates.length) continue;
+        // The time that a long poll was parked does not count against its retries.
+        if (failedRounds === 0 && call.waiting === true && error.code !== 'deadline') startedAtMs = performance.now();
+        failedRounds += 1;
+        if (failedRounds >= (attempts ?? Number.POSITIVE_INFINITY)) throw error;
+        const delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
+        const pauseMillis = this.#failurePauseMillis(failedRounds, error.retryAfterSeconds, delayMillisMax);
+        if (attempts === null && failedRounds >= fewAttempts) {
+          if (performance.now() + pauseMillis > startedAtMs + patienceMillis) throw error;
+          if (failedRounds === fewAttempts) this.#sayItIsRepeated(call, error);
+        }
+        await this.#pause(pauseMillis, call.signal);
+        candidates = this.#endpoints.order(call.affinityKey ?? '');
+        at = 0;
+      }
+    }
+  }
+
+  #markDown(endpoint: Endpoint, error: LaneError): void {
+    if (this.#endpoints.count === 1) return;
+    this.#endpoints.markDown(endpoint);
+    const fault = error.status === 0 ? 'is not responding' : `returned status ${error.status}`;
+    const text = `${endpoint.url} ${fault}; trying the other addresses: ${reasonText(error)}`;
+    this.log.warn('address.down', text, { url: endpoint.url, error: error.message });
+  }
+
+  #sayItIsRepeated(call: Call, error: LaneError): void {
+    const text = `${nameOf(call)} is retried for half a minute before it fails: ${reasonText(error)}`;
+    this.log.warn('call.repeated', text, { path: call.path, error: error.message });
+  }
+
+  #failurePauseMillis(failures: number, retryAfterSeconds: number | null, delayMillisMax: number): number {
+    const pauseMillis = Math.min(delayMillisMax, this.#settings.retryDelayMillis * 2 ** (failures - 1));
+    return Math.max(pauseMillis, (retryAfterSeconds ?? 0) * 1000);
+  }
+
+  #refusalsMax(call: Call): number {
+    return this.#settings.retry429.maxAttempts ?? (call.waiting === true ? Number.POSITIVE_INFINITY : 10);
+  }
+
+  #refusalPauseMillis(refusals: number, retryAfterSeconds: number | null): number {
+    if (retryAfterSeconds !== null) return retryAfterSeconds * 1000;
+    const { baseMs = 500, capMs = 30_000 } = this.#settings.retry429;
+    // Spread by 20 % either way, so that refused clients do not return together.
+    return Math.min(capMs, baseMs * 2 ** Math.min(refusals - 1, 20)) * (0.8 + Math.random() * 0.4);
+  }
+
+  async #pause(millis: number, signal: AbortSignal | undefined): Promise<void> {
+    const stop = new AbortController();
+    const onAbort = () => stop.abort();
+    signal?.addEventListener('abort', onAbort, { once: true });
+    this.#active.add(stop);
+    try {
+      if (!this.#isClosed && !signal?.aborted) await pause(millis, stop.signal).catch(() => {});
+    } finally {
+      this.#active.delete(stop);
+      signal?.removeEventListener('abort', onAbort);
+    }
+    this.#throwIfEnded(signal);
+  }
+
+  /** `outcomeUnknown`: a request was under way. */
+  #throwIfEnded(signal: AbortSignal | undefined, outcomeUnknown = false): void {
+    if (this.#isClosed) throw closedError(outcomeUnknown);
+    if (signal?.aborted) throw abortedError(outcomeUnknown);
+  }
+
+  /** Rejects when the client closes, the signal fires or the request timeout passes first. */
+  async #awaitToken(work: Promise<string>, signal: AbortSignal | undefined): Promise<string> {
+    const { timeoutMillis } = this.#settings;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const stop = new AbortController();
+    const onAbort = () => stop.abort();
+    const ended = new Promise<never>((_, reject) => {
+      timer = startTimer(() => {
+        this.#token.abandon(work);
+        reject(new LaneError({ code: 'no_token', message: `bearerToken() did not settle within ${timeoutMillis} ms` }));
+      }, timeoutMillis);
+      stop.signal.addEventListener('abort', () => reject(this.#isClosed ? closedError() : abortedError()));
+    });
+    signal?.addEventListener('abort', onAbort, { once: true });
+    this.#active.add(stop);
+    try {
+      if (this.#isClosed || signal?.aborted) stop.abort();
+      return await Promise.race([work, ended]);
+    } finally {
+      clearTimeout(timer);
+      this.#active.delete(stop);
+      signal?.removeEventListener('abort', onAbort);
+    }
+  }
+
+  async #sendOnce(call: Call, body: FetchInit['body'], endpoint: Endpoint, token: string | null): Promise<Answer> {
+    this.#throwIfEnded(call.signal);
+    const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
+    const stop = new AbortController();
+    let late = false;
+    const giveUp = () => {
+      late = this.#active.has(stop);
+      if (late) stop.abort();
+    };
+    // After a blocked event loop, timers run before a response that has arrived is read.
+    const timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
+    const onAbort = () => stop.abort();
+    const cut = call.cut ?? call.signal;
+    cut?.addEventListener('abort', onAbort, { once: true });
+    this.#active.add(stop);
+    let isStreaming = false;
+    try {
+      const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
+      const url = endpoint.url + call.path;
+      const init = this.#requestOf(call, body, endpoint.url, token, stop.signal);
+      let response = await send(url, init);
+      if (isRedirect(response)) response = await follow(send, url, init, response);
+      isStreaming = call.isStream === true && response.ok;
+      if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
+      cut?.removeEventListener('abort', onAbort);
+      this.#passOnWarning(call, response.headers.get('lanemq-warning'));
+      return await readAnswer(response, call.parse ?? this.parse, call.accepts);
+    } catch (error) {
+      if (error instanceof LaneError) throw error;
+      if (late) {
+        const message = `no complete response to ${nameOf(call)} within ${timeoutMillis} ms`;
+        throw new LaneError({ code: 'deadline', message, cause: error });
+      }
+      this.#throwIfEnded(call.signal, true);
+      throw new LaneError({
+        code: 'network',
+        message: `no response to ${nameOf(call)}: ${networkReason(error)}`,
+        cause: error,
+      });
+    } finally {
+      clearTimeout(timer);
+      this.#active.delete(stop);
+      if (!isStreaming) cut?.removeEventListener('abort', onAbort);
+    }
+  }
+
+  /** Logs the broker's warning about parts of a request that had no effect; each text once. */
+  #passOnWarning(call: Call, warning: string | null): void {
+    if (warning === null || this.#warnings.has(warning) || this.#warnings.size >= warningsMax) return;
+    this.#warnings.add(warning);
+    const text = `broker warning for ${nameOf(call)}: ${warning}`;
+    this.log.warn('call.warning', text, { path: call.path, warning });
+  }
+
+  #headersWith(url: string, token: string | null): Record<string, string> {
+    this.#headers ??= checkedHeaders(this.#settings.headers);
+    const authorization = token === null ? this.#settings.basicAuth.get(url) : `Bearer ${token}`;
+    return authorization === undefined ? { ...this.#headers } : { ...this.#headers, authorization };
+  }
+
+  #requestOf(call: Call, body: FetchInit['body'], url: string, token: string | null, signal: AbortSignal): FetchInit {
+    const headers = { ...this.#headersWith(url, token), ...call.headers };
+    if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
+    if (body === undefined) return { method: call.method, headers, signal };
+    if (typeof body === 'string') headers['content-type'] = 'application/json';
+    return { method: call.method, headers, body, signal };
+  }
+
+  /** The body of `/health`; null when the broker is not healthy or does not answer. */
+  async #health(url: string): Promise<{ readonly instance?: string } | null> {
+    try {
+      const signal = AbortSignal.timeout(probeTimeoutMillis);
+      // A gateway may ask for the token here, too.
+      const headers = this.#headersWith(url, this.#token.held);
+      const init = { method: 'GET', headers, signal };
+      const response = await follow(this.#fetch, `${url}/health`, init, await this.#fetch(`${url}/health`, init));
+      const text = await response.text();
+      return response.ok
+        ? ((parsedOrUndefined(text) as { readonly instance?: string } | null | undefined) ?? {})
+        : null;
+    } catch {
+      return null;
+    }
+  }
+}
+
+/** Made once, so that every try sends what the arguments were at the call. */
+function bodyOf(call: Call): FetchInit['body'] {
+  return call.bodyBytes ?? (call.body === undefined ? call.bodyText : jsonOf(call.body, `the body of ${nameOf(call)}`));
+}
+
+/** Takes two turns, since the current one may be past its I/O phase. */
+function socketsPolled(): Promise<void> {
+  return new Promise((resolve) => afterTurn(() => afterTurn(resolve)));
+}
+
+/** Resolves after `millis`; rejects with the code `aborted` as soon as the signal fires. */
+export function pause(millis: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      if (signal.aborted) reject(abortedError());
+      else resolve();
+    };
+    const timer = startTimer(end, millis);
+    if (signal.aborted) end();
+    else signal.addEventListener('abort', end, { once: true });
+  });
+}
+
+export function abortedError(outcomeUnknown = false): LaneError {
+  return new LaneError({ code: 'aborted', message: 'the call was aborted by its signal', outcomeUnknown });
+}
+
+export function closedError(outcomeUnknown = false): LaneError {
+  return new LaneError({ code: 'closed', message: 'the client is closed', outcomeUnknown });
+}
+
+const isJson = /^application\/json\b/i;
+
+async function readAnswer(
+  response: HttpResponse,
+  parse: ClientSettings['parse'],
+  form: BinaryForm | undefined,
+): Promise<Answer> {
+  const { status, headers } = response;
+  // A proxy may have changed the type, but not into that of JSON.
+  if (response.ok && status !== 204 && form !== undefined && !isJson.test(headers.get('content-type') ?? '')) {
+    const bytes = new Uint8Array(await response.arrayBuffer());
+    try {
+      return { status, headers, body: form.read(bytes, parse), text: '' };
+    } catch (cause) {
+      const message = `the response with status ${status} cannot be read: ${errorText(cause)}`;
+      throw new LaneError({ code: 'bad_answer', status, message, cause });
+    }
+  }
+  const text = status === 204 ? '' : await response.text();
+  if (!response.ok) throw refusalOf(response, text);
+  if (text === '') return { status, headers, body: null, text };
+  const body = parsedOrUndefined(text, parse);
+  if (body === undefined) {
+    const message = `the response with status ${status} is not JSON`;
+    throw new LaneError({ code: 'bad_answer', status, message });
+  }
+  return { status, headers, body, text };
+}
+
+/** The broker's own code and text when the body has them; a body over the limit is answered in plain text. */
+function refusalOf(response: HttpResponse, text: string): LaneError {
+  const { status } = response;
+  const body = parsedOrUndefined(text) as Partial<ErrorBody & ErrorBodyV1> | null | undefined;
+  const isEdge = typeof body?.message === 'string' && body.status === status;
+  // Refusals of keys have a word in `error`, and the text for people beside it.
+  const said = isEdge ? body.message : (body?.['detail'] ?? body?.error);
+  const message = typeof said === 'string' ? said : text.slice(0, 500) || `HTTP status ${status}`;
+  const code = typeof body?.code === 'string' ? body.code : codeOf(status, isEdge);
+  // A push that was stored in part: the producer resends only the rest.
+  const listed: readonly PushResult[] = Array.isArray(body?.['results']) ? body['results'] : [];
+  const results = listed.some((result) => ['queued', 'duplicate'].includes(result?.status)) ? listed : [];
+  return new LaneError({ code, message, status, results, retryAfterSeconds: retryAfterOf(response) });
+}
+
+/**
+ * Codes for queue/v1, whose bodies have none. A 503 has three possible causes: the one that promises nothing is
+ * assumed.
+ */
+const edgeCodes: Readonly<Record<number, ErrorCode>> = {
+  400: 'bad_request',
+  401: 'auth_required',
+  403: 'forbidden',
+  404: 'not_found',
+  405: 'method_not_allowed',
+  409: 'conflict',
+  415: 'unsupported_media_type',
+  429: 'overloaded',
+  500: 'internal',
+  503: 'outcome_unknown',
+  507: 'storage_full',
+};
+
+function codeOf(status: number, isEdge: boolean): LaneErrorCode {
+  if (status === 413) return 'body_too_large';
+  return (isEdge ? edgeCodes[status] : undefined) ?? 'http_error';
+}
+
+/** Seconds of the `Retry-After` header, which holds seconds or a date; null when there is none. */
+function retryAfterOf(response: HttpResponse): number | null {
+  const text = response.headers.get('retry-after') ?? '';
+  const seconds = /^[\d.]+$/.test(text) ? Number(text) : (Date.parse(text) - Date.now()) / 1000;
+  return Number.isFinite(seconds) ? Math.max(0, seconds) : null;
+}
+
+function parsedOrUndefined(text: string, parse: (json: string) => unknown = JSON.parse): unknown {
+  try {
+    return parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Method and path without the query, which may be long. */
+function nameOf({ method, path }: Call): string {
+  return `${method} ${path.split('?')[0]}`;
+}
