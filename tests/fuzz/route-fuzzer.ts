@@ -67,6 +67,7 @@ export function variablesOf(round: number, isSpread: boolean): Variables {
     uuid: '11111111-2222-4333-8444-555555555555',
     past: new Date(Date.now() - hourMs).toISOString(),
     future: new Date(Date.now() + hourMs).toISOString(),
+    soon: new Date(Date.now() + 1000).toISOString(),
   };
 }
 

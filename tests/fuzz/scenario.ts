@@ -153,7 +153,7 @@ const messages = [
   step('POST transaction', {
     operations: [{ type: 'push', items: [{ ...message, queue: '$plain' }] }],
     kv: [put],
-    timers: [{ ...timer, delayMs: 1 }],
+    timers: [{ ...timer, dueAt: '$soon' }],
   }),
   step('POST transaction', (variables) =>
     binary.binaryTransaction({ operations: [] }, [{ ...binaryGroups(variables)[0], partition: 't' }]),
@@ -338,14 +338,14 @@ const keysAndTimers = [
   step('POST timers', {
     operations: [
       { ...timer, dueAt: '$future' },
-      { ...timer, timerKey: 'e', everyMs: 600_000, delayMs: 1 },
+      { ...timer, timerKey: 'e', everyMs: 600_000, dueAt: '$soon' },
       { ...timer, timerKey: 'c', cron: '0 0 1 1 *', timeZone: 'UTC' },
     ],
   }),
   ...reads(
     'kv/$plain/k resources/kv/namespaces resources/locks?prefix=p&after=a&limit=5 timers?limit=5 timers/$plain?after=a&limit=5 timers/$plain/t',
   ),
-  step('POST timers', { operations: [{ ...timer, ...lane, dueAt: '$future' }] }),
+  step('POST timers', { operations: [{ ...timer, ...lane, delayMs: 3_600_000 }] }),
   ...reads('timers/$queue?limit=5 timers/$queue?mode=count&prefix=t'),
   step('DELETE kv/$plain/k', { expect: 1 }),
   step('DELETE timers/$plain/t?txn=t'),

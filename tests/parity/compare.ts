@@ -53,7 +53,8 @@ export async function compare({
   alsoExpected = [],
 }: Round): Promise<string[]> {
   const findings: string[] = [];
-  const variables = ports.map(() => ({ ...initial }));
+  // A timer that fires would race with the requests that replace it.
+  const variables = ports.map(() => ({ ...initial, soon: initial['future'] }));
   const sentVariants = new Set<string>();
 
   async function exchange(step: Step, requests: readonly Request[]): Promise<Response[]> {

@@ -67,7 +67,7 @@ export const linksResolve: Rule = (tree) => {
 
 /** Sources in which command line flags are defined or described to their users. */
 const flagSources: readonly RegExp[] = [
-  /^packages\/broker\/src\/(config|cli)\/.*\.ts$/,
+  /^packages\/broker\/src\/(platform\/config|cli)\/.*\.ts$/,
   /^packages\/broker\/tests\/simulation\/.*\.ts$/,
   /^(scripts|benchmarks|tests)\/.*\.(ts|mjs)$/,
   /^packages\/dashboard\/build\.mjs$/,

@@ -67,7 +67,7 @@ describe('the rule on imports', () => {
     [`${src}/runtime/shard.ts`]: "import { Q } from '../core/queue.ts';\n",
     [`${src}/codec/hasher.ts`]: "import xxhash from 'xxhash-wasm';\n",
     [`${src}/http/http-server.ts`]: "import zstd from 'zstddec';\nimport { createServer } from 'node:http';\n",
-    [`${src}/server.ts`]: "import { Shard } from './runtime/shard.ts';\n",
+    [`${src}/app/server.ts`]: "import { Shard } from '../runtime/shard.ts';\n",
   };
 
   it('lets pass what the table allows', () => {
@@ -80,7 +80,7 @@ describe('the rule on imports', () => {
   });
 
   it('catches an import of the composition root by a folder', () => {
-    const planted = { ...files, [`${src}/http/bad.ts`]: "\nimport { startBroker } from '../server.ts';\n" };
+    const planted = { ...files, [`${src}/http/bad.ts`]: "\nimport { startBroker } from '../app/server.ts';\n" };
     assertOne(importsKeepToTheTable, planted, /http\/bad\.ts:2 http may import .*, not broker/);
   });
 
@@ -176,8 +176,8 @@ describe('the rules on files', () => {
   const files = {
     'packages/client/src/mod.ts': "export { a } from './a.ts';\n",
     'packages/client/src/a.ts': '',
-    [`${src}/server.ts`]: "new Worker(new URL('./worker.js', import.meta.url));\n",
-    [`${src}/worker.ts`]: '',
+    [`${src}/app/mod.ts`]: "new Worker(new URL('./worker.js', import.meta.url));\n",
+    [`${src}/app/worker.ts`]: '',
     [`${src}/host.d.ts`]: '',
     'tests/client/a.test.ts': "import './support.ts';\n",
     'tests/client/support.ts': '',

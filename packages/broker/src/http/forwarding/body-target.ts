@@ -1,10 +1,11 @@
 /** Targets that choose the shard from the request's body, and forward the request whole. */
+
 import type { ErrorCode } from '@lanemq/protocol';
 import { atomicRule, otherShard, partitionRequired, type Refusal, unequalWidths } from '../../core/mod.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
-import { failByPath } from './fail-by-path.ts';
+import { errorsOfPath } from '../exchange/error-format.ts';
 import type { SpreadRequest } from './spread-request.ts';
 
 export interface NamedPartition {
@@ -52,6 +53,7 @@ export function soleShard(
 }
 
 export abstract class BodyTarget extends BodyExchange {
+  override errors = errorsOfPath(this.request.url ?? '');
   protected readonly bodyName: string = 'bad body';
   protected readonly badBodyCode: ErrorCode = 'bad_request';
   protected readonly spread: SpreadRequest;
@@ -71,9 +73,5 @@ export abstract class BodyTarget extends BodyExchange {
       this.releaseBody();
       this.refuse(shard);
     }
-  }
-
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failByPath(this, code, message, retryAfterSeconds);
   }
 }

@@ -1,11 +1,12 @@
 /** Holds requests, with their bodies unread, while their shard has no owner. Then they are routed anew. */
+
 import type { Refusal } from '../../core/mod.ts';
 import type { Dependent, ShardOwner } from '../../routing/shard-owner.ts';
 import { anonymousCall, enter, type Visit } from '../access/enter.ts';
 import type { Route } from '../call.ts';
+import { errorsOfPath } from '../exchange/error-format.ts';
 import { announcedBytes, exchangeOf } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
-import { failByPath } from './fail-by-path.ts';
 import { waitedFor } from './waited-for.ts';
 
 /** Node buffers at most this much of an unread body. */
@@ -26,7 +27,7 @@ export class HeldRequests {
     const fail = ({ code, message }: Omit<Refusal, 'ok'>): void => {
       end();
       owner.counters.unserved++;
-      failByPath(exchangeOf(anonymousCall(visit)), code, message);
+      exchangeOf(anonymousCall(visit), errorsOfPath(visit.request.url ?? '')).fail(code, message);
     };
     const held: Dependent = {
       stop: () => fail({ code: 'stopping', message: 'the broker is shutting down, and there is no other leader' }),

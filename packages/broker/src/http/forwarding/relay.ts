@@ -1,5 +1,5 @@
 /** Relays a request to the shard that serves it, and the response back, both unchanged. */
-import type { ErrorCode } from '@lanemq/protocol';
+
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { type Refusal, stalePlacement } from '../../core/mod.ts';
 import type { Receiver } from '../../routing/delivery.ts';
@@ -9,9 +9,9 @@ import type { Call, Route } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import { headerOf } from '../exchange/client-request.ts';
+import { errorsOfPath } from '../exchange/error-format.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { failByPath } from './fail-by-path.ts';
 import { type Destination, Forward, type ForwardedRoute, noBody } from './forward.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 
@@ -30,6 +30,7 @@ export function respond(exchange: Exchange, response: ForwardedResponse | Refusa
 
 /** Keeps the body, within the usual budget, until the response has arrived. */
 class Relay extends BodyExchange {
+  override errors = errorsOfPath(this.request.url ?? '');
   protected readonly bodyName = 'bad body';
   protected readonly badBodyCode = 'bad_request';
   readonly #route: RelayedRoute;
@@ -82,10 +83,6 @@ class Relay extends BodyExchange {
   #release(leaseStamp: number): void {
     const { shard, tenant, epoch } = this.#to;
     if (leaseStamp > 0) void this.services.router.call(shard, 'handBack', leaseStamp, { tenant, epoch });
-  }
-
-  override fail(code: ErrorCode, message: string, retryAfterSeconds?: number): void {
-    failByPath(this, code, message, retryAfterSeconds);
   }
 }
 

@@ -1,8 +1,9 @@
 /** Keys and timers go to the shard of their partition. An invalid request goes to the home shard, which explains the error. */
+
 import { scanKvScope, scanTimerPartitions } from '../../codec/mod.ts';
+import { timerErrors } from '../exchange/error-format.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { BodyTarget, soleShard } from './body-target.ts';
-import { failByPath } from './fail-by-path.ts';
 import type { SpreadRequest } from './spread-request.ts';
 import type { Way } from './targets.ts';
 
@@ -32,5 +33,5 @@ export function timerShard(spread: SpreadRequest): Way {
   if (route.takesBody) return () => new TimerTarget(spread).start();
   const partition = new URLSearchParams(call.query).get('partition') || undefined;
   const shard = soleShard(spread, [{ queue: call.names[0], partition }]);
-  return typeof shard === 'number' ? shard : () => failByPath(exchangeOf(call), shard.code, shard.message);
+  return typeof shard === 'number' ? shard : () => exchangeOf(call, timerErrors).fail(shard.code, shard.message);
 }
