@@ -15,7 +15,7 @@ const pure = { packages: [], host: false } as const;
 
 /**
  * The table of allowed imports. All others are forbidden; a new line is a decision (docs/internals). `broker` is the
- * composition root: app and storage/backup.
+ * composition root: app.
  */
 export const importTable: Readonly<Record<string, Part>> = {
   protocol: { parts: [], ...pure },
@@ -38,7 +38,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   folder: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log'], ...pure },
   cluster: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder'], ...pure },
   nats: { parts: ['ports'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
-  system: { parts: ['ports', 'storage'], packages: ['croner'], host: true },
+  system: { parts: ['ports'], packages: ['croner'], host: true },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },
   features: {
     parts: ['protocol', 'base', 'ports', 'core', 'codec', 'engine', 'answers', 'routing', 'runtime'],
@@ -58,6 +58,24 @@ export const importTable: Readonly<Record<string, Part>> = {
   },
   migration: {
     parts: ['protocol', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder', 'system'],
+    packages: [],
+    host: true,
+  },
+  backup: {
+    parts: [
+      'protocol',
+      'base',
+      'ports',
+      'core',
+      'codec',
+      'runtime',
+      'storage',
+      'log',
+      'folder',
+      'system',
+      'config',
+      'migration',
+    ],
     packages: [],
     host: true,
   },
@@ -84,6 +102,7 @@ export const importTable: Readonly<Record<string, Part>> = {
       'http',
       'tokens',
       'migration',
+      'backup',
       'config',
       'features',
       'feature routes',
@@ -93,7 +112,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   },
   // codec and storage: the offline commands print record types by name, and the report about a log.
   cli: {
-    parts: ['protocol', 'client', 'config', 'broker', 'codec', 'storage', 'tokens', 'migration'],
+    parts: ['protocol', 'client', 'config', 'broker', 'codec', 'storage', 'tokens', 'migration', 'backup'],
     packages: ['undici'],
     host: true,
   },
@@ -153,7 +172,6 @@ const brokerFile = new RegExp(`^packages/broker/src/(${nestedParts}|[^/]+)/`);
 /** Directories that are compiled with another part. */
 const partOfFolder: Readonly<Record<string, string>> = {
   app: 'broker',
-  backup: 'broker',
 };
 const packageOfPart: Readonly<Record<string, string>> = {
   '@lanemq/protocol': 'protocol',

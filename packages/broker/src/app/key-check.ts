@@ -13,11 +13,11 @@ import { SystemClock } from '../platform/system/system-clock.ts';
 import { SystemRandom } from '../platform/system/system-random.ts';
 import { SystemScheduler } from '../platform/system/system-scheduler.ts';
 import { encryptedPayloads } from '../runtime/mod.ts';
+import { holdsLog, listShards, shardLocation } from '../storage/backup/shard-folders.ts';
 import { openDataFolder } from '../storage/folder/open-folder.ts';
 import type { Say } from '../storage/folder/snapshots.ts';
 import { replaceFile } from '../storage/replace-file.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
-import { holdsLog, listShards, shardLocation } from './shards/shard-folders.ts';
 import { cipherOf, folderOptions } from './shards/shard-options.ts';
 import { WorkerBackground } from './worker-background.ts';
 

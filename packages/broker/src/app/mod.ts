@@ -1,12 +1,5 @@
 /** The exports of the package `lanemq`. */
 
+export { type FolderFindings, inspectDataFolder, strangerAmong, verifyDataFolder } from '../storage/backup/verify.ts';
 export { type BrokerOptions, type EmbeddedBroker, startBroker } from './embedded.ts';
-export {
-  type Broker,
-  type BrokerConfig,
-  type FolderFindings,
-  inspectDataFolder,
-  parseConfig,
-  strangerAmong,
-  verifyDataFolder,
-} from './server.ts';
+export { type Broker, type BrokerConfig, parseConfig } from './server.ts';

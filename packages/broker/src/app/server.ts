@@ -2,6 +2,7 @@
  * The composition root: builds the adapters, connects them to a shard and the HTTP server, starts all in order and stops
  * them in reverse order.
  */
+
 import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
@@ -15,34 +16,23 @@ import { NodeDisk } from '../platform/system/node-disk.ts';
 import { SystemClock } from '../platform/system/system-clock.ts';
 import { SystemRandom } from '../platform/system/system-random.ts';
 import { SystemScheduler } from '../platform/system/system-scheduler.ts';
+import { version } from '../platform/system/version.ts';
 import { Shard } from '../runtime/mod.ts';
-import { manifestName, missingFiles, readManifest } from '../storage/backup/backup-manifest.ts';
+import { manifestName } from '../storage/backup/backup-manifest.ts';
 import { leaveCluster } from '../storage/backup/fork-history.ts';
+import { holdsLog, refuseFewerShards, refuseTenantsElsewhere } from '../storage/backup/shard-folders.ts';
+import { strangerAmong } from '../storage/backup/verify.ts';
 import { KeptFolder } from '../storage/folder/kept-folder.ts';
 import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { FolderSeries } from '../storage/folder/series-file.ts';
-import { hashState } from '../storage/folder/snapshots.ts';
-import { StateReplay } from '../storage/folder/state-replay.ts';
-import { inspectLog, type LogReport, verifyLog } from '../storage/offline.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { needsMigration } from '../storage/segments/legacy-layout.ts';
-import { listSidecarCopies, listSidecars } from '../storage/sidecars/sidecar-build.ts';
-import { checkSidecar } from '../storage/sidecars/sidecar-check.ts';
-import { sidecarCopyPath, sidecarPath } from '../storage/sidecars/sidecar-format.ts';
-import { findSnapshots } from '../storage/snapshot-file.ts';
 import { type Authentication, openAuthentication } from './authentication.ts';
 import { ClusterSide } from './cluster/cluster-side.ts';
 import { FurtherShards, firstShardOf } from './cluster/further-shards.ts';
 import { type OpenSharedLog, openJetStream } from './cluster/open-shared-log.ts';
 import { readDashboard } from './dashboard-files.ts';
 import { checkKey, refuseWrongKey, rememberKey } from './key-check.ts';
-import {
-  holdsLog,
-  refuseFewerShards,
-  refuseTenantsElsewhere,
-  reportOnShards,
-  type WithShards,
-} from './shards/shard-folders.ts';
 import {
   admissionOf,
   cipherOf,
@@ -54,7 +44,6 @@ import {
   threadsListen,
 } from './shards/shard-options.ts';
 import { ShardThreads } from './shards/shard-threads.ts';
-import { version } from './version.ts';
 import { WorkerBackground } from './worker-background.ts';
 
 export { type BrokerConfig, parseConfig } from '../platform/config/mod.ts';
@@ -342,68 +331,5 @@ class BackupServed extends Error {
   }
 }
 
-/**
- * The first name that makes a folder count as not empty. `lost+found` and names that begin with a dot, which file systems
- * and tools create everywhere, do not count.
- */
-export function strangerAmong(names: readonly string[]): string | undefined {
-  return names.find((name) => !name.startsWith('.') && name !== 'lost+found');
-}
-
 /** Every data folder has at least one of these from its first start on. */
 const ownNames: ReadonlySet<string> = new Set(['lock', 'segments']);
-
-/** Reports what the logs of a data folder hold, damaged or not. Changes nothing. */
-export async function inspectDataFolder(folder: string): Promise<WithShards<LogReport>> {
-  const hasher = await createHasher(0, 0);
-  return reportOnShards(resolve(folder), (location) => inspectLog(new NodeDisk(location), hasher));
-}
-
-export interface FolderFindings {
-  readonly log: LogReport;
-  readonly problems: readonly string[];
-  readonly stateHash: string;
-}
-
-/**
- * Checks every checksum of logs, sidecars and snapshots, replays the whole logs into states, and compares a backup with its
- * manifest. Changes nothing.
- */
-export async function verifyDataFolder(folder: string): Promise<WithShards<FolderFindings>> {
-  return reportOnShards(resolve(folder), verifyShard);
-}
-
-async function verifyShard(location: string): Promise<FolderFindings> {
-  const disk = new NodeDisk(location);
-  const hasher = await createHasher(0, 0);
-  const problems: string[] = [];
-  const replay = await StateReplay.over(disk, hasher);
-  let readable = true;
-  const log = await verifyLog(disk, hasher, (header, bytes, view, from, to) => {
-    if (!readable) return;
-    try {
-      replay.visit(header, bytes, view, from, to);
-    } catch (error) {
-      // Later entries would only repeat the first fault.
-      readable = false;
-      problems.push(`entry ${header.sequence}: ${(error as Error).message}`);
-    }
-  });
-  for await (const found of findSnapshots(disk, hasher)) {
-    if (found instanceof Error) problems.push(found.message);
-    else if (found.meta.sequence > log.lastSequence) {
-      problems.push(`${found.path} holds entries up to ${found.meta.sequence}, the log ends at ${log.lastSequence}`);
-    }
-  }
-  const sidecars = [
-    ...(await listSidecars(disk)).map((base) => ({ base, path: sidecarPath(base) })),
-    ...(await listSidecarCopies(disk)).map((base) => ({ base, path: sidecarCopyPath(base) })),
-  ];
-  for (const { base, path } of sidecars) {
-    const damage = await checkSidecar(disk, hasher, base, path);
-    if (damage !== undefined) problems.push(damage.message);
-  }
-  const manifest = await readManifest(disk.location);
-  if (manifest !== null) problems.push(...(await missingFiles(disk.location, manifest)).map(({ text }) => text));
-  return { log, problems, stateHash: await hashState(replay.state) };
-}

@@ -5,8 +5,8 @@ import { access, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setFlagsFromString } from 'node:v8';
-import { version } from '../app/version.ts';
 import { decodeLines, envFileErrors, secretVariables, variableName } from '../platform/config/mod.ts';
+import { version } from '../platform/system/version.ts';
 import type { Tools } from './command.ts';
 import { serve } from './serve.ts';
 import { exitCode, type Terminal } from './terminal.ts';
@@ -87,14 +87,15 @@ if (envFileError !== undefined) {
 
 /** Modules of the broker are loaded by the commands that need them: the others answer in a third of the time. */
 const server = () => import('../app/server.ts');
-const backups = () => import('../storage/backup/backup.ts');
+const backups = () => import('../app/backups.ts');
+const checks = () => import('../storage/backup/verify.ts');
 const tokens = () => import('../http/tokens/mod.ts');
 
 const tools: Tools = {
   version,
   startBroker: async (config, log) => (await server()).startBroker(config, log),
-  inspectFolder: async (folder) => (await server()).inspectDataFolder(await requireDataFolder(folder)),
-  verifyFolder: async (folder) => (await server()).verifyDataFolder(await requireDataFolder(folder)),
+  inspectFolder: async (folder) => (await checks()).inspectDataFolder(await requireDataFolder(folder)),
+  verifyFolder: async (folder) => (await checks()).verifyDataFolder(await requireDataFolder(folder)),
   migrateFolder: async (folder, log) =>
     (await import('../storage/migration/migrate.ts')).migrateDataFolder(await actAsOwner(folder), log),
   repairFolder: async (folder, target) =>

@@ -1,7 +1,7 @@
 /** `lanemq inspect` and `lanemq verify`: read a data folder without a broker, and without writing to it. */
 
-import type { WithShards } from '../app/shards/shard-folders.ts';
 import { oneLine } from '../platform/config/mod.ts';
+import type { WithShards } from '../storage/backup/shard-folders.ts';
 import type { LogReport } from '../storage/offline.ts';
 import { type FlagFacts, readFlags, usage } from './arguments.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';

@@ -7,18 +7,19 @@
  * folder: the folder's lock proves that that process is dead. Silence counts from the newest frame that it received, and only
  * while the shared log answers: nobody is deposed because the log was away. The claim counts when it comes back as a frame.
  */
+
 import { entryHeader, readU64 } from '../codec/format.ts';
 import { FolderUpkeep } from '../runtime/mod.ts';
+import type { Membership, Owner, ReadMark } from '../storage/folder/membership.ts';
 import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { indexChanges } from '../storage/folder/recovery.ts';
 import { Replay } from '../storage/folder/replay.ts';
 import { EntryJoiner, type SentEntry } from './entry-pieces.ts';
-import { decodeFacts, type Frame, frameKind, type Owner, type Release } from './frame.ts';
+import { decodeFacts, type Frame, frameKind, type Release } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';
-import { FrameRule, type ReadMark } from './frame-rule.ts';
+import { FrameRule } from './frame-rule.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import type { ClaimReason, MemberCounts } from './member-counts.ts';
-import type { Membership } from './membership.ts';
 import type { Claimed } from './owner-log.ts';
 import { PrefixCheck } from './prefix-check.ts';
 

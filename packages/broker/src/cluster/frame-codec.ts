@@ -1,15 +1,9 @@
 /** What the brokers of a cluster know of the log that they share, and how they write into it. */
+
 import type { Hasher } from '../codec/mod.ts';
 import type { Clock, Random, Scheduler, SharedLog } from '../platform/ports/mod.ts';
-import {
-  decodeFrame,
-  encodeFacts,
-  encodeFrame,
-  type Frame,
-  type FrameKind,
-  type Owner,
-  type Release,
-} from './frame.ts';
+import type { Owner } from '../storage/folder/membership.ts';
+import { decodeFrame, encodeFacts, encodeFrame, type Frame, type FrameKind, type Release } from './frame.ts';
 
 export interface ClusterHost {
   readonly shared: SharedLog;

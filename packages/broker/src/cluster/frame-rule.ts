@@ -6,16 +6,8 @@
  * 5, which is refused. 6 and 7 then fit behind the claim and are stored: their epoch is old, so they do not count. They take the
  * places of B's first two frames, which are refused; B's third one is stored: its number is not the next one, so it does not count either.
  */
+import type { ReadMark } from '../storage/folder/membership.ts';
 import { type Frame, frameKind } from './frame.ts';
-
-/** How far a log was read: all that is needed to judge the next frame. */
-export interface ReadMark {
-  readonly place: number;
-  /** Epoch of the newest claim; 0 = there was none. */
-  readonly epoch: number;
-  /** Number of the next frame that counts. */
-  readonly number: number;
-}
 
 export class FrameRule {
   place: number;

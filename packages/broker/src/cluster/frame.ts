@@ -13,9 +13,11 @@
  * release    JSON, see `Release`                              by an owner that stops; nothing follows in its epoch
  * halt       JSON {"reason": text}                            by a broker that proves that the log lost entries: nobody claims behind it
  */
+
 import { readU64, writeU64 } from '../codec/format.ts';
 import type { Hasher } from '../codec/mod.ts';
 import { frameBytesMax } from '../platform/ports/mod.ts';
+import type { Owner } from '../storage/folder/membership.ts';
 import type { Genesis } from '../storage/folder/open-folder.ts';
 
 export const frameKind = {
@@ -66,24 +68,6 @@ export interface History {
   readonly sequence: number;
   /** Digest of the state after that entry. */
   readonly digest: number;
-}
-
-/** A broker that decides, as it presents itself to the others. */
-export interface Owner {
-  /** Name in logs and views. */
-  readonly node: string;
-  /** Address at which the other brokers reach it. */
-  readonly url: string;
-  /** Identifies its data folder. */
-  readonly member: string;
-  /** Identifies the time for which its process has the folder open. */
-  readonly run: string;
-  /** Milliseconds of silence after which another broker may claim. */
-  readonly leaseMs: number;
-  /** Fingerprint of its key for encrypted queues; '' = it has none. */
-  readonly key: string;
-  /** Its stamp when it wrote the frame: whoever takes over continues from there. 0 = it did not decide yet. */
-  readonly stampUs: number;
 }
 
 export interface Release {

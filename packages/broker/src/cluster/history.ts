@@ -1,9 +1,9 @@
 import type { Hasher } from '../codec/mod.ts';
 import type { BrokerIdentity } from '../core/mod.ts';
 import type { Clock, Random } from '../platform/ports/mod.ts';
+import { drawName, type Membership } from '../storage/folder/membership.ts';
 import { newGenesis } from '../storage/folder/open-folder.ts';
 import { encodeFacts, encodeFrame, frameKind, type History } from './frame.ts';
-import { drawName, type Membership } from './membership.ts';
 
 /**
  * The first frame of a log, which begins a new history.

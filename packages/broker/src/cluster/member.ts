@@ -7,19 +7,21 @@
  *
  * So a shard needs to know nothing of clusters: opening its folder takes until its broker decides.
  */
+
 import type { BrokerIdentity } from '../core/mod.ts';
 import { type Disk, OwnerMoved, type SharedLogEnds } from '../platform/ports/mod.ts';
 import type { Store } from '../runtime/mod.ts';
 import type { KeptFolder } from '../storage/folder/kept-folder.ts';
+import type { Owner } from '../storage/folder/membership.ts';
+import { drawName, type Membership, readMembership, writeMembership } from '../storage/folder/membership.ts';
 import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { StateDiverged } from '../storage/folder/replay.ts';
 import { Follower } from './follower.ts';
-import { BadFrame, decodeFacts, decodeFrame, frameKind, type History, type Owner } from './frame.ts';
+import { BadFrame, decodeFacts, decodeFrame, frameKind, type History } from './frame.ts';
 import { type ClusterHost, FrameCodec } from './frame-codec.ts';
 import { beginHistory } from './history.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import { MemberCounts } from './member-counts.ts';
-import { drawName, type Membership, readMembership, writeMembership } from './membership.ts';
 import { OwnerLog } from './owner-log.ts';
 import { divergedText, HistoryDiverged } from './prefix-check.ts';
 import { readThrough } from './read-through.ts';

@@ -14,13 +14,15 @@
  *
  * Reads are answered only while no other broker can have claimed: for 80 % of the lease after the newest confirmed frame was sent.
  */
+
 import { Fifo } from '../platform/base/fifo.ts';
 import { type EntryDraft, type Log, type LogAddress, OwnerMoved, type ResidentBytes } from '../platform/ports/mod.ts';
+import type { Owner, ReadMark } from '../storage/folder/membership.ts';
 import type { SoloLog } from '../storage/log/solo-log.ts';
 import { EntryCutter, type EntryPiece } from './entry-pieces.ts';
-import { decodeFacts, type FrameKind, frameKind, type Owner } from './frame.ts';
+import { decodeFacts, type FrameKind, frameKind } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';
-import { FrameRule, type ReadMark } from './frame-rule.ts';
+import { FrameRule } from './frame-rule.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import type { MemberCounts } from './member-counts.ts';
 import { readThrough } from './read-through.ts';

@@ -2,7 +2,6 @@
 
 import { resolve } from 'node:path';
 import { beginHistory, continueHistory } from '../../cluster/history.ts';
-import { writeMembership } from '../../cluster/membership.ts';
 import { createStreams, findStreams, type LinkOptions, readSyncSetting, streamName } from '../../cluster/nats/mod.ts';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
 import { inventoryOf, missingPlacements, nextPlacement, type PlacementInventory } from '../../core/mod.ts';
@@ -11,9 +10,10 @@ import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { appendOffline, leaveCluster } from '../../storage/backup/fork-history.ts';
+import { listShards, refuseFewerShards, shardLocation } from '../../storage/backup/shard-folders.ts';
+import { writeMembership } from '../../storage/folder/membership.ts';
 import { StateReplay } from '../../storage/folder/state-replay.ts';
 import { verifyLog } from '../../storage/offline.ts';
-import { listShards, refuseFewerShards, shardLocation } from '../shards/shard-folders.ts';
 import { natsSettings } from './nats-settings.ts';
 
 export interface ClusterOrder {

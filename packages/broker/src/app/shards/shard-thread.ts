@@ -17,6 +17,7 @@ import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
+import { version } from '../../platform/system/version.ts';
 import { Shard } from '../../runtime/mod.ts';
 import { KeptFolder } from '../../storage/folder/kept-folder.ts';
 import { FolderSeries } from '../../storage/folder/series-file.ts';
@@ -25,7 +26,6 @@ import { ClusterSide } from '../cluster/cluster-side.ts';
 import { openJetStream } from '../cluster/open-shared-log.ts';
 import { tellView } from '../cluster/shard-view.ts';
 import { readDashboard } from '../dashboard-files.ts';
-import { version } from '../version.ts';
 import { WorkerBackground } from '../worker-background.ts';
 import {
   admissionOf,

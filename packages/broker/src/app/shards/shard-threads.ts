@@ -10,7 +10,7 @@ import type { BrokerIdentity } from '../../core/mod.ts';
 import type { Siblings } from '../../engine/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { holdsLog, shardLocation } from './shard-folders.ts';
+import { holdsLog, shardLocation } from '../../storage/backup/shard-folders.ts';
 import type { ShardCommand, ShardNews, ShardOrder } from './shard-thread.ts';
 import { serveSiblings } from './sibling-port.ts';
 

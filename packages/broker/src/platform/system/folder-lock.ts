@@ -24,6 +24,7 @@
  *
  * On a network file system brokers on different machines do not see each other; data folders belong on a local disk.
  */
+
 import { randomBytes } from 'node:crypto';
 import { type BigIntStats, constants, statSync } from 'node:fs';
 import { link, mkdir, mkdtemp, open, readdir, rm, stat, symlink, unlink } from 'node:fs/promises';
@@ -31,8 +32,7 @@ import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as passed } from 'node:timers/promises';
-import { FolderLost, folderWatchMs } from '../../storage/folder-lost.ts';
-import { segmentFolder } from '../../storage/segments/segment-format.ts';
+import { FolderLost, folderWatchMs, segmentFolder } from '../ports/folder-lost.ts';
 
 /** Longest socket path that every system accepts; longer ones are reached through a symbolic link. */
 const socketPathBytesMax = 100;

@@ -11,7 +11,7 @@
  */
 import * as fs from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { FolderLost } from '../../storage/folder-lost.ts';
+import { FolderLost } from '../ports/folder-lost.ts';
 import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../ports/mod.ts';
 import { isSameFile, type LockedFolder, lockFolder } from './folder-lock.ts';
 

@@ -4,7 +4,6 @@
  */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { LedgerEntry } from '../../http/tokens/mod.ts';
 
 export const manifestName = 'backup.json';
 
@@ -20,7 +19,7 @@ export interface BackupManifest {
   /** Numbers of the shards beside the first one, each with a manifest of its own in `shards/N`; missing = there are none. */
   readonly shards?: readonly number[];
   /** The ledger of built-in tokens. Earlier releases neither write nor restore it. */
-  readonly tokens?: readonly LedgerEntry[];
+  readonly tokens?: readonly object[];
 }
 
 export interface BackupFile {

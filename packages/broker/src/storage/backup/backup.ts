@@ -5,17 +5,15 @@
  * Both fill a folder `unfinished` inside the target and move its content out once everything is there, checked and on disk.
  * A crash before that leaves nothing that looks like a backup or a data folder.
  */
+
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { join, relative, resolve, sep } from 'node:path';
-import { strangerAmong, verifyDataFolder } from '../../app/server.ts';
-import { holdsLog, listShards, shardLocation, shardsFolder } from '../../app/shards/shard-folders.ts';
-import { version } from '../../app/version.ts';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
-import { readLedger, restoreLedger } from '../../http/tokens/mod.ts';
 import { optionTable } from '../../platform/config/mod.ts';
 import type { Disk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { version } from '../../platform/system/version.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 import { listSegments } from '../segments/segment-list.ts';
@@ -24,6 +22,15 @@ import { BackupError, type BackupManifest, manifestName, missingFiles, readManif
 import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './folder-copy.ts';
 import { forkHistory } from './fork-history.ts';
 import { awaitSync } from './replica-sync.ts';
+import { holdsLog, listShards, shardLocation, shardsFolder } from './shard-folders.ts';
+import { strangerAmong, verifyDataFolder } from './verify.ts';
+
+/** Reads and restores the built-in tokens of a data directory, whose format belongs to the authentication code. */
+export interface TokenLedgers {
+  read(location: string): Promise<readonly object[]>;
+  /** Resolves with the number of tokens that are not revoked. */
+  restore(location: string, entries: readonly object[]): Promise<number>;
+}
 
 export interface BackupOrder {
   readonly dataFolder: string;
@@ -39,7 +46,7 @@ export interface BackupOrder {
  * Copies a data folder as of one moment after the call, with or without a running broker. Rejects with BackupError, with
  * LogDamage when a segment is damaged, or with an error of the disks; the target is then unchanged.
  */
-export async function backUp(order: BackupOrder, watcher: CopyWatcher): Promise<CopyFacts> {
+export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: TokenLedgers): Promise<CopyFacts> {
   const beganAt = new Date().toISOString();
   const source = new NodeDisk(resolve(order.dataFolder));
   const target = resolve(order.target);
@@ -61,7 +68,7 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher): Promise<
       if (order.allowsStale !== true) await awaitSync(from, Date.parse(beganAt), watcher);
       const { facts, files } = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
       await requireWhole(into, hasher, facts.lastSequence);
-      const tokens = await tokensOf(from, watcher);
+      const tokens = await tokensOf(from, watcher, ledgers);
       const manifest: BackupManifest = {
         format: 1,
         version,
@@ -77,10 +84,14 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher): Promise<
   });
 }
 
-async function tokensOf({ location }: NodeDisk, watcher: CopyWatcher): Promise<Pick<BackupManifest, 'tokens'>> {
+async function tokensOf(
+  { location }: NodeDisk,
+  watcher: CopyWatcher,
+  ledgers: TokenLedgers,
+): Promise<Pick<BackupManifest, 'tokens'>> {
   if (!existsSync(join(location, 'tokens'))) return {};
   try {
-    return { tokens: (await readLedger(location)).ledger.entries() };
+    return { tokens: await ledgers.read(location) };
   } catch (error) {
     // Only the owner of the data directory may read them.
     watcher.warn(`the backup lacks the built-in tokens: ${(error as Error).message}`);
@@ -123,7 +134,12 @@ async function copyShards(
  * Makes a data folder from a backup and checks it completely: every checksum, and that the log can be replayed into a
  * state. Rejects like `backUp`; the new folder is then unchanged. The backup is only read.
  */
-export async function restoreBackup(from: string, dataFolder: string, watcher: CopyWatcher): Promise<CopyFacts> {
+export async function restoreBackup(
+  from: string,
+  dataFolder: string,
+  watcher: CopyWatcher,
+  ledgers: TokenLedgers,
+): Promise<CopyFacts> {
   const source = resolve(from);
   const { shards: others = [], tokens } = await requireBackup(source, watcher);
   const shards = [0, ...others];
@@ -144,7 +160,7 @@ export async function restoreBackup(from: string, dataFolder: string, watcher: C
     if (wrong.length > 0)
       throw new BackupError(`${source} cannot be restored, use another backup: ${wrong.join('; ')}`);
     for (const shard of shards) await forkHistory(new NodeDisk(shardLocation(copy.location, shard)));
-    if (tokens !== undefined && (await restoreLedger(copy.location, tokens)) > 0) {
+    if (tokens !== undefined && (await ledgers.restore(copy.location, tokens)) > 0) {
       watcher.warn('built-in tokens are restored, including any revoked after the backup: check lanemq token list');
     }
     return facts;

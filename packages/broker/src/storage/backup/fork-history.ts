@@ -4,8 +4,6 @@
  * these counters past them.
  */
 
-import { holdsLog, listShards, shardLocation } from '../../app/shards/shard-folders.ts';
-import { readMembership, writeMembership } from '../../cluster/membership.ts';
 import { createHasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type { Disk } from '../../platform/ports/mod.ts';
@@ -13,10 +11,12 @@ import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { DraftJournal } from '../../runtime/mod.ts';
+import { readMembership, writeMembership } from '../folder/membership.ts';
 import { Replay } from '../folder/replay.ts';
 import { newestState, roomForRows } from '../folder/snapshots.ts';
 import { SoloLog } from '../log/solo-log.ts';
 import { forgetSync, replicaFile } from './replica-sync.ts';
+import { holdsLog, listShards, shardLocation } from './shard-folders.ts';
 
 /** A fork skips between one and two times this many partition ids. A shard has ids for about 2,700 forks. */
 const skippedPids = 2 ** 24;

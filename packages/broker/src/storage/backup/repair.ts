@@ -1,12 +1,11 @@
 /** Builds a sound data directory from a damaged one, which is only read. folder/repair has the steps for one shard. */
+
 import { existsSync } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type FolderFindings, verifyDataFolder } from '../../app/server.ts';
-import { shardLocation, shardsFolder } from '../../app/shards/shard-folders.ts';
-import { readMembership } from '../../cluster/membership.ts';
 import { createHasher } from '../../codec/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { readMembership } from '../folder/membership.ts';
 import { DamagedLog } from '../folder/repair/damaged-log.ts';
 import { type DroppedTail, describeTail } from '../folder/repair/dropped-tail.ts';
 import type { Losses } from '../folder/repair/losses.ts';
@@ -21,6 +20,9 @@ import { sidecarCopyPath, sidecarPath } from '../sidecars/sidecar-format.ts';
 import { snapshotFolder } from '../snapshot-file.ts';
 import { fillFolder, isInside } from './backup.ts';
 import { forkHistory } from './fork-history.ts';
+import { shardLocation, shardsFolder } from './shard-folders.ts';
+import type { FolderFindings } from './verify.ts';
+import { verifyDataFolder } from './verify.ts';
 
 export interface ShardRepair {
   readonly shard: number;

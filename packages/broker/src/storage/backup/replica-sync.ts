@@ -5,10 +5,9 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterMember } from '../../cluster/member.ts';
-import { readMembership } from '../../cluster/membership.ts';
 import type { Disk, SharedLog } from '../../platform/ports/mod.ts';
 import type { NodeDisk } from '../../platform/system/node-disk.ts';
+import { readMembership } from '../folder/membership.ts';
 import { replaceFile } from '../replace-file.ts';
 import { BackupError } from './backup-manifest.ts';
 import type { CopyWatcher } from './folder-copy.ts';
@@ -27,7 +26,10 @@ interface ReplicaSync {
 
 /** Keeps the file of a locked directory current until the signal fires, then removes it. Never rejects. */
 export async function reportSync(
-  member: ClusterMember,
+  member: {
+    readonly progress: { readonly place: number; readonly sequence: number };
+    readonly store: { readonly log: { readonly storedSequence: number } } | null;
+  },
   shared: SharedLog,
   disk: Disk,
   signal: AbortSignal,

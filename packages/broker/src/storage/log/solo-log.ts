@@ -18,8 +18,9 @@
  *
  * The data folder must be locked by the caller (`Disk.lock`): two logs on one folder destroy each other.
  */
+
+import { folderWatchMs } from '../../platform/ports/folder-lost.ts';
 import type { Disk, EntryDraft, Log, LogAddress, ResidentBytes, Scheduler } from '../../platform/ports/mod.ts';
-import { folderWatchMs } from '../folder-lost.ts';
 import { ColdReads } from '../segments/cold-reads.ts';
 import type { EntryVisitor } from '../segments/entry-scanner.ts';
 import type { Checksum } from '../segments/log-checksum.ts';

@@ -2,8 +2,9 @@
  * A running broker identifies its log by the last durable entry. A folder that holds this entry in its place also holds
  * everything before it, or has damage that a start detects.
  */
+
+import { FolderLost } from '../../platform/ports/folder-lost.ts';
 import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
-import { FolderLost } from '../folder-lost.ts';
 import { EntryScanner } from './entry-scanner.ts';
 import type { Checksum } from './log-checksum.ts';
 import type { LogOptions } from './log-options.ts';

@@ -5,12 +5,14 @@
  * base of the next segment is the address behind the last entry. Files are filled with zeros in advance, and may be
  * longer than their entries.
  */
+
 import { readU64, writeU64 } from '../../codec/format.ts';
+import { segmentFolder } from '../../platform/ports/folder-lost.ts';
 import type { LogAddress } from '../../platform/ports/mod.ts';
 import type { Checksum } from './log-checksum.ts';
 import type { PackFacts } from './pack-format.ts';
 
-export const segmentFolder = 'segments';
+export { segmentFolder };
 
 /**
  * Temporary path of the next segment, which is being filled with zeros and has no base yet. Worthless after a crash.

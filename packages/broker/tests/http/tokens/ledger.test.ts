@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import fc from 'fast-check';
+import { backUp, restoreBackup } from '../../../src/app/backups.ts';
 import { startBroker } from '../../../src/app/mod.ts';
 import { Ledger, type LedgerEntry } from '../../../src/http/tokens/ledger.ts';
 import { createToken, listTokens, revokeTokens } from '../../../src/http/tokens/mod.ts';
 import { signToken } from '../../../src/http/tokens/sign.ts';
 import type { TokenRow } from '../../../src/http/tokens/token-folder.ts';
-import { backUp, restoreBackup } from '../../../src/storage/backup/backup.ts';
 import { handmade } from './provider-tokens.ts';
 
 function rowOf(id: string, atMs: number): TokenRow {

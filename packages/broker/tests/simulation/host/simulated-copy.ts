@@ -1,10 +1,10 @@
 /** Copies of data folders between simulated brokers, made while the other one goes on. */
 
 import { unfinishedCopy } from '../../../src/cluster/member.ts';
-import { type Membership, readMembership, writeMembership } from '../../../src/cluster/membership.ts';
 import { createHasher } from '../../../src/codec/mod.ts';
 import type { Disk, ReadableDisk } from '../../../src/platform/ports/mod.ts';
 import { copyFolder } from '../../../src/storage/backup/folder-copy.ts';
+import { type Membership, readMembership, writeMembership } from '../../../src/storage/folder/membership.ts';
 import { segmentFolder } from '../../../src/storage/segments/segment-format.ts';
 import { snapshotFolder } from '../../../src/storage/snapshot-file.ts';
 

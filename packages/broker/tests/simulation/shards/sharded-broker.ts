@@ -3,7 +3,6 @@
  * and a port; all run in the thread of the simulation, and die together.
  */
 
-import { holdsLog } from '../../../src/app/shards/shard-folders.ts';
 import { httpOptions } from '../../../src/app/shards/shard-options.ts';
 import { WholeRequest } from '../../../src/http/exchange/whole-request.ts';
 import { allTaken, LinkedResponse } from '../../../src/http/forwarding/linked-response.ts';
@@ -13,6 +12,7 @@ import { runWhole } from '../../../src/http/router.ts';
 import { Services } from '../../../src/http/services.ts';
 import { parseConfig } from '../../../src/platform/config/mod.ts';
 import type { HousekeepingOptions, Store } from '../../../src/runtime/mod.ts';
+import { holdsLog } from '../../../src/storage/backup/shard-folders.ts';
 import { Violation } from '../audits/violation.ts';
 import type { SimulatedDisk } from '../host/simulated-disk.ts';
 import { SimulatedProcess } from '../host/simulated-process.ts';

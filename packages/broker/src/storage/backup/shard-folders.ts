@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Tenants } from '../../core/mod.ts';
 import type { ReadableDisk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { segmentBaseOf, segmentFolder } from '../../storage/segments/segment-format.ts';
+import { segmentBaseOf, segmentFolder } from '../segments/segment-format.ts';
 
 export const shardsFolder = 'shards';
 

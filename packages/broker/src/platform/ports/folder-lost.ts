@@ -1,3 +1,6 @@
+/** A data directory with files in this subdirectory has been used. */
+export const segmentFolder = 'segments';
+
 /**
  * Milliseconds between two checks by an idle broker that its folder and the lock are still in place. A broker that
  * takes over a lock which may have been removed under its holder waits longer than this.

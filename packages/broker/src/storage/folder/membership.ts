@@ -3,16 +3,41 @@
  * older than the folder's entries: what is read twice is passed over.
  */
 
-import type { Disk, Random, ReadableDisk, ReadableFile } from '../platform/ports/mod.ts';
-import type { Genesis } from '../storage/folder/open-folder.ts';
-import { replaceFile } from '../storage/replace-file.ts';
-import type { Owner } from './frame.ts';
-import type { ReadMark } from './frame-rule.ts';
+import type { Disk, Random, ReadableDisk, ReadableFile } from '../../platform/ports/mod.ts';
+import { replaceFile } from '../replace-file.ts';
+import type { Genesis } from './open-folder.ts';
 
 const fileName = 'cluster.json';
 const version = 1;
 /** The file is a few hundred bytes long. */
 const bytesMax = 64 * 1024;
+
+/** A broker that decides, as it presents itself to the others. */
+export interface Owner {
+  /** Name in logs and views. */
+  readonly node: string;
+  /** Address at which the other brokers reach it. */
+  readonly url: string;
+  /** Identifies its data folder. */
+  readonly member: string;
+  /** Identifies the time for which its process has the folder open. */
+  readonly run: string;
+  /** Milliseconds of silence after which another broker may claim. */
+  readonly leaseMs: number;
+  /** Fingerprint of its key for encrypted queues; '' = it has none. */
+  readonly key: string;
+  /** Its stamp when it wrote the frame: whoever takes over continues from there. 0 = it did not decide yet. */
+  readonly stampUs: number;
+}
+
+/** How far a log was read: all that is needed to judge the next frame. */
+export interface ReadMark {
+  readonly place: number;
+  /** Epoch of the newest claim; 0 = there was none. */
+  readonly epoch: number;
+  /** Number of the next frame that counts. */
+  readonly number: number;
+}
 
 export interface Membership {
   /** History that the folder holds, see `Frame`. */

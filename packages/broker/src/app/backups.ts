@@ -1,0 +1,17 @@
+/** Backups that include the built-in tokens. */
+import { type LedgerEntry, readLedger, restoreLedger } from '../http/tokens/mod.ts';
+import * as backups from '../storage/backup/backup.ts';
+import type { CopyFacts, CopyWatcher } from '../storage/backup/folder-copy.ts';
+
+const ledgers: backups.TokenLedgers = {
+  read: async (location) => (await readLedger(location)).ledger.entries(),
+  restore: (location, entries) => restoreLedger(location, entries as readonly LedgerEntry[]),
+};
+
+export function backUp(order: backups.BackupOrder, watcher: CopyWatcher): Promise<CopyFacts> {
+  return backups.backUp(order, watcher, ledgers);
+}
+
+export function restoreBackup(from: string, dataFolder: string, watcher: CopyWatcher): Promise<CopyFacts> {
+  return backups.restoreBackup(from, dataFolder, watcher, ledgers);
+}

@@ -1,0 +1,8 @@
+/** The harmless globals that the pure folders may use; everything else of the host does not exist there. */
+declare class TextEncoder {
+  encode(text: string): Uint8Array;
+}
+declare class TextDecoder {
+  constructor(label?: string, options?: { fatal?: boolean; ignoreBOM?: boolean });
+  decode(bytes: Uint8Array): string;
+}
