@@ -3,26 +3,29 @@
 import type { Access } from '@lanemq/protocol';
 import type { GenericSchema } from 'valibot';
 import type { Caller } from '../engine/mod.ts';
+import type { TenantPlace } from '../routing/shard-map.ts';
 import type { Identity } from './access/identity.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
 import type { ClientResponse } from './exchange/client-response.ts';
-import type { Routed } from './forwarding/reroute.ts';
-import type { Target } from './forwarding/targets.ts';
 import type { Services } from './services.ts';
 
-/** Argument of every handler. */
-export interface Call {
+/** A request whose route is found. */
+export interface Visit {
   readonly services: Services;
   readonly request: ClientRequest;
   readonly response: ClientResponse;
+  /** The variable segments of the path, decoded, in order. */
+  readonly names: readonly string[];
+  /** Query after the `?`, undecoded. */
+  readonly query: string;
+}
+
+/** Argument of every handler. */
+export interface Call extends Visit {
   /** Who makes the request. */
   readonly identity: Identity;
   /** On whose behalf the engine works. */
   readonly caller: Caller;
-  /** The variable segments of the path, decoded, in order. */
-  readonly names: readonly string[];
-  /** Query after the `?`, undecoded; empty when there is none. */
-  readonly query: string;
   /** Set when this thread routes the request by its shard map. */
   routed?: Routed;
 }
@@ -54,4 +57,34 @@ export interface Route {
   /** The query parameters that narrow the change. Others of that kind are refused: see ignored-scope.ts. */
   readonly scopes?: readonly string[];
   readonly handler: Handler;
+}
+
+/**
+ * - `node`: the broker that receives the request
+ * - `tenant`: the tenant's home shard
+ * - `partition`: the shard of the queue and partition in the path
+ * - `id`: the shard encoded in the first name of the path
+ * - `body`: the shards that the body names; the receiving broker splits it
+ * - `all`: every shard with a part of the queue; the owner of shard 0 merges the results
+ *
+ * A function gets the `SpreadRequest` of forwarding/spread-request.ts.
+ */
+export type Target<Spread = never> =
+  | 'node'
+  | 'tenant'
+  | 'partition'
+  | 'id'
+  | 'body'
+  | 'all'
+  | ((spread: Spread) => Way);
+
+/** A shard that gets the request whole, a broker that runs the handler, or a function that responds. */
+export type Way = number | 'here' | 'coordinator' | (() => void);
+
+export interface Routed extends TenantPlace {
+  readonly route: Route;
+  readonly epoch: number;
+  /** A queue of the request that is being created or deleted. */
+  changingQueue: string;
+  isRerouted: boolean;
 }

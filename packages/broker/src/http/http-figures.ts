@@ -2,24 +2,10 @@
 
 import type { Durations } from '../engine/mod.ts';
 import { Histogram } from '../platform/base/histogram.ts';
-import type { NumberedReport } from './forwarding/shard-gate.ts';
 import { LastingCounters } from './operators/lasting-counters.ts';
 import { engineMetrics, type HttpMetricName, httpMetrics } from './operators/metrics-table.ts';
-import type { HttpCounters, Services } from './services.ts';
-
-export interface HttpFigures extends HttpCounters {
-  readersCut: number;
-  workingRequests: number;
-  unsentAnswerBytes: number;
-  admittedBytes: number;
-  admissionWaiting: number;
-}
-
-export interface ThreadFigures {
-  readonly figures: Readonly<HttpFigures>;
-  /** Answers by status. */
-  readonly answers: ReadonlyMap<number, number>;
-}
+import type { Services } from './services.ts';
+import type { HttpFigures, NumberedReport, ThreadFigures } from './thread-messages.ts';
 
 export function threadFigures({ answers, counters, supervisor, pushBudget, smallPushBudget }: Services): ThreadFigures {
   const figures = {

@@ -13,16 +13,19 @@ import type { TLSSocket } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
 import type { Engine, Siblings } from '../engine/mod.ts';
 import { endWaitsInTime } from './access/ended-waits.ts';
+import { buildServices } from './build-services.ts';
+import { BrokerRequest, dropBody, unwantedBytesMax } from './exchange/broker-request.ts';
 import { Connection, type DirectServer } from './exchange/connection.ts';
-import { BrokerRequest, dropBody, errorBody, unwantedBytesMax } from './exchange/exchange.ts';
+import { errorBody } from './exchange/exchange.ts';
 import { filterBytesMax, isHeadTooLarge } from './exchange/head-limit.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
 import { type ShardServer, serveShard } from './forwarding/shard-server.ts';
+import type { LogLine } from './log-line.ts';
 import { openHealthPort } from './operators/health-port.ts';
-import type { HttpOptions, LogLine, TlsOptions } from './options.ts';
+import type { HttpOptions, TlsOptions } from './options.ts';
 import { type PageFile, Pages } from './pages/pages.ts';
 import { dispatch, runWhole } from './router.ts';
-import { Services } from './services.ts';
+import type { Services } from './services.ts';
 import { paceHandshakes } from './tls/handshakes.ts';
 
 /** Interval at which node looks for connections that exceed their time limits. */
@@ -282,7 +285,7 @@ async function refuseUsedPort(port: number, host: string): Promise<void> {
 
 /** Builds the server. No port is opened before `listen`. */
 export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServer {
-  const services = new Services(engine, options);
+  const services = buildServices(engine, options);
   let closeHealthPort: (() => void) | undefined;
   const stopLooking = endWaitsInTime(services);
   const connections = new WeakMap<Socket, Connection>();

@@ -7,7 +7,8 @@ export { everybody, type Identifier, type Identity, introducedOnly, withoutAuthe
 export type { ClusterOptions } from './forwarding/options.ts';
 export { type ShardServer, serveShard } from './forwarding/shard-server.ts';
 export { buildHttpServer, type HttpServer } from './http-server.ts';
-export type { HttpOptions, LogLine, TlsOptions } from './options.ts';
+export type { LogLine } from './log-line.ts';
+export type { HttpOptions, TlsOptions } from './options.ts';
 export type { PageFile } from './pages/pages.ts';
 export { CertificateFiles } from './tls/certificate-files.ts';
 export { openClientTls } from './tls/client-files.ts';

@@ -7,13 +7,9 @@ import type { AdmissionOptions } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
 import type { Route } from './call.ts';
 import type { ClusterOptions } from './forwarding/options.ts';
-import { RouteTable } from './route-table.ts';
+import type { LogLine } from './log-line.ts';
+import type { RouteTable } from './route-table.ts';
 import type { CertificateFiles } from './tls/certificate-files.ts';
-
-export interface LogLine {
-  readonly level: 'error' | 'warn' | 'info' | 'debug';
-  readonly text: string;
-}
 
 /** How the server speaks TLS. */
 export interface TlsOptions {

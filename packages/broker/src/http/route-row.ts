@@ -7,8 +7,10 @@
  *   reading(row)                 nothing: the requests change nothing, although they need a strong role
  */
 import type { Access } from '@lanemq/protocol';
-import type { AuditAction, Handler, Method, Route } from './call.ts';
-import type { Target } from './forwarding/targets.ts';
+import type { AuditAction, Target as CallTarget, Handler, Method, Route } from './call.ts';
+import type { SpreadRequest } from './forwarding/spread-request.ts';
+
+type Target = CallTarget<SpreadRequest>;
 
 /** Rights that let nobody change anything. */
 type ReadingAccess = 'public' | 'identified' | 'read-only';

@@ -4,7 +4,6 @@ import type { Socket } from 'node:net';
 import { BlockPopWriter, FramedPopWriter, PopAnswerWriter, Times } from '../answers/mod.ts';
 import type { HttpTransport } from '../cluster/transport/forwarded.ts';
 import { type BrokerRefusal, refusalName } from '../cluster/transport/peer/peer-headers.ts';
-import { ThreadTransport } from '../cluster/transport/thread/thread-transport.ts';
 import { ByteWriter, keptBytesMax } from '../codec/mod.ts';
 import { type BrokerIdentity, type Refusal, tenantGone } from '../core/mod.ts';
 import type { Caller, Engine, HealthReport, TenantEngine } from '../engine/mod.ts';
@@ -12,14 +11,11 @@ import { Histogram } from '../platform/base/histogram.ts';
 import type { QueueEngine } from '../routing/merge/spread-engine.ts';
 import { spreadEngine } from '../routing/merge/spread-engine.ts';
 import { isHandingOver } from '../routing/operation.ts';
-import { Router } from '../routing/router.ts';
-import { ShardMap, type TenantPlace } from '../routing/shard-map.ts';
+import type { Router } from '../routing/router.ts';
 import type { ShardTime } from '../routing/shard-time.ts';
 import type { Traffic } from '../routing/spread-traffic.ts';
 import { Admission } from './access/admission.ts';
 import type { Identifier } from './access/identity.ts';
-import { type Introduction, Introductions } from './access/introductions.ts';
-import { Listener } from './access/listener.ts';
 import { RefusalNotes } from './access/refusal-notes.ts';
 import { TenantTurns } from './access/tenant-turns.ts';
 import { AnswerPieces, pieceCapacity } from './exchange/answer-pieces.ts';
@@ -30,32 +26,11 @@ import type { Connection } from './exchange/connection.ts';
 import { LargeBodies } from './exchange/large-bodies.ts';
 import { Slices } from './exchange/slices.ts';
 import { Supervisor } from './exchange/supervisor.ts';
-import { ClusterGate } from './forwarding/cluster-gate.ts';
 import { addressOf, staleName } from './forwarding/headers.ts';
-import { backendOptions, LocalTransport } from './forwarding/local-transport.ts';
-import { Placement } from './forwarding/placement.ts';
-import { ReplicaTenants } from './forwarding/replica-tenants.ts';
-import { ShardGate } from './forwarding/shard-gate.ts';
+import type { Cluster, ListeningThread, OtherShards, ShardFinder } from './gates.ts';
 import { LoopLag } from './loop-lag.ts';
 import type { HttpOptions } from './options.ts';
-
-/** Counters since the start of the process. */
-export interface HttpCounters {
-  pushRequests: number;
-  popRequests: number;
-  ackRequests: number;
-  otherRequests: number;
-  /** Malformed requests: not HTTP, too slow, or with too large headers. */
-  malformedRequests: number;
-  /** Handshakes of TLS that failed. */
-  failedHandshakes: number;
-  /** Requests refused because a foreign web page may have sent them. */
-  foreignRequests: number;
-  /** Requests refused for lack of a valid token or of a right. */
-  deniedRequests: number;
-  /** Pops whose client disconnected before the answer. */
-  popsAbandoned: number;
-}
+import type { HttpCounters } from './thread-messages.ts';
 
 /** Share of the memory for push bodies that is reserved for small ones. */
 const smallPushShare = 0.25;
@@ -78,6 +53,7 @@ const hostTime: ShardTime = {
   },
 };
 
+/** Made by `buildServices`, which sets the router and the gates. */
 export class Services {
   readonly engine: Engine;
   readonly times: Times;
@@ -112,23 +88,22 @@ export class Services {
   /** How long the engine worked on requests, by route. */
   readonly requestTimes = { push: new Histogram(), ack: new Histogram(), other: new Histogram() } as const;
   /** Null = the broker runs alone. */
-  readonly cluster: ClusterGate | null;
+  cluster: Cluster | null = null;
   /** Has no transports if all requests are for this thread's engine. */
-  readonly router: Router<HttpTransport>;
+  router!: Router<HttpTransport>;
   readonly time: ShardTime;
   /** The other shards, as the main thread knows them; null = there are none, or this is another thread. */
-  readonly shards: ShardGate | null;
+  shards: OtherShards | null = null;
   /** Null = this is the main thread, or it does not listen. */
-  readonly listener: Listener | null;
+  listener: ListeningThread | null = null;
   /** Finds the shards of requests; null = all are for the one on this thread. */
-  readonly placement: Placement | null;
+  placement: ShardFinder | null = null;
   /** Of a backend: the services for this thread's own clients, if it listens. */
   readonly front: Services | null;
   /** Serves routed requests on this thread's shard, with budgets of its own; null = nothing is routed. */
-  readonly backend: Services | null;
+  backend: Services | null = null;
   /** Requests that another thread gave to this one because it does not know the sender. */
   readonly referred = new Set<ClientRequest>();
-  readonly #introductions: Introductions;
   readonly loopLag: LoopLag;
   /** Answers by status. */
   readonly answers = new Map<number, number>();
@@ -156,38 +131,8 @@ export class Services {
     this.options = options;
     this.admission = new Admission(options.admission);
     this.supervisor = new Supervisor(options);
-    const {
-      ownShard: own,
-      shardPorts,
-      sharesPort,
-      shardTime: time = hostTime,
-      identifier,
-      trustsTenantHeader,
-    } = options;
-    const cluster =
-      options.cluster && new ClusterGate(options.cluster, (text) => this.tellSeldom('cluster token', text));
-    const isSharded = shardPorts.length > 0;
-    const shardView = options.cluster?.view;
-    this.time = time;
-    this.cluster = cluster;
-    this.backend =
-      isSharded || cluster ? new Services(engine, { ...options, ...backendOptions, shardView }, this) : null;
-    const replica = options.cluster?.further ? new ReplicaTenants(options.cluster.further) : null;
-    const threads = shardPorts
-      .map((port) => new ThreadTransport(port, this.supervisor.memory, options.log))
-      .map((thread): HttpTransport => replica?.watching(thread) ?? thread);
-    const transports = this.backend ? threads.toSpliced(own, 0, new LocalTransport(this.backend)) : [];
-    const router = new Router({ own, transports, cluster, time, times: this.times });
-    const map = new ShardMap(shardPorts.length + 1);
-    const raiseEpoch = (tenant: TenantPlace) => (this.shards as ShardGate).coordinator.raiseEpoch(tenant);
-    const routing = { engine, router, map, time, raiseEpoch };
-    const senders = { asksForTokens: identifier.isStrict, trustsTenantHeader };
-    this.router = router;
-    this.#introductions = new Introductions(sharesPort && own === 0 ? threads : []);
-    this.placement = isSharded ? new Placement(routing) : null;
-    this.shards = isSharded && own === 0 ? new ShardGate(this, routing, replica, this.#introductions) : null;
-    this.listener = isSharded && own > 0 ? new Listener(engine, router, senders) : null;
-    this.refusalNotes = new RefusalNotes(engine, this.shards, this.listener);
+    this.time = options.shardTime ?? hostTime;
+    this.refusalNotes = new RefusalNotes(engine, this);
     const { admissionBytes: bytesMax, admissionWaitMs: waitMs } = options;
     const smallBytesMax = bytesMax * smallPushShare;
     this.pushBudget = new BodyBudget({ bytesMax: bytesMax - smallBytesMax, waitMs });
@@ -249,11 +194,6 @@ export class Services {
   /** Finds out who makes requests. */
   get identifier(): Pick<Identifier, 'isStrict' | 'endOf'> {
     return this.listener?.senders ?? this.options.identifier;
-  }
-
-  /** Tells another thread who sends requests with these headers. */
-  introduce(headers: readonly string[]): Promise<Introduction | Refusal | null> {
-    return this.#introductions.introduce(this, headers);
   }
 
   /** Takes pushes and acks, for all shards. */

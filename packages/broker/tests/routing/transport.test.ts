@@ -14,10 +14,10 @@ import { ThreadTransport } from '../../src/cluster/transport/thread/thread-trans
 import { scanPushBody } from '../../src/codec/mod.ts';
 import { defaultTenantName, type PushOutcome, tenantGone } from '../../src/core/mod.ts';
 import type { ClusterView } from '../../src/engine/mod.ts';
+import { buildServices } from '../../src/http/build-services.ts';
 import { backendOptions, LocalTransport } from '../../src/http/forwarding/local-transport.ts';
 import { senderText } from '../../src/http/forwarding/sender.ts';
 import { buildHttpServer, everybody, withoutAuthentication } from '../../src/http/mod.ts';
-import { Services } from '../../src/http/services.ts';
 import { parseConfig } from '../../src/platform/config/mod.ts';
 import type { CallResult, Cancel, Failure, Sink } from '../../src/routing/transport.ts';
 import { openShard } from '../runtime/open-shard.ts';
@@ -43,7 +43,7 @@ const server = buildHttpServer(shard, {
 const { url } = await server.listen();
 const { port1, port2 } = new MessageChannel();
 server.serveThreads([port2]);
-const backend = new Services(shard, { ...options, shardView: view });
+const backend = buildServices(shard, { ...options, shardView: view });
 const client = new PeerClient(peers);
 const transports: readonly HttpTransport[] = [
   new LocalTransport(backend),

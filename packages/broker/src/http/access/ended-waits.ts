@@ -2,7 +2,9 @@
  * Ends requests that wait on behalf of an identity that is not valid any more: its token has expired or was revoked. All
  * other requests take their course, because what they do may be done already.
  */
+
 import type { ClientRequest } from '../exchange/client-request.ts';
+import { Exchange } from '../exchange/exchange.ts';
 import type { Services } from '../services.ts';
 import { refuseAccess } from './challenge.ts';
 import type { Identifier } from './identity.ts';
@@ -25,7 +27,7 @@ function endWaits({ cluster, connections, identifier, referred }: Services): voi
 }
 
 function endWait({ exchange }: ClientRequest, identifier: Pick<Identifier, 'endOf'>): void {
-  if (exchange === null || !exchange.isWaiting) return;
+  if (!(exchange instanceof Exchange) || !exchange.isWaiting) return;
   const end = identifier.endOf(exchange.call.identity);
   if (end === null) return;
   // A stream of events ends; its client comes again and hears why.

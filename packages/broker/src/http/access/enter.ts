@@ -9,26 +9,12 @@
 import { rolesByAccess } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
-import type { Call, Route } from '../call.ts';
-import type { ClientRequest } from '../exchange/client-request.ts';
-import type { ClientResponse } from '../exchange/client-response.ts';
+import type { Call, Route, Visit } from '../call.ts';
 import { exchangeByPath } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
-import type { Services } from '../services.ts';
 import { refuseAccess } from './challenge.ts';
 import { anonymous, type Identity, mayUse } from './identity.ts';
 import { handleForTenant } from './tenancy.ts';
-
-/** A request whose route is found. */
-export interface Visit {
-  readonly services: Services;
-  readonly request: ClientRequest;
-  readonly response: ClientResponse;
-  /** The variable segments of the path, decoded, in order. */
-  readonly names: readonly string[];
-  /** Query after the `?`, undecoded. */
-  readonly query: string;
-}
 
 /** A call for which nobody was identified: for refusals, and for routes that are open to everybody. */
 export function anonymousCall({ services, request, response, names, query }: Visit): Call {

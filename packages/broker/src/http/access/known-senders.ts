@@ -1,10 +1,11 @@
 /** Those who have sent requests to this thread, as the main thread has introduced them. The other end is introductions.ts. */
+
 import { createHash } from 'node:crypto';
 import { errorTable, type Role } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
+import type { Introduction } from '../thread-messages.ts';
 import type { Identifier, Identity } from './identity.ts';
-import type { Introduction } from './introductions.ts';
 import { tenantHeader } from './tenancy.ts';
 
 /** Most senders that are remembered; then all are forgotten. */

@@ -2,6 +2,7 @@
  * A thread that takes connections of clients by itself, beside the main thread. It answers the daily requests of producers and consumers whom the
  * main thread has introduced, or passes them on to the thread that has their shard. All others it gives to the main thread as they are.
  */
+
 import { defaultTenantName, type Refusal, type TenantPlacements } from '../../core/mod.ts';
 import type { Caller, Engine } from '../../engine/mod.ts';
 import type { Router } from '../../routing/router.ts';
@@ -11,11 +12,11 @@ import { exchangeOf } from '../exchange/exchange.ts';
 import { coordinator } from '../forwarding/forward.ts';
 import { type RelayedRoute, relay } from '../forwarding/relay.ts';
 import { callThread } from '../forwarding/thread-calls.ts';
+import type { ListeningThread } from '../gates.ts';
+import type { Introduction, RefusedRequest } from '../thread-messages.ts';
 import { isPublicPath } from './enter.ts';
 import { type Identity, mayUse } from './identity.ts';
-import type { Introduction } from './introductions.ts';
 import { KnownSenders, type SenderSource } from './known-senders.ts';
-import type { RefusedRequest } from './refusal-notes.ts';
 
 /** Reads that are daily work, too, by the beginnings of their paths. */
 const dailyReads = [
@@ -43,7 +44,7 @@ const refusedRoute: RelayedRoute & Pick<Route, 'target'> = {
   takesBody: false,
 };
 
-export class Listener {
+export class Listener implements ListeningThread {
   readonly senders: KnownSenders;
   readonly #engine: Engine;
   readonly #router: Router;

@@ -4,12 +4,15 @@
  * Strangers decide how many such requests there are. So the first one of a source is noted at once, and how many more there were
  * once a minute. Beyond a number of sources, all others count as one.
  */
+
 import { limits } from '@lanemq/protocol';
 import { type Refusal, refusedAction } from '../../core/mod.ts';
+import type { Caller } from '../../engine/mod.ts';
 import { AuditNote, auditText, defaultCaller, type Engine } from '../../engine/mod.ts';
-import type { Call } from '../call.ts';
-import type { ShardGate } from '../forwarding/shard-gate.ts';
-import type { Listener } from './listener.ts';
+import type { RefusedRequests } from '../../routing/operations.ts';
+import type { ClientRequest } from '../exchange/client-request.ts';
+import type { RefusedRequest } from '../thread-messages.ts';
+import type { Identity } from './identity.ts';
 import { notedPath } from './noted-request.ts';
 
 const sumEveryMs = 60_000;
@@ -34,39 +37,35 @@ interface Source {
   count: number;
 }
 
-/** What is noted of a request. */
-export interface RefusedRequest {
-  readonly subject: string | null;
-  /** Name of the tenant of its sender; null = the default one, or not known. */
-  readonly tenant: string | null;
-  readonly address: string | null;
-  readonly method: string;
-  readonly target: string;
-  readonly refusal: Refusal;
+/** Where notes go that are not for this thread's shard. */
+interface OtherThreads {
+  readonly shards: { noteRefused(shard: number, requests: RefusedRequests): Promise<boolean> } | null;
+  /** Given on a thread beside the main one, which notes all. */
+  readonly listener: { noteRefused(request: RefusedRequest): void } | null;
 }
 
 export class RefusalNotes {
   readonly #engine: Engine;
-  readonly #shards: ShardGate | null;
-  readonly #listener: Pick<Listener, 'noteRefused'> | null;
+  readonly #others: OtherThreads;
   /** By tenant and code, then by caller and reason. */
   readonly #sources = new Map<string, Map<string, Source>>();
   /** Notes that are being written. */
   readonly #writing = new Set<Promise<void>>();
   #timer: NodeJS.Timeout | null = null;
 
-  /** @param listener given on a thread beside the main one, which notes all */
-  constructor(engine: Engine, shards: ShardGate | null, listener: Pick<Listener, 'noteRefused'> | null) {
+  constructor(engine: Engine, others: OtherThreads) {
     this.#engine = engine;
-    this.#shards = shards;
-    this.#listener = listener;
+    this.#others = others;
   }
 
-  add({ identity, request, caller }: Call, refusal: Refusal): void {
+  add(
+    { identity, request, caller }: { identity: Identity; request: ClientRequest; caller: Caller },
+    refusal: Refusal,
+  ): void {
     const { subject, tenant } = identity;
     const { clientAddress: address, method = '', url: target = '' } = request;
     const refused = { subject, tenant, address, method, target, refusal };
-    if (this.#listener !== null) this.#listener.noteRefused(refused);
+    if (this.#others.listener !== null) this.#others.listener.noteRefused(refused);
     else this.note(refused, caller);
   }
 
@@ -135,7 +134,7 @@ export class RefusalNotes {
     };
     if (place !== null) {
       const refused = { tenant: place.name, facts, count };
-      const isNoted = await this.#shards?.noteRefused(place.shard, refused).catch(() => false);
+      const isNoted = await this.#others.shards?.noteRefused(place.shard, refused).catch(() => false);
       if (isNoted !== true) keep();
       return;
     }

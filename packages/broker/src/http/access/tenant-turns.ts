@@ -5,9 +5,10 @@
  *
  * A request of a broker that one tenant uses passes with one comparison.
  */
+
 import { FairQueue } from '../../platform/base/fair-queue.ts';
+import { announcedBytes } from '../exchange/broker-request.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
-import { announcedBytes } from '../exchange/exchange.ts';
 
 /** Work that one tenant may begin in a turn, in bytes: a fraction of a millisecond. */
 const shareBytes = 64 * 1024;

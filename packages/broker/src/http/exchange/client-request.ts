@@ -2,9 +2,17 @@
  * What exchanges need of a request. It is node's (BrokerRequest), or it came in one piece and has neither node's parser nor its stream
  * behind it (WholeRequest).
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
+import type { ErrorCode } from '@lanemq/protocol';
+import type { BrokerRequest } from './broker-request.ts';
 import type { Connection } from './connection.ts';
-import type { BrokerRequest, Exchange } from './exchange.ts';
+
+/** The part of an exchange that can end a request from outside its handler. */
+export interface Responder {
+  fail(code: ErrorCode, message: string): void;
+  refuseMalformed(status: number, message: string): void;
+}
 
 export interface ClientRequest {
   readonly method?: string | undefined;
@@ -17,7 +25,7 @@ export interface ClientRequest {
   /** True when the whole body has arrived. */
   readonly complete: boolean;
   /** The exchange that answers the request. */
-  exchange: Exchange | null;
+  exchange: Responder | null;
   /** The connection on which the request takes its turn. */
   readonly clientConnection: Connection | null;
   /** True when bytes follow the body that are neither announced by the headers nor another request. */

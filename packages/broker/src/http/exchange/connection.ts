@@ -12,11 +12,10 @@
 
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Admission } from '../access/admission.ts';
+import { announcedBytes, type BrokerRequest } from './broker-request.ts';
 import { type ClientRequest, headerOf } from './client-request.ts';
 import type { ClientResponse } from './client-response.ts';
 import { DirectResponse } from './direct-response.ts';
-import { announcedBytes, type BrokerRequest } from './exchange.ts';
 import { type RequestHead, readHead, WholeRequest } from './whole-request.ts';
 
 /** Serves requests that arrived in one piece. */
@@ -55,7 +54,7 @@ const unparsedBytesMax = 16 * 1024;
 
 /** State that all connections of a server share. */
 export interface SharedByConnections {
-  readonly admission: Pick<Admission, 'proxies'>;
+  readonly admission: { readonly proxies: { clientOf(request: ClientRequest, peer: string): string } };
   /** Requests that wait for earlier ones of their connection. */
   requestsAhead: number;
   /** Bytes that were read and wait to be parsed. */

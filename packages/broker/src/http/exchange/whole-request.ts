@@ -4,10 +4,10 @@
  *
  * `readHead` takes only what leaves no doubt about where the request ends. Everything else is for node's parser.
  */
+
 import type { Socket } from 'node:net';
-import type { ClientRequest } from './client-request.ts';
+import type { ClientRequest, Responder } from './client-request.ts';
 import type { Connection } from './connection.ts';
-import type { Exchange } from './exchange.ts';
 
 export interface RequestHead {
   readonly method: string;
@@ -77,7 +77,7 @@ export class WholeRequest implements ClientRequest {
   readonly awaitsContinue = false;
   readonly incoming = null;
   readonly clientConnection: Connection | null;
-  exchange: Exchange | null = null;
+  exchange: Responder | null = null;
   forwardedFor: string | null = null;
   readonly #socket: Pick<Socket, 'remoteAddress'>;
   #headers: Record<string, string> | null = null;

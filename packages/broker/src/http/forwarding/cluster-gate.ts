@@ -17,15 +17,16 @@ import { defaultTenantName } from '../../core/mod.ts';
 import type { ClusterNode } from '../../engine/mod.ts';
 import { ownerMoved, ShardOwner } from '../../routing/shard-owner.ts';
 import { refuseAccess } from '../access/challenge.ts';
-import { anonymousCall, type Visit } from '../access/enter.ts';
+import { anonymousCall } from '../access/enter.ts';
 import { type Identity, mayUse } from '../access/identity.ts';
 import { runForTenant, tenantWanted } from '../access/tenancy.ts';
-import type { Call, Route } from '../call.ts';
+import type { Call, Route, Visit } from '../call.ts';
 import { exchangeByPath } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
+import type { Cluster, Destination } from '../gates.ts';
 import { CallExchange } from './call-exchange.ts';
 import { FolderExchange } from './folder-exchange.ts';
-import { coordinator, type Destination } from './forward.ts';
+import { coordinator } from './forward.ts';
 import { SenderCheck } from './headers.ts';
 import { HeldRequests } from './held-requests.ts';
 import { LinkServer, type RunLinked } from './link-server.ts';
@@ -33,7 +34,7 @@ import { NodesExchange } from './nodes-exchange.ts';
 import type { ClusterOptions } from './options.ts';
 import { relay } from './relay.ts';
 
-export class ClusterGate {
+export class ClusterGate implements Cluster {
   readonly options: ClusterOptions;
   readonly senders: SenderCheck;
   /** Connections of other brokers. */

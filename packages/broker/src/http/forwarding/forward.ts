@@ -4,9 +4,10 @@ import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/f
 import type { Refusal } from '../../core/mod.ts';
 import type { Receiver, Work } from '../../routing/delivery.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
-import { type Cancel, type Context, noTenant, type Sink } from '../../routing/transport.ts';
+import { type Cancel, noTenant, type Sink } from '../../routing/transport.ts';
 import type { Call, Route } from '../call.ts';
 import { smallBytes } from '../exchange/body-exchange.ts';
+import type { Destination } from '../gates.ts';
 import { forwardedHeaders } from './headers.ts';
 import { isIdempotent, isWrite } from './idempotent-requests.ts';
 import { senderText } from './sender.ts';
@@ -15,14 +16,6 @@ import { waitedFor } from './waited-for.ts';
 export const noBody = new Uint8Array(0);
 
 export type ForwardedRoute = Pick<Route, 'method' | 'path' | 'access'>;
-
-export interface Destination extends Context {
-  readonly shard: number;
-  /** The tenant's number on this thread. */
-  readonly number: number;
-  /** See `Router.deliver`. */
-  readonly isPinned?: boolean;
-}
 
 /** The main thread of the owner of shard 0. It knows every tenant, and authenticates and routes the request itself. */
 export const coordinator: Destination = { ...noTenant, shard: 0, number: 0 };

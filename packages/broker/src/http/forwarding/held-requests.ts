@@ -2,10 +2,11 @@
 
 import type { Refusal } from '../../core/mod.ts';
 import type { Dependent, ShardOwner } from '../../routing/shard-owner.ts';
-import { anonymousCall, enter, type Visit } from '../access/enter.ts';
-import type { Route } from '../call.ts';
+import { anonymousCall, enter } from '../access/enter.ts';
+import type { Route, Visit } from '../call.ts';
+import { announcedBytes } from '../exchange/broker-request.ts';
 import { errorsOfPath } from '../exchange/error-format.ts';
-import { announcedBytes, exchangeOf } from '../exchange/exchange.ts';
+import { exchangeOf } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { waitedFor } from './waited-for.ts';
 

@@ -9,28 +9,21 @@ import { fenced } from '../../routing/operation.ts';
 import type { Routing } from '../../routing/router.ts';
 import { unspreadTenant } from '../../routing/shard-map.ts';
 import { SpreadTraffic } from '../../routing/spread-traffic.ts';
-import type { Call, Route } from '../call.ts';
+import type { Call, Route, Way } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { coordinator, type Destination, Forward, type ForwardedRoute } from './forward.ts';
+import type { Destination, ReadRequest, ShardFinder } from '../gates.ts';
+import { coordinator, Forward, type ForwardedRoute } from './forward.ts';
 import { addressOf } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { reroute } from './reroute.ts';
 import { SpreadRequest } from './spread-request.ts';
 import { changedStream } from './stream-targets.ts';
-import { configuredQueue, type Way, wayOf } from './targets.ts';
-
-/** A request whose body has been read. */
-interface ReadRequest {
-  readonly exchange: Exchange;
-  readonly body: Uint8Array;
-  /** Called when the body is no longer needed. */
-  readonly answered: () => void;
-}
+import { configuredQueue, wayOf } from './targets.ts';
 
 const pushRoute: ForwardedRoute = { method: 'POST', path: '/api/v1/push', access: 'write-only' };
 const ackRoute: ForwardedRoute = { method: 'POST', path: '/api/v1/ack', access: 'read-write' };
 
-export class Placement {
+export class Placement implements ShardFinder {
   readonly traffic: SpreadTraffic;
   readonly #routing: Routing;
 

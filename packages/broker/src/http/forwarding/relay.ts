@@ -12,7 +12,8 @@ import { headerOf } from '../exchange/client-request.ts';
 import { errorsOfPath } from '../exchange/error-format.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { type Destination, Forward, type ForwardedRoute, noBody } from './forward.ts';
+import type { Destination } from '../gates.ts';
+import { Forward, type ForwardedRoute, noBody } from './forward.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 
 export type RelayedRoute = ForwardedRoute & Pick<Route, 'takesBody' | 'isEndless'>;

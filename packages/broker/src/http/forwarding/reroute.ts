@@ -4,20 +4,10 @@ import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { refreshMap } from '../../routing/refresh-map.ts';
 import type { Routing } from '../../routing/router.ts';
-import type { TenantPlace } from '../../routing/shard-map.ts';
-import type { Route } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { coordinator, Forward } from './forward.ts';
 import { respond } from './relay.ts';
-
-export interface Routed extends TenantPlace {
-  readonly route: Route;
-  readonly epoch: number;
-  /** A queue of the request that is being created or deleted. */
-  changingQueue: string;
-  isRerouted: boolean;
-}
 
 /** Returns false if the refusal stands. Otherwise the exchange is answered later, possibly with that refusal. */
 export function reroute(routing: Routing, exchange: Exchange, refusal: Refusal): boolean {

@@ -1,11 +1,11 @@
 /** Keys and timers go to the shard of their partition. An invalid request goes to the home shard, which explains the error. */
 
 import { scanKvScope, scanTimerPartitions } from '../../codec/mod.ts';
+import type { Way } from '../call.ts';
 import { timerErrors } from '../exchange/error-format.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { BodyTarget, soleShard } from './body-target.ts';
 import type { SpreadRequest } from './spread-request.ts';
-import type { Way } from './targets.ts';
 
 class KeyTarget extends BodyTarget {
   protected override readonly badBodyCode = 'kv_bad_request';

@@ -1,5 +1,6 @@
 /** What a broker with several shards does beside the work of the first one, on the main thread. */
-import type { Refusal, SwitchesRecord, TenantPlacements } from '../../core/mod.ts';
+
+import type { Refusal, SwitchesRecord } from '../../core/mod.ts';
 import type { HealthReport, Siblings, SwitchChange } from '../../engine/mod.ts';
 import { asked, isRefused } from '../../routing/called.ts';
 import { Coordinator } from '../../routing/coordinator.ts';
@@ -11,8 +12,10 @@ import { routedSiblings } from '../../routing/siblings.ts';
 import type { ShardTransport } from '../../routing/transport.ts';
 import type { Introductions } from '../access/introductions.ts';
 import type { Exchange } from '../exchange/exchange.ts';
+import type { OtherShards } from '../gates.ts';
 import type { Services } from '../services.ts';
-import { callThread, type ShardReport } from './thread-calls.ts';
+import type { Introduction, NumberedReport, ShardReport } from '../thread-messages.ts';
+import { callThread } from './thread-calls.ts';
 
 /** Time that a shard has to report about itself. */
 const reportMs = 2000;
@@ -27,29 +30,24 @@ const silent: HealthReport = {
   storageReady: false,
 };
 
-export interface NumberedReport {
-  readonly shard: number;
-  readonly health: HealthReport;
-  /** Null = the shard does not answer. */
-  readonly figures: ShardReport | null;
-}
-
 const notOpen: HealthReport = { ...silent, state: 'settling', detail: 'the shard is not open yet' };
 
 /** Pause before failed work is repeated. */
 const retryMs = 5000;
 
-export class ShardGate {
+export class ShardGate implements OtherShards {
   readonly tenants: PlacedTenants;
   readonly siblings: Siblings;
   readonly coordinator: Coordinator;
   readonly #services: Services;
   readonly #routing: Routing;
+  readonly #threads: Introductions;
 
   /** @param directory null = standalone */
   constructor(services: Services, routing: Routing, directory: TenantDirectory | null, threads: Introductions) {
     this.#services = services;
     this.#routing = routing;
+    this.#threads = threads;
     this.tenants = new PlacedTenants(routing, directory, async (name) => {
       await Promise.all([threads.forget(name), this.coordinator.idle(name)]);
     });
@@ -84,9 +82,9 @@ export class ShardGate {
     return remains;
   }
 
-  /** A tenant as this thread's map has it. */
-  placementsOf(tenant: number): TenantPlacements | undefined {
-    return this.#routing.map.find(tenant)?.placements;
+  /** Tells another thread who sends requests with these headers. */
+  introduce(headers: readonly string[]): Promise<Introduction | Refusal | null> {
+    return this.#threads.introduce(this.#services, headers, this.#routing.map);
   }
 
   /** Notes refused requests in the audit log of their tenant, which is in another shard. Resolves with false when that was not possible. */

@@ -1,10 +1,13 @@
 /** Connects this thread's shard to the other threads. */
+
 import type { MessagePort } from 'node:worker_threads';
 import { told } from '../../cluster/transport/thread/outbox.ts';
 import { serveThread } from '../../cluster/transport/thread/thread-server.ts';
 import type { Engine } from '../../engine/mod.ts';
-import type { HttpOptions, LogLine } from '../options.ts';
-import { Services } from '../services.ts';
+import { buildServices } from '../build-services.ts';
+import type { LogLine } from '../log-line.ts';
+import type { HttpOptions } from '../options.ts';
+import type { Services } from '../services.ts';
 import { backendOptions, LocalTransport } from './local-transport.ts';
 
 export interface ShardServer {
@@ -24,7 +27,7 @@ export function serveShard(
   options: Omit<HttpOptions, Exclude<keyof typeof backendOptions, 'cluster'>>,
   front: Services | null,
 ): ShardServer {
-  const backend = front?.backend ?? new Services(engine, { ...options, ...backendOptions });
+  const backend = front?.backend ?? buildServices(engine, { ...options, ...backendOptions });
   const shard = new LocalTransport(backend, true);
   const outboxes = ports.map((port) => serveThread(port, shard, backend.supervisor.memory));
   return {

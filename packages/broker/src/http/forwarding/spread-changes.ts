@@ -8,10 +8,10 @@ import { allMembersHave } from '../../engine/mod.ts';
 import { type Called, isRefused } from '../../routing/called.ts';
 import type { Coordinator, QueueChange } from '../../routing/coordinator.ts';
 import { isObject, type JsonObject, parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
+import type { OtherShards } from '../gates.ts';
 import { asksForSpread, configureBody, forShards } from '../operators/configure-body.ts';
 import { Forward, noBody } from './forward.ts';
 import { respond } from './relay.ts';
-import type { ShardGate } from './shard-gate.ts';
 import type { ShardAnswer, SpreadRequest } from './spread-request.ts';
 
 const notReady =
@@ -41,7 +41,7 @@ abstract class SpreadChange extends SmallBodyExchange {
   }
 
   protected get coordinator(): Coordinator {
-    return (this.services.shards as ShardGate).coordinator;
+    return (this.services.shards as OtherShards).coordinator;
   }
 
   protected changeOf(queue: string, bodyFor: (width: number) => Uint8Array): QueueChange<ForwardedResponse> {

@@ -5,6 +5,7 @@ import { defaultGroup } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
+import type { Way } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
@@ -12,7 +13,6 @@ import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
-import type { Way } from './targets.ts';
 
 interface PopQuery {
   readonly group: string;

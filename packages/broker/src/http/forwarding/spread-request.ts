@@ -1,4 +1,5 @@
 /** A request of a tenant with spread queues, as the target of its route sees it. */
+
 import { errorTable } from '@lanemq/protocol';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
@@ -7,7 +8,8 @@ import type { Pending, Routing } from '../../routing/router.ts';
 import { changing, type SpreadTenant, shardOfLane, shardsWithLanes } from '../../routing/shard-map.ts';
 import type { Call, Route } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { coordinator, type Destination, Forward, type ForwardOptions } from './forward.ts';
+import type { Destination } from '../gates.ts';
+import { coordinator, Forward, type ForwardOptions } from './forward.ts';
 import { respond } from './relay.ts';
 
 /** A shard's response, or the router's reason why there is none. */

@@ -1,11 +1,12 @@
 /** A transaction of a tenant with spread queues: one shard does all of it, or nothing is done. */
+
 import { isBinaryTransaction, type ScannedTransaction, unpackedTransactionBytes } from '../../codec/mod.ts';
 import { anyShard, pushSlice } from '../../core/mod.ts';
+import type { Way } from '../call.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';
 import { BodyTarget, type NamedPartition, soleShard } from './body-target.ts';
 import type { SpreadRequest } from './spread-request.ts';
-import type { Way } from './targets.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 

@@ -1,15 +1,16 @@
 /** Routes the stream requests of a tenant with spread queues. Each shard has the state of its own partitions. */
+
 import { limits, type StreamClaimResult, type StreamPartitionPage } from '@lanemq/protocol';
 import { scanStreamAddress } from '../../codec/mod.ts';
 import { firstNumber, type Refusal } from '../../core/mod.ts';
 import { AskedShards, refusalOf } from '../../routing/merge/asked-shards.ts';
 import { copyStream } from '../../routing/merge/streams.ts';
+import type { Way } from '../call.ts';
 import { isObject, type JsonObject, parseJson } from '../exchange/small-body.ts';
 import { queryNumber } from '../streams/stream-routes.ts';
 import { BodyTarget } from './body-target.ts';
 import { respond } from './relay.ts';
 import { type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
-import type { Way } from './targets.ts';
 
 type Outcome = ShardAnswer | StreamClaimResult | StreamPartitionPage;
 

@@ -1,20 +1,7 @@
 /** Resolves the target of a route for a tenant with spread queues. All requests of other tenants go to their home shard. */
-import type { Route } from '../call.ts';
+import type { Route, Way } from '../call.ts';
 import { ConfigureEverywhere, DeleteEverywhere } from './spread-changes.ts';
 import type { SpreadRequest } from './spread-request.ts';
-
-/**
- * - `node`: the broker that receives the request
- * - `tenant`: the tenant's home shard
- * - `partition`: the shard of the queue and partition in the path
- * - `id`: the shard encoded in the first name of the path
- * - `body`: the shards that the body names; the receiving broker splits it
- * - `all`: every shard with a part of the queue; the owner of shard 0 merges the results
- */
-export type Target = 'node' | 'tenant' | 'partition' | 'id' | 'body' | 'all' | ((spread: SpreadRequest) => Way);
-
-/** A shard that gets the request whole, a broker that runs the handler, or a function that responds. */
-export type Way = number | 'here' | 'coordinator' | (() => void);
 
 export function wayOf(spread: SpreadRequest): Way {
   const { call, route, routing, tenant } = spread;
@@ -33,7 +20,7 @@ export function wayOf(spread: SpreadRequest): Way {
     case 'all':
       return 'coordinator';
     default:
-      return route.target(spread);
+      return (route.target as (spread: SpreadRequest) => Way)(spread);
   }
 }
 

@@ -1,22 +1,11 @@
 /** Calls between the threads of one broker. Unlike operations, they concern a thread, whoever owns its shard. */
-import type { TenantPlacements } from '../../core/mod.ts';
-import type { Durations, HealthReport, Measurements } from '../../engine/mod.ts';
-import { noTenant, type ShardCall, type ShardTransport } from '../../routing/transport.ts';
-import type { RefusedRequest } from '../access/refusal-notes.ts';
-import { joinDurations, type ThreadFigures, threadFigures } from '../http-figures.ts';
-import type { Services } from '../services.ts';
 
-/** What a shard says of itself on the pages for monitoring. */
-export interface ShardReport {
-  readonly health: HealthReport;
-  readonly metrics: Readonly<Record<string, number>>;
-  readonly measurements: Measurements;
-  /** How long its engine worked on requests, by route. */
-  readonly requestTimes: Readonly<Record<string, Durations>>;
-  readonly loopLag: Durations;
-  /** What its thread counts of the requests that clients send to it; null = it does not listen, or is the main thread. */
-  readonly http: ThreadFigures | null;
-}
+import type { TenantPlacements } from '../../core/mod.ts';
+import type { Durations } from '../../engine/mod.ts';
+import { noTenant, type ShardCall, type ShardTransport } from '../../routing/transport.ts';
+import { joinDurations, threadFigures } from '../http-figures.ts';
+import type { Services } from '../services.ts';
+import type { RefusedRequest, ShardReport } from '../thread-messages.ts';
 
 /** The shard works for clients of this thread, and for those of others. */
 function timesOf({ requestTimes, front, backend }: Services): Readonly<Record<string, Durations>> {
@@ -44,7 +33,7 @@ export function reportOf(services: Services): ShardReport {
 
 const calls = {
   /** Identifies the sender of these headers, for a listening thread. */
-  identify: ({ front }: Services, headers: readonly string[]) => front?.introduce(headers) ?? null,
+  identify: ({ front }: Services, headers: readonly string[]) => front?.shards?.introduce(headers) ?? null,
   /** For the audit log: another thread has denied a request. */
   noteRefusal: ({ front }: Services, refused: RefusedRequest) => front?.refusalNotes.note(refused),
   placed: ({ front }: Services, placements: TenantPlacements) => front?.listener?.placed(placements),

@@ -9,9 +9,10 @@ import { healthJson } from '../../answers/mod.ts';
 import type { HealthReport } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { type NumberedReport, withReports } from '../forwarding/shard-gate.ts';
+import { withReports } from '../forwarding/shard-gate.ts';
 import type { TlsOptions } from '../options.ts';
 import type { Services } from '../services.ts';
+import type { NumberedReport } from '../thread-messages.ts';
 
 export function answerHealth(call: Call): void {
   withReports(exchangeOf(call), answer);

@@ -2,9 +2,9 @@
 
 import type { Durations } from '../../engine/mod.ts';
 import { histogramBounds } from '../../platform/base/histogram.ts';
-import type { NumberedReport } from '../forwarding/shard-gate.ts';
-import { reportOf, type ShardReport } from '../forwarding/thread-calls.ts';
+import { reportOf } from '../forwarding/thread-calls.ts';
 import type { Services } from '../services.ts';
+import type { NumberedReport, ShardReport } from '../thread-messages.ts';
 import {
   clusterFamilies,
   durationMetrics,

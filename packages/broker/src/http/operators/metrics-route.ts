@@ -7,9 +7,10 @@ import { mayUse } from '../access/identity.ts';
 import { tenantWanted } from '../access/tenancy.ts';
 import type { Call } from '../call.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { type NumberedReport, withReports } from '../forwarding/shard-gate.ts';
-import { allFigures, engineValues, type ThreadFigures } from '../http-figures.ts';
+import { withReports } from '../forwarding/shard-gate.ts';
+import { allFigures, engineValues } from '../http-figures.ts';
 import type { Services } from '../services.ts';
+import type { NumberedReport, ThreadFigures } from '../thread-messages.ts';
 import { measuredText } from './measured-metrics.ts';
 import {
   clusterMetrics,

@@ -9,7 +9,7 @@
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
-import type { LogLine } from '../options.ts';
+import type { LogLine } from '../log-line.ts';
 
 export interface CertificatePaths {
   /** PEM: the server's certificate, followed by those between it and its authority. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { TenantTurns } from '../../../src/http/access/tenant-turns.ts';
-import type { BrokerRequest } from '../../../src/http/exchange/exchange.ts';
+import type { BrokerRequest } from '../../../src/http/exchange/broker-request.ts';
 
 const request = { rawHeaders: ['Content-Length', '1000'] } as unknown as BrokerRequest;
 

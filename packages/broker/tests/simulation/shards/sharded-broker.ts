@@ -4,12 +4,13 @@
  */
 
 import { httpOptions } from '../../../src/app/shards/shard-options.ts';
+import { buildServices } from '../../../src/http/build-services.ts';
 import { WholeRequest } from '../../../src/http/exchange/whole-request.ts';
 import { allTaken, LinkedResponse } from '../../../src/http/forwarding/linked-response.ts';
 import { type ShardServer, serveShard } from '../../../src/http/forwarding/shard-server.ts';
 import { withoutAuthentication } from '../../../src/http/mod.ts';
 import { runWhole } from '../../../src/http/router.ts';
-import { Services } from '../../../src/http/services.ts';
+import type { Services } from '../../../src/http/services.ts';
 import { parseConfig } from '../../../src/platform/config/mod.ts';
 import type { HousekeepingOptions, Store } from '../../../src/runtime/mod.ts';
 import { holdsLog } from '../../../src/storage/backup/shard-folders.ts';
@@ -147,7 +148,7 @@ export class ShardedBroker {
       this.#servers.push(serveShard([thread], shard, { ...common, ownShard: i + 1 }, null));
       return main;
     });
-    const services = new Services(first.shard as NonNullable<typeof first.shard>, {
+    const services = buildServices(first.shard as NonNullable<typeof first.shard>, {
       ...common,
       identifier: withoutAuthentication,
       trustsTenantHeader: true,

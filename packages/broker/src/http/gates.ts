@@ -1,0 +1,90 @@
+/**
+ * The parts of a server that send requests to other threads and brokers, as handlers see them. build-services.ts wires
+ * their classes, which document the methods.
+ */
+
+import type { Times } from '../answers/mod.ts';
+import type { Presence } from '../cluster/transport/peer/presence.ts';
+import type { AckItems, PushItems, Refusal, TenantPlacements } from '../core/mod.ts';
+import type { Caller, Siblings, SwitchChange } from '../engine/mod.ts';
+import type { Coordinator } from '../routing/coordinator.ts';
+import type { AskedShards } from '../routing/merge/asked-shards.ts';
+import type { RefusedRequests } from '../routing/operations.ts';
+import type { PlacedTenants } from '../routing/placed-tenants.ts';
+import type { ShardOwner } from '../routing/shard-owner.ts';
+import type { SpreadTraffic } from '../routing/spread-traffic.ts';
+import type { Context } from '../routing/transport.ts';
+import type { Identifier } from './access/identity.ts';
+import type { Call, Route, Visit } from './call.ts';
+import type { Exchange } from './exchange/exchange.ts';
+import type { SenderCheck } from './forwarding/headers.ts';
+import type { LinkServer, RunLinked } from './forwarding/link-server.ts';
+import type { ClusterOptions } from './forwarding/options.ts';
+import type { Introduction, NumberedReport, RefusedRequest } from './thread-messages.ts';
+
+export interface Destination extends Context {
+  readonly shard: number;
+  /** The tenant's number on this thread. */
+  readonly number: number;
+  /** See `Router.deliver`. */
+  readonly isPinned?: boolean;
+}
+
+/** A request whose body has been read. */
+export interface ReadRequest {
+  readonly exchange: Exchange;
+  readonly body: Uint8Array;
+  /** Called when the body is no longer needed. */
+  readonly answered: () => void;
+}
+
+/** forwarding/cluster-gate.ts */
+export interface Cluster {
+  readonly options: ClusterOptions;
+  readonly senders: SenderCheck;
+  readonly links: LinkServer;
+  readonly owners: readonly ShardOwner[];
+  readonly presences: readonly Presence[];
+  admits(visit: Visit, route: Route): boolean;
+  relay(call: Call, route: Route, to: Destination): void;
+  refuseMoved(visit: Visit): void;
+  refuseStranger(visit: Visit): void;
+  serveInternal(visit: Visit, run: RunLinked): void;
+  drain(): void;
+  close(): void;
+}
+
+/** forwarding/shard-gate.ts */
+export interface OtherShards {
+  readonly tenants: PlacedTenants;
+  readonly siblings: Siblings;
+  readonly coordinator: Coordinator;
+  begin(): Promise<readonly string[]>;
+  introduce(headers: readonly string[]): Promise<Introduction | Refusal | null>;
+  noteRefused(shard: number, requests: RefusedRequests): Promise<boolean>;
+  switch(change: SwitchChange): Promise<Refusal | null>;
+  reports(): Promise<NumberedReport[]>;
+}
+
+/** access/listener.ts */
+export interface ListeningThread {
+  readonly senders: Pick<Identifier, 'isStrict' | 'endOf'>;
+  take(call: Call, route: Route, handle: (call: Call) => void): void;
+  refer(call: Call): void;
+  callerOf(name: string): Caller | undefined;
+  whyGone(name: string, number: number): Refusal | null;
+  placed(placements: TenantPlacements): void;
+  placementsAfter(name: string, epoch: number): TenantPlacements | undefined;
+  noteRefused(request: RefusedRequest): void;
+  forget(tenant: string, version: number): Promise<void>;
+}
+
+/** forwarding/placement.ts */
+export interface ShardFinder {
+  readonly traffic: SpreadTraffic;
+  route(call: Call, route: Route, caller: Caller, name: string): Caller | null;
+  reroutes(exchange: Exchange, refusal: Refusal): boolean;
+  shardsOf(caller: Caller, times: Times): AskedShards | undefined;
+  passesPush(items: PushItems, request: ReadRequest): boolean;
+  passesAck(items: AckItems, request: ReadRequest): boolean;
+}

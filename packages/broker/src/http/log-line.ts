@@ -1,0 +1,4 @@
+export interface LogLine {
+  readonly level: 'error' | 'warn' | 'info' | 'debug';
+  readonly text: string;
+}
