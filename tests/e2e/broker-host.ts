@@ -14,7 +14,7 @@ export interface ServeOrder {
 
 const { serve } = await brokerModule<typeof command>('cli/serve.js');
 const { startBroker } = await brokerModule<typeof server>('app/server.js');
-const { version } = await brokerModule<{ version: string }>('platform/system/version.js');
+const { version } = await brokerModule<{ version: string }>('platform/config/version.js');
 
 const terminal = {
   out: (text: string) => process.stdout.write(`${text}\n`),

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setFlagsFromString } from 'node:v8';
 import { decodeLines, envFileErrors, secretVariables, variableName } from '../platform/config/mod.ts';
-import { version } from '../platform/system/version.ts';
+import { version } from '../platform/config/version.ts';
 import type { Tools } from './command.ts';
 import { serve } from './serve.ts';
 import { exitCode, type Terminal } from './terminal.ts';

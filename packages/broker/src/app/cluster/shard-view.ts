@@ -14,7 +14,7 @@ import type {
   LentFolder,
   NodeFacts,
 } from '../../engine/mod.ts';
-import { version } from '../../platform/system/version.ts';
+import { version } from '../../platform/config/version.ts';
 import type { ClusterSide } from './cluster-side.ts';
 
 const tellMs = 500;

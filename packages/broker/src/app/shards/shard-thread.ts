@@ -12,12 +12,12 @@ import {
   withoutAuthentication,
 } from '../../http/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
+import { version } from '../../platform/config/version.ts';
 import { CronCalendar } from '../../platform/system/cron-calendar.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
-import { version } from '../../platform/system/version.ts';
 import { Shard } from '../../runtime/mod.ts';
 import { KeptFolder } from '../../storage/folder/kept-folder.ts';
 import { FolderSeries } from '../../storage/folder/series-file.ts';

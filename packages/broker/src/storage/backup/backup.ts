@@ -11,9 +11,9 @@ import { mkdir, readdir, rename, rm, rmdir, stat, writeFile } from 'node:fs/prom
 import { join, relative, resolve, sep } from 'node:path';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
 import { optionTable } from '../../platform/config/mod.ts';
+import { version } from '../../platform/config/version.ts';
 import type { Disk } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { version } from '../../platform/system/version.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 import { listSegments } from '../segments/segment-list.ts';
