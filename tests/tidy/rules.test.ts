@@ -1,6 +1,7 @@
 /** Every rule finds planted violations in small trees, and accepts what is allowed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { importsGoOneWay } from './cycle-rules.ts';
 import { anchorOf, dependenciesAreExplained, flagsExist, linksResolve, namedSourcesExist } from './document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './import-rules.ts';
@@ -169,6 +170,26 @@ describe('the rules on texts', () => {
     assertOne(noMachineIsMentioned, { 'a.ts': `const a = '/${'root'}/x';\n` }, /belongs to one machine/);
     assertOne(noMachineIsMentioned, { 'a.md': `a ${'helper'}-made page\n` }, /belongs to one machine/);
     assertNone(noMachineIsMentioned, { 'a.md': 'teamwork/play and network/disk\n' });
+  });
+});
+
+describe('the rule on cycles', () => {
+  const ring = (paths: string[]) =>
+    Object.fromEntries(
+      paths.map((path, i) => {
+        const up = '../'.repeat(path.split('/').length - 1);
+        return [`${src}/${path}.ts`, `import type { A } from '${up}${paths[(i + 1) % paths.length]}.ts';\n`];
+      }),
+    );
+
+  it('catches directories and features that import each other', () => {
+    assertOne(importsGoOneWay, ring(['storage/a', 'app/b']), /app, storage import each other/);
+    assertOne(importsGoOneWay, ring(['features/kv/a', 'features/locks/b']), /features\/kv, features\/locks import/);
+  });
+
+  it('allows five files in a cycle, and not six', () => {
+    assertNone(importsGoOneWay, ring([...'abcde'].map((name) => `http/${name}`)));
+    assertOne(importsGoOneWay, ring([...'abcdef'].map((name) => `http/${name}`)), /http\/a\.ts, .*http\/f\.ts import/);
   });
 });
 
