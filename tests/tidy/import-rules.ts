@@ -130,7 +130,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
 
   delayed: [],
 
-  diagnostics: [],
+  diagnostics: ['groups'],
 
   fetch: [],
 

@@ -36,20 +36,6 @@ export {
   writeFoundOffsets,
 } from './fetch-answer.ts';
 export { FramedPopWriter } from './framed-pop-answer.ts';
-export {
-  groupDeletionCountJson,
-  groupDeletionJson,
-  groupDetailJson,
-  groupJson,
-  groupProgressJson,
-  groupStartJson,
-  laggingJson,
-  pauseJson,
-  positionJson,
-  seekCountJson,
-  seekJson,
-  seekMissingJson,
-} from './group-json.ts';
 export { healthJson, logJson } from './health-json.ts';
 export { isoTime, Times } from './iso-time.ts';
 export { kvChangesText, kvLostText, kvPageText, kvResultsText, kvResultText } from './kv-json.ts';

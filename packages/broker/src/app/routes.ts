@@ -4,6 +4,17 @@
  */
 
 import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from '../features/diagnostics/http.ts';
+import {
+  deleteGroup,
+  describeGroup,
+  listGroups,
+  listLagging,
+  readPositions,
+  seekGroup,
+  showProgress,
+  startGroupFrom,
+} from '../features/groups/http.ts';
+import { pause, resume } from '../features/groups/http-pause.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
 import { whoAmI } from '../http/access/whoami-route.ts';
 import type { Route } from '../http/call.ts';
@@ -100,21 +111,10 @@ import {
   statusQueue,
   statusQueues,
 } from '../http/operators/figures-routes.ts';
-import {
-  deleteGroup,
-  describeGroup,
-  listGroups,
-  listLagging,
-  readPositions,
-  seekGroup,
-  showProgress,
-  startGroupFrom,
-} from '../http/operators/group-routes.ts';
 import { answerHealth } from '../http/operators/health-route.ts';
 import { setMaintenance, showMaintenance } from '../http/operators/maintenance-route.ts';
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
-import { pause, resume } from '../http/operators/pause-routes.ts';
 import { configure, deleteQueue, listQueues, queueDetail } from '../http/operators/queue-routes.ts';
 import {
   parkedPops,

@@ -1,8 +1,7 @@
 /** Reads of messages, traces and figures for consoles and operators, as plain data. Times in microseconds. */
 import type { Block, MessageHeaders, MessageStatus, PeekState, QueueOptions } from '@lanemq/protocol';
 import type { TraceCommand, TraceOutcome } from '../core/mod.ts';
-import type { Reply } from './engine.ts';
-import type { RowsReply } from './group-engine.ts';
+import type { Reply, RowsReply } from './engine.ts';
 import type { PartitionRef } from './partition-ref.ts';
 import type {
   OverviewView,

@@ -35,7 +35,6 @@ import type { DueEngine } from './due-engine.ts';
 import type { EdgeQueueEngine, EdgeTableEngine, ReadReply } from './edge-engine.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
-import type { GroupEngine } from './group-engine.ts';
 import type { KvEngine } from './kv-engine.ts';
 import type { Measurements } from './measurements.ts';
 import type { OffsetReader } from './offset-engine.ts';
@@ -72,6 +71,11 @@ export interface Reply<Outcome> {
   encode(outcome: Outcome): void;
   /** Called exactly once. */
   send(failure: Refusal | null): void;
+}
+
+/** A reply that takes its rows in pieces before `encode`, to build long answers in steps. Rows are valid during the call. */
+export interface RowsReply<Row, End> extends Reply<End> {
+  rows(rows: readonly Row[]): void;
 }
 
 export interface PopRequest {
@@ -174,7 +178,6 @@ export interface Engine {
   ): void;
   readonly edgeQueues: EdgeQueueEngine;
   readonly edgeTables: EdgeTableEngine;
-  readonly groups: GroupEngine;
   /** Figures over time, and what happens at this moment. */
   readonly figures: FigureEngine;
   /** Messages that wait for their due time. */

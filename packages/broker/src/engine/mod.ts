@@ -69,6 +69,7 @@ export {
   largePushItems,
   type PopRequest,
   type Reply,
+  type RowsReply,
   type SentTransaction,
   strangerCaller,
 } from './engine.ts';
@@ -102,25 +103,6 @@ export {
   type UnreadMessages,
 } from './figure-engine.ts';
 export { givenUpText } from './given-up-text.ts';
-export type {
-  DeleteGroupOutcome,
-  DeleteGroupRequest,
-  FailingLanes,
-  GroupEngine,
-  GroupNames,
-  GroupPage,
-  GroupPartitionRow,
-  GroupPosition,
-  GroupProgress,
-  GroupQueue,
-  GroupRow,
-  ListedGroupRow,
-  PauseOutcome,
-  PauseRequest,
-  RowsReply,
-  SeekOutcome,
-  SeekRequest,
-} from './group-engine.ts';
 export type { KvEngine, KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './kv-engine.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
 export { countMessages, countsOf, OverviewSums, type ReaderCounts } from './message-counts.ts';
@@ -139,6 +121,7 @@ export type {
 export type { Cancel, Runnable } from './operation.ts';
 export type { GroupOnQueue, PartitionRef } from './partition-ref.ts';
 export type { Fence, PlacementEngine } from './placement-engine.ts';
+export type { SeekOutcome, SeekRequest } from './seek.ts';
 export type { LimitMessage, LimitShare, Siblings } from './siblings.ts';
 export type {
   ClaimRequest,

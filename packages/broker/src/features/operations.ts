@@ -2,9 +2,10 @@
 import { type PeerCall, servedByEngine } from '../routing/operation.ts';
 import { operations as kernel } from '../routing/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
+import * as groups from './groups/operations.ts';
 import * as locks from './locks/operations.ts';
 
-const features = [diagnostics, locks];
+const features = [diagnostics, groups, locks];
 
 const calls = [
   ...Object.values(kernel),

@@ -1,4 +1,6 @@
 /** The typed calls to a shard, each with its retry rule. Names, inputs and outputs are part of the peer protocol. */
+
+import type { SubscriptionRecord } from '../core/mod.ts';
 import {
   type AckItems,
   type AckOutcome,
@@ -9,6 +11,7 @@ import {
   type SwitchesRecord,
   type TenantPlacements,
 } from '../core/mod.ts';
+import type { GroupOnQueue, SeekOutcome, SeekRequest } from '../engine/mod.ts';
 import {
   AuditNote,
   type ClusterView,
@@ -172,6 +175,12 @@ export const operations = {
 /** The calls that the kernel makes by name. A feature may serve one: its operation then takes its `peer` from here. */
 export const kernelCalls = {
   ...operations,
+  seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
+  introduce: { peer: idempotent<GroupOnQueue, object>('introduce') },
+  registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
+  adopt: {
+    peer: idempotent<{ readonly queue: string; readonly records: readonly SubscriptionRecord[] }, object>('adopt'),
+  },
 };
 
 export type OperationName = keyof typeof kernelCalls;

@@ -1,6 +1,6 @@
 /** Operations on the queues of a tenant. merge/spread-engine.ts combines their results. */
 
-import type { GroupFilter, SubscriptionRecord, TraceCommand, TraceOutcome } from '../core/mod.ts';
+import type { TraceCommand, TraceOutcome } from '../core/mod.ts';
 import type {
   ActivityRequest,
   ActivityView,
@@ -10,22 +10,13 @@ import type {
   BacklogView,
   ChangedEntry,
   DeadLetterPage,
-  DeleteGroupOutcome,
-  DeleteGroupRequest,
   DueFilter,
   DuePage,
   FetchRequest,
   FoundOffset,
-  GroupNames,
   GroupOnQueue,
-  GroupPage,
-  GroupPartitionRow,
-  GroupPosition,
-  GroupProgress,
-  GroupQueue,
   LetterCauses,
   LetterFilter,
-  ListedGroupRow,
   LivenessRequest,
   LivenessRow,
   MessageDetail,
@@ -35,8 +26,6 @@ import type {
   PageOf,
   PartitionPage,
   PartitionRef,
-  PauseOutcome,
-  PauseRequest,
   QueueContents,
   QueueDepth,
   QueueDetail,
@@ -50,8 +39,6 @@ import type {
   RedriveRequest,
   RedriveView,
   Reply,
-  SeekOutcome,
-  SeekRequest,
   SeriesView,
   StatusFilter,
   StatusView,
@@ -63,7 +50,7 @@ import { type ChangedRows, ChangedTable } from './merge/changed-table.ts';
 import { EntryTexts, type FetchedText } from './merge/entry-texts.ts';
 import type { Listed } from './merge/listed.ts';
 import { gathering } from './merge/listed.ts';
-import { answerWith, idempotent, once, read, served } from './operation.ts';
+import { answerWith, once, read, served } from './operation.ts';
 
 type OfQueue<More = object> = { readonly queue: string } & More;
 
@@ -118,75 +105,8 @@ export const queueOperations = {
     views.traceNames(page, reply),
   ),
 
-  groups: served(read('groups'), ({ groups }, page: GroupPage, reply: Reply<Listed<ListedGroupRow, object>>) =>
-    groups.list(page, gathering(reply)),
-  ),
-  leases: served(read('leases'), ({ groups }, place: GroupOnQueue, reply: Reply<{ used: number; limit: number }>) =>
-    groups.leases(place, reply),
-  ),
-  groupNames: served(read('groupNames'), ({ groups }, _: null, reply: Reply<GroupNames>) => groups.names(reply)),
-  group: served(
-    read('group'),
-    (
-      { groups },
-      request: { readonly group: string; readonly limit: number; readonly offset: number; readonly queue?: string },
-      reply: Reply<{ readonly queues: readonly GroupQueue[] } | null>,
-    ) => groups.describe(request, reply),
-  ),
-  lagging: served(
-    read('lagging'),
-    (
-      { groups },
-      filter: { readonly ageUs: number; readonly limit: number },
-      reply: Reply<Listed<GroupPartitionRow, object>>,
-    ) => groups.lagging(filter, gathering(reply)),
-  ),
-  progress: served(read('progress'), ({ groups }, request: GroupOnQueue, reply: Reply<GroupProgress | null>) =>
-    groups.progress(request, reply),
-  ),
-  positions: served(
-    read('positions'),
-    ({ groups }, request: PositionsRequest, reply: Reply<Listed<GroupPosition, { readonly truncated: boolean }>>) =>
-      groups.positions(request, gathering(reply)),
-  ),
-  seek: served(once('seek'), ({ groups }, request: SeekRequest, reply: Reply<SeekOutcome>) =>
-    groups.seek(request, reply),
-  ),
-  deleteGroup: served(
-    once('deleteGroup'),
-    ({ groups }, request: DeleteGroupRequest, reply: Reply<DeleteGroupOutcome>) => groups.delete(request, reply),
-  ),
-  startFrom: served(
-    once('startFrom'),
-    (
-      { groups },
-      { group, sinceUs }: { readonly group: string; readonly sinceUs: number },
-      reply: Reply<{ readonly changed: number }>,
-    ) => groups.startFrom(group, sinceUs, reply),
-  ),
-  replaceFilter: served(idempotent('replaceFilter'), ({ groups }, filter: GroupFilter, reply: Reply<object>) =>
-    groups.replaceFilter(filter, reply),
-  ),
   checkDelete: served(read('checkDelete'), (engine, queue: string, reply: Reply<object>) =>
     engine.deleteQueue(queue, reply, 'check'),
-  ),
-  introduce: served(idempotent('introduce'), ({ groups }, place: GroupOnQueue, reply: Reply<object>) =>
-    groups.introduce(place, reply),
-  ),
-  registrations: served(
-    read('registrations'),
-    ({ groups }, queue: string, reply: Reply<readonly SubscriptionRecord[]>) => groups.registrations(queue, reply),
-  ),
-  adopt: served(
-    idempotent('adopt'),
-    (
-      { groups },
-      { queue, records }: { readonly queue: string; readonly records: readonly SubscriptionRecord[] },
-      reply: Reply<object>,
-    ) => groups.adopt(queue, records, reply),
-  ),
-  pause: served(idempotent('pause'), ({ groups }, request: PauseRequest, reply: Reply<PauseOutcome>) =>
-    groups.pause(request, reply),
   ),
 
   series: served(
@@ -274,11 +194,6 @@ export const queueOperations = {
 
 /** An entry whose `sinceUs` is a stamp of the shard already. */
 export type ChangedSince = Omit<ChangedEntry, 'sinceUs'> & { readonly since: number };
-
-export interface PositionsRequest {
-  readonly group: string;
-  readonly entries: readonly { readonly queue: string; readonly partition: string | null }[] | null;
-}
 
 export interface SeriesRequest {
   readonly fromMinute: number;

@@ -27,7 +27,6 @@ import type {
   FetchReply,
   FetchRequest,
   FigureEngine,
-  GroupEngine,
   HealthReport,
   KvEngine,
   Measurements,
@@ -149,11 +148,6 @@ export class SilentEngine implements Engine {
 
   deadLetters(filter: object, reply: Reply<DeadLetterPage>): void {
     this.#arrive({ route: 'dead letters', filter, reply });
-  }
-
-  /** Not used by tests of HTTP alone. */
-  get groups(): GroupEngine {
-    throw new Error('the silent engine knows no groups');
   }
 
   /** Not used by tests of HTTP alone. */

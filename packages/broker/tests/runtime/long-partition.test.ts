@@ -11,6 +11,7 @@ import { after, before, describe, it } from 'node:test';
 import { BlockReader, createHasher } from '../../src/codec/mod.ts';
 import type { PopOutcome } from '../../src/core/mod.ts';
 import { defaultCaller, type FoundOffset } from '../../src/engine/mod.ts';
+import { seek } from '../../src/features/groups/operations.ts';
 import type { Shard, Store } from '../../src/runtime/mod.ts';
 import { call, pushItems } from './loop-watch.ts';
 import { openShard } from './open-shard.ts';
@@ -185,7 +186,7 @@ describe(`one partition of ${appends} appends`, () => {
       const stampUs = await stampAt(offset);
       const group = `seek-${groups++}`;
       await call<object>((reply) =>
-        shard.groups.seek({ group, queue, partition, target: { kind: 'time', stampUs }, until: null }, reply),
+        shard.run(seek, { group, queue, partition, target: { kind: 'time', stampUs }, until: null }, reply),
       );
       counts.assertFew(`seek to ${offset}`);
       counts.reset();

@@ -13,8 +13,9 @@ import type { LaneSort } from '@lanemq/protocol';
 import { createHasher, scanAckBody } from '../../src/codec/mod.ts';
 import { idText, type PopOutcome, type SeekTarget } from '../../src/core/mod.ts';
 import { defaultCaller, type Reply, type RowsReply } from '../../src/engine/mod.ts';
-import type { RankingView, WhyView } from '../../src/features/diagnostics/views.ts';
 import { rank, why } from '../../src/features/diagnostics/operations.ts';
+import type { RankingView, WhyView } from '../../src/features/diagnostics/views.ts';
+import * as groups from '../../src/features/groups/operations.ts';
 import type { Shard } from '../../src/runtime/mod.ts';
 import { call, popOf, pushItems, whilePushing } from './loop-watch.ts';
 import { openShard } from './open-shard.ts';
@@ -76,7 +77,7 @@ describe('work on very many rows', () => {
     async function seek(context: TestContext, target: SeekTarget): Promise<void> {
       const { partitions } = await watched(context, () =>
         call<{ partitions: number }>((reply) =>
-          shard.groups.seek({ group, queue: 'q', partition: null, target, until: null }, reply),
+          shard.run(groups.seek, { group, queue: 'q', partition: null, target, until: null }, reply),
         ),
       );
       assert.equal(partitions, partitionCount);
@@ -102,7 +103,8 @@ describe('work on very many rows', () => {
       let pending = 0;
       await watched(context, () =>
         call((reply: Reply<object>) =>
-          shard.groups.list(
+          shard.run(
+            groups.listGroups,
             { limit: 100, offset: 0 },
             counted(reply, (rows) => {
               for (const row of rows) pending += row.pending;
@@ -116,7 +118,7 @@ describe('work on very many rows', () => {
     it('are described', async (context) => {
       const found = await watched(context, () =>
         call<{ queues: readonly { partitions: readonly object[] }[] } | null>((reply) =>
-          shard.groups.describe({ group, limit: 4000, offset: partitionCount / 2 }, reply),
+          shard.run(groups.describeGroup, { group, limit: 4000, offset: partitionCount / 2 }, reply),
         ),
       );
       assert.equal(found?.queues[0].partitions.length, 4000);
@@ -126,7 +128,8 @@ describe('work on very many rows', () => {
       let count = 0;
       await watched(context, () =>
         call((reply: Reply<object>) =>
-          shard.groups.lagging(
+          shard.run(
+            groups.lagging,
             { ageUs: 0, limit: partitionCount },
             counted(reply, (rows) => {
               count += rows.length;
@@ -141,7 +144,8 @@ describe('work on very many rows', () => {
       let count = 0;
       await watched(context, () =>
         call((reply: Reply<{ truncated: boolean }>) =>
-          shard.groups.positions(
+          shard.run(
+            groups.positions,
             { group, entries: null },
             counted(reply, (rows) => {
               count += rows.length;
@@ -177,7 +181,7 @@ describe('work on very many rows', () => {
     it('are deleted', async (context) => {
       const { partitions } = await watched(context, async () => {
         const deleted = await call<{ partitions: number }>((reply) =>
-          shard.groups.delete({ group, queue: null, keepRegistration: false }, reply),
+          shard.run(groups.deleteGroup, { group, queue: null, keepRegistration: false }, reply),
         );
         // The memory of the group's rows is freed in later turns.
         for (const cursors = shard.metrics()['cursors']; cursors > 0 && shard.metrics()['cursors'] > 0; )

@@ -1,6 +1,6 @@
 /**
  * Operators' changes to groups: seek, replay, delete. Each decision is about one partition or one subscription;
- * changes to many of them are made in slices (runtime/changes/group-operations.ts).
+ * changes to many of them are made in slices (features/groups/group-changes.ts).
  */
 import { CursorRecord, type DeadLetterRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';

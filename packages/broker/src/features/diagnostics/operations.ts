@@ -4,11 +4,11 @@ import { limits } from '@lanemq/protocol';
 import type { NeedsLoad, Refusal } from '../../core/mod.ts';
 import { decideGiveUp, decideTryNow, findQueue, type Subscription, shardOf } from '../../core/mod.ts';
 import type { GroupOnQueue, Reply } from '../../engine/mod.ts';
-import { AskedShards } from '../../routing/merge/asked-shards.ts';
+import type { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, missingIn, sum } from '../../routing/merge/combine.ts';
-import { operations } from '../../routing/operations.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
-import { Session } from '../../runtime/loop/session.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { leases } from '../groups/operations.ts';
 import { type Operation, once, perSession, read } from '../operation.ts';
 import { LaneReads, leasesShown } from './lane-reads.ts';
 import { TryAllNow } from './try-all-now.ts';
@@ -169,7 +169,7 @@ const isInLine = ({ kind }: Reason): boolean => kind === 'in_line' || kind === '
 
 /** The reason of a group that has reached `maxLeasedPartitions` in all shards together. */
 async function leaseLimit(shards: AskedShards, queue: string, group: string): Promise<Reason | null> {
-  const parts = existing(await shards.askAll(shards.of(queue), operations.leases, { queue, group }));
+  const parts = existing(await shards.askAll(shards.of(queue), leases, { queue, group }));
   const limit = parts[0]?.limit ?? 0;
   const used = sum(parts, (part) => part.used);
   return limit > 0 && used >= limit ? { kind: 'leased_partitions', sinceUs: 0, untilUs: 0, limit, used } : null;

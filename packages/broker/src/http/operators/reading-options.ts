@@ -1,21 +1,11 @@
-/** The options of configure that make a reading queue, and the route that replaces a group's filter. */
+/** The options of configure that make a reading queue. */
 
-import {
-  FilterError,
-  filterLimits,
-  type GroupFilterSet,
-  normalField,
-  parseFilter,
-  type ReadingOptions,
-  readField,
-} from '@lanemq/protocol';
+import { FilterError, filterLimits, normalField, parseFilter, type ReadingOptions, readField } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Conditions, ReadingChange, Refusal } from '../../core/mod.ts';
 import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
-import type { Exchange } from '../exchange/exchange.ts';
 import { parseBody } from '../exchange/json-exchange.ts';
-import { jsonAnswer, replyWith } from '../exchange/read-route.ts';
 import { isObject } from '../exchange/small-body.ts';
 
 const badKey = 'partitionBy must be "same", "data.<path>" or "headers.<name>"';
@@ -82,31 +72,5 @@ export function readingChange({ from, where, partitionBy, start }: SentOptions):
     };
   } catch (error) {
     return filterRefusal(error);
-  }
-}
-
-const badFilterBody = 'where needs a queue, and cannot be combined with subscriptionTimestamp';
-export const filterBody = field.object({
-  queue: field.nonEmpty(badFilterBody),
-  where: v.unknown(),
-  subscriptionTimestamp: v.optional(v.never(badFilterBody)),
-});
-
-/** POST /api/v1/consumer-groups/{group}/subscription, with `where` */
-export function replaceFilter(
-  exchange: Exchange,
-  group: string,
-  { queue, where }: v.InferOutput<typeof filterBody>,
-): void {
-  try {
-    const filter = { queue, group, where: parseFilter(where) };
-    const done: GroupFilterSet = { success: true, consumerGroup: group, queueName: queue, where: 'set' };
-    exchange.services.supervisor.handedOver(exchange);
-    exchange.queues.groups.replaceFilter(
-      filter,
-      replyWith<object>(exchange, () => jsonAnswer(200, done)),
-    );
-  } catch (error) {
-    exchange.refuse(filterRefusal(error));
   }
 }

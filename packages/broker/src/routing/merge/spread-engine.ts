@@ -10,7 +10,6 @@ import type {
   DueEngine,
   Engine,
   FigureEngine,
-  GroupEngine,
   OffsetReader,
   PartitionPage,
   RedriveView,
@@ -18,20 +17,8 @@ import type {
   TenantEngine,
   Views,
 } from '../../engine/mod.ts';
-import { operations } from '../operations.ts';
 import { type AskedShards, refusalOf } from './asked-shards.ts';
 import { joinActivity, joinLiveness, joinQueueSeries, joinSeries, mergeBacklogs } from './figures.ts';
-import {
-  deleteGroupEverywhere,
-  joinGroup,
-  joinGroups,
-  joinLagging,
-  joinPositions,
-  joinProgress,
-  pauseEverywhere,
-  seekEverywhere,
-  startEverywhere,
-} from './groups.ts';
 import {
   cancelEverywhere,
   countEverywhere,
@@ -67,7 +54,6 @@ type Redrives = readonly RedriveView[];
 
 export interface QueueEngine extends Pick<Engine, 'deadLetters' | 'queueDetail'> {
   readonly views: Omit<Views, 'peek' | 'tracesOf'>;
-  readonly groups: Omit<GroupEngine, 'adopt' | 'introduce' | 'leases' | 'names' | 'registrations'>;
   readonly figures: FigureEngine;
   readonly timers: Pick<Engine['timers'], 'agenda' | 'count' | 'list'>;
   readonly streams: Pick<Engine['streams'], 'list'>;
@@ -107,19 +93,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
       recordTrace: (trace, reply) => answer(reply, recordTrace(shards, trace)),
       tracesNamed: (name, page, reply) => answer(reply, joinTraces(shards, name, page)),
       traceNames: (page, reply) => answer(reply, joinTraceNames(shards, page)),
-    },
-    groups: {
-      list: (page, reply) => answerRows(shards, reply, joinGroups(shards, page)),
-      describe: (request, reply) => answer(reply, joinGroup(shards, request)),
-      lagging: (filter, reply) => answerRows(shards, reply, joinLagging(shards, filter)),
-      progress: (place, reply) => answer(reply, joinProgress(shards, place)),
-      positions: (request, reply) => answerRows(shards, reply, joinPositions(shards, request)),
-      seek: (request, reply) => answer(reply, seekEverywhere(shards, request)),
-      delete: (request, reply) => answer(reply, deleteGroupEverywhere(shards, request)),
-      startFrom: (group, sinceUs, reply) => answer(reply, startEverywhere(shards, { group, sinceUs })),
-      replaceFilter: (filter, reply) =>
-        answer(reply, shards.change(shards.of(filter.queue), operations.replaceFilter, filter)),
-      pause: (request, reply) => answer(reply, pauseEverywhere(shards, request)),
     },
     figures: {
       series: (queue, stepSeconds, reply) => answer(reply, joinSeries(shards, queue, stepSeconds)),

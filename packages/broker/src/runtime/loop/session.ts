@@ -26,7 +26,6 @@ import type { Reply } from '../../engine/mod.ts';
 import { DeadLetterChanges } from '../changes/dead-letter-changes.ts';
 import { DueOperations } from '../changes/due-operations.ts';
 import { EphemeralDeclarations } from '../changes/ephemeral-declarations.ts';
-import { GroupOperations } from '../changes/group-operations.ts';
 import { KeyOperations } from '../changes/key-operations.ts';
 import { KeyWatchers } from '../changes/key-watch.ts';
 import { KeyWrites } from '../changes/key-writes.ts';
@@ -129,7 +128,6 @@ export class Session {
   readonly messages: MessageOperations;
   readonly deadLetterChanges: DeadLetterChanges;
   readonly due: DueOperations;
-  readonly groups: GroupOperations;
   readonly kv: KeyOperations;
   readonly timers: TimerOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
@@ -236,7 +234,6 @@ export class Session {
     this.messages = new MessageOperations(this);
     this.deadLetterChanges = new DeadLetterChanges(this);
     this.due = new DueOperations(this);
-    this.groups = new GroupOperations(this);
     this.kv = new KeyOperations(this);
     this.timers = new TimerOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);

@@ -47,7 +47,6 @@ import type {
   Engine,
   EphemeralEngine,
   FigureEngine,
-  GroupEngine,
   HealthReport,
   KvEngine,
   LetterFilter,
@@ -449,10 +448,6 @@ export class Shard implements Engine {
 
   get edgeTables(): EdgeTableEngine {
     return this.session.edgeTables;
-  }
-
-  get groups(): GroupEngine {
-    return this.session.groups;
   }
 
   get figures(): FigureEngine {

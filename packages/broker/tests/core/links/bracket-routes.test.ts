@@ -1,9 +1,11 @@
 /** Bracket paths beside brokers and stored filters that do not know them. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseFilter } from '@lanemq/protocol';
 import type { ReadingChange } from '../../../src/core/mod.ts';
 import type { PopRequest } from '../../../src/engine/mod.ts';
+import * as groups from '../../../src/features/groups/operations.ts';
 import { MessageMachine } from '../../runtime/message-machine.ts';
 
 const field = 'data.labels["app.kind"]';
@@ -60,7 +62,10 @@ test('a bracket path waits for every member, and is logged in a record that olde
     () => read(machine, 'c', { from, partitionBy: where[0].field }),
     () => join(machine, 'g', where),
     () =>
-      machine.call((reply) => machine.shard.groups.replaceFilter({ queue: 'q', group: 'plain', where }, reply), String),
+      machine.call(
+        (reply) => machine.shard.run(groups.replaceFilter, { queue: 'q', group: 'plain', where }, reply),
+        String,
+      ),
   ];
   for (const change of changes) await assert.rejects(change(), /every member of the cluster/);
   assert.equal(mock.callCount(), 0);

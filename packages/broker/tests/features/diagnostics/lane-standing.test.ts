@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import type { SeekOutcome } from '../../../src/engine/mod.ts';
 import { giveUp as giveUpHead, rank, why } from '../../../src/features/diagnostics/operations.ts';
 import type { LaneChangeOutcome, RankingView, StandingView, WhyView } from '../../../src/features/diagnostics/views.ts';
+import * as groups from '../../../src/features/groups/operations.ts';
 import { segmentFolder } from '../../../src/storage/segments/segment-format.ts';
 import { MessageMachine } from '../../runtime/message-machine.ts';
 
@@ -103,7 +104,7 @@ describe('a lane whose next message is damaged on disk', () => {
       assert.deepEqual([reason.from, reason.to], [0, 2]);
       const target = { kind: 'offset', offset: reason.to + 1 } as const;
       await machine.call<SeekOutcome, SeekOutcome>(
-        (reply) => machine.shard.groups.seek({ ...place, target, until: null }, reply),
+        (reply) => machine.shard.run(groups.seek, { ...place, target, until: null }, reply),
         (outcome) => outcome,
       );
       assert.equal((await standing(machine)).reasons[0].kind, 'in_line');

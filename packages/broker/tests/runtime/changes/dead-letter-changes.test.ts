@@ -1,8 +1,10 @@
 /** Dead letters that go back to the group that had given them up. */
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ackError } from '../../../src/core/mod.ts';
 import { type ReplayOutcome, toItsGroup } from '../../../src/engine/mod.ts';
+import { deleteGroup, startFrom } from '../../../src/features/groups/operations.ts';
 import { MessageMachine } from '../message-machine.ts';
 
 it('a group that never popped since it was reset may acknowledge a dead letter that came back', async () => {
@@ -12,12 +14,15 @@ it('a group that never popped since it was reset may acknowledge a dead letter t
   const { leaseStamp } = await machine.pop('g');
   const { deadLettered } = await machine.ack('g', leaseStamp, [{ id: 'given up', status: 'dlq' }]);
   assert.deepEqual(deadLettered, [1]);
-  const { groups, deadLetterChanges } = machine.shard;
+  const { deadLetterChanges } = machine.shard;
   const nothing = (): void => undefined;
-  await machine.call((reply) => groups.delete({ group: 'g', queue: 'q', keepRegistration: true }, reply), nothing);
+  await machine.call(
+    (reply) => machine.shard.run(deleteGroup, { group: 'g', queue: 'q', keepRegistration: true }, reply),
+    nothing,
+  );
   await machine.pass(1);
   const { stamps } = await machine.push([{ id: 'elsewhere', partition: 'other' }]);
-  await machine.call((reply) => groups.startFrom('g', stamps[0], reply), nothing);
+  await machine.call((reply) => machine.shard.run(startFrom, { group: 'g', sinceUs: stamps[0] }, reply), nothing);
   // The first message behind the start of the group gives it a position in the partition.
   await machine.push([{ id: 'next' }]);
   const letter = { partition: { pid: 1, createdAtUs: 0 }, transactionId: 'given up' };

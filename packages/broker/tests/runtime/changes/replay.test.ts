@@ -1,7 +1,9 @@
 /** Replays up to a time while messages arrive. */
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { SeekOutcome } from '../../../src/engine/mod.ts';
+import * as groups from '../../../src/features/groups/operations.ts';
 import { MessageMachine } from '../message-machine.ts';
 
 it('a replay to a new group ends, although a message arrives while its start is looked up', async () => {
@@ -13,7 +15,8 @@ it('a replay to a new group ends, although a message arrives while its start is 
   await machine.pass(1);
   const replayed = machine.call<SeekOutcome, number>(
     (reply) =>
-      machine.shard.groups.seek(
+      machine.shard.run(
+        groups.seek,
         {
           group: 'new',
           queue: 'q',
@@ -59,7 +62,8 @@ it('a replayed range that ends inside an append expires like the rest of the app
   const until = { stampUs: stamps[0] + 1, after: 'resume' } as const;
   const replayed = machine.call<SeekOutcome, number>(
     (reply) =>
-      machine.shard.groups.seek(
+      machine.shard.run(
+        groups.seek,
         { group: 'g', queue: 'q', partition: null, target: { kind: 'beginning' }, until },
         reply,
       ),

@@ -4,7 +4,9 @@
  * The broker may decide a seek in several steps, and may die between them. While a seek is open, each of its cursors may have
  * moved already or not: both positions are candidates, and answers strike out those they contradict.
  */
-import type { DeleteGroupOutcome, GroupRow, PauseOutcome, PauseRequest, SeekOutcome } from '../../../src/engine/mod.ts';
+
+import type { SeekOutcome } from '../../../src/engine/mod.ts';
+import type { DeleteGroupOutcome, GroupRow, PauseOutcome, PauseRequest } from '../../../src/features/groups/views.ts';
 import type { ExpectedBroker } from '../expected/expected-broker.ts';
 import {
   type ExpectedAppend,

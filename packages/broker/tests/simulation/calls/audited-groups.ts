@@ -1,5 +1,8 @@
 /** Calls about groups. The auditor hears of each decision. */
-import type { DeleteGroupOutcome, GroupRow, PauseOutcome, PauseRequest, SeekOutcome } from '../../../src/engine/mod.ts';
+
+import type { SeekOutcome } from '../../../src/engine/mod.ts';
+import * as groups from '../../../src/features/groups/operations.ts';
+import type { DeleteGroupOutcome, GroupRow, PauseOutcome, PauseRequest } from '../../../src/features/groups/views.ts';
 import type { OpenSeek, SentGroupDelete, SentSeek } from '../audits/group-audit.ts';
 import type { AuditedCalls, Result } from './audited-engine.ts';
 
@@ -21,7 +24,7 @@ export class AuditedGroups {
       done,
       (shard, reply) => {
         seek = auditor.groups.seekSubmitted(request, this.#calls.host.process()?.clock.nowUs() ?? 0);
-        shard.groups.seek(request, reply);
+        shard.run(groups.seek, request, reply);
       },
       (outcome, moment) => {
         if (seek !== null) auditor.groups.seekDecided(moment, seek, outcome);
@@ -41,7 +44,7 @@ export class AuditedGroups {
     this.#calls.call<DeleteGroupOutcome, DeleteGroupOutcome>(
       `delete group ${JSON.stringify(request)}`,
       done,
-      (shard, reply) => shard.groups.delete(request, reply),
+      (shard, reply) => shard.run(groups.deleteGroup, request, reply),
       (outcome, moment) => {
         this.#calls.host.auditor.groups.deleteDecided(moment, request, outcome);
         this.#calls.host.auditor.deliveries.forgetRates();
@@ -54,7 +57,7 @@ export class AuditedGroups {
     this.#calls.call<{ readonly changed: number }, number>(
       `start ${group} from ${sinceUs}`,
       done,
-      (shard, reply) => shard.groups.startFrom(group, sinceUs, reply),
+      (shard, reply) => shard.run(groups.startFrom, { group, sinceUs }, reply),
       ({ changed }, moment) => {
         this.#calls.host.auditor.groups.startMoved(moment, group, sinceUs, changed);
         return changed;
@@ -66,7 +69,7 @@ export class AuditedGroups {
     this.#calls.call<PauseOutcome, PauseOutcome>(
       `pause ${JSON.stringify(request)}`,
       done,
-      (shard, reply) => shard.groups.pause(request, reply),
+      (shard, reply) => shard.run(groups.pause, request, reply),
       (outcome, moment) => {
         this.#calls.host.auditor.groups.pauseDecided(moment, request, outcome);
         return outcome;
@@ -81,7 +84,8 @@ export class AuditedGroups {
       done,
       (shard, reply) => {
         const process = host.process();
-        shard.groups.list(
+        shard.run(
+          groups.listGroups,
           { limit: 1000, offset: 0 },
           {
             caller: reply.caller,

@@ -1,5 +1,5 @@
 /** An operator of groups: seeks, deletes, moves and pauses while the others work. */
-import type { PauseRequest } from '../../../src/engine/mod.ts';
+import type { PauseRequest } from '../../../src/features/groups/views.ts';
 import type { SoughtTarget } from '../audits/group-audit.ts';
 import type { ExpectedQueue } from '../expected/expected-state.ts';
 import { Client, type ClientHost, groupName } from './workload.ts';

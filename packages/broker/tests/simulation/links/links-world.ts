@@ -2,10 +2,12 @@
  * Filtered groups, reading queues and links against links-model.ts. One client pushes, creates readers and consumes, while
  * backfills, retention, snapshots and compaction run. The broker crashes during requests, which are then repeated.
  */
+
 import assert from 'node:assert/strict';
 import { parseFilter } from '@lanemq/protocol';
 import type { Committed, Queue, RolledBack } from '../../../src/core/mod.ts';
 import { type DeadLetterPage, defaultCaller, type PopRequest, type Reply } from '../../../src/engine/mod.ts';
+import * as groups from '../../../src/features/groups/operations.ts';
 import { scanTransaction } from '../../../src/http/exchange/scan-body.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { MessageMachine } from '../../runtime/message-machine.ts';
@@ -196,7 +198,7 @@ export class LinksWorld {
         } as const;
         shard.configureQueue({ queue: name, namespace: null, task: null, mode: 'merge', options: {}, reading }, reply);
       }
-      shard.groups.registrations(name, { ...ignored, encode: reply.encode });
+      shard.run(groups.registrations, name, { ...ignored, encode: reply.encode });
     };
     await this.#request(
       `${model.name}/${model.group} reads ${sources.map((each) => each.name)}, all: ${isAll}`,
@@ -228,12 +230,14 @@ export class LinksWorld {
       model.filter = this.#pick(filters);
       const filter = { queue, group, where: parseFilter(model.filter[0]) };
       await this.#request<object>(`refilter ${group}`, (reply) =>
-        this.#machine.shard.groups.replaceFilter(filter, reply),
+        this.#machine.shard.run(groups.replaceFilter, filter, reply),
       );
       return;
     }
     const request = { queue, group, keepRegistration: false };
-    await this.#request<object>(`delete ${group}`, (reply) => this.#machine.shard.groups.delete(request, reply));
+    await this.#request<object>(`delete ${group}`, (reply) =>
+      this.#machine.shard.run(groups.deleteGroup, request, reply),
+    );
     this.#consumed.splice(this.#consumed.indexOf(model), 1);
     for (const key of this.#letters.keys()) if (key.startsWith(`${queue} ${group} `)) this.#letters.delete(key);
   }

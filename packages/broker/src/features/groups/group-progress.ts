@@ -1,10 +1,12 @@
 /** Finds the time up to which a group has settled the messages of a queue. */
+
 import { limits } from '@lanemq/protocol';
 import { findQueue, needsLoad, type Queue, type Subscription } from '../../core/mod.ts';
-import type { GroupProgress, Reply } from '../../engine/mod.ts';
-import type { Session } from '../loop/session.ts';
-import { unfinished } from '../loop/sliced-operation.ts';
-import { GroupWalk, placeOf, type Slice, sliceLimits, stampAt } from './group-walk.ts';
+import type { Reply } from '../../engine/mod.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { GroupWalk, placeOf, type Slice, sliceLimits, stampAt } from '../../runtime/reads/group-walk.ts';
+import type { GroupProgress } from './views.ts';
 
 const { progressPartitionsMax } = limits;
 

@@ -1,43 +1,6 @@
-/** Engine calls about consumer groups. See engine.ts for how replies work. */
-
+/** Inputs and outputs of the operations on consumer groups. */
 import type { FilteredGroup } from '@lanemq/protocol';
-import type {
-  AfterReplay,
-  GroupFilter,
-  PauseTerms,
-  SeekTarget,
-  SubscriptionMode,
-  SubscriptionRecord,
-} from '../core/mod.ts';
-import type { Reply } from './engine.ts';
-import type { GroupOnQueue } from './partition-ref.ts';
-
-/** A reply that takes its rows in pieces before `encode`, to build long answers in steps. Rows are valid during the call. */
-export interface RowsReply<Row, End> extends Reply<End> {
-  rows(rows: readonly Row[]): void;
-}
-
-export interface SeekRequest {
-  readonly group: string;
-  readonly queue: string;
-  /** Null = every partition that the queue has when the seek begins. */
-  readonly partition: string | null;
-  readonly target: SeekTarget;
-  /** A replay: the group gets the records before this time again, then goes on as `after` says. Null = a lasting move. */
-  readonly until: { readonly stampUs: number; readonly after: AfterReplay } | null;
-  /** True: nothing is changed; the outcome says what the seek would do. */
-  readonly dryRun?: boolean;
-}
-
-export interface SeekOutcome {
-  /** The part of the request that does not exist; null = all exists. */
-  readonly missing: 'queue' | 'partition' | null;
-  readonly partitions: number;
-  /** Number of messages that the group gets again; counted for replays up to a time, and in dry runs. */
-  readonly messages: number;
-  /** Number of unsettled messages that the group never gets; counted in dry runs. */
-  readonly skipped: number;
-}
+import type { PauseTerms, SubscriptionMode } from '../../core/mod.ts';
 
 export interface DeleteGroupRequest {
   readonly group: string;
@@ -183,47 +146,26 @@ export interface GroupProgress {
   readonly behind: readonly { readonly partition: string; readonly oldestUs: number }[];
 }
 
-export interface GroupEngine {
-  /** Not atomic: partitions are moved one after the other, and the reply comes after the last. Safe to repeat. */
-  seek(request: SeekRequest, reply: Reply<SeekOutcome>): void;
-  /** Not atomic over queues. Safe to repeat. */
-  delete(request: DeleteGroupRequest, reply: Reply<DeleteGroupOutcome>): void;
-  /** Makes registered groups of this name start from `sinceUs` where they have no position; replies with their number. */
-  startFrom(group: string, sinceUs: number, reply: Reply<{ readonly changed: number }>): void;
-  pause(request: PauseRequest, reply: Reply<PauseOutcome>): void;
-  replaceFilter(filter: GroupFilter, reply: Reply<object>): void;
-  /** Makes a group known to a queue, as the pop of a partition does: another shard has a part of the queue, and knows the group. */
-  introduce(place: GroupOnQueue, reply: Reply<object>): void;
-  /** Partitions that the group has leased in this shard, and the queue's `maxLeasedPartitions`. */
-  leases(place: GroupOnQueue, reply: Reply<{ used: number; limit: number }>): void;
-  /** The groups of a queue that is about to be spread, for `adopt` in the other shards. */
-  registrations(queue: string, reply: Reply<readonly SubscriptionRecord[]>): void;
-  adopt(queue: string, groups: readonly SubscriptionRecord[], reply: Reply<object>): void;
-  /** Groups by queue, oldest queue first. */
-  list(page: GroupPage, reply: RowsReply<ListedGroupRow, object>): void;
-  /** Names of all groups in the list, in its order. */
-  names(reply: Reply<GroupNames>): void;
-  /**
-   * Null = no queue knows the group. Shows at most `limit` partitions of each queue, from number `offset` on. With `queue`: of this queue
-   * alone.
-   */
-  describe(
-    request: { readonly group: string; readonly limit: number; readonly offset: number; readonly queue?: string },
-    reply: Reply<{ readonly queues: readonly GroupQueue[] } | null>,
-  ): void;
-  /** Partitions in which a group's next record is at least `ageUs` old. */
-  lagging(
-    filter: { readonly ageUs: number; readonly limit: number },
-    reply: RowsReply<GroupPartitionRow, object>,
-  ): void;
-  /** Null = the queue does not know the group. */
-  progress(request: { readonly group: string; readonly queue: string }, reply: Reply<GroupProgress | null>): void;
-  /** `entries` null = every position of the group; an entry without partition = every position on the queue. */
-  positions(
-    request: {
-      readonly group: string;
-      readonly entries: readonly { readonly queue: string; readonly partition: string | null }[] | null;
-    },
-    reply: RowsReply<GroupPosition, { readonly truncated: boolean }>,
-  ): void;
+export interface DescribeRequest {
+  readonly group: string;
+  /** Most partitions shown of each queue, from number `offset` on. */
+  readonly limit: number;
+  readonly offset: number;
+  /** Only this queue. */
+  readonly queue?: string;
+}
+
+export interface GroupDetail {
+  readonly queues: readonly GroupQueue[];
+}
+
+export interface LagFilter {
+  readonly ageUs: number;
+  readonly limit: number;
+}
+
+export interface PositionsRequest {
+  readonly group: string;
+  /** Null = every position of the group; an entry without partition = every position on the queue. */
+  readonly entries: readonly { readonly queue: string; readonly partition: string | null }[] | null;
 }

@@ -2,7 +2,9 @@
 
 import type * as Json from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
-import { type BrokerIdentity, firstNumber, idText, shardOf } from '../core/mod.ts';
+import { clockText, groupText, isoTime, partitionMissing, sentence, type Times } from '../../answers/mod.ts';
+import { type BrokerIdentity, firstNumber, idText, shardOf } from '../../core/mod.ts';
+import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import type {
   DeleteGroupOutcome,
   DeleteGroupRequest,
@@ -14,12 +16,7 @@ import type {
   ListedGroupRow,
   PauseOutcome,
   PauseRequest,
-  SeekOutcome,
-  SeekRequest,
-} from '../engine/mod.ts';
-import { isoTime, type Times } from './iso-time.ts';
-import { partitionMissing } from './missing-json.ts';
-import { clockText, groupText, sentence } from './sentences.ts';
+} from './views.ts';
 
 const usPerSecond = 1_000_000;
 /** Seconds. A group is lagging when its oldest message is older. */

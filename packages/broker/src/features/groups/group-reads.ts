@@ -1,89 +1,46 @@
-/** Reads about groups: the list, one group, lagging partitions, positions, and how far a group has come. */
+/** Reads about groups: the list, one group, lagging partitions, and positions. */
+
 import { limits } from '@lanemq/protocol';
 import { cursorBit, findQueue, needsLoad, type Queue, type Subscription } from '../../core/mod.ts';
+import type { Reply, RowsReply } from '../../engine/mod.ts';
+import { groupNameRefusal, slotOfName } from '../../runtime/changes/names.ts';
+import { filterView } from '../../runtime/links/route-views.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
+import { GroupWalk, type Place, placeOf, type Slice, sliceLimits, stampAt } from '../../runtime/reads/group-walk.ts';
+import { partitionId } from '../../runtime/reads/queue-views.ts';
+import { failingLanes } from './failing-lanes.ts';
 import type {
+  DescribeRequest,
   FailingLanes,
+  GroupDetail,
   GroupNames,
   GroupPage,
   GroupPartitionRow,
   GroupPosition,
-  GroupProgress,
   GroupQueue,
   GroupRow,
+  LagFilter,
   ListedGroupRow,
-  Reply,
-  RowsReply,
-} from '../../engine/mod.ts';
-import { groupNameRefusal, slotOfName } from '../changes/names.ts';
-import { filterView } from '../links/route-views.ts';
-import type { Session } from '../loop/session.ts';
-import { unfinished } from '../loop/sliced-operation.ts';
-import { type Walk, WalkOperation, walkStepRows } from '../loop/walk.ts';
-import { failingLanes } from './failing-lanes.ts';
-import { GroupProgressRead } from './group-progress.ts';
-import { GroupWalk, type Place, placeOf, type Slice, sliceLimits, stampAt } from './group-walk.ts';
-import { partitionId } from './queue-views.ts';
+  PositionsRequest,
+} from './views.ts';
 
 /** A group that popped within this time counts as having a member, even without leases and waiting pops. */
 const memberSeenUs = 60_000_000;
 
-export class GroupReads {
-  protected readonly session: Session;
-
-  constructor(session: Session) {
-    this.session = session;
+export function* readNames({ context, state }: Session): Walk<GroupNames> {
+  const names = new Map<string, Map<string, boolean>>();
+  let looked = 0;
+  for (const { name, spread, groups: subscriptions } of state.queues.of(context.tenant).values()) {
+    const groups = subscriptions.filter((subscription) => spread > 0 || isMember(subscription));
+    names.set(name, new Map(groups.map((subscription) => [subscription.group, isMember(subscription)])));
+    looked += 1 + subscriptions.length;
+    if (looked < walkStepRows) continue;
+    yield looked;
+    looked = 0;
   }
-
-  list(page: GroupPage, reply: RowsReply<ListedGroupRow, object>): void {
-    this.session.submit(new ListOperation(this.session, page, reply));
-  }
-
-  names(reply: Reply<GroupNames>): void {
-    this.session.submit(new WalkOperation(this.session.turns.budget, () => this.#names(), reply));
-  }
-
-  *#names(): Walk<GroupNames> {
-    const { context, state } = this.session;
-    const names = new Map<string, Map<string, boolean>>();
-    let looked = 0;
-    for (const { name, spread, groups: subscriptions } of state.queues.of(context.tenant).values()) {
-      const groups = subscriptions.filter((subscription) => spread > 0 || isMember(subscription));
-      names.set(name, new Map(groups.map((subscription) => [subscription.group, isMember(subscription)])));
-      looked += 1 + subscriptions.length;
-      if (looked < walkStepRows) continue;
-      yield looked;
-      looked = 0;
-    }
-    return names;
-  }
-
-  describe(
-    request: { readonly group: string; readonly limit: number; readonly offset: number; readonly queue?: string },
-    reply: Reply<{ readonly queues: readonly GroupQueue[] } | null>,
-  ): void {
-    this.session.submit(new DescribeOperation(this.session, request, reply));
-  }
-
-  lagging(
-    filter: { readonly ageUs: number; readonly limit: number },
-    reply: RowsReply<GroupPartitionRow, object>,
-  ): void {
-    this.session.submit(new LaggingOperation(this.session, filter, reply));
-  }
-
-  progress(request: { readonly group: string; readonly queue: string }, reply: Reply<GroupProgress | null>): void {
-    this.session.submit(new GroupProgressRead(this.session, request, reply));
-  }
-
-  positions(
-    request: {
-      readonly group: string;
-      readonly entries: readonly { readonly queue: string; readonly partition: string | null }[] | null;
-    },
-    reply: RowsReply<GroupPosition, { readonly truncated: boolean }>,
-  ): void {
-    this.session.submit(new PositionsOperation(this.session, request, reply));
-  }
+  return names;
 }
 
 /** False for a group that only pops of single partitions have named, without finding a message. */
@@ -155,7 +112,7 @@ interface ListedGroup {
   oldestUs: number;
 }
 
-class ListOperation extends GroupWalk<object> {
+export class ListGroupsOperation extends GroupWalk<object> {
   readonly #reply: RowsReply<ListedGroupRow, object>;
   readonly #failures: ReturnType<typeof failingLanes>;
   readonly #only: GroupNames | undefined;
@@ -283,7 +240,7 @@ class ListOperation extends GroupWalk<object> {
   }
 }
 
-class DescribeOperation extends GroupWalk<{ readonly queues: readonly GroupQueue[] } | null> {
+export class DescribeOperation extends GroupWalk<GroupDetail | null> {
   readonly #group: string;
   readonly #wanted: string | undefined;
   readonly #limit: number;
@@ -293,11 +250,7 @@ class DescribeOperation extends GroupWalk<{ readonly queues: readonly GroupQueue
   /** Index of the next partition of the queue; −1 = the queue has not begun. */
   #index = -1;
 
-  constructor(
-    session: Session,
-    request: { readonly group: string; readonly limit: number; readonly offset: number; readonly queue?: string },
-    reply: Reply<{ readonly queues: readonly GroupQueue[] } | null>,
-  ) {
+  constructor(session: Session, request: DescribeRequest, reply: Reply<GroupDetail | null>) {
     super(session, reply);
     this.#group = request.group;
     this.#wanted = request.queue;
@@ -306,7 +259,7 @@ class DescribeOperation extends GroupWalk<{ readonly queues: readonly GroupQueue
     this.#left = limits.groupPartitionsMax;
   }
 
-  protected slice(): Slice<{ readonly queues: readonly GroupQueue[] } | null> {
+  protected slice(): Slice<GroupDetail | null> {
     for (let cost = 0; cost < sliceLimits.rows; ) {
       const queue = this.#left > 0 ? this.currentQueue() : undefined;
       if (queue === undefined) return this.#found.length === 0 ? null : { queues: this.#found };
@@ -367,17 +320,13 @@ class DescribeOperation extends GroupWalk<{ readonly queues: readonly GroupQueue
   }
 }
 
-class LaggingOperation extends GroupWalk<object> {
+export class LaggingOperation extends GroupWalk<object> {
   readonly #reply: RowsReply<GroupPartitionRow, object>;
   readonly #ageUs: number;
   #left: number;
   #lookups = 0;
 
-  constructor(
-    session: Session,
-    filter: { readonly ageUs: number; readonly limit: number },
-    reply: RowsReply<GroupPartitionRow, object>,
-  ) {
+  constructor(session: Session, filter: LagFilter, reply: RowsReply<GroupPartitionRow, object>) {
     super(session, reply);
     this.#reply = reply;
     this.#ageUs = filter.ageUs;
@@ -447,19 +396,16 @@ class LaggingOperation extends GroupWalk<object> {
   }
 }
 
-class PositionsOperation extends GroupWalk<{ readonly truncated: boolean }> {
+export class PositionsOperation extends GroupWalk<{ readonly truncated: boolean }> {
   readonly #reply: RowsReply<GroupPosition, { readonly truncated: boolean }>;
   readonly #group: string;
-  readonly #entries: readonly { readonly queue: string; readonly partition: string | null }[] | null;
+  readonly #entries: PositionsRequest['entries'];
   #entry = 0;
   #left: number = limits.positionsMax;
 
   constructor(
     session: Session,
-    request: {
-      readonly group: string;
-      readonly entries: readonly { readonly queue: string; readonly partition: string | null }[] | null;
-    },
+    request: PositionsRequest,
     reply: RowsReply<GroupPosition, { readonly truncated: boolean }>,
   ) {
     super(session, reply);

@@ -1,33 +1,100 @@
-/** What the shards say of groups, and do with them, put together. */
+/** Operations that read consumer groups, and how the results of several shards are merged. */
 
 import { limits } from '@lanemq/protocol';
+import { findQueue } from '../../core/mod.ts';
+import type { GroupOnQueue } from '../../engine/mod.ts';
+import type { AskedShards } from '../../routing/merge/asked-shards.ts';
+import { earliest, existing, groupBy, sum } from '../../routing/merge/combine.ts';
+import type { Listed } from '../../routing/merge/listed.ts';
+import { gathering, replyInPieces } from '../../routing/merge/listed.ts';
+import { shareOut } from '../../routing/merge/sorted-rows.ts';
+import { type ListOperation, type Operation, read } from '../operation.ts';
+import { GroupProgressRead } from './group-progress.ts';
+import {
+  DescribeOperation,
+  LaggingOperation,
+  ListGroupsOperation,
+  PositionsOperation,
+  readNames,
+} from './group-reads.ts';
 import type {
-  DeleteGroupOutcome,
-  DeleteGroupRequest,
+  DescribeRequest,
   FailingLanes,
+  GroupDetail,
   GroupNames,
-  GroupOnQueue,
   GroupPage,
   GroupPartitionRow,
   GroupPosition,
   GroupProgress,
   GroupQueue,
   GroupRow,
+  LagFilter,
   ListedGroupRow,
-  PauseOutcome,
-  PauseRequest,
-  SeekOutcome,
-  SeekRequest,
-} from '../../engine/mod.ts';
-import { operations } from '../operations.ts';
-import type { PositionsRequest } from '../queue-operations.ts';
-import type { AskedShards } from './asked-shards.ts';
-import { earliest, existing, groupBy, missingIn, sum } from './combine.ts';
-import type { Listed } from './listed.ts';
-import { shareOut } from './sorted-rows.ts';
+  PositionsRequest,
+} from './views.ts';
+
+/** Groups by queue, oldest queue first. */
+export const listGroups: ListOperation<GroupPage, ListedGroupRow, object> = {
+  peer: read('groups', gathering),
+  run: (session, page, reply) => session.submit(new ListGroupsOperation(session, page, reply)),
+  merge: replyInPieces(mergeGroups),
+};
+
+/** Names of all groups in the list, in its order. */
+export const groupNames: Operation<null, GroupNames> = {
+  peer: read('groupNames'),
+  run: (session, _, reply) => session.walk(() => readNames(session), reply),
+};
+
+/** Null = no queue knows the group. */
+export const describeGroup: Operation<DescribeRequest, GroupDetail | null> = {
+  peer: read('group'),
+  run: (session, request, reply) => session.submit(new DescribeOperation(session, request, reply)),
+  merge: mergeGroup,
+};
+
+/** Partitions in which a group's next record is at least `ageUs` old. */
+export const lagging: ListOperation<LagFilter, GroupPartitionRow, object> = {
+  peer: read('lagging', gathering),
+  run: (session, filter, reply) => session.submit(new LaggingOperation(session, filter, reply)),
+  merge: replyInPieces(async (shards, filter) => {
+    const lists = await shards.askAll(shards.of(null), lagging, filter);
+    return { rows: byQueue(lists.flatMap(({ rows }) => rows)).slice(0, filter.limit), end: {} };
+  }),
+};
+
+/** Null = the queue does not know the group. */
+export const progress: Operation<GroupOnQueue, GroupProgress | null> = {
+  peer: read('progress'),
+  run: (session, place, reply) => session.submit(new GroupProgressRead(session, place, reply)),
+  async merge(shards, place) {
+    const parts = existing(await shards.askAll(shards.of(place.queue), progress, place));
+    if (parts.length === 0) return null;
+    const behind = parts.flatMap((part) => part.behind).sort((a, b) => a.oldestUs - b.oldestUs);
+    const shown = behind.slice(0, limits.progressPartitionsMax);
+    const rest = behind.slice(shown.length, shown.length + 1).map(({ oldestUs }) => oldestUs);
+    return { throughUs: Math.min(...parts.map(({ throughUs }) => throughUs), ...rest), behind: shown };
+  },
+};
+
+export const positions: ListOperation<PositionsRequest, GroupPosition, { readonly truncated: boolean }> = {
+  peer: read('positions', gathering),
+  run: (session, request, reply) => session.submit(new PositionsOperation(session, request, reply)),
+  merge: replyInPieces(mergePositions),
+};
+
+/** Partitions that the group has leased in this shard, and the queue's `maxLeasedPartitions`. */
+export const leases: Operation<GroupOnQueue, { used: number; limit: number }> = {
+  peer: read('leases'),
+  run: (session, { queue: name, group }, reply) =>
+    session.decide(() => {
+      const queue = findQueue(session.context, name);
+      return { used: queue?.subscription(group)?.leasedPartitions ?? 0, limit: queue?.leasedMax ?? 0 };
+    }, reply),
+};
 
 /** @param parts that of the tenant's home first, if it knows the group */
-function joinRows<Row extends GroupRow>(parts: readonly Row[]): Row {
+function mergeRows<Row extends GroupRow>(parts: readonly Row[]): Row {
   // A pop of a spread queue waits in all shards.
   const waiting = Math.max(...parts.map((part) => part.waiting));
   const leased = sum(parts, (part) => part.leased);
@@ -46,7 +113,7 @@ function joinRows<Row extends GroupRow>(parts: readonly Row[]): Row {
   };
 }
 
-function joinFailing(parts: readonly FailingLanes[]): FailingLanes | null {
+function mergeFailing(parts: readonly FailingLanes[]): FailingLanes | null {
   if (parts.length === 0) return null;
   return {
     lanes: sum(parts, ({ lanes }) => lanes),
@@ -75,10 +142,10 @@ function pageOfNames(parts: readonly GroupNames[], { limit, offset }: GroupPage)
   return page;
 }
 
-export async function joinGroups(shards: AskedShards, page: GroupPage): Promise<Listed<ListedGroupRow, object>> {
+async function mergeGroups(shards: AskedShards, page: GroupPage): Promise<Listed<ListedGroupRow, object>> {
   const all = shards.of(null);
-  const only = pageOfNames(await shards.askAll(all, operations.groupNames, null), page);
-  const lists = await shards.askAll(all, operations.groups, { limit: page.limit, offset: 0, only });
+  const only = pageOfNames(await shards.askAll(all, groupNames, null), page);
+  const lists = await shards.askAll(all, listGroups, { limit: page.limit, offset: 0, only });
   const parts = groupBy(
     lists.flatMap(({ rows }) => rows),
     ({ queue, group }) => JSON.stringify([queue, group]),
@@ -87,52 +154,43 @@ export async function joinGroups(shards: AskedShards, page: GroupPage): Promise<
     [...groups.keys()].flatMap((group) => {
       // The group may have been deleted meanwhile.
       const same = parts.get(JSON.stringify([queue, group])) ?? [];
-      const failing = joinFailing(existing(same.map((row) => row.failing)));
-      return same.length === 0 ? [] : [{ ...joinRows(same), failing }];
+      const failing = mergeFailing(existing(same.map((row) => row.failing)));
+      return same.length === 0 ? [] : [{ ...mergeRows(same), failing }];
     }),
   );
   return { rows, end: {} };
 }
 
-interface GroupRequest {
-  readonly group: string;
-  readonly limit: number;
-  readonly offset: number;
-}
-
-export async function joinGroup(
-  shards: AskedShards,
-  request: GroupRequest,
-): Promise<{ readonly queues: readonly GroupQueue[] } | null> {
-  const home = await shards.ask(shards.home, operations.group, request);
+async function mergeGroup(shards: AskedShards, request: DescribeRequest): Promise<GroupDetail | null> {
+  const home = await shards.ask(shards.home, describeGroup, request);
   const [, ...others] = shards.of(null);
-  const known = existing(await shards.askAll(others, operations.group, { ...request, limit: 0, offset: 0 }));
+  const known = existing(await shards.askAll(others, describeGroup, { ...request, limit: 0, offset: 0 }));
   const queues = new Map((home?.queues ?? []).map((queue) => [queue.row.queue, queue]));
   const spread = new Set([...queues.keys()].filter((queue) => shards.isSpread(queue)));
   for (const { row } of known.flatMap((found) => found.queues)) spread.add(row.queue);
   let left: number = limits.groupPartitionsMax;
   for (const [name, { partitions }] of queues) if (!spread.has(name)) left -= partitions.length;
   for (const name of spread) {
-    const joined = await joinGroupQueue(shards, name, {
+    const merged = await mergeGroupQueue(shards, name, {
       ...request,
       limit: Math.min(request.limit, Math.max(0, left)),
     });
-    if (joined === null) queues.delete(name);
-    else queues.set(name, joined);
-    left -= joined?.partitions.length ?? 0;
+    if (merged === null) queues.delete(name);
+    else queues.set(name, merged);
+    left -= merged?.partitions.length ?? 0;
   }
   return queues.size === 0 ? null : { queues: [...queues.values()] };
 }
 
 /** A group on one queue, with partitions in the order of their creation. */
-async function joinGroupQueue(
+async function mergeGroupQueue(
   shards: AskedShards,
   queue: string,
-  { group, limit, offset }: GroupRequest,
+  { group, limit, offset }: DescribeRequest,
 ): Promise<GroupQueue | null> {
   const asked = shards.of(queue);
   const ask = async (shard: number, from: number, to: number): Promise<GroupQueue | undefined> =>
-    (await shards.ask(shard, operations.group, { group, queue, limit: to - from, offset: from }))?.queues[0];
+    (await shards.ask(shard, describeGroup, { group, queue, limit: to - from, offset: from }))?.queues[0];
   const heads = await Promise.all(asked.map((shard) => ask(shard, 0, 0)));
   const found = heads.filter((head) => head !== undefined);
   if (found.length === 0) return null;
@@ -148,7 +206,7 @@ async function joinGroupQueue(
   const parts = await Promise.all(asked.map((shard, list) => ask(shard, begins[list], ends[list])));
   const partitions = parts.flatMap((part) => part?.partitions ?? []);
   return {
-    row: joinRows(found.map(({ row }) => row)),
+    row: mergeRows(found.map(({ row }) => row)),
     partitionsTotal: total,
     partitionsThrough: until,
     throughCreatedUs: 0,
@@ -162,28 +220,11 @@ function byQueue<Row extends { readonly queue: string; readonly createdAtUs: num
   return [...queues.values()].flatMap((same) => same.sort((a, b) => a.createdAtUs - b.createdAtUs));
 }
 
-export async function joinLagging(
-  shards: AskedShards,
-  filter: { readonly ageUs: number; readonly limit: number },
-): Promise<Listed<GroupPartitionRow, object>> {
-  const lists = await shards.askAll(shards.of(null), operations.lagging, filter);
-  return { rows: byQueue(lists.flatMap(({ rows }) => rows)).slice(0, filter.limit), end: {} };
-}
-
-export async function joinProgress(shards: AskedShards, place: GroupOnQueue): Promise<GroupProgress | null> {
-  const parts = existing(await shards.askAll(shards.of(place.queue), operations.progress, place));
-  if (parts.length === 0) return null;
-  const behind = parts.flatMap((part) => part.behind).sort((a, b) => a.oldestUs - b.oldestUs);
-  const shown = behind.slice(0, limits.progressPartitionsMax);
-  const rest = behind.slice(shown.length, shown.length + 1).map(({ oldestUs }) => oldestUs);
-  return { throughUs: Math.min(...parts.map(({ throughUs }) => throughUs), ...rest), behind: shown };
-}
-
-export async function joinPositions(
+async function mergePositions(
   shards: AskedShards,
   { group, entries }: PositionsRequest,
 ): Promise<Listed<GroupPosition, { readonly truncated: boolean }>> {
-  const answers = await Promise.all(
+  const parts = await Promise.all(
     shards.of(null).map(async (shard) => {
       // The entries that this shard knows something of, with their places in the request.
       const own = entries
@@ -191,63 +232,15 @@ export async function joinPositions(
         .filter(({ entry }) => shards.matching(entry).includes(shard));
       if (own?.length === 0) return { rows: [], end: { truncated: false } };
       const asked = { group, entries: own?.map(({ entry }) => entry) ?? null };
-      const { rows, end } = await shards.ask(shard, operations.positions, asked);
+      const { rows, end } = await shards.ask(shard, positions, asked);
       return { rows: rows.map((row) => ({ ...row, entry: own?.[row.entry].place ?? 0 })), end };
     }),
   );
   const byEntry = groupBy(
-    answers.flatMap(({ rows }) => rows),
+    parts.flatMap(({ rows }) => rows),
     ({ entry }) => entry,
   );
   const rows = [...byEntry].sort(([a], [b]) => a - b).flatMap(([, same]) => byQueue(same));
-  const truncated = rows.length > limits.positionsMax || answers.some(({ end }) => end.truncated);
+  const truncated = rows.length > limits.positionsMax || parts.some(({ end }) => end.truncated);
   return { rows: rows.slice(0, limits.positionsMax), end: { truncated } };
-}
-
-export async function seekEverywhere(shards: AskedShards, request: SeekRequest): Promise<SeekOutcome> {
-  const { queue, group, dryRun } = request;
-  if (shards.isSpread(queue) && dryRun !== true) {
-    // A seek that moves something creates its group. The home shard goes first, because it enforces maxGroups.
-    const trial = await shards
-      .askAll(shards.matching(request), operations.seek, { ...request, dryRun: true })
-      .catch(() => null);
-    for (const shard of trial !== null && missingIn(trial) === null ? shards.of(queue) : [])
-      await shards.ask(shard, operations.introduce, { queue, group });
-  }
-  const outcomes = await shards.change(shards.matching(request), operations.seek, request);
-  return {
-    missing: missingIn(outcomes),
-    partitions: sum(outcomes, ({ partitions }) => partitions),
-    messages: sum(outcomes, ({ messages }) => messages),
-    skipped: sum(outcomes, ({ skipped }) => skipped),
-  };
-}
-
-export async function deleteGroupEverywhere(
-  shards: AskedShards,
-  request: DeleteGroupRequest,
-): Promise<DeleteGroupOutcome> {
-  const outcomes = await shards.change(shards.of(request.queue), operations.deleteGroup, request);
-  if (request.dryRun !== true) await shards.forgetGroups();
-  return {
-    partitions: sum(outcomes, ({ partitions }) => partitions),
-    queues: [...new Set(outcomes.flatMap(({ queues }) => queues))].slice(0, limits.groupPartitionsMax),
-    unread: sum(outcomes, ({ unread }) => unread),
-  };
-}
-
-export async function startEverywhere(
-  shards: AskedShards,
-  request: { readonly group: string; readonly sinceUs: number },
-): Promise<{ readonly changed: number }> {
-  const outcomes = await shards.change(shards.of(null), operations.startFrom, request);
-  // The home of the tenant has every registration.
-  return { changed: Math.max(...outcomes.map(({ changed }) => changed)) };
-}
-
-export async function pauseEverywhere(shards: AskedShards, request: PauseRequest): Promise<PauseOutcome> {
-  const outcomes = await shards.change(shards.matching(request), operations.pause, request);
-  const missing = missingIn(outcomes);
-  const known = outcomes.find((outcome) => outcome.missing === null) ?? outcomes[0];
-  return { ...known, missing, changed: outcomes.some(({ changed }) => changed) };
 }

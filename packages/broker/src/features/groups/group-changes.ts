@@ -1,4 +1,5 @@
 /** Operations that change groups: seek, delete, start from a time, pause. Long ones run in slices. */
+
 import { limits } from '@lanemq/protocol';
 import {
   adoptGroups,
@@ -7,7 +8,6 @@ import {
   decidePauseGroup,
   decidePausePartition,
   decidePauseQueue,
-  decideReplaceFilter,
   decideReplayUntil,
   decideSeek,
   decideStartFrom,
@@ -15,7 +15,6 @@ import {
   ensureSubscription,
   findQueue,
   foreseeSeek,
-  type GroupFilter,
   type NeedsLoad,
   needsLoad,
   type PauseTerms,
@@ -26,22 +25,11 @@ import {
   streamGroupRefusal,
   tooManyRefusal,
 } from '../../core/mod.ts';
-import type {
-  DeleteGroupOutcome,
-  DeleteGroupRequest,
-  GroupEngine,
-  GroupOnQueue,
-  PauseOutcome,
-  PauseRequest,
-  Reply,
-  SeekOutcome,
-  SeekRequest,
-} from '../../engine/mod.ts';
-import { SimpleOperation } from '../loop/operations.ts';
-import type { Session } from '../loop/session.ts';
-import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
-import { GroupReads } from '../reads/group-reads.ts';
-import { groupNameRefusal, slotOfName } from './names.ts';
+import type { GroupOnQueue, Reply, SeekOutcome, SeekRequest } from '../../engine/mod.ts';
+import { groupNameRefusal, slotOfName } from '../../runtime/changes/names.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import type { DeleteGroupOutcome, DeleteGroupRequest, PauseOutcome, PauseRequest } from './views.ts';
 
 /** Work of one slice: about two milliseconds, and at most 200 KiB of records. */
 const sliceLimits = {
@@ -55,57 +43,18 @@ const sliceLimits = {
   rowsPerLook: 16,
 } as const;
 
-export class GroupOperations extends GroupReads implements GroupEngine {
-  seek(request: SeekRequest, reply: Reply<SeekOutcome>): void {
-    this.session.submit(new SeekOperation(this.session, request, reply));
-  }
-
-  delete(request: DeleteGroupRequest, reply: Reply<DeleteGroupOutcome>): void {
-    this.session.submit(new DeleteGroupOperation(this.session, request, reply));
-  }
-
-  startFrom(group: string, sinceUs: number, reply: Reply<{ readonly changed: number }>): void {
-    this.session.submit(new StartFromOperation(this.session, group, sinceUs, reply));
-  }
-
-  pause(request: PauseRequest, reply: Reply<PauseOutcome>): void {
-    this.session.submit(new SimpleOperation(() => decidePause(this.session, request), reply));
-  }
-
-  replaceFilter(filter: GroupFilter, reply: Reply<object>): void {
-    this.session.submit(new SimpleOperation(() => decideReplaceFilter(this.session.context, filter) ?? {}, reply));
-  }
-
-  registrations(name: string, reply: Reply<readonly SubscriptionRecord[]>): void {
-    const read = () => findQueue(this.session.context, name)?.subscriptions.map((each) => each.record()) ?? [];
-    this.session.submit(new SimpleOperation(read, reply));
-  }
-
-  adopt(name: string, groups: readonly SubscriptionRecord[], reply: Reply<object>): void {
-    this.session.submit(new SimpleOperation(() => decideAdoption(this.session, name, groups), reply));
-  }
-
-  leases({ queue: name, group }: GroupOnQueue, reply: Reply<{ used: number; limit: number }>): void {
-    const decide = (): { used: number; limit: number } => {
-      const queue = findQueue(this.session.context, name);
-      return { used: queue?.subscription(group)?.leasedPartitions ?? 0, limit: queue?.leasedMax ?? 0 };
-    };
-    this.session.submit(new SimpleOperation(decide, reply));
-  }
-
-  introduce(place: GroupOnQueue, reply: Reply<object>): void {
-    this.session.submit(new SimpleOperation(() => decideIntroduction(this.session, place), reply));
-  }
-}
-
-function decideAdoption({ context }: Session, name: string, groups: readonly SubscriptionRecord[]): object | Refusal {
+export function decideAdoption(
+  { context }: Session,
+  name: string,
+  groups: readonly SubscriptionRecord[],
+): object | Refusal {
   const queue = findQueue(context, name);
   const refusal = tooManyRefusal(context.state.tenants, context.tenant, { groups: groups.length });
   if (queue !== undefined && refusal === null) adoptGroups(context, queue, groups);
   return refusal ?? {};
 }
 
-function decideIntroduction({ context }: Session, { queue: name, group }: GroupOnQueue): object | Refusal {
+export function decideIntroduction({ context }: Session, { queue: name, group }: GroupOnQueue): object | Refusal {
   const queue = findQueue(context, name)?.forGroup(group);
   const refusal = groupNameRefusal(name, group);
   if (queue === undefined || refusal !== null) return refusal ?? {};
@@ -114,7 +63,7 @@ function decideIntroduction({ context }: Session, { queue: name, group }: GroupO
   return tooMany ?? {};
 }
 
-class SeekOperation extends SlicedOperation<SeekOutcome> {
+export class SeekOperation extends SlicedOperation<SeekOutcome> {
   readonly #session: Session;
   readonly #request: SeekRequest;
   #queueNumber = -1;
@@ -299,7 +248,7 @@ abstract class QueueWalk<Outcome extends object> extends SlicedOperation<Outcome
   }
 }
 
-class DeleteGroupOperation extends QueueWalk<DeleteGroupOutcome> {
+export class DeleteGroupOperation extends QueueWalk<DeleteGroupOutcome> {
   readonly #request: DeleteGroupRequest;
   readonly #queues: string[] = [];
   #partitions = 0;
@@ -333,7 +282,7 @@ class DeleteGroupOperation extends QueueWalk<DeleteGroupOutcome> {
   }
 }
 
-class StartFromOperation extends QueueWalk<{ readonly changed: number }> {
+export class StartFromOperation extends QueueWalk<{ readonly changed: number }> {
   readonly #sinceUs: number;
   #count = 0;
 
@@ -358,7 +307,7 @@ class StartFromOperation extends QueueWalk<{ readonly changed: number }> {
 
 const withoutTerms: PauseTerms = { untilTimeUs: 0, by: '', reason: '' };
 
-function decidePause(session: Session, request: PauseRequest): PauseOutcome | Refusal {
+export function decidePause(session: Session, request: PauseRequest): PauseOutcome | Refusal {
   const { context } = session;
   const { state } = context;
   const { partition, group } = request;

@@ -4,10 +4,10 @@
  */
 
 import { limits } from '@lanemq/protocol';
-import type { FailingLanes } from '../../engine/mod.ts';
-import type { Session } from '../loop/session.ts';
-import { comparedPerRow, walkStepRows } from '../loop/walk.ts';
-import { triedSince } from './group-standing.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { comparedPerRow, walkStepRows } from '../../runtime/loop/walk.ts';
+import { triedSince } from '../../runtime/reads/group-standing.ts';
+import type { FailingLanes } from './views.ts';
 
 const usPerSecond = 1_000_000;
 

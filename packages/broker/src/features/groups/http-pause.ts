@@ -1,0 +1,58 @@
+/** POST …/pause and …/resume of a queue, a partition of it, or a group on it. */
+
+import { limits, type PauseBody } from '@lanemq/protocol';
+import * as v from 'valibot';
+import type { Times } from '../../answers/mod.ts';
+import { endpoint } from '../../http/endpoint.ts';
+import { BadBody } from '../../http/exchange/bad-input.ts';
+import * as field from '../../http/exchange/body-schema.ts';
+import { resultErrors } from '../../http/exchange/error-format.ts';
+import type { Answer } from '../../http/exchange/read-route.ts';
+import { missingAnswer, ok } from '../../http/exchange/read-route.ts';
+import { pauseJson } from './http-json.ts';
+import * as operations from './operations.ts';
+import type { PauseOutcome, PauseRequest } from './views.ts';
+
+type What = 'queue' | 'partition' | 'group';
+
+const pauseBody = field.object(
+  {
+    until: v.nullish(field.isoTime, null),
+    by: v.nullish(field.shortString(limits.consumerBytesMax), ''),
+    reason: v.nullish(field.shortString(limits.pauseReasonBytesMax), ''),
+  } satisfies field.Entries<PauseBody>,
+  // With a misspelt `until` the pause would never end.
+  { message: 'the body must be a JSON object, or be left out', unknown: (name) => `a pause has no field ${name}` },
+);
+
+export const pause = (what: What) =>
+  endpoint({
+    errors: resultErrors,
+    body: { name: 'bad consumer group body', schema: v.optional(pauseBody, {}) },
+    input: ({ names, body: { until, by, reason }, times }) => {
+      if (until !== null && until <= times.now()) throw new BadBody('until is in the past');
+      const terms = until !== null || by || reason ? { terms: { untilTimeUs: until ?? 0, by, reason } } : {};
+      return { ...targetOf(what, names), paused: true, ...terms };
+    },
+    operation: operations.pause,
+    respond,
+  });
+
+export const resume = (what: What) =>
+  endpoint({
+    input: ({ names }) => ({ ...targetOf(what, names), paused: false }),
+    operation: operations.pause,
+    respond,
+  });
+
+function targetOf(what: What, [first, second = '']: readonly string[]): Pick<PauseRequest, What> {
+  return {
+    queue: what === 'group' ? second : first,
+    partition: what === 'partition' ? second || 'Default' : null,
+    group: what === 'group' ? first : null,
+  };
+}
+
+function respond(outcome: PauseOutcome, request: PauseRequest, { times }: { readonly times: Times }): Answer {
+  return missingAnswer(outcome) ?? ok(pauseJson(request, outcome, times));
+}

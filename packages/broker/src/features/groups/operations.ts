@@ -1,0 +1,104 @@
+/** Operations that change consumer groups. Those that read them are in read-operations.ts. */
+
+import { limits } from '@lanemq/protocol';
+import type { GroupFilter, SubscriptionRecord } from '../../core/mod.ts';
+import { decideReplaceFilter, findQueue } from '../../core/mod.ts';
+import type { GroupOnQueue, SeekOutcome, SeekRequest } from '../../engine/mod.ts';
+import { missingIn, sum } from '../../routing/merge/combine.ts';
+import { type Input, kernelCalls } from '../../routing/operations.ts';
+import { idempotent, type Operation, once } from '../operation.ts';
+import {
+  DeleteGroupOperation,
+  decideAdoption,
+  decideIntroduction,
+  decidePause,
+  SeekOperation,
+  StartFromOperation,
+} from './group-changes.ts';
+import type { DeleteGroupOutcome, DeleteGroupRequest, PauseOutcome, PauseRequest } from './views.ts';
+
+export { describeGroup, groupNames, lagging, leases, listGroups, positions, progress } from './read-operations.ts';
+
+/** Not atomic: partitions are moved one after the other, and the reply comes after the last. Safe to repeat. */
+export const seek: Operation<SeekRequest, SeekOutcome> = {
+  peer: kernelCalls.seek.peer,
+  run: (session, request, reply) => session.submit(new SeekOperation(session, request, reply)),
+  async merge(shards, request) {
+    const { queue, group, dryRun } = request;
+    if (shards.isSpread(queue) && dryRun !== true) {
+      // A seek that moves something creates its group. The home shard goes first, because it enforces maxGroups.
+      const trial = await shards.askAll(shards.matching(request), seek, { ...request, dryRun: true }).catch(() => null);
+      for (const shard of trial !== null && missingIn(trial) === null ? shards.of(queue) : [])
+        await shards.ask(shard, introduce, { queue, group });
+    }
+    const outcomes = await shards.change(shards.matching(request), seek, request);
+    return {
+      missing: missingIn(outcomes),
+      partitions: sum(outcomes, ({ partitions }) => partitions),
+      messages: sum(outcomes, ({ messages }) => messages),
+      skipped: sum(outcomes, ({ skipped }) => skipped),
+    };
+  },
+};
+
+/** Not atomic over queues. Safe to repeat. */
+export const deleteGroup: Operation<DeleteGroupRequest, DeleteGroupOutcome> = {
+  peer: once('deleteGroup'),
+  run: (session, request, reply) => session.submit(new DeleteGroupOperation(session, request, reply)),
+  async merge(shards, request) {
+    const outcomes = await shards.change(shards.of(request.queue), deleteGroup, request);
+    if (request.dryRun !== true) await shards.forgetGroups();
+    return {
+      partitions: sum(outcomes, ({ partitions }) => partitions),
+      queues: [...new Set(outcomes.flatMap(({ queues }) => queues))].slice(0, limits.groupPartitionsMax),
+      unread: sum(outcomes, ({ unread }) => unread),
+    };
+  },
+};
+
+/** Makes registered groups of this name start from `sinceUs` where they have no position; replies with their number. */
+export const startFrom: Operation<{ readonly group: string; readonly sinceUs: number }, { readonly changed: number }> =
+  {
+    peer: once('startFrom'),
+    run: (session, { group, sinceUs }, reply) => session.submit(new StartFromOperation(session, group, sinceUs, reply)),
+    async merge(shards, request) {
+      const outcomes = await shards.change(shards.of(null), startFrom, request);
+      // The home of the tenant has every registration.
+      return { changed: Math.max(...outcomes.map(({ changed }) => changed)) };
+    },
+  };
+
+export const pause: Operation<PauseRequest, PauseOutcome> = {
+  peer: idempotent('pause'),
+  run: (session, request, reply) => session.decide(() => decidePause(session, request), reply),
+  async merge(shards, request) {
+    const outcomes = await shards.change(shards.matching(request), pause, request);
+    const missing = missingIn(outcomes);
+    const known = outcomes.find((outcome) => outcome.missing === null) ?? outcomes[0];
+    return { ...known, missing, changed: outcomes.some(({ changed }) => changed) };
+  },
+};
+
+export const replaceFilter: Operation<GroupFilter, object> = {
+  peer: idempotent('replaceFilter'),
+  run: (session, filter, reply) => session.decide(() => decideReplaceFilter(session.context, filter) ?? {}, reply),
+  merge: (shards, filter) => shards.change(shards.of(filter.queue), replaceFilter, filter),
+};
+
+/** Makes a group known to a queue, as the pop of a partition does: another shard has a part of the queue, and knows the group. */
+export const introduce: Operation<GroupOnQueue, object> = {
+  peer: kernelCalls.introduce.peer,
+  run: (session, place, reply) => session.decide(() => decideIntroduction(session, place), reply),
+};
+
+/** The groups of a queue that is about to be spread, for `adopt` in the other shards. */
+export const registrations: Operation<string, readonly SubscriptionRecord[]> = {
+  peer: kernelCalls.registrations.peer,
+  run: (session, queue, reply) =>
+    session.decide(() => findQueue(session.context, queue)?.subscriptions.map((each) => each.record()) ?? [], reply),
+};
+
+export const adopt: Operation<Input<'adopt'>, object> = {
+  peer: kernelCalls.adopt.peer,
+  run: (session, { queue, records }, reply) => session.decide(() => decideAdoption(session, queue, records), reply),
+};
