@@ -157,13 +157,13 @@ describe('work on very many rows', () => {
     });
 
     it('are searched for trouble, by name, and for signs of life', async (context) => {
-      const rank = (sort: LaneSort, prefix = '') =>
+      const ranked = (sort: LaneSort, prefix = '') =>
         call<RankingView | null>((reply) =>
           shard.run(rank, { queue: 'q', sort, prefix, group: null, limit: 100 }, reply),
         );
-      assert.equal((await watched(context, () => rank('stuck')))?.total, 0);
-      assert.equal((await watched(context, () => rank('waiting')))?.lanes.length, 100);
-      assert.equal((await watched(context, () => rank('name', 'no such lane')))?.total, 0);
+      assert.equal((await watched(context, () => ranked('stuck')))?.total, 0);
+      assert.equal((await watched(context, () => ranked('waiting')))?.lanes.length, 100);
+      assert.equal((await watched(context, () => ranked('name', 'no such lane')))?.total, 0);
       const { rows } = await watched(context, () =>
         call<{ rows: readonly { live1h: number }[] }>((reply) => shard.figures.liveness({ limit: 1 }, reply)),
       );

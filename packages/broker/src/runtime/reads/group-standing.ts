@@ -5,7 +5,7 @@
 import type { Block, GroupBounds } from '@lanemq/protocol';
 import type { BrokerState, Queue, Subscription } from '../../core/mod.ts';
 import { claimBit, cursorBit, hasLimits, rateAllowance, retriesMax, waitsUntilUs } from '../../core/mod.ts';
-import { Session } from '../loop/session.ts';
+import type { Session } from '../loop/session.ts';
 
 export interface GroupStanding {
   /**
