@@ -141,6 +141,8 @@ export class TokenIdentifier implements Identifier {
   }
 
   endOf(identity: Identity): Refusal | null {
+    // A request to a public path has no token.
+    if (!('ownId' in identity)) return null;
     const { ownId, keyId, expiresAtMs } = identity as TokenIdentity;
     if (keyId !== undefined && this.#keySet?.has(keyId) === false) return withdrawn;
     if (ownId !== null && !this.own.isValid(ownId)) return gone;

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { type CryptoKey, exportJWK, generateKeyPair, type JWK, SignJWT } from 'jose';
+import { anonymous } from '../../../src/http/access/identity.ts';
 import { type ProviderOptions, TokenIdentifier } from '../../../src/http/tokens/mod.ts';
 import { checks, goodClaims, noProvider } from './provider-tokens.ts';
 
@@ -110,6 +111,7 @@ describe('a set of keys', () => {
     const open = await identify(0);
     assert.ok('roles' in open && 'roles' in (await identify(1)));
     assert.equal(identifier.endOf(open), null);
+    assert.equal(identifier.endOf(anonymous), null, 'a request to a public path');
     published = [next];
     assert.ok('roles' in (await identify(2)));
     assert.equal(identifier.endOf(open)?.message, 'Unknown key ID');
