@@ -77,12 +77,9 @@ export async function run(
   }
   const command = commands.find(({ name }) => name === first);
   if (command === undefined) {
-    const hint = closestName(
-      first,
-      commands.map(({ name }) => name),
-    );
+    const hints = commandsLike(first).map((name) => `\`lanemq ${name}\``);
     terminal.err(`lanemq: unknown ${first.startsWith('-') ? 'option' : 'command'} ${oneLine(first)}`);
-    if (hint !== undefined) terminal.err(`Did you mean \`lanemq ${hint}\`?`);
+    if (hints.length > 0) terminal.err(`Did you mean ${hints.join(' or ')}?`);
     terminal.err('Run `lanemq --help` for the commands.');
     return exitCode.usage;
   }
@@ -93,4 +90,23 @@ export async function run(
   // The offline commands print names from the data directory without a `Printer`.
   const out = command.topic === 'data folder' ? (text: string) => terminal.out(oneLine(text)) : terminal.out;
   return command.run({ args: rest, environment: cleanEnvironment(environment), terminal: { ...terminal, out }, tools });
+}
+
+/** What other brokers' tools call these commands. */
+const synonyms = new Map([
+  ['retry', ['redrive', 'try-now']],
+  ['replay', ['redrive', 'seek']],
+  ['dlq', ['dead']],
+  ['skip', ['give-up']],
+  ['list', ['queues']],
+  ['remove', ['delete']],
+  ['create', ['configure']],
+  ...['send', 'publish', 'produce'].map((word): [string, string[]] => [word, ['push']]),
+  ...['receive', 'consume'].map((word): [string, string[]] => [word, ['pop', 'tail']]),
+]);
+
+/** A typo keeps the first letter or the length of its command. */
+function commandsLike(word: string): readonly string[] {
+  const names = commands.map(({ name }) => name).filter((name) => name[0] === word[0] || name.length === word.length);
+  return synonyms.get(word) ?? [closestName(word, names) ?? []].flat();
 }

@@ -111,6 +111,8 @@ describe('lanemq', () => {
     for (const [args, text] of [
       [[], /^Usage: lanemq/],
       [['sreve'], /unknown command sreve\nDid you mean `lanemq serve`\?/],
+      [['retry'], /Did you mean `lanemq redrive` or `lanemq try-now`\?/],
+      [['zzzzzzget'], /unknown command zzzzzzget\nRun/],
       [['--verbose'], /unknown option --verbose/],
       [['serve', '--prot', '1'], /^lanemq serve: unknown option --prot; did you mean --port\?/],
       [['serve', '--port', 'x'], /^lanemq serve: --port is "x", but must be a whole number from 0 to 65535/],
