@@ -63,7 +63,7 @@ export interface OtherShards {
   introduce(headers: readonly string[]): Promise<Introduction | Refusal | null>;
   noteRefused(shard: number, requests: RefusedRequests): Promise<boolean>;
   switch(change: SwitchChange): Promise<Refusal | null>;
-  reports(): Promise<NumberedReport[]>;
+  reports(kind?: 'report' | 'health'): Promise<NumberedReport[]>;
 }
 
 /** access/listener.ts */

@@ -51,7 +51,7 @@ export interface ShardReport {
 export interface NumberedReport {
   readonly shard: number;
   readonly health: HealthReport;
-  /** Null = the shard does not answer. */
+  /** Null = the shard does not answer, or was asked only for its health. */
   readonly figures: ShardReport | null;
 }
 

@@ -9,7 +9,6 @@ import { PlacedTenants, type TenantDirectory } from '../../routing/placed-tenant
 import type { Routing } from '../../routing/router.ts';
 import { pause } from '../../routing/shard-time.ts';
 import { routedSiblings } from '../../routing/siblings.ts';
-import type { ShardTransport } from '../../routing/transport.ts';
 import type { Introductions } from '../access/introductions.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { OtherShards } from '../gates.ts';
@@ -107,14 +106,15 @@ export class ShardGate implements OtherShards {
     if (refusal !== null) throw new Error(`the switches of the shards could not be set: ${refusal.message}`);
   }
 
-  /** What the other shards say of themselves. */
-  reports(): Promise<NumberedReport[]> {
+  /** What the other shards say of themselves. `health` leaves out their metrics, which are costly to build. */
+  reports(kind: 'report' | 'health' = 'report'): Promise<NumberedReport[]> {
     const { cluster, router } = this.#services;
     const reports = this.#routing.map.further.map(async (shard) => {
       // In a cluster, the thread starts once shard 0 is open.
       const isOpen = cluster === null || cluster.owners[shard].view.facts().epoch > 0;
-      const figures = isOpen ? await reportOf(router.transports[shard]) : null;
-      const health = figures?.health ?? (isOpen ? silent : notOpen);
+      const report = isOpen ? await inTime(callThread(router.transports[shard], kind, null)) : null;
+      const figures = kind === 'report' ? (report as ShardReport | null) : null;
+      const health = report?.health ?? (isOpen ? silent : notOpen);
       return { shard, health: cluster?.presences[shard].health(health) ?? health, figures };
     });
     return Promise.all(reports);
@@ -144,12 +144,12 @@ export class ShardGate implements OtherShards {
   }
 }
 
-async function reportOf(thread: ShardTransport): Promise<ShardReport | null> {
+async function inTime<Report>(asked: Promise<Report>): Promise<Report | null> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<null>((resolve) => {
     timer = setTimeout(() => resolve(null), reportMs);
   });
-  const figures = await Promise.race([callThread(thread, 'report', null).catch(() => null), late]);
+  const figures = await Promise.race([asked.catch(() => null), late]);
   clearTimeout(timer);
   return figures;
 }
@@ -158,11 +158,12 @@ async function reportOf(thread: ShardTransport): Promise<ShardReport | null> {
 export function withReports(
   exchange: Exchange,
   answer: (exchange: Exchange, others: readonly NumberedReport[]) => void,
+  kind: 'report' | 'health' = 'report',
 ): void {
   const { shards } = exchange.services;
   if (shards === null) answer(exchange, []);
   else {
-    shards.reports().then(
+    shards.reports(kind).then(
       (others) => answer(exchange, others),
       (error: Error) => exchange.fail('internal', error.message),
     );

@@ -41,6 +41,7 @@ const calls = {
     front?.listener?.forget(tenant, version),
   /** Returns when everything that the calling thread sent before has arrived. */
   arrive: (_services: Services, _: null) => null,
+  health: ({ engine }: Services, _: null) => ({ health: engine.health() }),
   report: (services: Services, _: null) => reportOf(services),
 };
 

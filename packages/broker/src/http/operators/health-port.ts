@@ -10,7 +10,7 @@ const idleMs = 10_000;
 async function statusOf(services: Services, path: string): Promise<number> {
   if (path === '/api/v1/raft/liveness') return 200;
   if (path !== '/health') return 404;
-  return isServing(services, (await services.shards?.reports()) ?? []) ? 200 : 503;
+  return isServing(services, (await services.shards?.reports('health')) ?? []) ? 200 : 503;
 }
 
 /** Resolves with a function that closes the port. */

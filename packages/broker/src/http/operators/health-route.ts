@@ -15,7 +15,7 @@ import type { Services } from '../services.ts';
 import type { NumberedReport } from '../thread-messages.ts';
 
 export function answerHealth(call: Call): void {
-  withReports(exchangeOf(call), answer);
+  withReports(exchangeOf(call), answer, 'health');
 }
 
 export function isServing(services: Services, others: readonly NumberedReport[]): boolean {
