@@ -118,6 +118,7 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
     await stage.show('', async (page) => {
       await page.getByLabel('Search').fill('9137-paid');
       await page.getByLabel('Search').press('Enter');
+      await page.getByText('No queue, group, lane or message id matches').waitFor();
       await page.getByRole('link', { name: 'customer-7 0' }).click();
       await seen(page);
     });
@@ -129,6 +130,16 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
       await field.fill('9137-paid');
       await field.press('Enter');
       await seen(page);
+    });
+  });
+
+  it("a dead letter's panel shows its error", async () => {
+    const lane = stage.client.queue('refunds').partition('customer-8');
+    await lane.push({ order: 9139 });
+    await stage.client.ack(await lane.group('bank').subscriptionMode('all').pop(), 'dlq', { error: 'HTTP 410 Gone' });
+    await stage.show('#/queues/refunds/lanes/customer-8', async (page) => {
+      await page.getByRole('link', { name: '0', exact: true }).click();
+      await page.getByRole('complementary', { name: 'Message 0' }).getByText('HTTP 410 Gone').waitFor();
     });
   });
 

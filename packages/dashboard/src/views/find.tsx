@@ -30,8 +30,8 @@ export function FindView({ text }: { readonly text: string }) {
         ]}
         empty={
           <>
-            No matches. Lanes match by full name only; open a <a href={linkTo(['queues'])}>queue</a> to search its lanes
-            by prefix.
+            No queue, group, lane or message id matches. Lanes match by full name only; open a{' '}
+            <a href={linkTo(['queues'])}>queue</a> to search its lanes by prefix.
           </>
         }
       />

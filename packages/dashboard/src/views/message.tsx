@@ -1,5 +1,6 @@
 /** One message in a drawer: its payload as it was pushed, its state for each group, its traces, and its neighbours. */
-import type { Peek, PeekRecord } from '@lanemq/protocol';
+import type { OperatorClient } from '@lanemq/client/operator';
+import type { DeadLetter, Peek, PeekRecord } from '@lanemq/protocol';
 import { act, say } from '../frame/notices.tsx';
 import { go, laneLink, messageLink } from '../frame/place.ts';
 import { broker } from '../live/broker.ts';
@@ -67,6 +68,7 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
       <Failure of={peek} />
       {page !== undefined && record === undefined && <Removed {...{ queue, lane, offset, group }} />}
       {record !== undefined && page !== undefined && <Record record={record} groups={page.groups} />}
+      {record?.deadLetter === true && <Reasons {...{ queue, lane, offset, group }} />}
       {record?.deadLetter === true && page !== undefined && (
         <Allowed right="read-write">
           <div class="buttons">
@@ -103,18 +105,38 @@ function Payload({ queue, lane, text }: PayloadFacts) {
   );
 }
 
+/** The dead letters of a message, one for each group that failed it. */
+async function lettersOf(admin: OperatorClient['admin'], { queue, lane, offset, group }: Facts): Promise<DeadLetter[]> {
+  const { messages } = await admin.listDeadLetters({ queue, partition: lane, consumerGroup: group, limit: lettersMax });
+  return messages.filter((each) => each.offset === offset);
+}
+
+function Reason({ letter }: { readonly letter: DeadLetter }) {
+  return (
+    <p>
+      {groupName(letter.consumerGroup)} dead-lettered it <Time at={letter.failedAt} />:{' '}
+      {letter.errorMessage || 'without an error message'}.
+    </p>
+  );
+}
+
+function Reasons(facts: Facts) {
+  const letters = useLive(JSON.stringify(['dead letters', facts]), ({ admin }) => lettersOf(admin, facts)).value.value;
+  return (
+    <>
+      {letters?.map((letter) => (
+        <Reason key={letter.id} letter={letter} />
+      ))}
+    </>
+  );
+}
+
 /** A message that retention has removed may still be there as a dead letter. */
 function Removed({ queue, lane, offset, group }: Facts) {
   const letter = useLive(
     JSON.stringify(['dead letter', queue, lane, offset, group]),
     async ({ admin }) => {
-      const { messages } = await admin.listDeadLetters({
-        queue,
-        partition: lane,
-        consumerGroup: group,
-        limit: lettersMax,
-      });
-      const found = messages.find((each) => each.offset === offset);
+      const [found] = await lettersOf(admin, { queue, lane, offset, group });
       return found === undefined ? null : { ...found, text: await admin.getDeadLetterText(found) };
     },
     removedMillis,
@@ -123,10 +145,8 @@ function Removed({ queue, lane, offset, group }: Facts) {
   if (letter === null) return <p class="empty">Retention has removed this message.</p>;
   return (
     <>
-      <p>
-        Retention has removed this message from its lane. {groupName(letter.consumerGroup)} dead-lettered it{' '}
-        <Time at={letter.failedAt} />: {letter.errorMessage || 'without an error message'}.
-      </p>
+      <p>Retention has removed this message from its lane.</p>
+      <Reason letter={letter} />
       <Payload queue={queue} lane={lane} text={letter.text} />
     </>
   );
