@@ -12,7 +12,6 @@ export {
   replayRefusalJson,
   writeDeadLetterPage,
 } from './dead-letter-json.ts';
-export { dueChangeJson, duePageJson } from './due-json.ts';
 export { databaseJson, insertedEdgesText, tableJson, writeEdges } from './edge-json.ts';
 export {
   ephemeralId,

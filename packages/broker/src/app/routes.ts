@@ -3,6 +3,7 @@
  * the row of a request. If several rows match, the first one counts.
  */
 
+import { cancelDue, listDue, moveDue } from '../features/delayed/http.ts';
 import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from '../features/diagnostics/http.ts';
 import {
   deleteGroup,
@@ -83,7 +84,6 @@ import {
   showRedrive,
 } from '../http/messages/dead-letter-changes.ts';
 import { deadLetterCauses, listDeadLetters } from '../http/messages/dead-letter-route.ts';
-import { cancelDue, listDue, moveDue } from '../http/messages/due-routes.ts';
 import { changedPartitions, fetchOffsets, fetchRecords } from '../http/messages/fetch-route.ts';
 import { followLane } from '../http/messages/follow-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';

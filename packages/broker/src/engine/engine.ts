@@ -31,7 +31,6 @@ import {
 import type { AuditNote } from './audit-note.ts';
 import type { Views } from './browse-views.ts';
 import type { DeadLetterEngine, LetterFilter } from './dead-letter-engine.ts';
-import type { DueEngine } from './due-engine.ts';
 import type { EdgeQueueEngine, EdgeTableEngine, ReadReply } from './edge-engine.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
@@ -180,8 +179,6 @@ export interface Engine {
   readonly edgeTables: EdgeTableEngine;
   /** Figures over time, and what happens at this moment. */
   readonly figures: FigureEngine;
-  /** Messages that wait for their due time. */
-  readonly due: DueEngine;
   /** Keys with values. */
   readonly kv: KvEngine;
   /** Messages that are pushed later. */

@@ -48,15 +48,6 @@ export {
   type ReplayTarget,
   toItsGroup,
 } from './dead-letter-engine.ts';
-export type {
-  ChangedDue,
-  DueChangeRequest,
-  DueEngine,
-  DueFilter,
-  DueMessage,
-  DuePage,
-  DuePlace,
-} from './due-engine.ts';
 export type { EdgeQueueEngine, EdgeTableEngine, PolledPage, ReadReply, RowValues, ScannedPage } from './edge-engine.ts';
 export type { DeleteMode } from './engine.ts';
 export {

@@ -10,8 +10,6 @@ import type {
   BacklogView,
   ChangedEntry,
   DeadLetterPage,
-  DueFilter,
-  DuePage,
   FetchRequest,
   FoundOffset,
   GroupOnQueue,
@@ -133,8 +131,6 @@ export const queueOperations = {
   activity: served(read('activity'), ({ figures }, request: ActivityRequest, reply: Reply<ActivityView>) =>
     figures.activity(request, reply),
   ),
-
-  due: served(read('due'), ({ due }, filter: DueFilter, reply: Reply<DuePage>) => due.list(filter, reply)),
 
   letters: served(read('letters'), (engine, filter: LetterPageFilter, reply: Reply<DeadLetterPage>) =>
     engine.deadLetters(filter, reply),

@@ -19,7 +19,6 @@ import type {
   ConfigureRequest,
   DeadLetterEngine,
   DeadLetterPage,
-  DueEngine,
   EdgeQueueEngine,
   EdgeTableEngine,
   Engine,
@@ -153,12 +152,6 @@ export class SilentEngine implements Engine {
   /** Not used by tests of HTTP alone. */
   get figures(): FigureEngine {
     throw new Error('the silent engine knows no figures');
-  }
-
-  /** Not used by tests of HTTP alone. */
-  /** Not used by tests of HTTP alone. */
-  get due(): DueEngine {
-    throw new Error('the silent engine knows no messages that wait');
   }
 
   /** Nor for keys. */

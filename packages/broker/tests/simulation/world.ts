@@ -6,7 +6,8 @@
 
 import { createHasher } from '../../src/codec/mod.ts';
 import { type BrokerState, idText } from '../../src/core/mod.ts';
-import type { DuePage, PopRequest } from '../../src/engine/mod.ts';
+import type { PopRequest } from '../../src/engine/mod.ts';
+import type { DuePage } from '../../src/features/delayed/views.ts';
 import type { Store } from '../../src/runtime/mod.ts';
 import { hashState } from '../../src/storage/folder/snapshots.ts';
 import { type AuditCounts, Auditor } from './audits/auditor.ts';

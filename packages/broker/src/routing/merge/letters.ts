@@ -3,9 +3,6 @@
 import type { RedriveState } from '@lanemq/protocol';
 import {
   type DeadLetterPage,
-  type DueFilter,
-  type DuePage,
-  type DuePlace,
   type LetterCauses,
   noRedrive,
   type QueueLetterFilter,
@@ -157,18 +154,4 @@ export async function cancelEverywhere(shards: AskedShards, id: string): Promise
   const views = existing(await shards.change(shards.of(null), operations.cancelRedrive, id));
   if (views.length === 0) throw new Refused(noRedrive);
   return joinRedrives(views);
-}
-
-function byDueTime(a: DuePlace, b: DuePlace): number {
-  return a.dueUs - b.dueUs || a.pid - b.pid || a.offset - b.offset;
-}
-
-/** The place of a message is the same in the order of all shards: pids name them. */
-export async function joinDue(shards: AskedShards, filter: DueFilter): Promise<DuePage> {
-  // Each shard also says how many messages wait in all its queues.
-  const pages = await shards.askAll(shards.of(null), operations.due, filter);
-  const found = pages.flatMap(({ rows }) => rows).sort(byDueTime);
-  const rows = found.slice(0, filter.limit);
-  const isLast = rows.length === found.length && pages.every(({ next }) => next === null);
-  return { rows, next: isLast ? null : (rows.at(-1) ?? null), waiting: sum(pages, ({ waiting }) => waiting) };
 }

@@ -7,7 +7,6 @@ import { limits } from '@lanemq/protocol';
 import type {
   Caller,
   DeadLetterEngine,
-  DueEngine,
   Engine,
   FigureEngine,
   OffsetReader,
@@ -23,7 +22,6 @@ import {
   cancelEverywhere,
   countEverywhere,
   joinCauses,
-  joinDue,
   joinLetters,
   listRedrives,
   purgeEverywhere,
@@ -57,7 +55,6 @@ export interface QueueEngine extends Pick<Engine, 'deadLetters' | 'queueDetail'>
   readonly figures: FigureEngine;
   readonly timers: Pick<Engine['timers'], 'agenda' | 'count' | 'list'>;
   readonly streams: Pick<Engine['streams'], 'list'>;
-  readonly due: Pick<DueEngine, 'list'>;
   readonly reads: Omit<OffsetReader, 'fetch'> & { fetch(...asked: FetchArguments): () => void };
   readonly deadLetterChanges: Pick<
     DeadLetterEngine,
@@ -107,7 +104,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
       agenda: (limit, after, reply) => answer(reply, mergeAgenda(shards, limit, after)),
     },
     streams: { list: (page, reply) => answer(reply, mergeStreams(shards, page)) },
-    due: { list: (filter, reply) => answer(reply, joinDue(shards, filter)) },
     reads: {
       fetch: (request, reply) => {
         const fetch = new JoinedFetch(shards, request, reply).start();

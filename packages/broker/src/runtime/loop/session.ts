@@ -24,7 +24,6 @@ import {
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { DeadLetterChanges } from '../changes/dead-letter-changes.ts';
-import { DueOperations } from '../changes/due-operations.ts';
 import { EphemeralDeclarations } from '../changes/ephemeral-declarations.ts';
 import { KeyOperations } from '../changes/key-operations.ts';
 import { KeyWatchers } from '../changes/key-watch.ts';
@@ -127,7 +126,6 @@ export class Session {
 
   readonly messages: MessageOperations;
   readonly deadLetterChanges: DeadLetterChanges;
-  readonly due: DueOperations;
   readonly kv: KeyOperations;
   readonly timers: TimerOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
@@ -233,7 +231,6 @@ export class Session {
 
     this.messages = new MessageOperations(this);
     this.deadLetterChanges = new DeadLetterChanges(this);
-    this.due = new DueOperations(this);
     this.kv = new KeyOperations(this);
     this.timers = new TimerOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);

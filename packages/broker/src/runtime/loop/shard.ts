@@ -41,7 +41,6 @@ import type {
   DeadLetterPage,
   DeleteMode,
   DeleteQueueOutcome,
-  DueEngine,
   EdgeQueueEngine,
   EdgeTableEngine,
   Engine,
@@ -436,10 +435,6 @@ export class Shard implements Engine {
 
   get deadLetterChanges(): DeadLetterEngine {
     return this.session.deadLetterChanges;
-  }
-
-  get due(): DueEngine {
-    return this.session.due;
   }
 
   get edgeQueues(): EdgeQueueEngine {

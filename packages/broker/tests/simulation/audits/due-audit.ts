@@ -1,6 +1,7 @@
 /** Due messages: the times they wait for, their changes and cancellations, and the list of them. */
+
 import type { BrokerState } from '../../../src/core/mod.ts';
-import type { ChangedDue, DueChangeRequest, DuePage } from '../../../src/engine/mod.ts';
+import type { ChangedDue, DueChangeRequest, DuePage } from '../../../src/features/delayed/views.ts';
 import type { ExpectedBroker } from '../expected/expected-broker.ts';
 import { isWaiting } from '../expected/expected-due.ts';
 import { type ExpectedClock, ExpectedDue, type ExpectedPartition } from '../expected/expected-state.ts';

@@ -1,5 +1,7 @@
 /** Calls about due messages. The auditor hears of each decision. */
-import type { ChangedDue, DueChangeRequest, DuePage } from '../../../src/engine/mod.ts';
+
+import * as delayed from '../../../src/features/delayed/operations.ts';
+import type { ChangedDue, DueChangeRequest, DuePage } from '../../../src/features/delayed/views.ts';
 import type { AuditedCalls, Result } from './audited-engine.ts';
 
 /** A message that was pushed with a delay, as its producer knows it. */
@@ -31,7 +33,7 @@ export class AuditedDue {
     this.#calls.call<ChangedDue, ChangedDue>(
       `due ${JSON.stringify(request)}`,
       done,
-      (shard, reply) => shard.due.change(request, reply),
+      (shard, reply) => shard.run(delayed.changeDue, request, reply),
       (outcome, moment) => {
         host.auditor.due.changed(moment, request, outcome);
         return outcome;
@@ -59,7 +61,7 @@ export class AuditedDue {
     this.#calls.call<DuePage, DuePage>(
       'list due',
       done,
-      (shard, reply) => shard.due.list(filter, reply),
+      (shard, reply) => shard.run(delayed.listDue, filter, reply),
       (page) => {
         this.#calls.host.auditor.due.listed(page);
         return page;

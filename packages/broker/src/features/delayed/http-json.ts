@@ -1,7 +1,8 @@
 /** Answers about messages that wait for their due time. */
+
 import type * as Json from '@lanemq/protocol';
-import type { ChangedDue, DueMessage, DuePage, DuePlace } from '../engine/mod.ts';
-import type { Times } from './iso-time.ts';
+import type { Times } from '../../answers/mod.ts';
+import type { ChangedDue, DueMessage, DuePage, DuePlace } from './views.ts';
 
 /** The `after` parameter of the page that follows a place. */
 function placeText(place: DuePlace): string {

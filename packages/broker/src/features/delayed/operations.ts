@@ -1,4 +1,5 @@
 /** Operations on messages that wait for their due time: list, move, cancel. */
+
 import {
   decideDueChange,
   findPartition,
@@ -9,96 +10,80 @@ import {
   type Queue,
   type Refusal,
 } from '../../core/mod.ts';
-import type {
-  ChangedDue,
-  DueChangeRequest,
-  DueEngine,
-  DueFilter,
-  DueMessage,
-  DuePage,
-  DuePlace,
-  Reply,
-} from '../../engine/mod.ts';
-import { SimpleOperation } from '../loop/operations.ts';
-import type { Session } from '../loop/session.ts';
-import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
-import { utf8, utf8Text } from '../loop/text.ts';
-import { failedRead } from '../reads/failed-read.ts';
-import { messageIdOf } from '../reads/record-view.ts';
-import { slotOfRef } from '../reads/slot-of-ref.ts';
-import { slotOfName } from './names.ts';
+import type { Reply } from '../../engine/mod.ts';
+import { sum } from '../../routing/merge/combine.ts';
+import { slotOfName } from '../../runtime/changes/names.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { utf8, utf8Text } from '../../runtime/loop/text.ts';
+import { thenRead } from '../../runtime/reads/failed-read.ts';
+import { messageIdOf } from '../../runtime/reads/record-view.ts';
+import { slotOfRef } from '../../runtime/reads/slot-of-ref.ts';
+import { type Operation, read } from '../operation.ts';
+import type { ChangedDue, DueChangeRequest, DueFilter, DueMessage, DuePage, DuePlace } from './views.ts';
 
 /** Waiting messages examined by one slice: about two milliseconds. */
 const rowsPerSlice = 20_000;
 
-export class DueOperations implements DueEngine {
-  readonly #session: Session;
+/** Messages that become due while a client reads the pages may be missing; all others are listed exactly once. */
+export const listDue: Operation<DueFilter, DuePage> = {
+  peer: read('due'),
+  run(session, filter, reply) {
+    const complete = async (page: FoundPage) => ({ ...page, rows: await readRows(session, page.rows) });
+    session.submit(new ListOperation(session, filter, thenRead(session, 'delayed messages', reply, complete)));
+  },
+  // The place of a message is the same in the order of all shards: pids name them.
+  async merge(shards, filter) {
+    // Each shard also says how many messages wait in all its queues.
+    const pages = await shards.askAll(shards.of(null), listDue, filter);
+    const found = pages.flatMap(({ rows }) => rows).sort(byDueTime);
+    const rows = found.slice(0, filter.limit);
+    const isLast = rows.length === found.length && pages.every(({ next }) => next === null);
+    return { rows, next: isLast ? null : (rows.at(-1) ?? null), waiting: sum(pages, ({ waiting }) => waiting) };
+  },
+};
 
-  constructor(session: Session) {
-    this.#session = session;
-  }
-
-  change(request: DueChangeRequest, reply: Reply<ChangedDue>): void {
+/** Reschedules or cancels a message. */
+export const changeDue: Operation<DueChangeRequest, ChangedDue> = {
+  run(session, request, reply) {
     const bytes = utf8(request.name);
-    this.#session.submit(new SimpleOperation(() => this.#change(request, bytes), reply));
-  }
+    session.decide(() => decideChange(session, request, bytes), reply);
+  },
+};
 
-  #change(request: DueChangeRequest, bytes: Uint8Array): ChangedDue | Refusal | NeedsLoad {
-    const { hasher, context } = this.#session;
-    const pid = this.#pidOf(request.partition, bytes);
-    if (typeof pid !== 'number') return pid;
-    hasher.hash(bytes, 0, bytes.length);
-    const name = { bytes, hashHigh: hasher.high, hashLow: hasher.low };
-    const outcome = decideDueChange(context, pid, name, request.due);
-    return 'ok' in outcome ? outcome : { ...outcome, pid };
-  }
+function byDueTime(a: DuePlace, b: DuePlace): number {
+  return a.dueUs - b.dueUs || a.pid - b.pid || a.offset - b.offset;
+}
 
-  #pidOf(partition: DueChangeRequest['partition'], id: Uint8Array): number | Refusal {
-    const { state } = this.#session;
-    if (partition === null) {
-      if (
-        parseId(state.identity, id, 0, id.length, idParts) &&
-        findPartition(this.#session.context, idParts.number) >= 0
-      )
-        return idParts.number;
-      return notFound('no message has this id; with a transactionId name its partition, too');
-    }
-    if ('pid' in partition) {
-      return slotOfRef(this.#session.context, partition) < 0
-        ? notFound('there is no partition with this id')
-        : partition.pid;
-    }
-    const queue = findQueue(this.#session.context, partition.queue);
-    if (queue === undefined) return notFound(`there is no queue ${partition.queue}`);
-    const slot = slotOfName(this.#session, queue, partition.partition);
-    if (slot < 0) return notFound(`queue ${partition.queue} has no partition ${partition.partition}`);
-    return state.partitions.pid[slot];
-  }
+function decideChange(
+  session: Session,
+  request: DueChangeRequest,
+  bytes: Uint8Array,
+): ChangedDue | Refusal | NeedsLoad {
+  const { hasher, context } = session;
+  const pid = pidOf(session, request.partition, bytes);
+  if (typeof pid !== 'number') return pid;
+  hasher.hash(bytes, 0, bytes.length);
+  const name = { bytes, hashHigh: hasher.high, hashLow: hasher.low };
+  const outcome = decideDueChange(context, pid, name, request.due);
+  return 'ok' in outcome ? outcome : { ...outcome, pid };
+}
 
-  list(filter: DueFilter, reply: Reply<DuePage>): void {
-    const session = this.#session;
-    let found: FoundPage = { rows: [], next: null, waiting: 0 };
-    const operation = new ListOperation(session, filter, {
-      caller: reply.caller,
-      encode: (page) => {
-        found = page;
-      },
-      send: (failure) => {
-        if (failure !== null) {
-          reply.send(failure);
-          return;
-        }
-        readRows(session, found.rows).then(
-          (rows) => {
-            reply.encode({ rows, next: found.next, waiting: found.waiting });
-            reply.send(null);
-          },
-          (error: unknown) => reply.send(failedRead(session, 'delayed messages could not be read', error)),
-        );
-      },
-    });
-    session.submit(operation);
+function pidOf(session: Session, partition: DueChangeRequest['partition'], id: Uint8Array): number | Refusal {
+  const { state } = session;
+  if (partition === null) {
+    if (parseId(state.identity, id, 0, id.length, idParts) && findPartition(session.context, idParts.number) >= 0)
+      return idParts.number;
+    return notFound('no message has this id; with a transactionId name its partition, too');
   }
+  if ('pid' in partition) {
+    return slotOfRef(session.context, partition) < 0 ? notFound('there is no partition with this id') : partition.pid;
+  }
+  const queue = findQueue(session.context, partition.queue);
+  if (queue === undefined) return notFound(`there is no queue ${partition.queue}`);
+  const slot = slotOfName(session, queue, partition.partition);
+  if (slot < 0) return notFound(`queue ${partition.queue} has no partition ${partition.partition}`);
+  return state.partitions.pid[slot];
 }
 
 const idParts: IdParts = { stampUs: 0, number: 0, index: 0 };

@@ -1,7 +1,7 @@
-/** Engine calls about messages that wait for their due time. See engine.ts for how replies work. */
-import type { DueChange } from '../core/mod.ts';
-import type { Reply } from './engine.ts';
-import type { PartitionRef } from './partition-ref.ts';
+/** Inputs and outputs of the operations on delayed messages. */
+
+import type { DueChange } from '../../core/mod.ts';
+import type { PartitionRef } from '../../engine/mod.ts';
 
 /** Position in the list of waiting messages. The next page starts after it. */
 export interface DuePlace {
@@ -50,11 +50,4 @@ export interface DueChangeRequest {
 
 export interface ChangedDue extends DueChange {
   readonly pid: number;
-}
-
-export interface DueEngine {
-  /** Messages that become due while a client reads the pages may be missing; all others are listed exactly once. */
-  list(filter: DueFilter, reply: Reply<DuePage>): void;
-  /** Reschedules or cancels a message. */
-  change(request: DueChangeRequest, reply: Reply<ChangedDue>): void;
 }

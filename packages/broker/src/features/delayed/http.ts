@@ -2,17 +2,16 @@
 
 import { type DueBody, limits } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { dueChangeJson, duePageJson, parseIsoTime, type Times } from '../../answers/mod.ts';
-import type { BrokerIdentity } from '../../core/mod.ts';
-import type { ChangedDue, DueChangeRequest, DueFilter, DuePage, DuePlace } from '../../engine/mod.ts';
-import type { Call } from '../call.ts';
-import { BadBody, BadParameter } from '../exchange/bad-input.ts';
-import * as field from '../exchange/body-schema.ts';
-import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { withBody } from '../exchange/json-exchange.ts';
-import { readPartitionRef } from '../exchange/partition-ref.ts';
-import { type QueryParameters } from '../exchange/query-parameters.ts';
-import { beginRead, clamped, jsonAnswer, readKnownParameters, replyWith } from '../exchange/read-route.ts';
+import { parseIsoTime, type Times } from '../../answers/mod.ts';
+import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';
+import { BadBody, BadParameter } from '../../http/exchange/bad-input.ts';
+import * as field from '../../http/exchange/body-schema.ts';
+import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
+import { type QueryParameters } from '../../http/exchange/query-parameters.ts';
+import { clamped, ok } from '../../http/exchange/read-route.ts';
+import { dueChangeJson, duePageJson } from './http-json.ts';
+import * as operations from './operations.ts';
+import type { DueChangeRequest, DueFilter, DuePlace } from './views.ts';
 
 const usPerMs = 1000;
 const placeForm = /^(\d{1,16})-(\d{1,16})-(\d{1,16})$/;
@@ -48,16 +47,13 @@ function readFilter(parameters: QueryParameters, times: Times): DueFilter {
 }
 
 /** GET /api/v1/due */
-export function listDue(call: Call): void {
-  const exchange = exchangeOf(call);
-  const { times } = exchange.services;
-  const filter = readKnownParameters(exchange, call.query, (parameters) => readFilter(parameters, times));
-  if (filter === null || !beginRead(exchange)) return;
-  exchange.queues.due.list(
-    filter,
-    replyWith<DuePage>(exchange, (page) => jsonAnswer(200, duePageJson(page, times))),
-  );
-}
+export const listDue = endpoint({
+  query: 'reject',
+  admission: 'search',
+  input: ({ query, times }) => readFilter(query, times),
+  operation: operations.listDue,
+  respond: (page, _, { times }) => ok(duePageJson(page, times)),
+});
 
 const badDueAt = 'dueAt must be an ISO-8601 time or milliseconds since 1970';
 const milliseconds = (message: string) => v.pipe(field.integer(message), v.minValue(0, message));
@@ -74,41 +70,36 @@ const dueBody = field.object(
 );
 
 /** The message that a path names: by its id; by partition id and id; or by queue, partition and id. */
-function named(identity: BrokerIdentity, names: readonly string[]): Omit<DueChangeRequest, 'due'> | string {
+function named({ exchange, names }: EndpointRequest<unknown>): Omit<DueChangeRequest, 'due'> {
   const name = names.at(-1) ?? '';
-  if (name === '') return 'the path ends with the transactionId or the message id';
+  if (name === '') throw new BadParameter('the path ends with the transactionId or the message id');
   if (names.length === 1) return { partition: null, name };
   if (names.length === 3) return { partition: { queue: names[0], partition: names[1] || 'Default' }, name };
-  const partition = readPartitionRef(identity, names[0]);
-  return partition === null
-    ? 'the partition id is neither a decimal number nor a UUID of a partition'
-    : { partition, name };
+  const partition = readPartitionRef(exchange.services.engine.identity, names[0]);
+  if (partition === null)
+    throw new BadParameter('the partition id is neither a decimal number nor a UUID of a partition');
+  return { partition, name };
 }
 
-function change(exchange: Exchange, due: number | null): void {
-  const message = named(exchange.services.engine.identity, exchange.call.names);
-  if (typeof message === 'string') {
-    exchange.fail('bad_request', message);
-    return;
-  }
-  const { engine, supervisor, times } = exchange.services;
-  supervisor.handedOver(exchange);
-  engine.due.change(
-    { ...message, due },
-    replyWith<ChangedDue>(exchange, (changed) => jsonAnswer(200, dueChangeJson(changed, due === null, times))),
-  );
+function dueOf({ dueAt, delayMs }: v.InferOutput<typeof dueBody>): number {
+  if (dueAt !== undefined && delayMs !== undefined)
+    throw new BadBody('the body has both dueAt and delayMs: send one of them');
+  if (delayMs !== undefined) return -1 - delayMs * usPerMs;
+  if (dueAt !== undefined) return Math.max(dueAt, 0);
+  throw new BadBody('the body must have dueAt or delayMs');
 }
 
 /** POST /api/v1/due/… */
-export const moveDue = withBody(dueBody, { name: 'bad due body' }, (exchange, { dueAt, delayMs }) => {
-  if (dueAt !== undefined && delayMs !== undefined)
-    throw new BadBody('the body has both dueAt and delayMs: send one of them');
-  if (delayMs !== undefined) change(exchange, -1 - delayMs * usPerMs);
-  else if (dueAt !== undefined) change(exchange, Math.max(dueAt, 0));
-  else throw new BadBody('the body must have dueAt or delayMs');
+export const moveDue = endpoint({
+  body: { name: 'bad due body', schema: dueBody },
+  input: (request) => ({ due: dueOf(request.body), ...named(request) }),
+  operation: operations.changeDue,
+  respond: (changed, _, { times }) => ok(dueChangeJson(changed, false, times)),
 });
 
 /** DELETE /api/v1/due/… */
-export function cancelDue(call: Call): void {
-  change(exchangeOf(call), null);
-}
+export const cancelDue = endpoint({
+  input: (request) => ({ due: null, ...named(request) }),
+  operation: operations.changeDue,
+  respond: (changed, _, { times }) => ok(dueChangeJson(changed, true, times)),
+});
