@@ -4,14 +4,6 @@ export { parseIsoTime } from '@lanemq/protocol';
 export { writeAckAnswer, writeAckCounts, writeAcked } from './ack-answer.ts';
 export { BlockPopWriter } from './block-pop-answer.ts';
 export { clusterMembersJson, clusterStatusJson, isReachable, type ShownCluster } from './cluster-json.ts';
-export {
-  causesJson,
-  noDeadLetterJson,
-  redriveJson,
-  replayJson,
-  replayRefusalJson,
-  writeDeadLetterPage,
-} from './dead-letter-json.ts';
 export { databaseJson, insertedEdgesText, tableJson, writeEdges } from './edge-json.ts';
 export {
   ephemeralId,
@@ -37,6 +29,7 @@ export {
 export { FramedPopWriter } from './framed-pop-answer.ts';
 export { healthJson, logJson } from './health-json.ts';
 export { isoTime, Times } from './iso-time.ts';
+export { payloadNames, writeWithPayload } from './json-bytes.ts';
 export { kvChangesText, kvLostText, kvPageText, kvResultsText, kvResultText } from './kv-json.ts';
 export { extendJson } from './lease-json.ts';
 export { writeMessageDetail, writeMessagePage, writePeek } from './message-json.ts';

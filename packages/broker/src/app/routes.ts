@@ -3,6 +3,17 @@
  * the row of a request. If several rows match, the first one counts.
  */
 
+import { deadLetterCauses, listDeadLetters } from '../features/dead-letters/http.ts';
+import {
+  cancelRedrive,
+  deleteAddress,
+  listRedrives,
+  purgeDeadLetters,
+  redrive,
+  replay,
+  replayAddress,
+  showRedrive,
+} from '../features/dead-letters/http-changes.ts';
 import { cancelDue, listDue, moveDue } from '../features/delayed/http.ts';
 import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from '../features/diagnostics/http.ts';
 import {
@@ -74,16 +85,6 @@ import {
   watchKeys,
 } from '../http/keys/kv-routes.ts';
 import { ack } from '../http/messages/ack-route.ts';
-import {
-  cancelRedrive,
-  deleteAddress,
-  listRedrives,
-  purgeDeadLetters,
-  redrive,
-  replay,
-  showRedrive,
-} from '../http/messages/dead-letter-changes.ts';
-import { deadLetterCauses, listDeadLetters } from '../http/messages/dead-letter-route.ts';
 import { changedPartitions, fetchOffsets, fetchRecords } from '../http/messages/fetch-route.ts';
 import { followLane } from '../http/messages/follow-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
@@ -227,7 +228,7 @@ export const routes: readonly Route[] = [
   route('GET', '/api/v1/messages', 'read-only', 'all', listMessages),
   route('GET', '/api/v1/messages/*/*', 'read-only', 'id', showMessage),
   noted('deadLetter.delete', route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress)),
-  noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replay)),
+  noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
   route('GET', '/api/v1/dlq', 'read-only', 'all', listDeadLetters),
   narrowedBy(
     ['queue', 'consumerGroup', 'partition', 'dryRun'],

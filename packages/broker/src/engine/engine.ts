@@ -30,7 +30,6 @@ import {
 } from '../core/mod.ts';
 import type { AuditNote } from './audit-note.ts';
 import type { Views } from './browse-views.ts';
-import type { DeadLetterEngine, LetterFilter } from './dead-letter-engine.ts';
 import type { EdgeQueueEngine, EdgeTableEngine, ReadReply } from './edge-engine.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
@@ -42,7 +41,7 @@ import type { PlacementEngine } from './placement-engine.ts';
 import type { StreamEngine } from './stream-engine.ts';
 import type { TenantEngine } from './tenant-engine.ts';
 import type { TimerEngine } from './timer-engine.ts';
-import type { ConfiguredQueue, DeadLetterPage, PartitionPage, QueueDetail } from './views.ts';
+import type { ConfiguredQueue, PartitionPage, QueueDetail } from './views.ts';
 
 /** The sender of a request. */
 export interface Caller {
@@ -170,11 +169,6 @@ export interface Engine {
   queueDetail(queue: string, reply: Reply<QueueDetail | null>, page?: PartitionPage): void;
   /** Reads for consoles and operators, and traces. */
   readonly views: Views;
-  /** Newest failure first. */
-  deadLetters(
-    filter: LetterFilter & { readonly queue: string | null; readonly limit: number; readonly offset: number },
-    reply: Reply<DeadLetterPage>,
-  ): void;
   readonly edgeQueues: EdgeQueueEngine;
   readonly edgeTables: EdgeTableEngine;
   /** Figures over time, and what happens at this moment. */
@@ -189,7 +183,6 @@ export interface Engine {
   readonly streams: StreamEngine;
   /** Reads by offset. */
   readonly reads: OffsetReader;
-  readonly deadLetterChanges: DeadLetterEngine;
   /** Tenants and the audit log. */
   readonly tenants: TenantEngine;
   readonly placements: PlacementEngine;

@@ -33,21 +33,6 @@ export type {
   LentFolder,
   NodeFacts,
 } from './cluster-view.ts';
-export {
-  type DeadLetterAddress,
-  type DeadLetterEngine,
-  type LetterCauses,
-  type LetterFilter,
-  noRedrive,
-  type QueueLetterFilter,
-  type RedrivePart,
-  type RedriveRequest,
-  type RedriveView,
-  type Replayed,
-  type ReplayOutcome,
-  type ReplayTarget,
-  toItsGroup,
-} from './dead-letter-engine.ts';
 export type { EdgeQueueEngine, EdgeTableEngine, PolledPage, ReadReply, RowValues, ScannedPage } from './edge-engine.ts';
 export type { DeleteMode } from './engine.ts';
 export {
@@ -112,6 +97,17 @@ export type {
 export type { Cancel, Runnable } from './operation.ts';
 export type { GroupOnQueue, PartitionRef } from './partition-ref.ts';
 export type { Fence, PlacementEngine } from './placement-engine.ts';
+export {
+  type LetterFilter,
+  type QueueLetterFilter,
+  type RedrivePart,
+  type RedriveRequest,
+  type RedriveView,
+  type Replayed,
+  type ReplayOutcome,
+  type ReplayTarget,
+  toItsGroup,
+} from './replay.ts';
 export type { SeekOutcome, SeekRequest } from './seek.ts';
 export type { LimitMessage, LimitShare, Siblings } from './siblings.ts';
 export type {
@@ -146,8 +142,6 @@ export type {
 } from './timer-engine.ts';
 export type {
   ConfiguredQueue,
-  DeadLetterPage,
-  DeadLetterView,
   LabelTotals,
   MessageCounts,
   NextPartitions,

@@ -4,7 +4,6 @@ import type {
   CatchUp,
   FilteredGroup,
   GroupBounds,
-  MessageHeaders,
   QueueOptionName,
   QueueOptions,
   QueueRoute,
@@ -180,27 +179,4 @@ export interface OverviewView {
   /** Pending messages per queue. */
   readonly offsetLag: { readonly avg: number; readonly median: number; readonly min: number; readonly max: number };
   readonly nowUs: number;
-}
-
-export interface DeadLetterView {
-  readonly id: string;
-  readonly queue: string;
-  readonly partition: string;
-  readonly pid: number;
-  readonly group: string;
-  readonly offset: number;
-  readonly messageId: string;
-  readonly transactionId: string;
-  readonly createdAtUs: number;
-  readonly failedAtUs: number;
-  readonly retryCount: number;
-  readonly error: string;
-  readonly headers: MessageHeaders | null;
-  /** The payload's JSON text as it was pushed, decrypted. */
-  readonly payload: Uint8Array;
-}
-
-export interface DeadLetterPage {
-  readonly rows: readonly DeadLetterView[];
-  readonly total: number;
 }

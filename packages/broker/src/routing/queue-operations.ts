@@ -9,12 +9,9 @@ import type {
   BacklogRequest,
   BacklogView,
   ChangedEntry,
-  DeadLetterPage,
   FetchRequest,
   FoundOffset,
   GroupOnQueue,
-  LetterCauses,
-  LetterFilter,
   LivenessRequest,
   LivenessRow,
   MessageDetail,
@@ -27,15 +24,11 @@ import type {
   QueueContents,
   QueueDepth,
   QueueDetail,
-  QueueLetterFilter,
   QueueList,
   QueuePage,
   QueueSeriesView,
   QueueSizes,
   QueueSummary,
-  RedrivePart,
-  RedriveRequest,
-  RedriveView,
   Reply,
   SeriesView,
   StatusFilter,
@@ -48,7 +41,7 @@ import { type ChangedRows, ChangedTable } from './merge/changed-table.ts';
 import { EntryTexts, type FetchedText } from './merge/entry-texts.ts';
 import type { Listed } from './merge/listed.ts';
 import { gathering } from './merge/listed.ts';
-import { answerWith, once, read, served } from './operation.ts';
+import { once, read, served } from './operation.ts';
 
 type OfQueue<More = object> = { readonly queue: string } & More;
 
@@ -132,42 +125,6 @@ export const queueOperations = {
     figures.activity(request, reply),
   ),
 
-  letters: served(read('letters'), (engine, filter: LetterPageFilter, reply: Reply<DeadLetterPage>) =>
-    engine.deadLetters(filter, reply),
-  ),
-  purge: served(once('purge'), ({ deadLetterChanges }, filter: QueueLetterFilter, reply: Reply<{ deleted: number }>) =>
-    deadLetterChanges.purge(filter, reply),
-  ),
-  countLetters: served(
-    read('countLetters'),
-    (
-      { deadLetterChanges },
-      filter: QueueLetterFilter & { readonly max?: number | null },
-      reply: Reply<{ matched: number }>,
-    ) => deadLetterChanges.count(filter, reply),
-  ),
-  causes: served(
-    read('causes'),
-    ({ deadLetterChanges }, { queue, limit }: OfQueue<{ readonly limit: number }>, reply: Reply<LetterCauses | null>) =>
-      deadLetterChanges.causes(queue, limit, reply),
-  ),
-  startRedrive: served(
-    once('startRedrive'),
-    (
-      { deadLetterChanges },
-      { request, part }: { readonly request: RedriveRequest; readonly part: RedrivePart },
-      reply: Reply<RedriveView>,
-    ) => deadLetterChanges.startRedrive(request, reply, part),
-  ),
-  redrives: served(read('redrives'), ({ deadLetterChanges }, _: null, reply: Reply<readonly RedriveView[]>) =>
-    answerWith(reply, deadLetterChanges.redrives(reply.caller)),
-  ),
-  cancelRedrive: served(once('cancelRedrive'), ({ deadLetterChanges }, id: string, reply: Reply<RedriveView | null>) =>
-    deadLetterChanges.redrive(id, reply.caller) === null
-      ? answerWith(reply, null)
-      : deadLetterChanges.cancelRedrive(id, reply),
-  ),
-
   /** Returns a function that ends the wait for records. */
   fetch: served(read('fetch'), (engine, request: FetchRequest, reply: Reply<readonly FetchedText[]>, { times }) =>
     engine.reads.fetch(request, new EntryTexts(engine, times, reply)),
@@ -196,9 +153,3 @@ export interface SeriesRequest {
   readonly toMinute: number;
   readonly queue: string | null;
 }
-
-export type LetterPageFilter = LetterFilter & {
-  readonly queue: string | null;
-  readonly limit: number;
-  readonly offset: number;
-};

@@ -18,7 +18,6 @@ import {
 import type {
   ConfigureRequest,
   DeadLetterEngine,
-  DeadLetterPage,
   EdgeQueueEngine,
   EdgeTableEngine,
   Engine,
@@ -42,6 +41,8 @@ import type {
   TimerEngine,
   Views,
 } from '../../src/engine/mod.ts';
+import { listLetters } from '../../src/features/dead-letters/operations.ts';
+import type { DeadLetterPage } from '../../src/features/dead-letters/views.ts';
 import { operations } from '../../src/features/operations.ts';
 import { buildHttpServer, type HttpOptions, withoutAuthentication } from '../../src/http/mod.ts';
 import { RouteTable } from '../../src/http/route-table.ts';
@@ -108,8 +109,9 @@ export class SilentEngine implements Engine {
     this.#wake();
   }
 
-  run(): never {
-    throw new Error('the silent engine runs no operations');
+  run(operation: unknown, input: never, reply: never): undefined {
+    if (operation === listLetters) this.#arrive({ route: 'dead letters', filter: input, reply });
+    else throw new Error('the silent engine does not know this operation');
   }
 
   push(items: PushItems, reply: Reply<PushOutcome>): void {
@@ -143,10 +145,6 @@ export class SilentEngine implements Engine {
 
   queueDetail(queue: string, reply: Reply<QueueDetail | null>): void {
     this.#arrive({ route: 'detail', queue, reply });
-  }
-
-  deadLetters(filter: object, reply: Reply<DeadLetterPage>): void {
-    this.#arrive({ route: 'dead letters', filter, reply });
   }
 
   /** Not used by tests of HTTP alone. */
@@ -189,10 +187,6 @@ export class SilentEngine implements Engine {
 
   get edgeTables(): EdgeTableEngine {
     throw new Error('the silent engine knows no edge tables');
-  }
-
-  get deadLetterChanges(): DeadLetterEngine {
-    throw new Error('this engine changes no dead letters');
   }
 
   health(): HealthReport {

@@ -13,6 +13,7 @@ import type { LaneSort } from '@lanemq/protocol';
 import { createHasher, scanAckBody } from '../../src/codec/mod.ts';
 import { idText, type PopOutcome, type SeekTarget } from '../../src/core/mod.ts';
 import { defaultCaller, type Reply, type RowsReply } from '../../src/engine/mod.ts';
+import * as deadLetters from '../../src/features/dead-letters/operations.ts';
 import { rank, why } from '../../src/features/diagnostics/operations.ts';
 import type { RankingView, WhyView } from '../../src/features/diagnostics/views.ts';
 import * as groups from '../../src/features/groups/operations.ts';
@@ -249,7 +250,7 @@ describe('work on very many rows', () => {
 
     it('are counted', async (context) => {
       const { matched } = await watched(context, () =>
-        call<{ matched: number }>((reply) => shard.deadLetterChanges.count(every, reply)),
+        call<{ matched: number }>((reply) => shard.run(deadLetters.countLetters, every, reply)),
       );
       assert.equal(matched, letterCount);
     });
@@ -257,7 +258,7 @@ describe('work on very many rows', () => {
     it('are listed', async (context) => {
       const { total } = await watched(context, () =>
         call<{ total: number }>((reply) =>
-          shard.deadLetters({ queue: null, group, limit: 1000, offset: letterCount / 2 }, reply),
+          shard.run(deadLetters.listLetters, { queue: null, group, limit: 1000, offset: letterCount / 2 }, reply),
         ),
       );
       assert.equal(total, letterCount);
@@ -265,9 +266,11 @@ describe('work on very many rows', () => {
 
     it('are redriven', async (context) => {
       await watched(context, async () => {
-        const { id } = await call<{ id: string }>((reply) => shard.deadLetterChanges.startRedrive(every, reply));
-        while (shard.deadLetterChanges.redrive(id, defaultCaller)?.state === 'running') await delay(5);
-        assert.equal(shard.deadLetterChanges.redrive(id, defaultCaller)?.moved, letterCount);
+        const { id } = await call<{ id: string }>((reply) =>
+          shard.run(deadLetters.startRedrive, { request: every }, reply),
+        );
+        while (shard.session.redrives.get(id, defaultCaller)?.state === 'running') await delay(5);
+        assert.equal(shard.session.redrives.get(id, defaultCaller)?.moved, letterCount);
       });
       assert.equal(shard.metrics()['deadLetters'], 0);
     });
@@ -275,9 +278,7 @@ describe('work on very many rows', () => {
     it('are purged', async (context) => {
       await fill('purged too');
       const { deleted } = await watched(context, () =>
-        call<{ deleted: number }>((reply) =>
-          shard.deadLetterChanges.purge({ queue: 'purged too', group: null }, reply),
-        ),
+        call<{ deleted: number }>((reply) => shard.run(deadLetters.purge, { queue: 'purged too', group: null }, reply)),
       );
       assert.equal(deleted, letterCount);
     });

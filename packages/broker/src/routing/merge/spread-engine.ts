@@ -5,28 +5,16 @@
 
 import { limits } from '@lanemq/protocol';
 import type {
-  Caller,
-  DeadLetterEngine,
   Engine,
   FigureEngine,
   OffsetReader,
   PartitionPage,
-  RedriveView,
   RowsReply,
   TenantEngine,
   Views,
 } from '../../engine/mod.ts';
 import { type AskedShards, refusalOf } from './asked-shards.ts';
 import { joinActivity, joinLiveness, joinQueueSeries, joinSeries, mergeBacklogs } from './figures.ts';
-import {
-  cancelEverywhere,
-  countEverywhere,
-  joinCauses,
-  joinLetters,
-  listRedrives,
-  purgeEverywhere,
-  startRedriveEverywhere,
-} from './letters.ts';
 import type { Listed } from './listed.ts';
 import { replyInPieces } from './listed.ts';
 import {
@@ -48,20 +36,12 @@ import { mergeStreams } from './streams.ts';
 import { joinAudit, showTenant } from './tenants.ts';
 import { countTimers, mergeAgenda, mergeTimers } from './timers.ts';
 
-type Redrives = readonly RedriveView[];
-
-export interface QueueEngine extends Pick<Engine, 'deadLetters' | 'queueDetail'> {
+export interface QueueEngine extends Pick<Engine, 'queueDetail'> {
   readonly views: Omit<Views, 'peek' | 'tracesOf'>;
   readonly figures: FigureEngine;
   readonly timers: Pick<Engine['timers'], 'agenda' | 'count' | 'list'>;
   readonly streams: Pick<Engine['streams'], 'list'>;
   readonly reads: Omit<OffsetReader, 'fetch'> & { fetch(...asked: FetchArguments): () => void };
-  readonly deadLetterChanges: Pick<
-    DeadLetterEngine,
-    'cancelRedrive' | 'causes' | 'count' | 'purge' | 'startRedrive'
-  > & {
-    redrives(caller: Caller): Redrives | Promise<Redrives>;
-  };
   readonly tenants: Pick<TenantEngine, 'auditEntries' | 'show'>;
 }
 
@@ -77,7 +57,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
   const answer = shards.answer.bind(shards);
   return {
     queueDetail: (queue, reply, page = firstPartitions) => answer(reply, joinQueue(shards, queue, page)),
-    deadLetters: (filter, reply) => answer(reply, joinLetters(shards, filter)),
     views: {
       listQueues: (page, reply) => answerRows(shards, reply, joinQueues(shards, page)),
       queueDepth: (queue, group, page, reply) => answer(reply, joinDepth(shards, queue, group, page)),
@@ -114,14 +93,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
         listChanged(shards, entries, reply).catch((error: Error) => reply.send(refusalOf(error)));
         return () => undefined;
       },
-    },
-    deadLetterChanges: {
-      purge: (filter, reply) => answer(reply, purgeEverywhere(shards, filter)),
-      count: (filter, reply) => answer(reply, countEverywhere(shards, filter)),
-      causes: (queue, limit, reply) => answer(reply, joinCauses(shards, queue, limit)),
-      startRedrive: (request, reply) => answer(reply, startRedriveEverywhere(shards, request)),
-      redrives: () => listRedrives(shards),
-      cancelRedrive: (id, reply) => answer(reply, cancelEverywhere(shards, id)),
     },
     tenants: {
       show: (_, reply) => answer(reply, showTenant(shards)),

@@ -23,7 +23,6 @@ import {
   Schedule,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
-import { DeadLetterChanges } from '../changes/dead-letter-changes.ts';
 import { EphemeralDeclarations } from '../changes/ephemeral-declarations.ts';
 import { KeyOperations } from '../changes/key-operations.ts';
 import { KeyWatchers } from '../changes/key-watch.ts';
@@ -125,7 +124,6 @@ export class Session {
   readonly routes = new RouteViews(this);
 
   readonly messages: MessageOperations;
-  readonly deadLetterChanges: DeadLetterChanges;
   readonly kv: KeyOperations;
   readonly timers: TimerOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
@@ -230,7 +228,6 @@ export class Session {
     this.timerFiring = new TimerFiring(this);
 
     this.messages = new MessageOperations(this);
-    this.deadLetterChanges = new DeadLetterChanges(this);
     this.kv = new KeyOperations(this);
     this.timers = new TimerOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);

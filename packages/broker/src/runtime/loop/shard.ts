@@ -37,8 +37,6 @@ import type {
   Cancel,
   ConfiguredQueue,
   ConfigureRequest,
-  DeadLetterEngine,
-  DeadLetterPage,
   DeleteMode,
   DeleteQueueOutcome,
   EdgeQueueEngine,
@@ -48,7 +46,6 @@ import type {
   FigureEngine,
   HealthReport,
   KvEngine,
-  LetterFilter,
   Measurements,
   OffsetReader,
   PartitionPage,
@@ -424,17 +421,6 @@ export class Shard implements Engine {
 
   queueDetail(queue: string, reply: Reply<QueueDetail | null>, page: PartitionPage = firstPartitions): void {
     this.session.views.queueDetail(queue, page, reply);
-  }
-
-  deadLetters(
-    filter: LetterFilter & { readonly queue: string | null; readonly limit: number; readonly offset: number },
-    reply: Reply<DeadLetterPage>,
-  ): void {
-    this.session.views.deadLetters(filter, reply);
-  }
-
-  get deadLetterChanges(): DeadLetterEngine {
-    return this.session.deadLetterChanges;
   }
 
   get edgeQueues(): EdgeQueueEngine {

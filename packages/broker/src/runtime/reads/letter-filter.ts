@@ -1,6 +1,17 @@
 import type { BrokerState, DeadLetterRecord } from '../../core/mod.ts';
 import type { LetterFilter } from '../../engine/mod.ts';
-import { foldError } from './letter-causes.ts';
+
+const shownLengthMax = 120;
+
+/** Replaces ids, dates and numbers in an error text, so that equal causes have equal texts. */
+export function foldError(text: string): string {
+  const folded = text
+    .slice(0, 4 * shownLengthMax)
+    .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|\b[0-9a-f]{20,}\b/gi, '<id>')
+    .replace(/\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?/g, '<date>')
+    .replace(/\d+/g, '<n>');
+  return folded.slice(0, shownLengthMax) || 'unknown';
+}
 
 /** True when the filter looks at more than the group, so that every dead letter must be compared. */
 export function isFiltering({ partition, error, fromUs, toUs }: LetterFilter): boolean {

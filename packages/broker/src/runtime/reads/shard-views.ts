@@ -11,7 +11,6 @@ import {
 } from '../../core/mod.ts';
 import type {
   Caller,
-  DeadLetterPage,
   MessageDetail,
   MessageFilter,
   MessagePage,
@@ -41,7 +40,6 @@ import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8 } from '../loop/text.ts';
 import { type Walk, WalkOperation, walkStepRows } from '../loop/walk.ts';
-import { type DeadLetterFilter, findDeadLetters, readDeadLetters } from './dead-letter-reader.ts';
 import { failedRead } from './failed-read.ts';
 import { unreadIn } from './figure-reads.ts';
 import { type Candidates, findCandidates, mayBeNamed, RecordSearch } from './message-search.ts';
@@ -319,15 +317,6 @@ export class ShardViews implements Views {
     const name = utf8(partition);
     const number = findQueue(sight, queue)?.forGroup(group).number;
     return number === undefined ? -1 : sight.state.partitions.find(number, this.#hash(name).low, name, 0, name.length);
-  }
-
-  /** Newest failure first. */
-  deadLetters(filter: DeadLetterFilter, reply: Reply<DeadLetterPage>): void {
-    const { access, host, state } = this.#session;
-    this.#answer('dead letters', reply, async () => {
-      const { rows, total } = await this.#walked(reply.caller, (sight) => findDeadLetters(sight, filter));
-      return { rows: await readDeadLetters(state, access, host.cipher, this.#pace(), rows), total };
-    });
   }
 
   recordTrace(trace: TraceCommand, reply: Reply<TraceOutcome>): void {

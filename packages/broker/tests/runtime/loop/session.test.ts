@@ -1,4 +1,5 @@
 /** A disk fails while requests of every kind are in flight: the session ends, and the next one serves. */
+
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { scanAckBody, scanPushBody } from '../../../src/codec/mod.ts';
@@ -11,6 +12,7 @@ import {
   type Reply,
   type TraceNamePage,
 } from '../../../src/engine/mod.ts';
+import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import { EdgeMachine } from '../edge-machine.ts';
 
 const popRequest: PopRequest = {
@@ -111,8 +113,9 @@ class Machine extends EdgeMachine {
     const request = { queue: 'orders', group: 'g', error: null, fromUs: null, toUs: null, max: null };
     return this.call<RedriveView, string>(
       (reply) =>
-        this.shard.deadLetterChanges.startRedrive(
-          { ...request, perSecond: 1 / 60, target: { toAllGroups: false } },
+        this.shard.run(
+          deadLetters.startRedrive,
+          { request: { ...request, perSecond: 1 / 60, target: { toAllGroups: false } } },
           reply,
         ),
       ({ id }) => id,
@@ -134,7 +137,7 @@ describe('when the disk fails under load', () => {
     await machine.giveUp(ids);
     redrive = await machine.startRedrive();
     await machine.pass(1);
-    assert.equal(machine.shard.deadLetterChanges.redrive(redrive, defaultCaller)?.moved, 1);
+    assert.equal(machine.shard.session.redrives.get(redrive, defaultCaller)?.moved, 1);
     viewsBefore = machine.shard.views;
     const waiting = { pop: machine.popFrom('empty'), fetch: machine.fetch(), poll: machine.waitingPoll() };
     await machine.pass(1);
@@ -176,7 +179,7 @@ describe('when the disk fails under load', () => {
 
   it('a redrive has failed, also one that was waiting for its next message', async () => {
     await machine.pass(120);
-    const { state, moved } = machine.shard.deadLetterChanges.redrive(redrive, defaultCaller) ?? {};
+    const { state, moved } = machine.shard.session.redrives.get(redrive, defaultCaller) ?? {};
     assert.deepEqual({ state, moved }, { state: 'failed', moved: 1 });
   });
 });

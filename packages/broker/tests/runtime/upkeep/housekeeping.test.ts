@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { idText, itemStatus } from '../../../src/core/mod.ts';
-import type { DeadLetterPage, QueueDetail, Reply } from '../../../src/engine/mod.ts';
+import type { QueueDetail, Reply } from '../../../src/engine/mod.ts';
+import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
+import type { DeadLetterPage } from '../../../src/features/dead-letters/views.ts';
 import { MessageMachine } from '../message-machine.ts';
 
 const segmentBytes = 8192;
@@ -25,7 +27,7 @@ class Machine extends MessageMachine {
 
   deadLetters(): Promise<DeadLetterPage> {
     return this.call<DeadLetterPage, DeadLetterPage>(
-      (reply) => this.shard.deadLetters({ queue: null, group: null, limit: 100, offset: 0 }, reply),
+      (reply) => this.shard.run(deadLetters.listLetters, { queue: null, group: null, limit: 100, offset: 0 }, reply),
       (page) => page,
     );
   }

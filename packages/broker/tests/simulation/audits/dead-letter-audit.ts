@@ -1,6 +1,8 @@
 /** Dead letters: who filed them, what operators read, delete and replay, and those that go back to their group. */
+
 import { type BrokerState, itemStatus, parseId } from '../../../src/core/mod.ts';
-import type { DeadLetterPage, DeadLetterView, ReplayOutcome, ReplayTarget } from '../../../src/engine/mod.ts';
+import type { ReplayOutcome, ReplayTarget } from '../../../src/engine/mod.ts';
+import type { DeadLetterPage, DeadLetterView } from '../../../src/features/dead-letters/views.ts';
 import { firstLeft } from '../expected/expected-again.ts';
 import { deadLetterKey, type ExpectedBroker } from '../expected/expected-broker.ts';
 import { type FiledRow, givenUp, isGivenUp } from '../expected/expected-limits.ts';

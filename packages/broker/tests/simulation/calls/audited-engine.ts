@@ -2,6 +2,7 @@
  * The network between simulated clients and the broker: a request travels, is decided, and its answer travels back or is lost.
  * The auditor hears of every decision when it is made and of every answer when it leaves the broker, even of lost ones.
  */
+
 import { isUtf8 } from 'node:buffer';
 import {
   BlockReader,
@@ -16,8 +17,6 @@ import {
   type Caller,
   type ConfiguredQueue,
   type ConfigureRequest,
-  type DeadLetterPage,
-  type DeadLetterView,
   type DeleteQueueOutcome,
   defaultCaller,
   type PopRequest,
@@ -26,6 +25,8 @@ import {
   type ReplayTarget,
   type Reply,
 } from '../../../src/engine/mod.ts';
+import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
+import type { DeadLetterPage, DeadLetterView } from '../../../src/features/dead-letters/views.ts';
 import { why } from '../../../src/features/diagnostics/operations.ts';
 import type { WhyView } from '../../../src/features/diagnostics/views.ts';
 import type { PayloadCipher } from '../../../src/platform/ports/mod.ts';
@@ -372,7 +373,7 @@ export class AuditedEngine {
     this.#call<DeadLetterPage, DeadLetterPage>(
       `dead letters ${JSON.stringify(filter)}`,
       done,
-      (shard, reply) => shard.deadLetters(filter, reply),
+      (shard, reply) => shard.run(deadLetters.listLetters, filter, reply),
       (page) => {
         this.#host.auditor.deadLetters.read(filter.queue, filter.group, page, isWhole);
         return page;
@@ -385,7 +386,7 @@ export class AuditedEngine {
     this.#call<ReplayOutcome, string>(
       `replay ${row.id}`,
       done,
-      (shard, reply) => shard.deadLetterChanges.replay(row.id, target, reply),
+      (shard, reply) => shard.run(deadLetters.replay, { id: row.id, target }, reply),
       (outcome, moment) => {
         this.#host.auditor.deadLetters.replayDecided(moment, row, target, outcome);
         return outcome.result;
@@ -398,7 +399,7 @@ export class AuditedEngine {
     this.#call<{ deleted: number }, number>(
       `delete ${pid} ${transactionId}`,
       done,
-      (shard, reply) => shard.deadLetterChanges.deleteAt({ partition: { pid, createdAtUs: 0 }, transactionId }, reply),
+      (shard, reply) => shard.run(deadLetters.deleteAt, { partition: { pid, createdAtUs: 0 }, transactionId }, reply),
       ({ deleted }, moment) => {
         const isIt = (each: ExpectedDeadLetter, id: string): boolean => each.pid === pid && id === transactionId;
         this.#host.auditor.deadLetters.deleted(moment, isIt, deleted);
@@ -411,7 +412,7 @@ export class AuditedEngine {
     this.#call<{ deleted: number }, number>(
       `purge ${queue}`,
       done,
-      (shard, reply) => shard.deadLetterChanges.purge({ queue, group: null }, reply),
+      (shard, reply) => shard.run(deadLetters.purge, { queue, group: null }, reply),
       ({ deleted }, moment) => {
         this.#host.auditor.deadLetters.deleted(moment, (row) => row.queue === queue, deleted);
         return deleted;

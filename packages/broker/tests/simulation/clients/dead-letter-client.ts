@@ -1,5 +1,7 @@
 /** A simulated operator that replays, deletes and purges dead letters, and configures the limits of delivery. */
-import { type ConfigureRequest, type DeadLetterView, toItsGroup } from '../../../src/engine/mod.ts';
+
+import { type ConfigureRequest, toItsGroup } from '../../../src/engine/mod.ts';
+import type { DeadLetterView } from '../../../src/features/dead-letters/views.ts';
 import type { AuditedEngine } from '../calls/audited-engine.ts';
 import type { SimulatedRandom } from '../host/simulated-random.ts';
 import type { Features } from '../world-options.ts';

@@ -6,7 +6,9 @@
 import assert from 'node:assert/strict';
 import { parseFilter } from '@lanemq/protocol';
 import type { Committed, Queue, RolledBack } from '../../../src/core/mod.ts';
-import { type DeadLetterPage, defaultCaller, type PopRequest, type Reply } from '../../../src/engine/mod.ts';
+import { defaultCaller, type PopRequest, type Reply } from '../../../src/engine/mod.ts';
+import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
+import type { DeadLetterPage } from '../../../src/features/dead-letters/views.ts';
 import * as groups from '../../../src/features/groups/operations.ts';
 import { scanTransaction } from '../../../src/http/exchange/scan-body.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
@@ -301,7 +303,7 @@ export class LinksWorld {
     await machine.restart();
     const filter = { queue: null, group: null, limit: 1000, offset: 0 };
     const letters = await machine.call<DeadLetterPage, [string, string][]>(
-      (reply) => machine.shard.deadLetters(filter, reply),
+      (reply) => machine.shard.run(deadLetters.listLetters, filter, reply),
       ({ rows }) =>
         rows.map((row) => [
           `${row.queue} ${row.group} ${row.partition} ${row.transactionId}`,

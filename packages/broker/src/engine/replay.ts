@@ -1,15 +1,6 @@
-/** Engine calls about dead letters, single ones and many at once. See engine.ts for how replies work. */
+/** Replays and redrives of dead letters. Redrive jobs outlive a session, so the shard keeps them. */
 import type { RedriveState } from '@lanemq/protocol';
 import type { Refusal } from '../core/mod.ts';
-import type { Caller, Reply } from './engine.ts';
-import type { PartitionRef } from './partition-ref.ts';
-
-/** Address of a message. All its dead letters, one per group, share it. */
-export interface DeadLetterAddress {
-  /** Null when the client's text was no partition id: such an address matches nothing. */
-  readonly partition: PartitionRef | null;
-  readonly transactionId: string;
-}
 
 /** Receiver of a replayed message: the group that had given it up, or every group of a partition. */
 export type ReplayTarget =
@@ -78,22 +69,6 @@ export interface RedrivePart {
   readonly perSecond: number | null;
 }
 
-/** Why messages of a queue became dead letters. */
-export interface LetterCauses {
-  /** Dead letters of the queue, and those of them that were examined. */
-  readonly total: number;
-  readonly examined: number;
-  /** Numbers of dead letters by failures, by group, and by the day of the failure. */
-  readonly byRetryCount: ReadonlyMap<number, number>;
-  readonly byGroup: ReadonlyMap<string, number>;
-  readonly byDay: ReadonlyMap<string, number>;
-  /** Stamps of the oldest and the newest failure; 0 = none. */
-  readonly oldestUs: number;
-  readonly newestUs: number;
-  /** Most frequent first. */
-  readonly causes: readonly { readonly text: string; readonly count: number; readonly example: string }[];
-}
-
 /** A redrive and its progress. */
 export interface RedriveView {
   readonly id: string;
@@ -110,36 +85,4 @@ export interface RedriveView {
   readonly endedAtUs: number;
   /** The last refusal's text; '' = there was none. */
   readonly lastError: string;
-}
-
-export const noRedrive: Refusal = {
-  ok: false,
-  code: 'not_found',
-  message: 'no redrive with this id since the broker was started',
-};
-
-/** Replay, delete, purge and redrive of dead letters. */
-export interface DeadLetterEngine {
-  /** Replays the dead letter with this row id. */
-  replay(id: string, target: ReplayTarget, reply: Reply<ReplayOutcome>): void;
-  /** Replays the newest dead letter of an address. */
-  replayAt(address: DeadLetterAddress, target: ReplayTarget, reply: Reply<ReplayOutcome>): void;
-  /** Deletes all dead letters of an address, whichever group filed them. */
-  deleteAt(address: DeadLetterAddress, reply: Reply<{ deleted: number }>): void;
-  /**
-   * Deletes the matching dead letters that were filed before the call. Not atomic: if the broker dies during the purge, some
-   * are left.
-   */
-  purge(filter: QueueLetterFilter, reply: Reply<{ deleted: number }>): void;
-  /** Counts the dead letters that a purge or a redrive would take, up to `max`. */
-  count(filter: QueueLetterFilter & { readonly max?: number | null }, reply: Reply<{ matched: number }>): void;
-  /** Counts the dead letters of a queue by cause, the newest first, up to `limit`. Null = the queue does not exist. */
-  causes(queue: string, limit: number, reply: Reply<LetterCauses | null>): void;
-  startRedrive(request: RedriveRequest, reply: Reply<RedriveView>, part?: RedrivePart): void;
-  /** Newest first. */
-  redrives(caller: Caller): readonly RedriveView[];
-  /** Null: there is no redrive with this id. */
-  redrive(id: string, caller: Caller): RedriveView | null;
-  /** Refuses with `noRedrive`. One that has ended stays as it is. */
-  cancelRedrive(id: string, reply: Reply<RedriveView>): void;
 }

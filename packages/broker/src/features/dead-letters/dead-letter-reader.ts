@@ -2,22 +2,16 @@
 
 import { limits } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
+import type { DecisionContext } from '../../core/mod.ts';
 import { type BrokerState, type DeadLetterRecord, idText } from '../../core/mod.ts';
-import type { DeadLetterView, LetterFilter } from '../../engine/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
-import { utf8Text } from '../loop/text.ts';
-import type { Walk } from '../loop/walk.ts';
-import type { StoreAccess } from '../store/store-access.ts';
-import { isFiltering, matchesFilter } from './letter-filter.ts';
-import type { Sight } from './queue-views.ts';
-import type { ReadPace } from './read-pace.ts';
-import { headersOf, messageIdOf } from './record-view.ts';
-
-export interface DeadLetterFilter extends LetterFilter {
-  readonly queue: string | null;
-  readonly limit: number;
-  readonly offset: number;
-}
+import { utf8Text } from '../../runtime/loop/text.ts';
+import type { Walk } from '../../runtime/loop/walk.ts';
+import { isFiltering, matchesFilter } from '../../runtime/reads/letter-filter.ts';
+import type { ReadPace } from '../../runtime/reads/read-pace.ts';
+import { headersOf, messageIdOf } from '../../runtime/reads/record-view.ts';
+import type { StoreAccess } from '../../runtime/store/store-access.ts';
+import type { DeadLetterFilter, DeadLetterView } from './views.ts';
 
 export interface FoundDeadLetters {
   readonly rows: readonly DeadLetterRecord[];
@@ -25,7 +19,7 @@ export interface FoundDeadLetters {
 }
 
 /** A page of the matching dead letters, newest first, and their total number. */
-export function* findDeadLetters({ state, tenant }: Sight, filter: DeadLetterFilter): Walk<FoundDeadLetters> {
+export function* findDeadLetters({ state, tenant }: DecisionContext, filter: DeadLetterFilter): Walk<FoundDeadLetters> {
   const queue = filter.queue === null ? null : state.queues.get(tenant, filter.queue);
   if (queue === undefined) return { rows: [], total: 0 };
   const selection = {

@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ackError } from '../../../src/core/mod.ts';
 import { type ReplayOutcome, toItsGroup } from '../../../src/engine/mod.ts';
+import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import { deleteGroup, startFrom } from '../../../src/features/groups/operations.ts';
-import { MessageMachine } from '../message-machine.ts';
+import { MessageMachine } from '../../runtime/message-machine.ts';
 
 it('a group that never popped since it was reset may acknowledge a dead letter that came back', async () => {
   const machine = new MessageMachine(64 * 1024);
@@ -14,7 +15,6 @@ it('a group that never popped since it was reset may acknowledge a dead letter t
   const { leaseStamp } = await machine.pop('g');
   const { deadLettered } = await machine.ack('g', leaseStamp, [{ id: 'given up', status: 'dlq' }]);
   assert.deepEqual(deadLettered, [1]);
-  const { deadLetterChanges } = machine.shard;
   const nothing = (): void => undefined;
   await machine.call(
     (reply) => machine.shard.run(deleteGroup, { group: 'g', queue: 'q', keepRegistration: true }, reply),
@@ -27,7 +27,7 @@ it('a group that never popped since it was reset may acknowledge a dead letter t
   await machine.push([{ id: 'next' }]);
   const letter = { partition: { pid: 1, createdAtUs: 0 }, transactionId: 'given up' };
   const result = await machine.call<ReplayOutcome, string>(
-    (reply) => deadLetterChanges.replayAt(letter, toItsGroup, reply),
+    (reply) => machine.shard.run(deadLetters.replayAt, { address: letter, target: toItsGroup }, reply),
     (outcome) => outcome.result,
   );
   assert.equal(result, 'moved');

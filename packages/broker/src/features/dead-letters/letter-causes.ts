@@ -1,24 +1,15 @@
 /** Why messages of a queue became dead letters: their error texts without what differs from message to message. */
+
 import type { BrokerState, Queue } from '../../core/mod.ts';
-import type { LetterCauses } from '../../engine/mod.ts';
-import { type Walk, walkStepRows } from '../loop/walk.ts';
+import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
+import { foldError } from '../../runtime/reads/letter-filter.ts';
+import type { LetterCauses } from './views.ts';
 
 /** Causes counted apart; dead letters with further ones count as `other`. Of as many error texts the cause is remembered. */
 const causesMax = 10_000;
-const shownLengthMax = 120;
 const usPerDay = 86_400_000_000;
 /** Cost of folding a text, in rows of a walk: several expressions look at it. */
 const foldRows = 5;
-
-/** Replaces ids, dates and numbers in an error text, so that equal causes have equal texts. */
-export function foldError(text: string): string {
-  const folded = text
-    .slice(0, 4 * shownLengthMax)
-    .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|\b[0-9a-f]{20,}\b/gi, '<id>')
-    .replace(/\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?/g, '<date>')
-    .replace(/\d+/g, '<n>');
-  return folded.slice(0, shownLengthMax) || 'unknown';
-}
 
 interface Cause {
   count: number;

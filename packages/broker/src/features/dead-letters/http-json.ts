@@ -1,18 +1,11 @@
 /** Answers about dead letters, replays and redrives. */
+
 import type * as Json from '@lanemq/protocol';
-import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
-import type {
-  DeadLetterPage,
-  DeadLetterView,
-  LetterCauses,
-  PageOf,
-  RedriveView,
-  Replayed,
-  ReplayOutcome,
-} from '../engine/mod.ts';
-import type { Times } from './iso-time.ts';
-import { payloadNames, writeWithPayload } from './json-bytes.ts';
-import { messageMissing } from './missing-json.ts';
+import type { Times } from '../../answers/mod.ts';
+import { messageMissing, payloadNames, writeWithPayload } from '../../answers/mod.ts';
+import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
+import type { PageOf, RedriveView, Replayed, ReplayOutcome } from '../../engine/mod.ts';
+import type { DeadLetterPage, DeadLetterView, LetterCauses } from './views.ts';
 
 const messagesAre = asciiBytes('{"messages":[');
 const comma = 44;

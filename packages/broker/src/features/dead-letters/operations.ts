@@ -1,0 +1,62 @@
+/** Lists, counts, replays and deletes dead letters. Redrives are in redrive-operations.ts. */
+
+import type { DeadLetterRecord } from '../../core/mod.ts';
+import type { QueueLetterFilter, ReplayOutcome, ReplayTarget } from '../../engine/mod.ts';
+import { sum } from '../../routing/merge/combine.ts';
+import { decideReplay, gone } from '../../runtime/changes/replay.ts';
+import { type Operation, once } from '../operation.ts';
+import { purgeMatching, removeLetter, rowsAt, rowWithId } from './letter-changes.ts';
+import type { DeadLetterAddress } from './views.ts';
+
+export { countLetters, letterCauses, listLetters } from './read-operations.ts';
+export { cancelRedrive, cancelRedrivePart, listRedrives, startRedrive } from './redrive-operations.ts';
+
+/** Replays the dead letter with this row id. */
+export const replay: Operation<{ readonly id: string; readonly target: ReplayTarget }, ReplayOutcome> = {
+  run: (session, { id, target }, reply) =>
+    session.decide(() => {
+      const row = rowWithId(session, id);
+      return row === undefined ? gone : decideReplay(session, row, target);
+    }, reply),
+};
+
+/** Replays the newest dead letter of an address. */
+export const replayAt: Operation<
+  { readonly address: DeadLetterAddress; readonly target: ReplayTarget },
+  ReplayOutcome
+> = {
+  run: (session, { address, target }, reply) =>
+    session.decide(() => {
+      const rows = rowsAt(session, address);
+      if ('ok' in rows) return rows;
+      const newest = rows.reduce<DeadLetterRecord | undefined>(
+        (best, row) => (best === undefined || row.stampUs > best.stampUs ? row : best),
+        undefined,
+      );
+      return newest === undefined ? gone : decideReplay(session, newest, target);
+    }, reply),
+};
+
+/** Deletes all dead letters of an address, whichever group filed them. */
+export const deleteAt: Operation<DeadLetterAddress, { deleted: number }> = {
+  run: (session, address, reply) =>
+    session.decide(() => {
+      const rows = rowsAt(session, address);
+      if ('ok' in rows) return rows;
+      for (const row of rows) removeLetter(session, row);
+      return { deleted: rows.length };
+    }, reply),
+};
+
+/**
+ * Deletes the matching dead letters that were filed before the call. Not atomic: if the broker dies during the purge, some
+ * are left.
+ */
+export const purge: Operation<QueueLetterFilter, { deleted: number }> = {
+  peer: once('purge'),
+  run: purgeMatching,
+  async merge(shards, filter) {
+    const outcomes = await shards.change(shards.of(filter.queue), purge, filter);
+    return { deleted: sum(outcomes, ({ deleted }) => deleted) };
+  },
+};
