@@ -1,19 +1,18 @@
 /** Keys and their values as the answers show them. Values are the clients' own JSON text, which stands in the answer as it is. */
 import type * as Json from '@lanemq/protocol';
-import type { KvChanges, KvLost, KvResult, KvRow } from '../core/mod.ts';
-import type { KvListed } from '../engine/mod.ts';
+import type { KvLost, KvResult, KvRow } from '../core/mod.ts';
 import type { Times } from './iso-time.ts';
 
 /** The members of a result behind its place. */
 type Members<Result extends { readonly index: number }> = Omit<Result, 'index'>;
 
 /** An object with one more member, `value`; null = without it. */
-function withValue(facts: object, value: string | null): string {
+export function withValue(facts: object, value: string | null): string {
   const text = JSON.stringify(facts);
   return value === null ? text : `${text.slice(0, -1)},"value":${value}}`;
 }
 
-function rowFacts({ key, version, expiresUs, updatedUs }: KvRow, times: Times): Json.KvRow {
+export function rowFacts({ key, version, expiresUs, updatedUs }: KvRow, times: Times): Json.KvRow {
   return { key, version, expiresAt: times.textOrNull(expiresUs), updatedAt: times.text(updatedUs) };
 }
 
@@ -56,11 +55,6 @@ function membersText(result: KvResult, times: Times): string {
   }
 }
 
-/** The JSON text of {@link Json.KvResults}. */
-export function kvResultsText(results: readonly KvResult[], times: Times): string {
-  return `{"results":[${results.map((result, index) => kvResultText(result, `"index":${index}`, times)).join(',')}]}`;
-}
-
 /** The JSON text of {@link Json.KvPreconditionLost}. */
 export function kvLostText({ item, lost }: KvLost): string {
   const { reason, version, value } = lost;
@@ -72,27 +66,4 @@ export function kvLostText({ item, lost }: KvLost): string {
     ...(version === 0 ? {} : { version }),
   };
   return withValue(facts, value);
-}
-
-/** The JSON text of {@link Json.KvChanges}. */
-export function kvChangesText({ changes, next }: KvChanges, times: Times): string {
-  const texts = changes.map(({ key, version, row }) =>
-    row === null
-      ? JSON.stringify({ key, version, deleted: true } satisfies Json.KvDeletion)
-      : withValue(rowFacts(row, times), row.value),
-  );
-  return `{"changes":[${texts.join(',')}],"next":${next}}`;
-}
-
-/** The JSON text of a {@link Json.KvList}. */
-export function kvPageText({ page, nowUs }: KvListed, times: Times): string {
-  const { rows, keysOnly, nextAfter } = page;
-  let bytes = 0;
-  const texts = rows.map((row) => {
-    const value = keysOnly ? null : row.value;
-    bytes += row.key.length + (value?.length ?? 0);
-    return withValue({ ...rowFacts(row, times), expired: row.expiresUs > 0 && row.expiresUs <= nowUs }, value);
-  });
-  const end: Omit<Json.KvList, 'rows'> = { truncated: nextAfter !== null, nextAfter, bytes };
-  return `{"rows":[${texts.join(',')}],${JSON.stringify(end).slice(1)}`;
 }

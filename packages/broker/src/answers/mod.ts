@@ -30,7 +30,7 @@ export { FramedPopWriter } from './framed-pop-answer.ts';
 export { healthJson, logJson } from './health-json.ts';
 export { isoTime, Times } from './iso-time.ts';
 export { payloadNames, writeWithPayload } from './json-bytes.ts';
-export { kvChangesText, kvLostText, kvPageText, kvResultsText, kvResultText } from './kv-json.ts';
+export { kvLostText, kvResultText } from './kv-json.ts';
 export { extendJson } from './lease-json.ts';
 export { writeMessageDetail, writeMessagePage, writePeek } from './message-json.ts';
 export { groupMissing, messageMissing, partitionMissing, pauseMissingJson, queueMissing } from './missing-json.ts';

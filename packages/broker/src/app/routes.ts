@@ -27,6 +27,13 @@ import {
   startGroupFrom,
 } from '../features/groups/http.ts';
 import { pause, resume } from '../features/groups/http-pause.ts';
+import {
+  keyOperation,
+  listKeyNamespaces,
+  listKeysOfNamespace,
+  runKeyOperations,
+  watchKeys,
+} from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
 import { whoAmI } from '../http/access/whoami-route.ts';
 import type { Route } from '../http/call.ts';
@@ -77,13 +84,6 @@ import { poppedPartition, poppedQueue } from '../http/forwarding/spread-pop.ts';
 import { transactionShard } from '../http/forwarding/spread-transaction.ts';
 import { changedStream, claimShard, stateShards, streamShard } from '../http/forwarding/stream-targets.ts';
 import { configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
-import {
-  keyOperation,
-  listKeyNamespaces,
-  listKeysOfNamespace,
-  runKeyOperations,
-  watchKeys,
-} from '../http/keys/kv-routes.ts';
 import { ack } from '../http/messages/ack-route.ts';
 import { changedPartitions, fetchOffsets, fetchRecords } from '../http/messages/fetch-route.ts';
 import { followLane } from '../http/messages/follow-route.ts';

@@ -8,6 +8,7 @@
  * The parts of an engine (`views`, `groups` …) belong to the open store and are replaced after a disk failure: read them
  * from the engine at each request.
  */
+
 import type { QueueOptions } from '@lanemq/protocol';
 import type { TransactionItems } from '../codec/mod.ts';
 import {
@@ -33,7 +34,6 @@ import type { Views } from './browse-views.ts';
 import type { EdgeQueueEngine, EdgeTableEngine, ReadReply } from './edge-engine.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
-import type { KvEngine } from './kv-engine.ts';
 import type { Measurements } from './measurements.ts';
 import type { OffsetReader } from './offset-engine.ts';
 import type { Cancel, Runnable } from './operation.ts';
@@ -173,8 +173,6 @@ export interface Engine {
   readonly edgeTables: EdgeTableEngine;
   /** Figures over time, and what happens at this moment. */
   readonly figures: FigureEngine;
-  /** Keys with values. */
-  readonly kv: KvEngine;
   /** Messages that are pushed later. */
   readonly timers: TimerEngine;
   /** Queues that live in memory alone. */

@@ -34,10 +34,10 @@ export type {
   NodeFacts,
 } from './cluster-view.ts';
 export type { EdgeQueueEngine, EdgeTableEngine, PolledPage, ReadReply, RowValues, ScannedPage } from './edge-engine.ts';
-export type { DeleteMode } from './engine.ts';
 export {
   type Caller,
   type ConfigureRequest,
+  type DeleteMode,
   type DeleteQueueOutcome,
   defaultCaller,
   type Engine,
@@ -79,7 +79,6 @@ export {
   type UnreadMessages,
 } from './figure-engine.ts';
 export { givenUpText } from './given-up-text.ts';
-export type { KvEngine, KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './kv-engine.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
 export { countMessages, countsOf, OverviewSums, type ReaderCounts } from './message-counts.ts';
 export type {

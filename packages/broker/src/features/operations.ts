@@ -1,13 +1,15 @@
 /** The registry: every operation that other shards and brokers may call, by peer name. */
+
 import { type PeerCall, servedByEngine } from '../routing/operation.ts';
 import { operations as kernel } from '../routing/operations.ts';
 import * as deadLetters from './dead-letters/operations.ts';
 import * as delayed from './delayed/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
 import * as groups from './groups/operations.ts';
+import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
 
-const features = [deadLetters, delayed, diagnostics, groups, locks];
+const features = [deadLetters, delayed, diagnostics, groups, kv, locks];
 
 const calls = [
   ...Object.values(kernel),

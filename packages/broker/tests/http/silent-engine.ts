@@ -2,7 +2,6 @@
  * An engine that receives requests and does not answer, which is the worst case for HTTP. Tests look at the received
  * requests and answer them when they want.
  */
-
 import { routes } from '../../src/app/routes.ts';
 import {
   type AckItems,
@@ -26,7 +25,6 @@ import type {
   FetchRequest,
   FigureEngine,
   HealthReport,
-  KvEngine,
   Measurements,
   OffsetReader,
   PopRequest,
@@ -150,11 +148,6 @@ export class SilentEngine implements Engine {
   /** Not used by tests of HTTP alone. */
   get figures(): FigureEngine {
     throw new Error('the silent engine knows no figures');
-  }
-
-  /** Nor for keys. */
-  get kv(): KvEngine {
-    throw new Error('the silent engine knows no keys');
   }
 
   get ephemeral(): EphemeralEngine {

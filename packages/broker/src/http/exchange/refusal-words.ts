@@ -1,5 +1,5 @@
 /** Words of the contract in refusals of requests about keys, locks and timers, for codes that have another name in the error table. */
-import type { ErrorCode } from '@lanemq/protocol';
+import type { ErrorCode, KvRefusalReason } from '@lanemq/protocol';
 
 export interface RefusalWords {
   /** In `error`. */
@@ -38,3 +38,7 @@ export const timerWords: RefusalWords = {
   },
   reasons: { timers_bad_request: 'timers_bad_body' },
 };
+
+export function kvErrorCode(reason: KvRefusalReason): 'kv_bad_request' | 'payload_too_large' {
+  return reason === 'kv_value_too_large' || reason === 'kv_key_too_large' ? 'payload_too_large' : 'kv_bad_request';
+}

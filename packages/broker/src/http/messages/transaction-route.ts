@@ -19,9 +19,9 @@ import { BodyExchange } from '../exchange/body-exchange.ts';
 import { errorBody } from '../exchange/exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { packedPayloadBytes } from '../exchange/packed-payloads.ts';
+import { kvErrorCode } from '../exchange/refusal-words.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
-import { kvErrorCode } from '../keys/kv-routes.ts';
 import { statusWarning } from './ack-route.ts';
 
 /** Refusals that the contract answers as a rollback: the request will not succeed as it is. */

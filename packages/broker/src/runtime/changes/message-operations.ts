@@ -45,7 +45,7 @@ import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
 import { queueId } from '../reads/queue-views.ts';
 import { encryptItems } from './encrypt-items.ts';
-import { scopeRefusal } from './key-operations.ts';
+import { scopeRefusal } from './key-scope.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
 import { groupNameRefusal } from './names.ts';
 import { HandBackOperation, PopOperation } from './pop-operation.ts';

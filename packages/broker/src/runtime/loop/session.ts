@@ -10,22 +10,20 @@
  *   timerFiring            makes timers fire when their time has come
  *   messages, groups …     the parts of the engine that HTTP talks to, see engine/engine.ts
  */
-
 import type { Hasher } from '../../codec/mod.ts';
-import type { NeedsLoad } from '../../core/mod.ts';
 import {
   type BrokerState,
   type DecisionContext,
   type EdgeContext,
   GroupCounters,
+  type NeedsLoad,
   QueueCounters,
   type Refusal,
   Schedule,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { EphemeralDeclarations } from '../changes/ephemeral-declarations.ts';
-import { KeyOperations } from '../changes/key-operations.ts';
-import { KeyWatchers } from '../changes/key-watch.ts';
+import { KeyWatchers } from '../changes/key-watchers.ts';
 import { KeyWrites } from '../changes/key-writes.ts';
 import { LockLines } from '../changes/lock-lines.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
@@ -59,14 +57,12 @@ import { stateSize } from '../upkeep/state-size.ts';
 import { DraftJournal } from './draft-journal.ts';
 import type { GivenUpLog } from './given-up-log.ts';
 import { Loader } from './loader.ts';
-import type { Operation } from './operations.ts';
-import { SimpleOperation } from './operations.ts';
+import { type Operation, SimpleOperation } from './operations.ts';
 import { type ShardHost, type ShardOptions, type TenancyOptions, tenancyDefaults } from './shard-host.ts';
 import type { Tally } from './tally.ts';
 import { nobody, Turns } from './turns.ts';
 import { Waiters } from './waiters.ts';
-import type { Walk } from './walk.ts';
-import { WalkOperation } from './walk.ts';
+import { type Walk, WalkOperation } from './walk.ts';
 
 /** Parts that outlive a session, because they belong to the process and not to the store. */
 export interface SessionOwner {
@@ -124,7 +120,6 @@ export class Session {
   readonly routes = new RouteViews(this);
 
   readonly messages: MessageOperations;
-  readonly kv: KeyOperations;
   readonly timers: TimerOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
   readonly figures: FigureReads;
@@ -228,7 +223,6 @@ export class Session {
     this.timerFiring = new TimerFiring(this);
 
     this.messages = new MessageOperations(this);
-    this.kv = new KeyOperations(this);
     this.timers = new TimerOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);
     this.figures = new FigureReads(this);

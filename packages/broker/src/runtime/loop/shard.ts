@@ -18,6 +18,7 @@
  * its broker is the one that decides. When another one takes over, the shard goes back there. What was not durable then has no effect, so that
  * all requests without an answer get `retry`. A broker can also hand over in order: then everything is answered first.
  */
+
 import { limits } from '@lanemq/protocol';
 import type {
   AckItems,
@@ -45,7 +46,6 @@ import type {
   EphemeralEngine,
   FigureEngine,
   HealthReport,
-  KvEngine,
   Measurements,
   OffsetReader,
   PartitionPage,
@@ -433,10 +433,6 @@ export class Shard implements Engine {
 
   get figures(): FigureEngine {
     return this.session.figures;
-  }
-
-  get kv(): KvEngine {
-    return this.session.kv;
   }
 
   get timers(): TimerEngine {

@@ -1,6 +1,7 @@
 /** Keys and values: what each operation must find and do, and what must be stored. */
+
 import type { BrokerState, KvChanges, KvOperation, KvResult, KvWatchCommand } from '../../../src/core/mod.ts';
-import type { KvOutcome } from '../../../src/engine/mod.ts';
+import type { KvOutcome } from '../../../src/features/kv/views.ts';
 import type { ChangeLog } from '../expected/change-log.ts';
 import type { Moment } from './moment.ts';
 import { ensure } from './violation.ts';

@@ -1,6 +1,8 @@
 /** Calls about keys. The auditor hears of each decision. */
+
 import type { KvChanges, KvOperation, KvWatchCommand } from '../../../src/core/mod.ts';
-import type { KvOutcome } from '../../../src/engine/mod.ts';
+import { keyChanges, runKeys } from '../../../src/features/kv/operations.ts';
+import type { KvOutcome } from '../../../src/features/kv/views.ts';
 import type { AuditedCalls, Result } from './audited-engine.ts';
 
 export class AuditedKeys {
@@ -14,7 +16,7 @@ export class AuditedKeys {
     this.#calls.call<KvOutcome, KvOutcome>(
       `keys ${JSON.stringify(operations)}`,
       done,
-      (shard, reply) => shard.kv.run(operations, reply),
+      (shard, reply) => shard.run(runKeys, operations, reply),
       (outcome, moment) => {
         this.#calls.host.auditor.keys.decided(moment, operations, outcome);
         return outcome;
@@ -26,7 +28,7 @@ export class AuditedKeys {
     this.#calls.call<KvChanges, KvChanges>(
       `watch ${JSON.stringify(command)}`,
       done,
-      (shard, reply) => void shard.kv.watch(command, waitMs, reply),
+      (shard, reply) => void shard.run(keyChanges, { command, waitMs }, reply),
       (changes, moment) => {
         this.#calls.host.auditor.keys.watched(moment, command, changes);
         return changes;

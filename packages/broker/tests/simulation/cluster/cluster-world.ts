@@ -3,11 +3,14 @@
  * of what they are told. First faults happen; then they end, and the cluster must work again soon, with everything that it
  * promised, and the same state everywhere.
  */
+
 import { beginHistory } from '../../../src/cluster/history.ts';
 import { type TrimReader, trimBefore } from '../../../src/cluster/trimming.ts';
 import { BlockReader, createHasher, type Hasher, scanAckBody, scanPushBody } from '../../../src/codec/mod.ts';
 import { type AckOutcome, idText, type PopOutcome, type PushOutcome } from '../../../src/core/mod.ts';
-import { defaultCaller, type KvOutcome, type PopRequest, type Reply } from '../../../src/engine/mod.ts';
+import { defaultCaller, type PopRequest, type Reply } from '../../../src/engine/mod.ts';
+import { runKeys } from '../../../src/features/kv/operations.ts';
+import type { KvOutcome } from '../../../src/features/kv/views.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
@@ -492,7 +495,7 @@ class ClusterWorld {
       ttlSeconds: 0,
     };
     this.#call<KvOutcome, null>(
-      (shard, reply) => shard.kv.run([write as never], reply),
+      (shard, reply) => shard.run(runKeys, [write as never], reply),
       () => null,
       (answer) => {
         if (answer !== null && 'outcome' in answer) this.#audit.written(key, value);
@@ -507,7 +510,7 @@ class ClusterWorld {
     const key = this.#key;
     const atLeast = this.#audit.newest(key);
     this.#call<KvOutcome, number>(
-      (shard, reply) => shard.kv.run([{ op: 'get', namespace: 'a', key }], reply),
+      (shard, reply) => shard.run(runKeys, [{ op: 'get', namespace: 'a', key }], reply),
       (outcome) => {
         const found = 'results' in outcome ? outcome.results[0] : null;
         return found?.op === 'get' && found.row !== null ? Number(found.row.value) : 0;

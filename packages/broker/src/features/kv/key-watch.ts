@@ -8,51 +8,20 @@ import {
   watchedPlace,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
-import { isRefusal, type Operation } from '../loop/operations.ts';
-import { ParkedRequests, Wait } from '../loop/parked.ts';
-import type { Session } from '../loop/session.ts';
-import { FetchedFacts } from '../store/store-access.ts';
-import type { KeyListener } from './key-writes.ts';
+import { namespaceOf, type WaitingWatch } from '../../runtime/changes/key-watchers.ts';
+import { isRefusal } from '../../runtime/loop/operations.ts';
+import { Wait } from '../../runtime/loop/parked.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { FetchedFacts } from '../../runtime/store/store-access.ts';
 
-function namespaceOf(place: string): string {
-  return place.slice(0, place.indexOf('\0', place.indexOf('\0') + 1) + 1);
-}
-
-/** Watches that wait, by the namespace of their keys. */
-export class KeyWatchers extends ParkedRequests<KeyWatch> implements KeyListener {
-  readonly #byNamespace = new Map<string, Set<Wait<KeyWatch>>>();
-
-  override add(wait: Wait<KeyWatch>): void {
-    super.add(wait);
-    const { namespacePlace } = wait.request;
-    const waiting = this.#byNamespace.get(namespacePlace);
-    if (waiting === undefined) this.#byNamespace.set(namespacePlace, new Set([wait]));
-    else waiting.add(wait);
-  }
-
-  override remove(wait: Wait<KeyWatch>): void {
-    super.remove(wait);
-    const { namespacePlace } = wait.request;
-    const waiting = this.#byNamespace.get(namespacePlace);
-    waiting?.delete(wait);
-    if (waiting?.size === 0) this.#byNamespace.delete(namespacePlace);
-  }
-
-  /** Wakes the watches of a key. */
-  keyWritten(place: string): void {
-    const namespace = namespaceOf(place);
-    for (const wait of [...(this.#byNamespace.get(namespace) ?? [])]) if (wait.request.isAbout(place)) wait.wake();
-  }
-}
-
-export class KeyWatch implements Operation {
+export class KeyWatch implements WaitingWatch {
   readonly caller: Caller;
   readonly facts = new FetchedFacts();
   #watched = '';
   readonly #session: Session;
   readonly #command: KvWatchCommand;
   readonly #reply: Reply<KvChanges>;
-  readonly #wait: Wait<KeyWatch>;
+  readonly #wait: Wait<WaitingWatch>;
   #refusal: Refusal | null = null;
 
   constructor(session: Session, command: KvWatchCommand, waitMs: number, reply: Reply<KvChanges>) {

@@ -1,0 +1,64 @@
+/** The key-value store. */
+import {
+  decideKv,
+  type KvChanges,
+  type KvOperation,
+  type KvWatchCommand,
+  kvOffRefusal,
+  listKeys,
+  type Refusal,
+  storedOperation,
+  storesKeys,
+} from '../../core/mod.ts';
+import { scopeRefusal } from '../../runtime/changes/key-scope.ts';
+import type { Operation } from '../operation.ts';
+import { KeyWatch } from './key-watch.ts';
+import type { KvListed, KvListRequest, KvNamespaceRow, KvOutcome } from './views.ts';
+
+const storageFull: Refusal = {
+  ok: false,
+  code: 'storage_full',
+  message: 'the disk is over its watermark: nothing was stored; keys can still be read and deleted',
+  retryAfterSeconds: 1,
+};
+
+/** Does all operations at the same moment, or none. */
+export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
+  run(session, operations, reply) {
+    const { context, host } = session;
+    session.decide<KvOutcome>(() => {
+      if (storesKeys(operations) && host.isDiskFull()) return storageFull;
+      return scopeRefusal(host, operations) ?? decideKv(context, operations);
+    }, reply);
+  },
+};
+
+/**
+ * Responds with the changes since a version, or waits up to `waitMs` for one. Refuses with `kv_history_gone` when not all
+ * are known.
+ */
+export const keyChanges: Operation<{ readonly command: KvWatchCommand; readonly waitMs: number }, KvChanges> = {
+  run(session, { command, waitMs }, reply) {
+    const watch = new KeyWatch(session, command, waitMs, reply);
+    session.submit(watch);
+    return () => watch.cancel();
+  },
+};
+
+/** In the order of their names. */
+export const keyNamespaces: Operation<null, readonly KvNamespaceRow[]> = {
+  run(session, _, reply) {
+    const { context, state } = session;
+    session.decide(() => kvOffRefusal(context) ?? state.kv.namespacesOf(context.tenant), reply);
+  },
+};
+
+export const keyPage: Operation<KvListRequest, KvListed> = {
+  run(session, { includesExpired, ...operation }, reply) {
+    const { context } = session;
+    session.decide<KvListed>(() => {
+      const stored = kvOffRefusal(context) ?? storedOperation(context, operation);
+      return 'ok' in stored ? stored : { page: listKeys(context, stored, includesExpired), nowUs: context.nowUs };
+    }, reply);
+  },
+};
