@@ -99,7 +99,7 @@ export {
   writeCycleDone,
 } from './stream-json.ts';
 export { auditPageJson, tenantJson, tenantPageJson } from './tenant-json.ts';
-export { switchesJson, timerAgendaJson, timerPageJson, timerResultJson, timerRowJson } from './timer-json.ts';
+export { timerResultJson } from './timer-json.ts';
 export { traceNamesJson, tracePageText } from './trace-json.ts';
 export { refusedTransactionJson, rolledBackText, writeCommitted } from './transaction-answer.ts';
 export { readUlid } from './ulid.ts';

@@ -35,6 +35,9 @@ import {
   watchKeys,
 } from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
+import { cancelTimer, listAllTimers, listTimers, peekTimer } from '../features/timers/http.ts';
+import { runTimerOperations } from '../features/timers/http-batch.ts';
+import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
 import { whoAmI } from '../http/access/whoami-route.ts';
 import type { Route } from '../http/call.ts';
 import {
@@ -90,13 +93,6 @@ import { followLane } from '../http/messages/follow-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
 import { pop } from '../http/messages/pop-route.ts';
 import { push } from '../http/messages/push-route.ts';
-import {
-  cancelTimer,
-  listAllTimers,
-  listTimers,
-  peekTimer,
-  runTimerOperations,
-} from '../http/messages/timer-routes.ts';
 import { transact } from '../http/messages/transaction-route.ts';
 import { showAudit } from '../http/operators/audit-route.ts';
 import { listMessages, peekPartition, showMessage } from '../http/operators/browse-routes.ts';
@@ -129,7 +125,6 @@ import {
   workerMetrics,
   workload,
 } from '../http/operators/series-routes.ts';
-import { setSwitches, showSwitches } from '../http/operators/switch-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
 import { recordTrace, traceNames, tracesByName, tracesOfMessage } from '../http/operators/trace-routes.ts';
 import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';

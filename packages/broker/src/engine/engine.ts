@@ -40,7 +40,6 @@ import type { Cancel, Runnable } from './operation.ts';
 import type { PlacementEngine } from './placement-engine.ts';
 import type { StreamEngine } from './stream-engine.ts';
 import type { TenantEngine } from './tenant-engine.ts';
-import type { TimerEngine } from './timer-engine.ts';
 import type { ConfiguredQueue, PartitionPage, QueueDetail } from './views.ts';
 
 /** The sender of a request. */
@@ -173,8 +172,6 @@ export interface Engine {
   readonly edgeTables: EdgeTableEngine;
   /** Figures over time, and what happens at this moment. */
   readonly figures: FigureEngine;
-  /** Messages that are pushed later. */
-  readonly timers: TimerEngine;
   /** Queues that live in memory alone. */
   readonly ephemeral: EphemeralEngine;
   /** State and results of programs that fold messages. */

@@ -120,6 +120,7 @@ export type {
   StreamRegistered,
   StreamRegistration,
 } from './stream-engine.ts';
+export type { SwitchChange } from './switch-change.ts';
 export type {
   AuditList,
   AuditRequest,
@@ -129,16 +130,6 @@ export type {
   TenantList,
   TenantView,
 } from './tenant-engine.ts';
-export type {
-  SwitchChange,
-  TimerAgendaView,
-  TimerEngine,
-  TimerPageRequest,
-  TimerPageView,
-  TimerPeekView,
-  TimerPlace,
-  TimerView,
-} from './timer-engine.ts';
 export type {
   ConfiguredQueue,
   LabelTotals,

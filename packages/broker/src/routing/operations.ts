@@ -1,6 +1,4 @@
 /** The typed calls to a shard, each with its retry rule. Names, inputs and outputs are part of the peer protocol. */
-
-import type { SubscriptionRecord } from '../core/mod.ts';
 import {
   type AckItems,
   type AckOutcome,
@@ -8,16 +6,17 @@ import {
   type PushItems,
   type PushOutcome,
   pushHash,
+  type SubscriptionRecord,
   type SwitchesRecord,
   type TenantPlacements,
 } from '../core/mod.ts';
-import type { GroupOnQueue, SeekOutcome, SeekRequest } from '../engine/mod.ts';
 import {
   AuditNote,
   type ClusterView,
   type DeleteQueueOutcome,
   type Engine,
   type Fence,
+  type GroupOnQueue,
   type KnownNode,
   type KnownTenant,
   type LimitMessage,
@@ -25,6 +24,8 @@ import {
   type QueueDetail,
   type QuotaChange,
   type Reply,
+  type SeekOutcome,
+  type SeekRequest,
   type SwitchChange,
   type TenantList,
   type TenantView,
@@ -163,10 +164,6 @@ export const operations = {
     shardWide(once('deleteTenant')),
     ({ tenants }, { name }: PlacedTenant, reply: Reply<{ existed: boolean }>) => tenants.delete(name, reply),
   ),
-  switchFeatures: served(
-    shardWide(idempotent('switchFeatures')),
-    ({ timers }, change: SwitchChange, reply: Reply<SwitchesRecord>) => timers.switchFeatures(change, reply),
-  ),
   noteRefused: served(shardWide(once('noteRefused')), noteRefused),
   handOver: leadership('handOver', (view, to: string) => view.handOver(to)),
   remove: leadership('remove', (view, node: KnownNode) => view.remove(node)),
@@ -181,6 +178,7 @@ export const kernelCalls = {
   adopt: {
     peer: idempotent<{ readonly queue: string; readonly records: readonly SubscriptionRecord[] }, object>('adopt'),
   },
+  switchFeatures: { peer: shardWide(idempotent<SwitchChange, SwitchesRecord>('switchFeatures')) },
 };
 
 export type OperationName = keyof typeof kernelCalls;

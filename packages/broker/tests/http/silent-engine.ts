@@ -36,7 +36,6 @@ import type {
   SentTransaction,
   StreamEngine,
   TenantEngine,
-  TimerEngine,
   Views,
 } from '../../src/engine/mod.ts';
 import { listLetters } from '../../src/features/dead-letters/operations.ts';
@@ -152,10 +151,6 @@ export class SilentEngine implements Engine {
 
   get ephemeral(): EphemeralEngine {
     throw new Error('the silent engine knows no ephemeral queues');
-  }
-
-  get timers(): TimerEngine {
-    throw new Error('the silent engine knows no timers');
   }
 
   get streams(): StreamEngine {

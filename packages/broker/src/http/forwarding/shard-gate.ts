@@ -1,8 +1,7 @@
 /** What a broker with several shards does beside the work of the first one, on the main thread. */
-
-import type { Refusal, SwitchesRecord } from '../../core/mod.ts';
+import type { Refusal } from '../../core/mod.ts';
 import type { HealthReport, Siblings, SwitchChange } from '../../engine/mod.ts';
-import { asked, isRefused } from '../../routing/called.ts';
+import { isRefused } from '../../routing/called.ts';
 import { Coordinator } from '../../routing/coordinator.ts';
 import type { RefusedRequests } from '../../routing/operations.ts';
 import { PlacedTenants, type TenantDirectory } from '../../routing/placed-tenants.ts';
@@ -101,7 +100,7 @@ export class ShardGate implements OtherShards {
 
   /** Gives the other shards the switches of the first one: new shards do not know them, and one may have failed when they were set. */
   async #alignSwitches(): Promise<void> {
-    const switches = await asked<SwitchesRecord>((reply) => this.#routing.engine.timers.switchFeatures({}, reply));
+    const switches = await this.#routing.router.call(0, 'switchFeatures', {});
     const refusal = isRefused(switches) ? switches : await this.switch(switches);
     if (refusal !== null) throw new Error(`the switches of the shards could not be set: ${refusal.message}`);
   }

@@ -34,12 +34,10 @@ import {
 import { JoinedFetch, type JoinedFetchReply, joinOffsets, listChanged } from './reads.ts';
 import { mergeStreams } from './streams.ts';
 import { joinAudit, showTenant } from './tenants.ts';
-import { countTimers, mergeAgenda, mergeTimers } from './timers.ts';
 
 export interface QueueEngine extends Pick<Engine, 'queueDetail'> {
   readonly views: Omit<Views, 'peek' | 'tracesOf'>;
   readonly figures: FigureEngine;
-  readonly timers: Pick<Engine['timers'], 'agenda' | 'count' | 'list'>;
   readonly streams: Pick<Engine['streams'], 'list'>;
   readonly reads: Omit<OffsetReader, 'fetch'> & { fetch(...asked: FetchArguments): () => void };
   readonly tenants: Pick<TenantEngine, 'auditEntries' | 'show'>;
@@ -76,11 +74,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
       backlogs: (request, reply) => answer(reply, mergeBacklogs(shards, request)),
       liveness: (request, reply) => answer(reply, joinLiveness(shards, request)),
       activity: (request, reply) => answer(reply, joinActivity(shards, request)),
-    },
-    timers: {
-      list: (request, reply) => answer(reply, mergeTimers(shards, request)),
-      count: (queue, prefix, reply) => answer(reply, countTimers(shards, queue, prefix)),
-      agenda: (limit, after, reply) => answer(reply, mergeAgenda(shards, limit, after)),
     },
     streams: { list: (page, reply) => answer(reply, mergeStreams(shards, page)) },
     reads: {

@@ -49,7 +49,9 @@ import { scopeRefusal } from './key-scope.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
 import { groupNameRefusal } from './names.ts';
 import { HandBackOperation, PopOperation } from './pop-operation.ts';
+import { preparingTimers } from './prepare-timers.ts';
 import { SlicedQueueDeletion, timersPerSlice } from './queue-deletion.ts';
+import { keyMissing, storageFull } from './storage-refusals.ts';
 
 /** Work of deciding one item, in bytes delivered in the same time. */
 const pushedItemWork = 512;
@@ -204,7 +206,7 @@ export class MessageOperations implements LargePushHost {
   ): void {
     const { context, tally, turns } = this.#session;
     const { acks, requiredLeases, kv } = request;
-    const readyTimers = this.#session.timers.preparing(request.timers);
+    const readyTimers = preparingTimers(this.#session, request.timers);
     const tooFast = request.push === null ? null : this.#session.pace.store(reply.caller.tenant, request.push.count);
     if (tooFast !== null) {
       reply.send(tooFast);
@@ -324,16 +326,3 @@ export class MessageOperations implements LargePushHost {
     );
   }
 }
-
-export const storageFull: Refusal = {
-  ok: false,
-  code: 'storage_full',
-  message: 'storage is full on at least one node: pushes are refused until space is free again',
-  retryAfterSeconds: 1,
-};
-
-export const keyMissing: Refusal = {
-  ok: false,
-  code: 'encryption_key_missing',
-  message: 'the queue has encryptionEnabled, but the broker has no key: start it with LANEMQ_ENCRYPTION_KEY',
-};

@@ -28,12 +28,13 @@ import {
   type Refusal,
   type TimerQueue,
   totalDepth,
+  unscopedTimerKey,
+  widthOf,
 } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { failedRead } from '../reads/failed-read.ts';
-import { timerView } from '../reads/timer-views.ts';
 import { copyRecent, placed } from '../reads/value-read.ts';
 import { FetchedFacts, type PlacedValue, StoreDamage } from '../store/store-access.ts';
 import { DueTimers, type Portion } from './due-timers.ts';
@@ -306,7 +307,7 @@ export class TimerFiring {
     const { timers } = state;
     tally.counters.failedTimers++;
     const error = faultTexts[fault];
-    const name = `the timer ${timerView(this.#session, row).timerKey} of the queue ${timers.queueOf(row).name}`;
+    const name = `the timer ${shownTimerKey(this.#session, row)} of the queue ${timers.queueOf(row).name}`;
     if (!isLastTry(context, row)) {
       host.log('warn', `${name} cannot fire, and will be retried: ${error}`);
       decideTimerRetry(context, row, error);
@@ -369,4 +370,11 @@ class FireOperation implements Operation {
     this.#isOver = true;
     this.#firing.over(this.#queue, this.#timers, left);
   }
+}
+
+/** The key of a timer as its client knows it. On a spread queue, the stored key includes the partition. */
+export function shownTimerKey({ state }: Session, row: number): string {
+  const { tenant, name } = state.timers.queueOf(row);
+  const key = state.timers.keyOf(row);
+  return widthOf({ state, tenant }, name) > 0 ? unscopedTimerKey(key) : key;
 }

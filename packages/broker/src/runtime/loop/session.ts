@@ -30,7 +30,6 @@ import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { StreamOperations } from '../changes/stream-operations.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
-import { TimerOperations } from '../changes/timer-operations.ts';
 import { EdgeQueues } from '../edges/edge-queues.ts';
 import { EdgeTables } from '../edges/edge-tables.ts';
 import { PollWaiters } from '../edges/poll-waiters.ts';
@@ -120,7 +119,6 @@ export class Session {
   readonly routes = new RouteViews(this);
 
   readonly messages: MessageOperations;
-  readonly timers: TimerOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
   readonly figures: FigureReads;
   readonly streams: StreamOperations;
@@ -223,7 +221,6 @@ export class Session {
     this.timerFiring = new TimerFiring(this);
 
     this.messages = new MessageOperations(this);
-    this.timers = new TimerOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);
     this.figures = new FigureReads(this);
     this.streams = new StreamOperations(this);

@@ -58,7 +58,6 @@ import type {
   SentTransaction,
   StreamEngine,
   TenantEngine,
-  TimerEngine,
   Views,
 } from '../../engine/mod.ts';
 import { OwnerMoved } from '../../platform/ports/mod.ts';
@@ -433,10 +432,6 @@ export class Shard implements Engine {
 
   get figures(): FigureEngine {
     return this.session.figures;
-  }
-
-  get timers(): TimerEngine {
-    return this.session.timers;
   }
 
   get ephemeral(): EphemeralEngine {

@@ -1,8 +1,10 @@
 /** Timers of several tenants that are due at the same time. */
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { SentTimerOperation } from '../../../src/codec/mod.ts';
 import type { Caller, SwitchChange } from '../../../src/engine/mod.ts';
+import { runTimers, switchFeatures } from '../../../src/features/timers/operations.ts';
 import { VirtualMachine } from '../virtual-machine.ts';
 
 const noAnswer = (): void => undefined;
@@ -21,7 +23,7 @@ async function schedule(machine: VirtualMachine, caller: Caller, count: number):
       const name = { queue: 'reminders', timerKey: `t${from + i}`, partition: 'p', txn: null };
       return { op: 'schedule', ...name, due: -1 - 1_000_000, repeat: null, payload: Buffer.from('1') };
     });
-    await machine.call((reply) => machine.shard.timers.run(operations, reply), noAnswer, caller);
+    await machine.call((reply) => machine.shard.run(runTimers, operations, reply), noAnswer, caller);
   }
 }
 
@@ -29,7 +31,7 @@ it('a backlog of due timers delays its owner, and no other tenant', async () => 
   const machine = new VirtualMachine(1024 * 1024);
   await machine.start();
   const fires = (change: SwitchChange): Promise<void> =>
-    machine.call((reply) => machine.shard.timers.switchFeatures(change, reply), noAnswer);
+    machine.call((reply) => machine.shard.run(switchFeatures, change, reply), noAnswer);
   const [busy, calm] = [await callerOf(machine, 'busy'), await callerOf(machine, 'calm')];
   await fires({ timersFire: false });
   await schedule(machine, busy, 5000);

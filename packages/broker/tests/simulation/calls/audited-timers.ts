@@ -1,6 +1,8 @@
 /** Calls about timers. The auditor hears of each decision; of what fires it hears when it watches the state. */
+
 import type { SentTimerOperation } from '../../../src/codec/mod.ts';
 import type { TimerOutcome } from '../../../src/core/mod.ts';
+import { runTimers } from '../../../src/features/timers/operations.ts';
 import type { AuditedCalls, Result } from './audited-engine.ts';
 
 export class AuditedTimers {
@@ -15,7 +17,7 @@ export class AuditedTimers {
     this.#calls.call<readonly TimerOutcome[], readonly TimerOutcome[]>(
       `timers ${names.join(', ')}`,
       done,
-      (shard, reply) => shard.timers.run(operations, reply),
+      (shard, reply) => shard.run(runTimers, operations, reply),
       (outcomes, moment) => {
         this.#calls.host.auditor.timers.decided(moment, operations, outcomes);
         return outcomes;

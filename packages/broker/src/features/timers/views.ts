@@ -1,8 +1,5 @@
-/** Requests about timers, and the switches of features. See engine.ts for how replies work. */
-import type { SentTimerOperation } from '../codec/mod.ts';
-import type { SwitchesRecord, TimerName, TimerOutcome, TimerRepeat } from '../core/mod.ts';
-import type { ReadReply } from './edge-engine.ts';
-import type { Reply } from './engine.ts';
+/** Inputs and outputs of the operations on timers. */
+import type { TimerRepeat } from '../../core/mod.ts';
 
 /** A timer that has not fired yet. Times are stamps. */
 export interface TimerView {
@@ -52,23 +49,6 @@ export interface TimerAgendaView {
   readonly rows: readonly TimerView[];
   /** Null on the last page. */
   readonly next: TimerPlace | null;
-}
-
-export type SwitchChange = { readonly [Name in keyof SwitchesRecord]?: boolean };
-
-export interface TimerEngine {
-  /** Does all operations at the same moment, or none. One outcome for each. */
-  run(operations: readonly SentTimerOperation[], reply: Reply<readonly TimerOutcome[]>): void;
-  /** One timer with its payload as it is stored; `timer` is null when there is none. */
-  peek(name: TimerName, reply: ReadReply<TimerPeekView>): void;
-  /** Timers of a queue in the order of their keys' bytes. */
-  list(request: TimerPageRequest, reply: Reply<TimerPageView>): void;
-  /** Number of timers of a queue whose keys begin with a prefix; '' = all. */
-  count(queue: string, prefix: string, reply: Reply<{ readonly count: number }>): void;
-  /** Timers of all queues in the order of their times. */
-  agenda(limit: number, after: TimerPlace | null, reply: Reply<TimerAgendaView>): void;
-  /** Changes the switches of features; what is missing stays. Answers what holds now. */
-  switchFeatures(change: SwitchChange, reply: Reply<SwitchesRecord>): void;
 }
 
 export interface TimerPeekView {

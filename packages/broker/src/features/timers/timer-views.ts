@@ -1,21 +1,23 @@
 /** Timers as lists show them, and the lists that may be too long for one turn. */
-import { promisedId, type TimerTable, unscopedTimerKey, widthOf } from '../../core/mod.ts';
-import type { Reply, TimerAgendaView, TimerPlace, TimerView } from '../../engine/mod.ts';
-import type { Session } from '../loop/session.ts';
-import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
+
+import { promisedId, type TimerTable, widthOf } from '../../core/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
+import { shownTimerKey } from '../../runtime/changes/timer-firing.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import type { TimerAgendaView, TimerPageRequest, TimerPageView, TimerPlace, TimerView } from './views.ts';
 
 /** Timers visited by one slice: about two milliseconds. */
 const rowsPerSlice = 10_000;
 
-export function timerView({ state }: Session, row: number): TimerView {
+export function timerView(session: Session, row: number): TimerView {
+  const { state } = session;
   const { timers } = state;
   const { repeat, hasRun, attempts, error, changedUs, subject = null, headers = null } = timers.notesOf(row);
   const createdUs = timers.scheduledUsOf(row);
-  const { tenant, name: queue } = timers.queueOf(row);
-  const key = timers.keyOf(row);
   return {
-    queue,
-    timerKey: widthOf({ state, tenant }, queue) > 0 ? unscopedTimerKey(key) : key,
+    queue: timers.queueOf(row).name,
+    timerKey: shownTimerKey(session, row),
     partition: timers.partitionOf(row),
     txn: timers.txnOf(row),
     messageId: hasRun ? null : promisedId({ state }, createdUs, timers.indexOf(row)),
@@ -89,4 +91,27 @@ export function timerAgenda(
     return true;
   });
   return { rows, next: isMore ? rows[limit - 1].place : null };
+}
+
+/** A page of the timers of a queue, in the order of their keys' bytes. */
+export function timerPage(session: Session, { queue: name, after, limit }: TimerPageRequest): TimerPageView {
+  const { context } = session;
+  const { timers } = session.state;
+  const rows: TimerView[] = [];
+  const queue = timers.queue(context.tenant, name);
+  let isMore = false;
+  if (queue === undefined) return { rows, nextAfter: null };
+  // On a spread queue, a bare key skips the timers of that key in all partitions.
+  const isBare = after !== null && !after.includes('\0') && widthOf(context, name) > 0;
+  let last = '';
+  timers.forEachFrom(queue, isBare ? `${after}\x01` : (after ?? ''), (row) => {
+    const key = timers.keyOf(row);
+    if (key === after) return true;
+    isMore = rows.length === limit;
+    if (isMore) return false;
+    rows.push(timerView(session, row));
+    last = key;
+    return true;
+  });
+  return { rows, nextAfter: isMore ? last : null };
 }

@@ -1,0 +1,15 @@
+/** Refusals of requests that store payloads. */
+import type { Refusal } from '../../core/mod.ts';
+
+export const storageFull: Refusal = {
+  ok: false,
+  code: 'storage_full',
+  message: 'storage is full on at least one node: pushes are refused until space is free again',
+  retryAfterSeconds: 1,
+};
+
+export const keyMissing: Refusal = {
+  ok: false,
+  code: 'encryption_key_missing',
+  message: 'the queue has encryptionEnabled, but the broker has no key: start it with LANEMQ_ENCRYPTION_KEY',
+};
