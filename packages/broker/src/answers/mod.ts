@@ -87,17 +87,6 @@ export {
   statusJson,
   tasksJson,
 } from './status-json.ts';
-export {
-  cycleRefusedJson,
-  cycleRepeatedJson,
-  statePartitionsJson,
-  stateText,
-  streamChangedJson,
-  streamClaimsJson,
-  streamRegisteredJson,
-  streamRowJson,
-  writeCycleDone,
-} from './stream-json.ts';
 export { auditPageJson, tenantJson, tenantPageJson } from './tenant-json.ts';
 export { timerResultJson } from './timer-json.ts';
 export { traceNamesJson, tracePageText } from './trace-json.ts';

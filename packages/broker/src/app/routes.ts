@@ -35,6 +35,15 @@ import {
   watchKeys,
 } from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
+import {
+  claimStreamPartitions,
+  deleteStream,
+  listStatePartitions,
+  listStreams,
+  readStreamState,
+  registerStream,
+  runStreamCycle,
+} from '../features/streams/http.ts';
 import { cancelTimer, listAllTimers, listTimers, peekTimer } from '../features/timers/http.ts';
 import { runTimerOperations } from '../features/timers/http-batch.ts';
 import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
@@ -128,15 +137,6 @@ import {
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
 import { recordTrace, traceNames, tracesByName, tracesOfMessage } from '../http/operators/trace-routes.ts';
 import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
-import {
-  claimStreamPartitions,
-  deleteStream,
-  listStatePartitions,
-  listStreams,
-  readStreamState,
-  registerStream,
-  runStreamCycle,
-} from '../http/streams/stream-routes.ts';
 
 const databases = '/graph/v3/databases';
 const tables = `${databases}/*/tables`;

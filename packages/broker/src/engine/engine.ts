@@ -38,7 +38,6 @@ import type { Measurements } from './measurements.ts';
 import type { OffsetReader } from './offset-engine.ts';
 import type { Cancel, Runnable } from './operation.ts';
 import type { PlacementEngine } from './placement-engine.ts';
-import type { StreamEngine } from './stream-engine.ts';
 import type { TenantEngine } from './tenant-engine.ts';
 import type { ConfiguredQueue, PartitionPage, QueueDetail } from './views.ts';
 
@@ -174,8 +173,6 @@ export interface Engine {
   readonly figures: FigureEngine;
   /** Queues that live in memory alone. */
   readonly ephemeral: EphemeralEngine;
-  /** State and results of programs that fold messages. */
-  readonly streams: StreamEngine;
   /** Reads by offset. */
   readonly reads: OffsetReader;
   /** Tenants and the audit log. */

@@ -109,17 +109,7 @@ export {
 } from './replay.ts';
 export type { SeekOutcome, SeekRequest } from './seek.ts';
 export type { LimitMessage, LimitShare, Siblings } from './siblings.ts';
-export type {
-  ClaimRequest,
-  CycleOutcome,
-  CycleRequest,
-  StatePartitionRequest,
-  StateRequest,
-  StreamCopy,
-  StreamEngine,
-  StreamRegistered,
-  StreamRegistration,
-} from './stream-engine.ts';
+export type { StreamCopy } from './stream-copy.ts';
 export type { SwitchChange } from './switch-change.ts';
 export type {
   AuditList,

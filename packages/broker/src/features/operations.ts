@@ -8,9 +8,10 @@ import * as diagnostics from './diagnostics/operations.ts';
 import * as groups from './groups/operations.ts';
 import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
+import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
 
-const features = [deadLetters, delayed, diagnostics, groups, kv, locks, timers];
+const features = [deadLetters, delayed, diagnostics, groups, kv, locks, streams, timers];
 
 const calls = [
   ...Object.values(kernel),

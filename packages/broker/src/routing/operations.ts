@@ -26,6 +26,7 @@ import {
   type Reply,
   type SeekOutcome,
   type SeekRequest,
+  type StreamCopy,
   type SwitchChange,
   type TenantList,
   type TenantView,
@@ -34,7 +35,6 @@ import { isIdempotentAck, isIdempotentPush } from './idempotence.ts';
 import { answerWith, idempotent, once, type PeerCall, read, served, shardWide, unchanged } from './operation.ts';
 import { copyAckOutcome, copyPushOutcome, withDues } from './parts.ts';
 import { queueOperations } from './queue-operations.ts';
-import { scopedOperations } from './scoped-operations.ts';
 
 type Named<More> = { readonly name: string } & Readonly<More>;
 
@@ -93,7 +93,6 @@ const ack: PeerCall<{ readonly group: string; readonly items: AckItems }, AckOut
 
 export const operations = {
   ...queueOperations,
-  ...scopedOperations,
   push,
   ack,
   /** Releases a lease that no client has seen. */
@@ -177,6 +176,13 @@ export const kernelCalls = {
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
   adopt: {
     peer: idempotent<{ readonly queue: string; readonly records: readonly SubscriptionRecord[] }, object>('adopt'),
+  },
+  findStream: { peer: read<string | number, StreamCopy>('findStream') },
+  adoptStream: {
+    peer: {
+      ...idempotent<StreamCopy, { readonly changed: boolean }>('adoptStream'),
+      withoutTenant: { changed: false },
+    },
   },
   switchFeatures: { peer: shardWide(idempotent<SwitchChange, SwitchesRecord>('switchFeatures')) },
 };

@@ -34,7 +34,6 @@ import type {
   Reply,
   RowsReply,
   SentTransaction,
-  StreamEngine,
   TenantEngine,
   Views,
 } from '../../src/engine/mod.ts';
@@ -151,10 +150,6 @@ export class SilentEngine implements Engine {
 
   get ephemeral(): EphemeralEngine {
     throw new Error('the silent engine knows no ephemeral queues');
-  }
-
-  get streams(): StreamEngine {
-    throw new Error('the silent engine knows no streams');
   }
 
   readonly reads: OffsetReader = {

@@ -15,8 +15,7 @@ import type {
 } from '../../engine/mod.ts';
 import { type AskedShards, refusalOf } from './asked-shards.ts';
 import { joinActivity, joinLiveness, joinQueueSeries, joinSeries, mergeBacklogs } from './figures.ts';
-import type { Listed } from './listed.ts';
-import { replyInPieces } from './listed.ts';
+import { type Listed, replyInPieces } from './listed.ts';
 import {
   findMessage,
   joinContents,
@@ -32,13 +31,11 @@ import {
   recordTrace,
 } from './queues.ts';
 import { JoinedFetch, type JoinedFetchReply, joinOffsets, listChanged } from './reads.ts';
-import { mergeStreams } from './streams.ts';
 import { joinAudit, showTenant } from './tenants.ts';
 
 export interface QueueEngine extends Pick<Engine, 'queueDetail'> {
   readonly views: Omit<Views, 'peek' | 'tracesOf'>;
   readonly figures: FigureEngine;
-  readonly streams: Pick<Engine['streams'], 'list'>;
   readonly reads: Omit<OffsetReader, 'fetch'> & { fetch(...asked: FetchArguments): () => void };
   readonly tenants: Pick<TenantEngine, 'auditEntries' | 'show'>;
 }
@@ -75,7 +72,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
       liveness: (request, reply) => answer(reply, joinLiveness(shards, request)),
       activity: (request, reply) => answer(reply, joinActivity(shards, request)),
     },
-    streams: { list: (page, reply) => answer(reply, mergeStreams(shards, page)) },
     reads: {
       fetch: (request, reply) => {
         const fetch = new JoinedFetch(shards, request, reply).start();

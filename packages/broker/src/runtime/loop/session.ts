@@ -28,7 +28,6 @@ import { KeyWrites } from '../changes/key-writes.ts';
 import { LockLines } from '../changes/lock-lines.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
-import { StreamOperations } from '../changes/stream-operations.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
 import { EdgeQueues } from '../edges/edge-queues.ts';
 import { EdgeTables } from '../edges/edge-tables.ts';
@@ -121,7 +120,6 @@ export class Session {
   readonly messages: MessageOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
   readonly figures: FigureReads;
-  readonly streams: StreamOperations;
   readonly reads: OffsetReads;
   readonly views: ShardViews;
   readonly edgeQueues: EdgeQueues;
@@ -223,7 +221,6 @@ export class Session {
     this.messages = new MessageOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);
     this.figures = new FigureReads(this);
-    this.streams = new StreamOperations(this);
     this.reads = new OffsetReads(this);
     this.views = new ShardViews(this);
     this.edgeQueues = new EdgeQueues(this);

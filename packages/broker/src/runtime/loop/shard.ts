@@ -56,7 +56,6 @@ import type {
   Reply,
   Runnable,
   SentTransaction,
-  StreamEngine,
   TenantEngine,
   Views,
 } from '../../engine/mod.ts';
@@ -436,10 +435,6 @@ export class Shard implements Engine {
 
   get ephemeral(): EphemeralEngine {
     return this.#ephemeral;
-  }
-
-  get streams(): StreamEngine {
-    return this.session.streams;
   }
 
   get reads(): OffsetReader {

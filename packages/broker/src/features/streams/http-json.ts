@@ -1,6 +1,9 @@
 /** Answers about stream queries. The casing of their names is the contract's. */
+
 import type * as Json from '@lanemq/protocol';
-import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
+import type { Times } from '../../answers/iso-time.ts';
+import { writePushedId } from '../../answers/push-answer.ts';
+import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
 import {
   ackError,
   type BrokerIdentity,
@@ -17,10 +20,8 @@ import {
   type StreamClaims,
   type StreamQuery,
   streamIdIndex,
-} from '../core/mod.ts';
-import type { StreamRegistered } from '../engine/mod.ts';
-import type { Times } from './iso-time.ts';
-import { writePushedId } from './push-answer.ts';
+} from '../../core/mod.ts';
+import type { StreamRegistered } from './views.ts';
 
 export function streamId(identity: BrokerIdentity, number: number): string {
   return idText(identity, number, firstNumber(identity.shard), streamIdIndex);

@@ -1,23 +1,15 @@
-/** Operations on stream queries. A cycle is a transaction whose operations on keys are the changes of the state. */
+/** The operations on stream queries that may take several turns. */
+
 import {
   clearStreamState,
-  countLateEvents,
-  cycleItemsRefusal,
-  decideStreamClaims,
   deleteStream,
-  type KvOperation,
   kvOffRefusal,
-  type ListedStream,
-  listStreams,
   type Refusal,
   type StatePartition,
   StatePartitionScan,
   StateReader,
   type StateRow,
-  type StreamClaims,
   type StreamQuery,
-  stateNamespace,
-  stateScope,
   streamNamed,
   streamNumbered,
   streamQueueRefusal,
@@ -25,134 +17,21 @@ import {
   widthOf,
   writeStream,
 } from '../../core/mod.ts';
-import type {
-  ClaimRequest,
-  CycleOutcome,
-  CycleRequest,
-  Reply,
-  StatePartitionRequest,
-  StateRequest,
-  StreamCopy,
-  StreamEngine,
-  StreamRegistered,
-  StreamRegistration,
-} from '../../engine/mod.ts';
-import { isRefusal, SimpleOperation } from '../loop/operations.ts';
-import type { Session } from '../loop/session.ts';
-import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
-import { slotOfRef } from '../reads/slot-of-ref.ts';
+import type { Reply, StreamCopy } from '../../engine/mod.ts';
+import { isRefusal } from '../../runtime/loop/operations.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { slotOfRef } from '../../runtime/reads/slot-of-ref.ts';
+import type { StatePartitionRequest, StateRequest, StreamRegistered, StreamRegistration } from './views.ts';
 
 /** Rows of a state that are deleted, and that are read, in one turn. */
 const deletedInATurn = 500;
 const readInATurn = 2000;
 
-const notFound: Refusal = { ok: false, code: 'not_found', message: 'query or partition not found' };
-
-export class StreamOperations implements StreamEngine {
-  readonly #session: Session;
-
-  constructor(session: Session) {
-    this.#session = session;
-  }
-
-  register(registration: StreamRegistration, reply: Reply<StreamRegistered>): void {
-    this.#session.submit(new Registration(this.#session, registration, reply));
-  }
-
-  remove(name: string, reply: Reply<{ readonly existed: boolean }>): void {
-    this.#session.submit(new Removal(this.#session, name, reply));
-  }
-
-  find(wanted: string | number, reply: Reply<StreamCopy>): void {
-    const { context } = this.#session;
-    const decide = (): StreamCopy | Refusal => {
-      if (typeof wanted === 'string') return { name: wanted, query: streamNamed(context, wanted), asOf: context.nowUs };
-      const query = streamNumbered(context, wanted);
-      return query === null ? notFound : { name: query.name, query, asOf: context.nowUs };
-    };
-    this.#session.submit(new SimpleOperation(decide, reply));
-  }
-
-  adopt(copy: StreamCopy, reply: Reply<{ readonly changed: boolean }>): void {
-    this.#session.submit(new Adoption(this.#session, copy, reply));
-  }
-
-  list(
-    { after, limit }: { readonly after: string; readonly limit: number },
-    reply: Reply<readonly ListedStream[]>,
-  ): void {
-    const { context } = this.#session;
-    const decide = () => kvOffRefusal(context) ?? listStreams(context, after, limit);
-    this.#session.submit(new SimpleOperation(decide, reply));
-  }
-
-  readState(request: StateRequest, reply: Reply<readonly StateRow[]>): void {
-    this.#session.submit(new StateRead(this.#session, request, reply));
-  }
-
-  statePartitions(request: StatePartitionRequest, reply: Reply<readonly StatePartition[]>): void {
-    this.#session.submit(new StatePartitionRead(this.#session, request, reply));
-  }
-
-  claim(request: ClaimRequest, reply: Reply<StreamClaims>): void {
-    const { context } = this.#session;
-    const decide = (): StreamClaims | Refusal => {
-      const found = kvOffRefusal(context) ?? streamNumbered(context, request.query) ?? notFound;
-      if (isRefusal(found)) return found;
-      const slots = request.partitions.map((ref) => (ref === null ? -1 : slotOfRef(context, ref)));
-      return decideStreamClaims(context, found, request, slots);
-    };
-    this.#session.submit(new SimpleOperation(decide, reply));
-  }
-
-  cycle(
-    { query, partition, shard = null, shape, state, push, ack, lateEvents = 0 }: CycleRequest,
-    reply: Reply<CycleOutcome>,
-  ): void {
-    const { context, messages } = this.#session;
-    const acks = ack === null ? [] : [ack];
-    let queue: string | null = null;
-    const refusal = (): Refusal | null => {
-      const found = streamNumbered(context, query);
-      const slot = partition === null ? -1 : slotOfRef(context, partition);
-      if (found === null || (partition !== null && slot < 0)) return notFound;
-      if (slot >= 0) queue = context.state.queueOfSlot(slot).name;
-      if (found.shape === '' || (shape !== null && shape !== found.shape)) return changedRefusal(found);
-      const misplaced = partition === null ? streamShardRefusal(context, found, shard) : null;
-      return misplaced ?? cycleItemsRefusal(context, found, slot, { acks, push });
-    };
-    const namespace = stateNamespace(query);
-    const scope = stateScope(partition?.pid ?? null);
-    const kv = state.map(({ key, value, expect, ttlSeconds }): KvOperation => {
-      const place = { namespace, key: scope + key, expect };
-      if (value === null) return { op: 'delete', ...place, isRequired: expect !== null };
-      return { op: 'put', ...place, isRequired: true, value, ttlSeconds };
-    });
-    if (lateEvents > 0) kv.push(countLateEvents(query, lateEvents));
-    messages.transact(
-      { acks, push, requiredLeases: [], kv, timers: [], positions: [], isTracedByAcks: acks.length > 0, isCycle: true },
-      {
-        caller: reply.caller,
-        encode: (outcome) => {
-          const hasCounter = lateEvents > 0 && outcome.isCommitted;
-          reply.encode({ outcome: hasCounter ? { ...outcome, kv: outcome.kv.slice(0, -1) } : outcome, queue });
-        },
-        send: (failure) => reply.send(failure),
-      },
-      refusal,
-    );
-  }
-}
-
-function changedRefusal({ name }: StreamQuery): Refusal {
-  const message =
-    `the query ${name} was registered with different operators, or is being reset: nothing was done; stop this ` +
-    'instance, or register it again';
-  return { ok: false, code: 'conflict', message };
-}
+export const notFound: Refusal = { ok: false, code: 'not_found', message: 'query or partition not found' };
 
 /** Registers a query. A reset deletes the state before the query gets its new steps; until then nobody can change the state. */
-class Registration extends SlicedOperation<StreamRegistered> {
+export class Registration extends SlicedOperation<StreamRegistered> {
   readonly #session: Session;
   readonly #registration: StreamRegistration;
 
@@ -195,7 +74,7 @@ class Registration extends SlicedOperation<StreamRegistered> {
   }
 }
 
-class Removal extends SlicedOperation<{ readonly existed: boolean }> {
+export class Removal extends SlicedOperation<{ readonly existed: boolean }> {
   readonly #session: Session;
   readonly #name: string;
 
@@ -227,7 +106,7 @@ function erase(context: Session['context'], known: StreamQuery): boolean | Refus
 
 const generationOf = ({ generation, number }: StreamQuery): number => generation ?? number;
 
-class Adoption extends SlicedOperation<{ readonly changed: boolean }> {
+export class Adoption extends SlicedOperation<{ readonly changed: boolean }> {
   readonly #session: Session;
   readonly #copy: StreamCopy;
 
@@ -256,23 +135,23 @@ class Adoption extends SlicedOperation<{ readonly changed: boolean }> {
   }
 }
 
-class StateRead extends SlicedOperation<readonly StateRow[]> {
+export class StateRead extends SlicedOperation<readonly StateRow[] | null> {
   readonly #session: Session;
   readonly #request: StateRequest;
   #reader: StateReader | null = null;
 
-  constructor(session: Session, request: StateRequest, reply: Reply<readonly StateRow[]>) {
+  constructor(session: Session, request: StateRequest, reply: Reply<readonly StateRow[] | null>) {
     super(session.turns.budget, reply);
     this.#session = session;
     this.#request = request;
   }
 
-  protected slice(): readonly StateRow[] | Refusal | Unfinished {
+  protected slice(): readonly StateRow[] | null | Refusal | Unfinished {
     const { context } = this.#session;
     const { query, partition, shard = null } = this.#request;
     const found = kvOffRefusal(context) ?? streamNumbered(context, query);
     if (isRefusal(found)) return found;
-    if (found === null || (partition !== null && slotOfRef(context, partition) < 0)) return notFound;
+    if (found === null || (partition !== null && slotOfRef(context, partition) < 0)) return null;
     const misplaced = partition === null ? streamShardRefusal(context, found, shard) : null;
     if (misplaced !== null) return misplaced;
     this.#reader ??= new StateReader(found, { ...this.#request, pid: partition?.pid ?? null });
@@ -282,7 +161,7 @@ class StateRead extends SlicedOperation<readonly StateRow[]> {
   }
 }
 
-class StatePartitionRead extends SlicedOperation<readonly StatePartition[]> {
+export class StatePartitionRead extends SlicedOperation<readonly StatePartition[]> {
   readonly #session: Session;
   readonly #query: number;
   readonly #scan: StatePartitionScan;
