@@ -4,7 +4,6 @@ export { parseIsoTime } from '@lanemq/protocol';
 export { writeAckAnswer, writeAckCounts, writeAcked } from './ack-answer.ts';
 export { BlockPopWriter } from './block-pop-answer.ts';
 export { clusterMembersJson, clusterStatusJson, isReachable, type ShownCluster } from './cluster-json.ts';
-export { databaseJson, insertedEdgesText, tableJson, writeEdges } from './edge-json.ts';
 export {
   ephemeralId,
   ephemeralPlace,
@@ -49,17 +48,6 @@ export {
   queueRowJson,
   queueSizesText,
 } from './queue-json.ts';
-export {
-  partitionsV1Json,
-  queueV1Json,
-  queueV1ListJson,
-  type SeqWriter,
-  writeBareSeq,
-  writeEnqueued,
-  writePageV1,
-  writeQueueV1Depth,
-  writeQuotedSeq,
-} from './queue-v1-answer.ts';
 export { clockText, groupText, sentence } from './sentences.ts';
 export {
   activityJson,
@@ -91,4 +79,3 @@ export { auditPageJson, tenantJson, tenantPageJson } from './tenant-json.ts';
 export { timerResultJson } from './timer-json.ts';
 export { traceNamesJson, tracePageText } from './trace-json.ts';
 export { refusedTransactionJson, rolledBackText, writeCommitted } from './transaction-answer.ts';
-export { readUlid } from './ulid.ts';

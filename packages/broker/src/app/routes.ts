@@ -2,7 +2,35 @@
  * The table of routes: method, path, the right that a caller needs, the target, the handler, and what the audit log notes. `router.ts` finds
  * the row of a request. If several rows match, the first one counts.
  */
-
+import {
+  commitQueue,
+  createQueue,
+  deleteEdgeQueue,
+  enqueue,
+  getDepth,
+  getPartitions,
+  getQueue,
+  listEdgeQueues,
+  pollQueue,
+  purgeQueue,
+  setActive,
+} from '../features/actionbase/http-queues.ts';
+import {
+  changeDatabase,
+  changeTable,
+  createDatabase,
+  createTable,
+  deleteDatabase,
+  deleteTable,
+  getDatabase,
+  getTable,
+  insertEdges,
+  listDatabases,
+  listTables,
+  refuseLookUp,
+  scanDelete,
+  scanEdges,
+} from '../features/actionbase/http-tables.ts';
 import { deadLetterCauses, listDeadLetters } from '../features/dead-letters/http.ts';
 import {
   cancelRedrive,
@@ -49,35 +77,6 @@ import { runTimerOperations } from '../features/timers/http-batch.ts';
 import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
 import { whoAmI } from '../http/access/whoami-route.ts';
 import type { Route } from '../http/call.ts';
-import {
-  changeDatabase,
-  changeTable,
-  createDatabase,
-  createTable,
-  deleteDatabase,
-  deleteTable,
-  getDatabase,
-  getTable,
-  insertEdges,
-  listDatabases,
-  listTables,
-  refuseLookUp,
-  scanDelete,
-  scanEdges,
-} from '../http/edges/edge-routes.ts';
-import {
-  commitQueue,
-  createQueue,
-  deleteEdgeQueue,
-  enqueue,
-  getDepth,
-  getPartitions,
-  getQueue,
-  listEdgeQueues,
-  pollQueue,
-  purgeQueue,
-  setActive,
-} from '../http/edges/queue-v1-routes.ts';
 import { followEphemeral } from '../http/ephemeral/follow-route.ts';
 import { popEphemeral } from '../http/ephemeral/pop-route.ts';
 import { pushEphemeral } from '../http/ephemeral/push-route.ts';

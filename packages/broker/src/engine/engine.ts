@@ -31,7 +31,6 @@ import {
 } from '../core/mod.ts';
 import type { AuditNote } from './audit-note.ts';
 import type { Views } from './browse-views.ts';
-import type { EdgeQueueEngine, EdgeTableEngine, ReadReply } from './edge-engine.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
 import type { Measurements } from './measurements.ts';
@@ -72,6 +71,18 @@ export interface Reply<Outcome> {
 /** A reply that takes its rows in pieces before `encode`, to build long answers in steps. Rows are valid during the call. */
 export interface RowsReply<Row, End> extends Reply<End> {
   rows(rows: readonly Row[]): void;
+}
+
+/** A reply that can refuse an outcome when there is no memory for its values. */
+export interface ReadReply<Outcome> extends Reply<Outcome> {
+  /** Called before `bytes` bytes of values are read; each call replaces the reservation before. A refusal ends the read. */
+  reserve?(bytes: number): Refusal | null;
+}
+
+/** Values of rows, one after the other: the value of row `i` is values[ends[i − 1], ends[i]). */
+export interface RowValues {
+  readonly values: Uint8Array;
+  readonly ends: Uint32Array;
 }
 
 export interface PopRequest {
@@ -167,8 +178,6 @@ export interface Engine {
   queueDetail(queue: string, reply: Reply<QueueDetail | null>, page?: PartitionPage): void;
   /** Reads for consoles and operators, and traces. */
   readonly views: Views;
-  readonly edgeQueues: EdgeQueueEngine;
-  readonly edgeTables: EdgeTableEngine;
   /** Figures over time, and what happens at this moment. */
   readonly figures: FigureEngine;
   /** Queues that live in memory alone. */

@@ -33,7 +33,6 @@ export type {
   LentFolder,
   NodeFacts,
 } from './cluster-view.ts';
-export type { EdgeQueueEngine, EdgeTableEngine, PolledPage, ReadReply, RowValues, ScannedPage } from './edge-engine.ts';
 export {
   type Caller,
   type ConfigureRequest,
@@ -44,8 +43,10 @@ export {
   type HealthReport,
   largePushItems,
   type PopRequest,
+  type ReadReply,
   type Reply,
   type RowsReply,
+  type RowValues,
   type SentTransaction,
   strangerCaller,
 } from './engine.ts';

@@ -2,6 +2,7 @@
 
 import { type PeerCall, servedByEngine } from '../routing/operation.ts';
 import { operations as kernel } from '../routing/operations.ts';
+import * as actionbase from './actionbase/operations.ts';
 import * as deadLetters from './dead-letters/operations.ts';
 import * as delayed from './delayed/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
@@ -11,7 +12,7 @@ import * as locks from './locks/operations.ts';
 import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
 
-const features = [deadLetters, delayed, diagnostics, groups, kv, locks, streams, timers];
+const features = [actionbase, deadLetters, delayed, diagnostics, groups, kv, locks, streams, timers];
 
 const calls = [
   ...Object.values(kernel),

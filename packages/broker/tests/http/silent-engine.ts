@@ -16,9 +16,6 @@ import {
 } from '../../src/core/mod.ts';
 import type {
   ConfigureRequest,
-  DeadLetterEngine,
-  EdgeQueueEngine,
-  EdgeTableEngine,
   Engine,
   EphemeralEngine,
   FetchReply,
@@ -163,14 +160,6 @@ export class SilentEngine implements Engine {
       return () => undefined;
     },
   };
-
-  get edgeQueues(): EdgeQueueEngine {
-    throw new Error('the silent engine knows no queues of queue/v1');
-  }
-
-  get edgeTables(): EdgeTableEngine {
-    throw new Error('the silent engine knows no edge tables');
-  }
 
   health(): HealthReport {
     return this.report;

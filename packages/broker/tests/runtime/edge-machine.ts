@@ -7,7 +7,9 @@ import {
   readJsonNode,
   type Seq,
 } from '../../src/core/mod.ts';
-import { defaultCaller, type PolledPage, type Reply, type ScannedPage } from '../../src/engine/mod.ts';
+import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
+import * as actionbase from '../../src/features/actionbase/operations.ts';
+import type { PolledPage, ScannedPage } from '../../src/features/actionbase/views.ts';
 import type { ProcessHooks } from '../simulation/host/simulated-process.ts';
 import { MessageMachine } from './message-machine.ts';
 
@@ -58,14 +60,13 @@ export class EdgeMachine extends MessageMachine {
 
   async begin(): Promise<void> {
     await this.start();
-    const { edgeTables, edgeQueues } = this.shard;
     await this.call<object, null>(
-      (reply) => edgeTables.createDatabase('ns', '', reply),
+      (reply) => this.shard.run(actionbase.createDatabase, { name: 'ns', comment: '' }, reply),
       () => null,
     );
     const queue = { database: 'ns', queue: 'q', storage: 'datastore://ns/q', partitions: 2, dedupMs: 60_000 };
     await this.call<EdgeTableRecord, null>(
-      (reply) => edgeQueues.create(queue, reply),
+      (reply) => this.shard.run(actionbase.createQueue, queue, reply),
       () => null,
     );
     const table = {
@@ -77,7 +78,7 @@ export class EdgeMachine extends MessageMachine {
       comment: '',
     };
     await this.call<EdgeTableRecord, null>(
-      (reply) => edgeTables.createTable(table, reply),
+      (reply) => this.shard.run(actionbase.createTable, table, reply),
       () => null,
     );
   }
@@ -86,10 +87,13 @@ export class EdgeMachine extends MessageMachine {
     messages: readonly { key?: string; seq: number; value?: unknown; dedupId?: string }[],
   ): Promise<{ partitions: number[]; created: number }> {
     const body = { messages: messages.map((message) => ({ key: 'k', ...message })) };
-    const scanned = this.shard.edgeQueues.scan(Buffer.from(JSON.stringify(body)), false);
-    if (!scanned.ok) throw new Error(scanned.message);
+    const bytes = Buffer.from(JSON.stringify(body));
     return this.call(
-      (reply: Reply<EnqueueOutcome>) => this.shard.edgeQueues.enqueue('ns', 'q', scanned.items, reply),
+      (reply: Reply<EnqueueOutcome>) =>
+        this.shard.run(actionbase.scanEnqueue, { body: bytes, seqMayBeString: false }, (scanned) => {
+          if (!scanned.ok) throw new Error(scanned.message);
+          this.shard.run(actionbase.enqueue, { database: 'ns', queue: 'q', items: scanned.items }, reply);
+        }),
       ({ sources, created }) => ({ partitions: [...sources], created }),
     );
   }
@@ -103,13 +107,17 @@ export class EdgeMachine extends MessageMachine {
     const command = { partition, limit: 1000, after: null, afterTarget: null, until: null, ...parts };
     let answer: Polled | undefined;
     return new Promise((resolve, reject) => {
-      this.shard.edgeQueues.poll({ database: 'ns', queue: 'q', ...command }, waitMs, {
-        caller: defaultCaller,
-        encode: (page) => {
-          answer = polled(page);
+      this.shard.run(
+        actionbase.poll,
+        { command: { database: 'ns', queue: 'q', ...command }, waitMs },
+        {
+          caller: defaultCaller,
+          encode: (page) => {
+            answer = polled(page);
+          },
+          send: (failure) => (failure === null ? resolve(answer as Polled) : reject(new Error(failure.message))),
         },
-        send: (failure) => (failure === null ? resolve(answer as Polled) : reject(new Error(failure.message))),
-      });
+      );
     });
   }
 
@@ -117,7 +125,7 @@ export class EdgeMachine extends MessageMachine {
     const command = { database: 'ns', queue: 'q', partition, offset: seqOf(through), target: null };
     return this.call(
       (reply: Reply<{ readonly committed: number }>) =>
-        this.shard.edgeQueues.commit({ ...command, watermark: Number.POSITIVE_INFINITY }, reply),
+        this.shard.run(actionbase.commit, { ...command, watermark: Number.POSITIVE_INFINITY }, reply),
       ({ committed }) => committed,
     );
   }
@@ -129,7 +137,7 @@ export class EdgeMachine extends MessageMachine {
       ),
     );
     await this.call<object, null>(
-      (reply) => this.shard.edgeTables.insert('ns', 't', mutations, reply),
+      (reply) => this.shard.run(actionbase.insert, { database: 'ns', table: 't', mutations }, reply),
       () => null,
     );
   }
@@ -138,7 +146,7 @@ export class EdgeMachine extends MessageMachine {
     const command = { database: 'ns', table: 't', index: 'by_rank', start, direction: 'OUT' as const, limit: 1000 };
     return this.call(
       (reply: Reply<ScannedPage>) =>
-        this.shard.edgeTables.scan({ ...command, ranges: null, after: null, filters: null }, reply),
+        this.shard.run(actionbase.scan, { ...command, ranges: null, after: null, filters: null }, reply),
       ({ page, values, ends }) =>
         page.rows.map(({ length }, i) => textDecoder.decode(values.subarray(ends[i] - length, ends[i]))),
     );
@@ -148,7 +156,7 @@ export class EdgeMachine extends MessageMachine {
     const command = { database: 'ns', table: 't', index: 'by_rank', start, direction: 'OUT' as const, limit };
     return this.call(
       (reply: Reply<{ readonly deleted: number }>) =>
-        this.shard.edgeTables.scanDelete({ ...command, ranges: null }, reply),
+        this.shard.run(actionbase.scanDelete, { ...command, ranges: null }, reply),
       ({ deleted }) => deleted,
     );
   }

@@ -3,7 +3,7 @@
 import { limits, type StreamBody, type StreamDeletion, type StreamPage, type StreamStateBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { type ScannedCycle, type StreamCycle, scanCycleBody } from '../../codec/mod.ts';
-import { type Refusal } from '../../core/mod.ts';
+import type { Refusal } from '../../core/mod.ts';
 import type { PartitionRef, Reply } from '../../engine/mod.ts';
 import { stamp } from '../../http/access/identity.ts';
 import type { Call } from '../../http/call.ts';
@@ -14,7 +14,7 @@ import { BodyExchange } from '../../http/exchange/body-exchange.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import type { ErrorFormat } from '../../http/exchange/error-format.ts';
 import { generalErrors } from '../../http/exchange/error-format.ts';
-import { type Exchange } from '../../http/exchange/exchange.ts';
+import type { Exchange } from '../../http/exchange/exchange.ts';
 import { largeBodyBytes } from '../../http/exchange/large-bodies.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
 import { queryNumber } from '../../http/exchange/query-number.ts';

@@ -1,6 +1,6 @@
 /** Batches of operations on timers. A large body is scanned on another thread, and kept until its payloads are durable. */
 
-import { type ErrorCode, type TimerRefusalReason } from '@lanemq/protocol';
+import type { ErrorCode, TimerRefusalReason } from '@lanemq/protocol';
 import { timerResultJson } from '../../answers/mod.ts';
 import { type ScannedTimers, timerFields } from '../../codec/mod.ts';
 import type { Refusal, TimerOutcome } from '../../core/mod.ts';

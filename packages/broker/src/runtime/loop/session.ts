@@ -29,9 +29,6 @@ import { LockLines } from '../changes/lock-lines.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
-import { EdgeQueues } from '../edges/edge-queues.ts';
-import { EdgeTables } from '../edges/edge-tables.ts';
-import { PollWaiters } from '../edges/poll-waiters.ts';
 import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { Backfills } from '../links/backfills.ts';
 import { pushFanOut } from '../links/push-fan-out.ts';
@@ -39,6 +36,7 @@ import { RouteViews } from '../links/route-views.ts';
 import { FetchWaiters } from '../reads/fetch-waiters.ts';
 import { FigureReads } from '../reads/figure-reads.ts';
 import { OffsetReads } from '../reads/offset-reads.ts';
+import { PollWaiters } from '../reads/poll-waiters.ts';
 import { ShardViews } from '../reads/shard-views.ts';
 import type { Store } from '../store/store.ts';
 import { StoreAccess } from '../store/store-access.ts';
@@ -122,8 +120,6 @@ export class Session {
   readonly figures: FigureReads;
   readonly reads: OffsetReads;
   readonly views: ShardViews;
-  readonly edgeQueues: EdgeQueues;
-  readonly edgeTables: EdgeTables;
   readonly tenants: TenantOperations;
   readonly placements = new PlacementOperations(this);
 
@@ -223,8 +219,6 @@ export class Session {
     this.figures = new FigureReads(this);
     this.reads = new OffsetReads(this);
     this.views = new ShardViews(this);
-    this.edgeQueues = new EdgeQueues(this);
-    this.edgeTables = new EdgeTables(this);
     this.tenants = new TenantOperations(this);
     this.tenants.resumeDeletions();
   }

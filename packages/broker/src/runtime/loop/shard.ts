@@ -40,8 +40,6 @@ import type {
   ConfigureRequest,
   DeleteMode,
   DeleteQueueOutcome,
-  EdgeQueueEngine,
-  EdgeTableEngine,
   Engine,
   EphemeralEngine,
   FigureEngine,
@@ -419,14 +417,6 @@ export class Shard implements Engine {
 
   queueDetail(queue: string, reply: Reply<QueueDetail | null>, page: PartitionPage = firstPartitions): void {
     this.session.views.queueDetail(queue, page, reply);
-  }
-
-  get edgeQueues(): EdgeQueueEngine {
-    return this.session.edgeQueues;
-  }
-
-  get edgeTables(): EdgeTableEngine {
-    return this.session.edgeTables;
   }
 
   get figures(): FigureEngine {

@@ -12,6 +12,7 @@ import {
   type Reply,
   type TraceNamePage,
 } from '../../../src/engine/mod.ts';
+import * as actionbase from '../../../src/features/actionbase/operations.ts';
 import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import { EdgeMachine } from '../edge-machine.ts';
 
@@ -81,7 +82,7 @@ class Machine extends EdgeMachine {
   waitingPoll(): Promise<Answer> {
     const command = { partition: 0, limit: 1, after: null, afterTarget: null, until: null };
     return this.#ask((reply) => {
-      this.shard.edgeQueues.poll({ database: 'ns', queue: 'q', ...command }, 60_000, reply);
+      this.shard.run(actionbase.poll, { command: { database: 'ns', queue: 'q', ...command }, waitMs: 60_000 }, reply);
     });
   }
 

@@ -1,7 +1,8 @@
 /** Calls of queue/v1. The auditor hears of each decision. */
 
 import { type EdgeTableRecord, type EnqueueOutcome, edgeRow, type Seq } from '../../../src/core/mod.ts';
-import type { PolledPage } from '../../../src/engine/mod.ts';
+import * as actionbase from '../../../src/features/actionbase/operations.ts';
+import type { PolledPage } from '../../../src/features/actionbase/views.ts';
 import {
   type EnqueuedMessage,
   idOf,
@@ -39,7 +40,7 @@ export class AuditedEdges {
     this.#calls.call<object, null>(
       'create database',
       () => this.#createQueue(done),
-      (shard, reply) => shard.edgeTables.createDatabase(database, '', reply),
+      (shard, reply) => shard.run(actionbase.createDatabase, { name: database, comment: '' }, reply),
       () => null,
     );
   }
@@ -50,7 +51,7 @@ export class AuditedEdges {
     this.#calls.call<EdgeTableRecord, null>(
       'create queue',
       done,
-      (shard, reply) => shard.edgeQueues.create(command, reply),
+      (shard, reply) => shard.run(actionbase.createQueue, command, reply),
       () => null,
     );
   }
@@ -69,10 +70,11 @@ export class AuditedEdges {
       `enqueue ${messages.length}`,
       done,
       (shard, reply) => {
-        const scanned = shard.edgeQueues.scan(body, false);
-        if (!scanned.ok) throw new Error(scanned.message);
-        sent = messages.map((message, i) => ({ ...message, keyHash: scanned.items.keyHashes[i] }));
-        shard.edgeQueues.enqueue(database, queue, scanned.items, reply);
+        shard.run(actionbase.scanEnqueue, { body, seqMayBeString: false }, (scanned) => {
+          if (!scanned.ok) throw new Error(scanned.message);
+          sent = messages.map((message, i) => ({ ...message, keyHash: scanned.items.keyHashes[i] }));
+          shard.run(actionbase.enqueue, { database, queue, items: scanned.items }, reply);
+        });
       },
       ({ sources, targets, duplicates }, moment) => {
         const answers = sent.map((_, i) => ({
@@ -92,7 +94,7 @@ export class AuditedEdges {
       `poll ${partition} ${limit}`,
       done,
       (shard, reply) => {
-        shard.edgeQueues.poll(command, waitMs, reply);
+        shard.run(actionbase.poll, { command, waitMs }, reply);
       },
       (outcome) => {
         const page = pageOf(outcome);
@@ -109,7 +111,7 @@ export class AuditedEdges {
     this.#calls.call<{ readonly committed: number }, number>(
       `commit ${JSON.stringify(commit)}`,
       done,
-      (shard, reply) => shard.edgeQueues.commit(command, reply),
+      (shard, reply) => shard.run(actionbase.commit, command, reply),
       ({ committed }, moment) => {
         this.#calls.host.auditor.edges.committed(moment, commit, committed);
         return committed;
@@ -121,7 +123,7 @@ export class AuditedEdges {
     this.#calls.call<{ readonly purged: number }, number>(
       'purge',
       done,
-      (shard, reply) => shard.edgeQueues.purge(database, queue, reply),
+      (shard, reply) => shard.run(actionbase.purge, { database, queue }, reply),
       ({ purged }, moment) => {
         this.#calls.host.auditor.edges.purged(moment, purged);
         return purged;

@@ -1,7 +1,9 @@
 /** Edge tables of a broker in virtual time: reclaiming, waiting polls, restarts. */
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { EdgeMachine, type Polled, seqOf } from '../edge-machine.ts';
+import * as actionbase from '../../../src/features/actionbase/operations.ts';
+import { EdgeMachine, type Polled, seqOf } from '../../runtime/edge-machine.ts';
 
 const long = 'y'.repeat(200);
 
@@ -79,13 +81,12 @@ describe('reclaiming of edge values', () => {
       await machine.enqueue([{ seq: i, value: long }]);
       await machine.insert([{ source: 's', target: i, rank: i, text: long }]);
     }
-    const { edgeQueues } = machine.shard;
     await machine.call<object, null>(
-      (reply) => edgeQueues.setActive('ns', 'q', false, reply),
+      (reply) => machine.shard.run(actionbase.setQueueActive, { database: 'ns', queue: 'q', active: false }, reply),
       () => null,
     );
     await machine.call<object, null>(
-      (reply) => edgeQueues.delete('ns', 'q', reply),
+      (reply) => machine.shard.run(actionbase.deleteQueue, { database: 'ns', queue: 'q' }, reply),
       () => null,
     );
     assert.equal(await machine.scanDelete('s', 1000), 150);
@@ -129,12 +130,12 @@ describe('waiting polls', () => {
     await machine.begin();
     const waiting = machine.beginPoll(0, {}, 30_000);
     const disabled = machine.call<object, null>(
-      (reply) => machine.shard.edgeQueues.setActive('ns', 'q', false, reply),
+      (reply) => machine.shard.run(actionbase.setQueueActive, { database: 'ns', queue: 'q', active: false }, reply),
       () => null,
     );
     await Promise.all([disabled, assert.rejects(waiting, /queue is disabled/)]);
     await machine.call<object, null>(
-      (reply) => machine.shard.edgeQueues.setActive('ns', 'q', true, reply),
+      (reply) => machine.shard.run(actionbase.setQueueActive, { database: 'ns', queue: 'q', active: true }, reply),
       () => null,
     );
     const last: Promise<Polled> = machine.beginPoll(0, {}, 30_000);

@@ -1,5 +1,5 @@
 /** ULIDs: 128 bits in 4 words, or 26 characters of Crockford's base 32, most significant first. */
-import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
+import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
 
 const alphabet = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 const digits = asciiBytes(alphabet);

@@ -2,17 +2,20 @@
  * A poll of a partition, which may wait: an empty page is answered only when the wait is over, a message enters the
  * range, or the queue was removed.
  */
-import { decidePoll, type EdgePage, edgeRow, type PollCommand, type PollOutcome } from '../../core/mod.ts';
-import type { PolledPage, ReadReply } from '../../engine/mod.ts';
-import { Wait } from '../loop/parked.ts';
-import type { Session } from '../loop/session.ts';
-import { type ValuePlace, ValueReadOperation } from '../reads/value-read.ts';
 
-export class PollOperation extends ValueReadOperation<PollOutcome> {
+import { decidePoll, type EdgePage, edgeRow, type PollCommand, type PollOutcome } from '../../core/mod.ts';
+import type { ReadReply } from '../../engine/mod.ts';
+import { Wait } from '../../runtime/loop/parked.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import type { WaitingPoll } from '../../runtime/reads/poll-waiters.ts';
+import { type ValuePlace, ValueReadOperation } from '../../runtime/reads/value-read.ts';
+import type { PolledPage } from './views.ts';
+
+export class PollOperation extends ValueReadOperation<PollOutcome> implements WaitingPoll {
   readonly partition: number;
   /** Number of the table with the queue's messages, known once the poll was decided. */
   table = -1;
-  readonly #wait: Wait<PollOperation>;
+  readonly #wait: Wait<WaitingPoll>;
 
   constructor(session: Session, command: PollCommand, waitMs: number, reply: ReadReply<PolledPage>) {
     super(session, () => decidePoll(session.edgeContext, command), placesOf, reply);

@@ -2,37 +2,41 @@
 
 import type { CommittedV1, PurgedV1 } from '@lanemq/protocol';
 import * as v from 'valibot';
-import {
-  partitionsV1Json,
-  queueV1Json,
-  queueV1ListJson,
-  readUlid,
-  type SeqWriter,
-  writeBareSeq,
-  writeEnqueued,
-  writePageV1,
-  writeQueueV1Depth,
-  writeQuotedSeq,
-} from '../../answers/mod.ts';
+import type { ScannedEnqueue } from '../../codec/mod.ts';
 import { type EnqueueOutcome, edgeQueueLimits, type QueueDepth, type Refusal, type Seq } from '../../core/mod.ts';
-import type { PolledPage, Reply } from '../../engine/mod.ts';
-import type { Call, Handler } from '../call.ts';
-import { BadParameter } from '../exchange/bad-input.ts';
-import * as field from '../exchange/body-schema.ts';
-import { withBody } from '../exchange/json-exchange.ts';
-import { type QueryParameters } from '../exchange/query-parameters.ts';
+import type { Reply } from '../../engine/mod.ts';
+import type { Call, Handler } from '../../http/call.ts';
+import { endpoint } from '../../http/endpoint.ts';
+import { BadParameter } from '../../http/exchange/bad-input.ts';
+import * as field from '../../http/exchange/body-schema.ts';
+import { actionbaseErrors } from '../../http/exchange/error-format.ts';
+import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
+import { ok } from '../../http/exchange/read-route.ts';
 import {
   EdgeWriteExchange,
   edgeBodyOptions,
   edgeExchangeOf,
   HeldReply,
   int32,
-  jsonReply,
   limitOf,
   readingQuery,
   seqOf,
   wordOf,
-} from './edge-exchange.ts';
+} from './http-exchange.ts';
+import {
+  partitionsV1Json,
+  queueV1Json,
+  queueV1ListJson,
+  type SeqWriter,
+  writeBareSeq,
+  writeEnqueued,
+  writePageV1,
+  writeQueueV1Depth,
+  writeQuotedSeq,
+} from './http-queue-json.ts';
+import * as operations from './operations.ts';
+import { readUlid } from './ulid.ts';
+import type { PolledPage } from './views.ts';
 
 const whole = field.integer('{name} must be a whole number');
 const newQueue = field.object({
@@ -43,32 +47,38 @@ const newQueue = field.object({
 });
 
 /** POST …/queues */
-export const createQueue = withBody(newQueue, edgeBodyOptions, (exchange, { dedupWindowMs: dedupMs, ...body }) => {
-  const [database] = exchange.call.names;
-  exchange.services.engine.edgeQueues.create({ database, ...body, dedupMs }, jsonReply(exchange, queueV1Json));
+export const createQueue = endpoint({
+  errors: actionbaseErrors,
+  body: { ...edgeBodyOptions, schema: newQueue },
+  input: ({ names: [database], body: { dedupWindowMs: dedupMs, ...body } }) => ({ database, ...body, dedupMs }),
+  operation: operations.createQueue,
+  respond: (record) => ok(queueV1Json(record)),
 });
 
 /** GET …/queues/{queue} */
-export function getQueue(call: Call): void {
-  const [database, queue] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeQueues.get(database, queue, jsonReply(exchange, queueV1Json));
-}
+export const getQueue = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database, queue] }) => ({ database, queue }),
+  operation: operations.getQueue,
+  respond: (record) => ok(queueV1Json(record)),
+});
 
 /** GET …/queues/{queue}/partitions */
-export function getPartitions(call: Call): void {
-  const [database, queue] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeQueues.get(database, queue, jsonReply(exchange, partitionsV1Json));
-}
+export const getPartitions = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database, queue] }) => ({ database, queue }),
+  operation: operations.getQueue,
+  respond: (record) => ok(partitionsV1Json(record)),
+});
 
 /** PUT …/queues/{queue}/enable and …/disable */
 export function setActive(active: boolean): Handler {
-  return (call) => {
-    const [database, queue] = call.names;
-    const exchange = edgeExchangeOf(call);
-    exchange.services.engine.edgeQueues.setActive(database, queue, active, jsonReply(exchange, queueV1Json));
-  };
+  return endpoint({
+    errors: actionbaseErrors,
+    input: ({ names: [database, queue] }) => ({ database, queue, active }),
+    operation: operations.setQueueActive,
+    respond: (record) => ok(queueV1Json(record)),
+  });
 }
 
 /** DELETE …/queues/{queue} */
@@ -76,30 +86,35 @@ export function deleteEdgeQueue(call: Call): void {
   const [database, queue] = call.names;
   const exchange = edgeExchangeOf(call);
   exchange.services.supervisor.handedOver(exchange);
-  exchange.services.engine.edgeQueues.delete(database, queue, {
-    caller: exchange.caller,
-    encode: () => undefined,
-    send: (failure) => {
-      if (failure === null) exchange.answerEmpty();
-      else exchange.refuse(failure);
+  exchange.invoke(
+    operations.deleteQueue,
+    { database, queue },
+    {
+      caller: exchange.caller,
+      encode: () => undefined,
+      send: (failure) => {
+        if (failure === null) exchange.answerEmpty();
+        else exchange.refuse(failure);
+      },
     },
-  });
+  );
 }
 
 /** DELETE …/queues/{queue}/messages */
-export function purgeQueue(call: Call): void {
-  const [namespace, queue] = call.names;
-  const exchange = edgeExchangeOf(call);
-  const toJson = ({ purged }: { readonly purged: number }): PurgedV1 => ({ namespace, queue, purged });
-  exchange.services.engine.edgeQueues.purge(namespace, queue, jsonReply(exchange, toJson));
-}
+export const purgeQueue = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database, queue] }) => ({ database, queue }),
+  operation: operations.purge,
+  respond: ({ purged }, { database, queue }) => ok({ namespace: database, queue, purged } satisfies PurgedV1),
+});
 
 /** GET …/queues */
-export function listEdgeQueues(call: Call): void {
-  const [database] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeQueues.list(database, jsonReply(exchange, queueV1ListJson));
-}
+export const listEdgeQueues = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database] }) => database,
+  operation: operations.listQueues,
+  respond: (queues) => ok(queueV1ListJson(queues)),
+});
 
 /** GET …/queues/{queue}/depth */
 export function getDepth(call: Call): void {
@@ -109,7 +124,7 @@ export function getDepth(call: Call): void {
     const writeSeq = seqWriter(parameters);
     const reply = new HeldReply<QueueDepth>(exchange, (writer, found) => writeQueueV1Depth(writer, found, writeSeq));
     exchange.services.supervisor.handedOver(exchange);
-    exchange.services.engine.edgeQueues.depth(database, queue, reply);
+    exchange.invoke(operations.queueDepth, { database, queue }, reply);
   });
 }
 
@@ -132,17 +147,20 @@ class EnqueueExchange extends EdgeWriteExchange implements Reply<EnqueueOutcome>
 
   protected take(body: Uint8Array): void {
     readingQuery(this, this.call.query, (parameters) => {
-      const { edgeQueues } = this.services.engine;
-      const scanned = edgeQueues.scan(body, wordOf(parameters, 'longs', ['string']) !== null);
-      if (!scanned.ok) {
-        this.refuseBody(scanned.isTooLarge ? 'body_too_large' : 'bad_request', scanned.message);
-        return;
-      }
-      this.services.supervisor.handedOver(this);
-      const [database, queue] = this.call.names;
-      edgeQueues.enqueue(database, queue, scanned.items, this);
+      const seqMayBeString = wordOf(parameters, 'longs', ['string']) !== null;
+      this.services.engine.run(operations.scanEnqueue, { body, seqMayBeString }, (scanned) => this.#run(scanned));
     });
     if (this.answered) this.releaseBody();
+  }
+
+  #run(scanned: ScannedEnqueue): void {
+    if (!scanned.ok) {
+      this.refuseBody(scanned.isTooLarge ? 'body_too_large' : 'bad_request', scanned.message);
+      return;
+    }
+    this.services.supervisor.handedOver(this);
+    const [database, queue] = this.call.names;
+    this.invoke(operations.enqueue, { database, queue, items: scanned.items }, this);
   }
 
   encode(outcome: EnqueueOutcome): void {
@@ -193,7 +211,7 @@ function waitOf(parameters: QueryParameters): number {
 export function pollQueue(call: Call): void {
   const exchange = edgeExchangeOf(call);
   readingQuery(exchange, call.query, (parameters) => {
-    const { engine, supervisor } = exchange.services;
+    const { supervisor } = exchange.services;
     const limit = limitOf(parameters, edgeQueueLimits.pollMax, edgeQueueLimits.pollDefault);
     const compound = compoundOf(parameters);
     const offset = optionalSeq(parameters, 'offset');
@@ -211,31 +229,30 @@ export function pollQueue(call: Call): void {
     const after = compound?.seq ?? offset;
     const afterTarget = compound?.target ?? null;
     const form = { partition, offset: after, lastId: afterTarget, writeSeq };
-    const cancel = engine.edgeQueues.poll(
-      { database, queue, partition, limit, after, afterTarget, until },
-      waitMs,
+    const cancel = exchange.invoke(
+      operations.poll,
+      { command: { database, queue, partition, limit, after, afterTarget, until }, waitMs },
       new HeldReply<PolledPage>(exchange, (writer, page) => writePageV1(writer, page, form)),
     );
-    if (waitMs > 0) exchange.cancelWith(cancel);
+    if (waitMs > 0 && cancel) exchange.cancelWith(cancel);
   });
 }
 
 /** DELETE …/partitions/{partition}/messages */
-export function commitQueue(call: Call): void {
-  const exchange = edgeExchangeOf(call);
-  readingQuery(exchange, call.query, (parameters) => {
-    const [database, queue, partitionText] = call.names;
+export const commitQueue = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database, queue, partitionText], query }) => {
     const partition = int32(partitionText, 'partition');
-    const offset = optionalSeq(parameters, 'offset');
+    const offset = optionalSeq(query, 'offset');
     if (offset === null) throw new BadParameter('offset is required');
-    const mark = parameters.name('watermark');
+    const mark = query.name('watermark');
     if (mark !== null && !/^\d{1,15}$/.test(mark)) throw new BadParameter('watermark must come from an earlier poll');
     const watermark = mark === null ? Number.POSITIVE_INFINITY : Number(mark);
-    const id = parameters.name('id');
+    const id = query.name('id');
     const target = id === null ? null : ulidOf(id, 'id');
-    exchange.services.engine.edgeQueues.commit(
-      { database, queue, partition, offset, target, watermark },
-      jsonReply(exchange, ({ committed }): CommittedV1 => ({ namespace: database, queue, partition, committed })),
-    );
-  });
-}
+    return { database, queue, partition, offset, target, watermark };
+  },
+  operation: operations.commit,
+  respond: ({ committed }, { database, queue, partition }) =>
+    ok({ namespace: database, queue, partition, committed } satisfies CommittedV1),
+});

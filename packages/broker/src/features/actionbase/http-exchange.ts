@@ -1,35 +1,21 @@
 /** Shared parts of the queue/v1 and edge table routes: error body, parameters and small bodies. */
 
 import { type ErrorCode, limits } from '@lanemq/protocol';
-import type { Times } from '../../answers/mod.ts';
 import { type ByteWriter, checkJson, readSeq } from '../../codec/mod.ts';
 import { type JsonNode, type Refusal, readJsonNode, type Seq } from '../../core/mod.ts';
-import type { Caller, ReadReply, Reply } from '../../engine/mod.ts';
-import type { Call } from '../call.ts';
-import { BadParameter } from '../exchange/bad-input.ts';
-import type { BodyBudget } from '../exchange/body-budget.ts';
-import { BodyExchange } from '../exchange/body-exchange.ts';
-import { actionbaseErrors } from '../exchange/error-format.ts';
-import { Exchange, exchangeOf } from '../exchange/exchange.ts';
-import { HeldMemory } from '../exchange/held-memory.ts';
-import { isJsonType, wrongType } from '../exchange/json-exchange.ts';
-import { QueryParameters } from '../exchange/query-parameters.ts';
-import { replyWith } from '../exchange/read-route.ts';
+import type { Caller, ReadReply } from '../../engine/mod.ts';
+import type { Call } from '../../http/call.ts';
+import { BadParameter } from '../../http/exchange/bad-input.ts';
+import type { BodyBudget } from '../../http/exchange/body-budget.ts';
+import { BodyExchange } from '../../http/exchange/body-exchange.ts';
+import { actionbaseErrors } from '../../http/exchange/error-format.ts';
+import { type Exchange, exchangeOf } from '../../http/exchange/exchange.ts';
+import { HeldMemory } from '../../http/exchange/held-memory.ts';
+import { isJsonType, wrongType } from '../../http/exchange/json-exchange.ts';
+import { QueryParameters } from '../../http/exchange/query-parameters.ts';
 
 export function edgeExchangeOf(call: Call): Exchange {
   return exchangeOf(call, actionbaseErrors);
-}
-
-/** A reply that answers 200 with `toJson` of the outcome. */
-export function jsonReply<Outcome>(
-  exchange: Exchange,
-  toJson: (outcome: Outcome, times: Times) => object,
-): Reply<Outcome> {
-  exchange.services.supervisor.handedOver(exchange);
-  return replyWith<Outcome>(exchange, (outcome) => ({
-    status: 200,
-    body: Buffer.from(JSON.stringify(toJson(outcome, exchange.services.times))),
-  }));
 }
 
 /** A reply whose answer may be large. It counts as held for the client from the reading of its values until it is sent. */
@@ -71,7 +57,7 @@ export class HeldReply<Outcome> implements ReadReply<Outcome> {
   }
 }
 
-export const edgeBodyOptions = { name: 'bad body', errors: actionbaseErrors, checksType: true };
+export const edgeBodyOptions = { name: 'bad body', checksType: true };
 
 /** A request that stores edges. Its body may be large and counts against the memory for pushes. */
 export abstract class EdgeWriteExchange extends BodyExchange {
@@ -104,12 +90,7 @@ export function bodyNode(body: Uint8Array): JsonNode | null {
 
 /** Runs a handler that reads parameters. A missing or bad parameter is answered with 400. */
 export function readingQuery(exchange: Exchange, query: string, run: (parameters: QueryParameters) => void): void {
-  try {
-    run(new QueryParameters(query));
-  } catch (error) {
-    if (!(error instanceof BadParameter)) throw error;
-    exchange.fail('bad_request', error.message);
-  }
+  exchange.rejectingInvalid(() => run(new QueryParameters(query)));
 }
 
 export function int32(text: string, name: string): number {

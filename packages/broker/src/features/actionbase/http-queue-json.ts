@@ -1,9 +1,10 @@
 /** The answers of queue/v1. Answers with 64-bit numbers are written as bytes, because doubles cannot hold them. */
+
 import type * as Json from '@lanemq/protocol';
-import { asciiBytes, type ByteWriter, seqText } from '../codec/mod.ts';
-import { type EdgeTableRecord, type EnqueueOutcome, edgeRow, type QueueDepth, type Seq } from '../core/mod.ts';
-import type { PolledPage } from '../engine/mod.ts';
+import { asciiBytes, type ByteWriter, seqText } from '../../codec/mod.ts';
+import { type EdgeTableRecord, type EnqueueOutcome, edgeRow, type QueueDepth, type Seq } from '../../core/mod.ts';
 import { writeUlid } from './ulid.ts';
+import type { PolledPage } from './views.ts';
 
 const createdIs = asciiBytes('","status":"CREATED"}');
 const duplicateIs = asciiBytes('","status":"DUPLICATE"}');

@@ -1,10 +1,15 @@
 /** Polls that wait, by table and partition. */
+import type { Operation } from '../loop/operations.ts';
 import { ParkedRequests, type Wait } from '../loop/parked.ts';
-import type { PollOperation } from './poll-operation.ts';
 
-type PollWait = Wait<PollOperation>;
+export interface WaitingPoll extends Operation {
+  readonly table: number;
+  readonly partition: number;
+}
 
-export class PollWaiters extends ParkedRequests<PollOperation> {
+type PollWait = Wait<WaitingPoll>;
+
+export class PollWaiters extends ParkedRequests<WaitingPoll> {
   readonly #byTable = new Map<number, Map<number, Set<PollWait>>>();
 
   override add(wait: PollWait): void {

@@ -2,34 +2,29 @@
 
 import { limits } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { databaseJson, insertedEdgesText, type Times, tableJson, writeEdges } from '../../answers/mod.ts';
 import { findDoubledKey } from '../../codec/mod.ts';
-import {
-  type EdgeDatabaseRecord,
-  type EdgeTableMode,
-  type EdgeTableRecord,
-  edgeLimits,
-  type InsertOutcome,
-  type JsonNode,
-  type ScanCommand,
-} from '../../core/mod.ts';
-import type { Reply, ScannedPage } from '../../engine/mod.ts';
-import type { Call } from '../call.ts';
-import { BadParameter } from '../exchange/bad-input.ts';
-import * as field from '../exchange/body-schema.ts';
-import { withBody } from '../exchange/json-exchange.ts';
-import { type QueryParameters } from '../exchange/query-parameters.ts';
+import { type EdgeTableMode, edgeLimits, type InsertOutcome, type JsonNode, type ScanCommand } from '../../core/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
+import type { Call } from '../../http/call.ts';
+import { endpoint } from '../../http/endpoint.ts';
+import { BadParameter } from '../../http/exchange/bad-input.ts';
+import * as field from '../../http/exchange/body-schema.ts';
+import { actionbaseErrors } from '../../http/exchange/error-format.ts';
+import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
+import { ok } from '../../http/exchange/read-route.ts';
 import {
   bodyNode,
   EdgeWriteExchange,
   edgeBodyOptions,
   edgeExchangeOf,
   HeldReply,
-  jsonReply,
   limitOf,
   readingQuery,
   wordOf,
-} from './edge-exchange.ts';
+} from './http-exchange.ts';
+import { databaseJson, insertedEdgesText, tableJson, writeEdges } from './http-table-json.ts';
+import * as operations from './operations.ts';
+import type { ScannedPage } from './views.ts';
 
 type Names = readonly string[];
 
@@ -52,74 +47,91 @@ function changeOf<Body extends object>(body: Body) {
 }
 
 /** POST /graph/v3/databases */
-export const createDatabase = withBody(newDatabase, edgeBodyOptions, (exchange, { database, comment }) => {
-  exchange.services.engine.edgeTables.createDatabase(database, comment ?? '', jsonReply(exchange, databaseJson));
+export const createDatabase = endpoint({
+  errors: actionbaseErrors,
+  body: { ...edgeBodyOptions, schema: newDatabase },
+  input: ({ body }) => ({ name: body.database, comment: body.comment ?? '' }),
+  operation: operations.createDatabase,
+  respond: (record, _, { times }) => ok(databaseJson(record, times)),
 });
 
 /** PUT /graph/v3/databases/{database} */
-export const changeDatabase = withBody(field.object(databaseFields), edgeBodyOptions, (exchange, body) => {
-  const [name] = exchange.call.names;
-  exchange.services.engine.edgeTables.changeDatabase(name, changeOf(body), jsonReply(exchange, databaseJson));
+export const changeDatabase = endpoint({
+  errors: actionbaseErrors,
+  body: { ...edgeBodyOptions, schema: field.object(databaseFields) },
+  input: ({ names: [name], body }) => ({ name, change: changeOf(body) }),
+  operation: operations.changeDatabase,
+  respond: (record, _, { times }) => ok(databaseJson(record, times)),
 });
 
 /** GET /graph/v3/databases */
-export function listDatabases(call: Call): void {
-  const exchange = edgeExchangeOf(call);
-  const toJson = (records: readonly EdgeDatabaseRecord[], times: Times) =>
-    records.map((record) => databaseJson(record, times));
-  exchange.services.engine.edgeTables.databases(jsonReply(exchange, toJson));
-}
+export const listDatabases = endpoint({
+  errors: actionbaseErrors,
+  input: () => null,
+  operation: operations.databases,
+  respond: (records, _, { times }) => ok(records.map((record) => databaseJson(record, times))),
+});
 
 /** GET /graph/v3/databases/{database} */
-export function getDatabase(call: Call): void {
-  const [name] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeTables.database(name, jsonReply(exchange, databaseJson));
-}
+export const getDatabase = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database] }) => database,
+  operation: operations.getDatabase,
+  respond: (record, _, { times }) => ok(databaseJson(record, times)),
+});
 
 /** DELETE /graph/v3/databases/{database} */
-export function deleteDatabase(call: Call): void {
-  const [name] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeTables.deleteDatabase(name, jsonReply(exchange, databaseJson));
-}
+export const deleteDatabase = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database] }) => database,
+  operation: operations.deleteDatabase,
+  respond: (record, _, { times }) => ok(databaseJson(record, times)),
+});
 
 /** POST …/tables */
-export const createTable = withBody(newTable, edgeBodyOptions, (exchange, body) => {
-  const [database] = exchange.call.names;
-  const { table: name, schema, storage, mode, comment } = body;
-  const command = { database, name, schema, storage, mode: mode ?? 'SYNC', comment: comment ?? '' };
-  exchange.services.engine.edgeTables.createTable(command, jsonReply(exchange, tableJson));
+export const createTable = endpoint({
+  errors: actionbaseErrors,
+  body: { ...edgeBodyOptions, schema: newTable },
+  input: ({ names: [database], body }) => {
+    const { table: name, schema, storage, mode, comment } = body;
+    return { database, name, schema, storage, mode: mode ?? 'SYNC', comment: comment ?? '' };
+  },
+  operation: operations.createTable,
+  respond: (record, _, { times }) => ok(tableJson(record, times)),
 });
 
 /** PUT …/tables/{table} */
-export const changeTable = withBody(field.object(tableFields), edgeBodyOptions, (exchange, body) => {
-  const [database, table] = exchange.call.names;
-  exchange.services.engine.edgeTables.changeTable(database, table, changeOf(body), jsonReply(exchange, tableJson));
+export const changeTable = endpoint({
+  errors: actionbaseErrors,
+  body: { ...edgeBodyOptions, schema: field.object(tableFields) },
+  input: ({ names: [database, table], body }) => ({ database, table, change: changeOf(body) }),
+  operation: operations.changeTable,
+  respond: (record, _, { times }) => ok(tableJson(record, times)),
 });
 
 /** GET …/tables */
-export function listTables(call: Call): void {
-  const [database] = call.names;
-  const exchange = edgeExchangeOf(call);
-  const toJson = (records: readonly EdgeTableRecord[], times: Times) =>
-    records.map((record) => tableJson(record, times));
-  exchange.services.engine.edgeTables.tables(database, jsonReply(exchange, toJson));
-}
+export const listTables = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database] }) => database,
+  operation: operations.tables,
+  respond: (records, _, { times }) => ok(records.map((record) => tableJson(record, times))),
+});
 
 /** GET …/tables/{table} */
-export function getTable(call: Call): void {
-  const [database, table] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeTables.table(database, table, jsonReply(exchange, tableJson));
-}
+export const getTable = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database, table] }) => ({ database, table }),
+  operation: operations.getTable,
+  respond: (record, _, { times }) => ok(tableJson(record, times)),
+});
 
 /** DELETE …/tables/{table} */
-export function deleteTable(call: Call): void {
-  const [database, table] = call.names;
-  const exchange = edgeExchangeOf(call);
-  exchange.services.engine.edgeTables.deleteTable(database, table, jsonReply(exchange, tableJson));
-}
+export const deleteTable = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names: [database, table] }) => ({ database, table }),
+  operation: operations.deleteTable,
+  respond: (record, _, { times }) => ok(tableJson(record, times)),
+});
 
 /** POST …/edges and …/edges/sync. Both answer 200 only once the edges are on disk. `lock` has no effect. */
 export function insertEdges(call: Call): void {
@@ -141,7 +153,7 @@ class InsertExchange extends EdgeWriteExchange {
       const mutations = mutationsOf(bodyNode(body));
       this.services.supervisor.handedOver(this);
       const [database, table] = this.call.names;
-      this.services.engine.edgeTables.insert(database, table, mutations, this.#reply());
+      this.invoke(operations.insert, { database, table, mutations }, this.#reply());
     });
     if (this.answered) this.releaseBody();
   }
@@ -205,7 +217,7 @@ function keyText(key: Uint8Array): string {
 export function scanEdges(call: Call): void {
   const exchange = edgeExchangeOf(call);
   readingQuery(exchange, call.query, (parameters) => {
-    const { supervisor, engine } = exchange.services;
+    const { supervisor } = exchange.services;
     if (parameters.name('features') !== null) throw new BadParameter('features are not offered by immutable tables');
     const command = {
       ...scanCommand(parameters, call.names, edgeLimits.scanDefault),
@@ -217,7 +229,8 @@ export function scanEdges(call: Call): void {
       return;
     }
     supervisor.handedOver(exchange);
-    engine.edgeTables.scan(
+    exchange.invoke(
+      operations.scan,
       command,
       new HeldReply<ScannedPage>(exchange, (writer, page) => writeEdges(writer, page, keyText)),
     );
@@ -225,15 +238,12 @@ export function scanEdges(call: Call): void {
 }
 
 /** DELETE …/edges/scan/{index} */
-export function scanDelete(call: Call): void {
-  const exchange = edgeExchangeOf(call);
-  readingQuery(exchange, call.query, (parameters) => {
-    const command = scanCommand(parameters, call.names, null);
-    const { database, table, index } = command;
-    const toJson = ({ deleted }: { readonly deleted: number }) => ({ database, table, index, deleted });
-    exchange.services.engine.edgeTables.scanDelete(command, jsonReply(exchange, toJson));
-  });
-}
+export const scanDelete = endpoint({
+  errors: actionbaseErrors,
+  input: ({ names, query }) => scanCommand(query, names, null),
+  operation: operations.scanDelete,
+  respond: ({ deleted }, { database, table, index }) => ok({ database, table, index, deleted }),
+});
 
 /** …/edges/get and …/edges/count */
 export function refuseLookUp(call: Call): void {

@@ -1,8 +1,9 @@
 /** Answers about databases, edge tables and their edges. */
-import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
-import { type EdgeDatabaseRecord, type EdgeTableRecord, type JsonNode, readJsonNode } from '../core/mod.ts';
-import type { ScannedPage } from '../engine/mod.ts';
-import type { Times } from './iso-time.ts';
+
+import type { Times } from '../../answers/iso-time.ts';
+import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
+import { type EdgeDatabaseRecord, type EdgeTableRecord, type JsonNode, readJsonNode } from '../../core/mod.ts';
+import type { ScannedPage } from './views.ts';
 
 /** The fields for who created and changed something are always the same: the broker does not record them. */
 function descriptor(active: boolean, comment: string, createdAtUs: number, times: Times): object {
