@@ -12,19 +12,6 @@ export {
   writeFollowedBatch,
   writeMissedEvent,
 } from './ephemeral-answer.ts';
-export {
-  closeChangedEntry,
-  closeFetchedEntry,
-  openChanged,
-  openChangedEntry,
-  openFetch,
-  openFetchedEntry,
-  readSafeTime,
-  writeChangedPartition,
-  writeFailedChange,
-  writeFetchedRecord,
-  writeFoundOffsets,
-} from './fetch-answer.ts';
 export { FramedPopWriter } from './framed-pop-answer.ts';
 export { healthJson, logJson } from './health-json.ts';
 export { isoTime, Times } from './iso-time.ts';
@@ -33,7 +20,7 @@ export { kvLostText, kvResultText } from './kv-json.ts';
 export { extendJson } from './lease-json.ts';
 export { writeMessageDetail, writeMessagePage, writePeek } from './message-json.ts';
 export { groupMissing, messageMissing, partitionMissing, pauseMissingJson, queueMissing } from './missing-json.ts';
-export { PopAnswerWriter, Undecipherable } from './pop-answer.ts';
+export { PopAnswerWriter, Undecipherable, writeUuid } from './pop-answer.ts';
 export { popWarnings } from './pop-warnings.ts';
 export { pushCountsJson, writePushAnswer } from './push-answer.ts';
 export { writePushRuns } from './push-runs-answer.ts';

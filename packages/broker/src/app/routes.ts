@@ -44,6 +44,8 @@ import {
 } from '../features/dead-letters/http-changes.ts';
 import { cancelDue, listDue, moveDue } from '../features/delayed/http.ts';
 import { find, giveUp, listConsumers, rankLanes, tryAllNow, tryNow, why } from '../features/diagnostics/http.ts';
+import { changedPartitions, fetchOffsets, fetchRecords } from '../features/fetch/http.ts';
+import { followLane } from '../features/fetch/http-follow.ts';
 import {
   deleteGroup,
   describeGroup,
@@ -96,8 +98,6 @@ import { transactionShard } from '../http/forwarding/spread-transaction.ts';
 import { changedStream, claimShard, stateShards, streamShard } from '../http/forwarding/stream-targets.ts';
 import { configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
 import { ack } from '../http/messages/ack-route.ts';
-import { changedPartitions, fetchOffsets, fetchRecords } from '../http/messages/fetch-route.ts';
-import { followLane } from '../http/messages/follow-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
 import { pop } from '../http/messages/pop-route.ts';
 import { push } from '../http/messages/push-route.ts';

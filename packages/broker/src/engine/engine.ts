@@ -34,7 +34,6 @@ import type { Views } from './browse-views.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { FigureEngine } from './figure-engine.ts';
 import type { Measurements } from './measurements.ts';
-import type { OffsetReader } from './offset-engine.ts';
 import type { Cancel, Runnable } from './operation.ts';
 import type { PlacementEngine } from './placement-engine.ts';
 import type { TenantEngine } from './tenant-engine.ts';
@@ -182,8 +181,6 @@ export interface Engine {
   readonly figures: FigureEngine;
   /** Queues that live in memory alone. */
   readonly ephemeral: EphemeralEngine;
-  /** Reads by offset. */
-  readonly reads: OffsetReader;
   /** Tenants and the audit log. */
   readonly tenants: TenantEngine;
   readonly placements: PlacementEngine;

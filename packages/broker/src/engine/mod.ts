@@ -82,18 +82,6 @@ export {
 export { givenUpText } from './given-up-text.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
 export { countMessages, countsOf, OverviewSums, type ReaderCounts } from './message-counts.ts';
-export type {
-  ChangedEntry,
-  ChangedPartition,
-  ChangedReply,
-  FetchEntry,
-  FetchReply,
-  FetchRequest,
-  FoundOffset,
-  OffsetReader,
-  OffsetsEntry,
-  PartitionBounds,
-} from './offset-engine.ts';
 export type { Cancel, Runnable } from './operation.ts';
 export type { GroupOnQueue, PartitionRef } from './partition-ref.ts';
 export type { Fence, PlacementEngine } from './placement-engine.ts';

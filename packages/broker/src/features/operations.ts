@@ -6,13 +6,14 @@ import * as actionbase from './actionbase/operations.ts';
 import * as deadLetters from './dead-letters/operations.ts';
 import * as delayed from './delayed/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
+import * as fetch from './fetch/operations.ts';
 import * as groups from './groups/operations.ts';
 import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
 import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
 
-const features = [actionbase, deadLetters, delayed, diagnostics, groups, kv, locks, streams, timers];
+const features = [actionbase, deadLetters, delayed, diagnostics, fetch, groups, kv, locks, streams, timers];
 
 const calls = [
   ...Object.values(kernel),

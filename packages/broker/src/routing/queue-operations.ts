@@ -8,16 +8,12 @@ import type {
   AuditRequest,
   BacklogRequest,
   BacklogView,
-  ChangedEntry,
-  FetchRequest,
-  FoundOffset,
   GroupOnQueue,
   LivenessRequest,
   LivenessRow,
   MessageDetail,
   MessageFilter,
   MessagePage,
-  OffsetsEntry,
   PageOf,
   PartitionPage,
   PartitionRef,
@@ -37,8 +33,6 @@ import type {
   TraceNamePage,
   TracePage,
 } from '../engine/mod.ts';
-import { type ChangedRows, ChangedTable } from './merge/changed-table.ts';
-import { EntryTexts, type FetchedText } from './merge/entry-texts.ts';
 import type { Listed } from './merge/listed.ts';
 import { gathering } from './merge/listed.ts';
 import { once, read, served } from './operation.ts';
@@ -125,28 +119,11 @@ export const queueOperations = {
     figures.activity(request, reply),
   ),
 
-  /** Returns a function that ends the wait for records. */
-  fetch: served(read('fetch'), (engine, request: FetchRequest, reply: Reply<readonly FetchedText[]>, { times }) =>
-    engine.reads.fetch(request, new EntryTexts(engine, times, reply)),
-  ),
-  offsets: served(
-    read('offsets'),
-    ({ reads }, entries: readonly OffsetsEntry[], reply: Reply<readonly FoundOffset[]>) =>
-      reads.fetchOffsets(entries, reply),
-  ),
-  changed: served(read('changed'), ({ reads }, entries: readonly ChangedSince[], reply: Reply<ChangedRows>) => {
-    const asked = entries.map(({ since, ...entry }) => ({ ...entry, sinceUs: since }));
-    reads.changed(asked, new ChangedTable(reply));
-  }),
-
   tenant: served(read('tenant'), ({ tenants }, _: null, reply: Reply<TenantView | null>) => tenants.show(null, reply)),
   audit: served(read('audit'), ({ tenants }, request: AuditRequest, reply: Reply<AuditList>) =>
     tenants.auditEntries(request, reply),
   ),
 } as const;
-
-/** An entry whose `sinceUs` is a stamp of the shard already. */
-export type ChangedSince = Omit<ChangedEntry, 'sinceUs'> & { readonly since: number };
 
 export interface SeriesRequest {
   readonly fromMinute: number;

@@ -18,12 +18,9 @@ import type {
   ConfigureRequest,
   Engine,
   EphemeralEngine,
-  FetchReply,
-  FetchRequest,
   FigureEngine,
   HealthReport,
   Measurements,
-  OffsetReader,
   PopRequest,
   QueueDetail,
   QueueList,
@@ -55,10 +52,6 @@ export type Arrived =
   | { readonly route: 'list'; readonly reply: RowsReply<QueueSummary, QueueList> }
   | { readonly route: 'detail'; readonly queue: string; readonly reply: Reply<QueueDetail | null> }
   | { readonly route: 'dead letters'; readonly filter: object; readonly reply: Reply<DeadLetterPage> }
-  | { readonly route: 'fetch'; readonly request: FetchRequest; readonly reply: FetchReply }
-  | { readonly route: 'fetch cancelled'; readonly request: FetchRequest }
-  | { readonly route: 'fetch offsets'; readonly entries: readonly object[]; readonly reply: object }
-  | { readonly route: 'changed'; readonly entries: readonly object[]; readonly reply: object }
   | { readonly route: 'cancel'; readonly request: PopRequest };
 
 type Route = Arrived['route'];
@@ -148,18 +141,6 @@ export class SilentEngine implements Engine {
   get ephemeral(): EphemeralEngine {
     throw new Error('the silent engine knows no ephemeral queues');
   }
-
-  readonly reads: OffsetReader = {
-    fetch: (request, reply) => {
-      this.#arrive({ route: 'fetch', request, reply });
-      return () => this.#arrive({ route: 'fetch cancelled', request });
-    },
-    fetchOffsets: (entries, reply) => this.#arrive({ route: 'fetch offsets', entries, reply }),
-    changed: (entries, reply) => {
-      this.#arrive({ route: 'changed', entries, reply });
-      return () => undefined;
-    },
-  };
 
   health(): HealthReport {
     return this.report;

@@ -10,7 +10,9 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { BlockReader, createHasher } from '../../src/codec/mod.ts';
 import type { PopOutcome } from '../../src/core/mod.ts';
-import { defaultCaller, type FoundOffset } from '../../src/engine/mod.ts';
+import { defaultCaller } from '../../src/engine/mod.ts';
+import * as reads from '../../src/features/fetch/operations.ts';
+import type { FoundOffset } from '../../src/features/fetch/views.ts';
 import { seek } from '../../src/features/groups/operations.ts';
 import type { Shard, Store } from '../../src/runtime/mod.ts';
 import { call, pushItems } from './loop-watch.ts';
@@ -88,7 +90,8 @@ describe(`one partition of ${appends} appends`, () => {
   function fetchOne(offset: number): Promise<{ offset: number; stampUs: number }> {
     let found = { offset: -1, stampUs: 0 };
     return new Promise((resolve, reject) => {
-      shard.reads.fetch(
+      shard.run(
+        reads.fetchInShard,
         { entries: [{ queue, partition, offset, maxBytes: 1 }], maxWaitMs: 0, minBytes: 1, maxBytes: 1 },
         {
           caller: defaultCaller,
@@ -165,7 +168,7 @@ describe(`one partition of ${appends} appends`, () => {
         counts.reset();
         let found: readonly FoundOffset[] = [];
         await new Promise<void>((resolve, reject) => {
-          shard.reads.fetchOffsets([{ queue, partition, stampUs: asked }], {
+          shard.run(reads.fetchOffsets, [{ queue, partition, stampUs: asked }], {
             caller: defaultCaller,
             encode: (all) => {
               found = all;

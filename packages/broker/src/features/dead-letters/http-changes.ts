@@ -12,7 +12,7 @@
 
 import type { DeadLetterCount, DeletedDeadLetters, RedriveBody, ReplayBody, ShownRedrive } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { parseIsoTime, Times } from '../../answers/mod.ts';
+import { parseIsoTime, type Times } from '../../answers/mod.ts';
 import { type RedriveView, type ReplayOutcome, type ReplayTarget, toItsGroup } from '../../engine/mod.ts';
 import type { Call } from '../../http/call.ts';
 import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';

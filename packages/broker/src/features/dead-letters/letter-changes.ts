@@ -12,7 +12,7 @@ import {
   offsetOfStoredId,
   parseId,
 } from '../../core/mod.ts';
-import { type QueueLetterFilter, type Reply } from '../../engine/mod.ts';
+import type { QueueLetterFilter, Reply } from '../../engine/mod.ts';
 import { hasName } from '../../runtime/changes/replay.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';

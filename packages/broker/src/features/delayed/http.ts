@@ -7,7 +7,7 @@ import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';
 import { BadBody, BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
-import { type QueryParameters } from '../../http/exchange/query-parameters.ts';
+import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, ok } from '../../http/exchange/read-route.ts';
 import { dueChangeJson, duePageJson } from './http-json.ts';
 import * as operations from './operations.ts';

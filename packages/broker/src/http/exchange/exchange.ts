@@ -121,7 +121,7 @@ export class Exchange implements Supervised {
   }
 
   /** Runs an operation on this thread's shard, or merges it over the shards of a tenant with spread queues. */
-  invoke<In, Out, R extends Reply<Out>>(
+  invoke<In, Out, R extends Omit<Reply<Out>, 'encode'>>(
     operation: Pick<RoutedOperation<In, Out, R>, 'run' | 'merge'>,
     input: In,
     reply: R,
@@ -133,7 +133,8 @@ export class Exchange implements Supervised {
     if (!shards) return engine.run(operation, input, reply);
     const merged = operation.merge(shards, input, reply);
     if (typeof merged === 'function') return merged;
-    shards.answer(reply, merged);
+    // Only a merge that responds by itself has a reply without `encode`.
+    shards.answer(reply as R & Reply<Out>, merged);
     return undefined;
   }
 

@@ -4,16 +4,8 @@
  */
 
 import { limits } from '@lanemq/protocol';
-import type {
-  Engine,
-  FigureEngine,
-  OffsetReader,
-  PartitionPage,
-  RowsReply,
-  TenantEngine,
-  Views,
-} from '../../engine/mod.ts';
-import { type AskedShards, refusalOf } from './asked-shards.ts';
+import type { Engine, FigureEngine, PartitionPage, RowsReply, TenantEngine, Views } from '../../engine/mod.ts';
+import type { AskedShards } from './asked-shards.ts';
 import { joinActivity, joinLiveness, joinQueueSeries, joinSeries, mergeBacklogs } from './figures.ts';
 import { type Listed, replyInPieces } from './listed.ts';
 import {
@@ -30,17 +22,13 @@ import {
   joinTraces,
   recordTrace,
 } from './queues.ts';
-import { JoinedFetch, type JoinedFetchReply, joinOffsets, listChanged } from './reads.ts';
 import { joinAudit, showTenant } from './tenants.ts';
 
 export interface QueueEngine extends Pick<Engine, 'queueDetail'> {
   readonly views: Omit<Views, 'peek' | 'tracesOf'>;
   readonly figures: FigureEngine;
-  readonly reads: Omit<OffsetReader, 'fetch'> & { fetch(...asked: FetchArguments): () => void };
   readonly tenants: Pick<TenantEngine, 'auditEntries' | 'show'>;
 }
-
-type FetchArguments = [request: Parameters<OffsetReader['fetch']>[0], reply: JoinedFetchReply];
 
 function answerRows<Row, End>(shards: AskedShards, reply: RowsReply<Row, End>, list: Promise<Listed<Row, End>>): void {
   shards.answer(reply, replyInPieces(() => list)(shards, null, reply));
@@ -71,17 +59,6 @@ export function spreadEngine(shards: AskedShards): QueueEngine {
       backlogs: (request, reply) => answer(reply, mergeBacklogs(shards, request)),
       liveness: (request, reply) => answer(reply, joinLiveness(shards, request)),
       activity: (request, reply) => answer(reply, joinActivity(shards, request)),
-    },
-    reads: {
-      fetch: (request, reply) => {
-        const fetch = new JoinedFetch(shards, request, reply).start();
-        return () => fetch.cancel();
-      },
-      fetchOffsets: (entries, reply) => answer(reply, joinOffsets(shards, entries)),
-      changed: (entries, reply) => {
-        listChanged(shards, entries, reply).catch((error: Error) => reply.send(refusalOf(error)));
-        return () => undefined;
-      },
     },
     tenants: {
       show: (_, reply) => answer(reply, showTenant(shards)),

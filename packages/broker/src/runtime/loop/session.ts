@@ -35,7 +35,6 @@ import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';
 import { FetchWaiters } from '../reads/fetch-waiters.ts';
 import { FigureReads } from '../reads/figure-reads.ts';
-import { OffsetReads } from '../reads/offset-reads.ts';
 import { PollWaiters } from '../reads/poll-waiters.ts';
 import { ShardViews } from '../reads/shard-views.ts';
 import type { Store } from '../store/store.ts';
@@ -118,7 +117,6 @@ export class Session {
   readonly messages: MessageOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
   readonly figures: FigureReads;
-  readonly reads: OffsetReads;
   readonly views: ShardViews;
   readonly tenants: TenantOperations;
   readonly placements = new PlacementOperations(this);
@@ -217,7 +215,6 @@ export class Session {
     this.messages = new MessageOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);
     this.figures = new FigureReads(this);
-    this.reads = new OffsetReads(this);
     this.views = new ShardViews(this);
     this.tenants = new TenantOperations(this);
     this.tenants.resumeDeletions();

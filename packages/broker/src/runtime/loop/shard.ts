@@ -45,7 +45,6 @@ import type {
   FigureEngine,
   HealthReport,
   Measurements,
-  OffsetReader,
   PartitionPage,
   PlacementEngine,
   PopRequest,
@@ -425,10 +424,6 @@ export class Shard implements Engine {
 
   get ephemeral(): EphemeralEngine {
     return this.#ephemeral;
-  }
-
-  get reads(): OffsetReader {
-    return this.session.reads;
   }
 
   get placements(): PlacementEngine {

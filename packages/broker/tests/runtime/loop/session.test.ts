@@ -14,6 +14,7 @@ import {
 } from '../../../src/engine/mod.ts';
 import * as actionbase from '../../../src/features/actionbase/operations.ts';
 import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
+import * as reads from '../../../src/features/fetch/operations.ts';
 import { EdgeMachine } from '../edge-machine.ts';
 
 const popRequest: PopRequest = {
@@ -63,7 +64,8 @@ class Machine extends EdgeMachine {
   fetch(): Promise<Answer> {
     const entries = [{ queue: 'orders', partition: 'new', offset: 0, maxBytes: 100 }];
     return new Promise((resolve) => {
-      this.shard.reads.fetch(
+      this.shard.run(
+        reads.fetchInShard,
         { entries, maxWaitMs: 60_000, minBytes: 1, maxBytes: 100 },
         {
           caller: defaultCaller,

@@ -1,8 +1,10 @@
 /** Bugs that are put into the brokers of a cluster on purpose: a simulation that does not catch them proves nothing. */
-import { encodeFrame, type Frame, frameKind, type Owner } from '../../../src/cluster/frame.ts';
+
+import { encodeFrame, type Frame, frameKind } from '../../../src/cluster/frame.ts';
 import { ownerLimits } from '../../../src/cluster/owner-log.ts';
 import type { Hasher } from '../../../src/codec/mod.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
+import type { Owner } from '../../../src/storage/folder/membership.ts';
 import { SoloLog } from '../../../src/storage/log/solo-log.ts';
 import { SimulatedConnection } from '../host/simulated-shared-log.ts';
 import { type ClusterFaults, type ClusterOptions, drawCluster } from './cluster-options.ts';

@@ -4,30 +4,20 @@
  * The operations change nothing, so only the loop needs care: the work of a turn is counted, and the rest is left to
  * the next turn.
  */
+
 import { limits } from '@lanemq/protocol';
 import type { Hasher } from '../../codec/mod.ts';
 import type { BrokerState, Queue, Refusal } from '../../core/mod.ts';
-import type {
-  Caller,
-  ChangedEntry,
-  ChangedReply,
-  FetchReply,
-  FetchRequest,
-  FoundOffset,
-  OffsetReader,
-  OffsetsEntry,
-  PartitionBounds,
-  Reply,
-} from '../../engine/mod.ts';
-import type { Operation } from '../loop/operations.ts';
-import type { Session } from '../loop/session.ts';
-import { utf8 } from '../loop/text.ts';
-import { TurnBudget } from '../loop/turn-budget.ts';
-import { BlockWaves, WaveMemory } from '../store/block-waves.ts';
-import { FetchedFacts } from '../store/store-access.ts';
-import { ChangedOperation } from './changed-operation.ts';
-import { failedRead } from './failed-read.ts';
-import { FetchOperation } from './fetch-operation.ts';
+import type { Caller, Reply } from '../../engine/mod.ts';
+import type { Operation } from '../../runtime/loop/operations.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { utf8 } from '../../runtime/loop/text.ts';
+import { TurnBudget } from '../../runtime/loop/turn-budget.ts';
+import { failedRead } from '../../runtime/reads/failed-read.ts';
+import { BlockWaves, WaveMemory } from '../../runtime/store/block-waves.ts';
+import { FetchedFacts } from '../../runtime/store/store-access.ts';
+import { perSession } from '../operation.ts';
+import type { FoundOffset, OffsetsEntry, PartitionBounds } from './views.ts';
 
 /** Work per turn, in partitions passed over: about 2 ms. An operation that begins within the budget is finished. */
 const workPerTurn = 100_000;
@@ -48,7 +38,7 @@ export interface FoundPartition extends PartitionBounds {
   readonly pid: number;
 }
 
-export class OffsetReads implements OffsetReader {
+export class OffsetReads {
   readonly session: Session;
   readonly #memory = new WaveMemory();
   /** Share of payloads in stored bytes: a moving average over the latest reads. */
@@ -62,26 +52,6 @@ export class OffsetReads implements OffsetReader {
     const newBudget = () => new TurnBudget(turns, host.clock, workPerTurn);
     this.#budgets = { look: newBudget(), walk: newBudget() };
   }
-
-  // OffsetReader
-
-  fetch(request: FetchRequest, reply: FetchReply): () => void {
-    const operation = new FetchOperation(this, request, reply);
-    this.session.submit(operation);
-    return () => operation.cancel();
-  }
-
-  fetchOffsets(entries: readonly OffsetsEntry[], reply: Reply<readonly FoundOffset[]>): void {
-    this.session.submit(new OffsetsOperation(this, entries, reply));
-  }
-
-  changed(entries: readonly ChangedEntry[], reply: ChangedReply): () => void {
-    const operation = new ChangedOperation(this, entries, reply);
-    this.session.submit(operation);
-    return () => operation.cancel();
-  }
-
-  // For the operations
 
   /** False when the budget of this turn is used up: ask again in the next one. */
   takeWork(amount: number, kind: 'look' | 'walk' = 'look'): boolean {
@@ -163,6 +133,8 @@ export class OffsetReads implements OffsetReader {
   }
 }
 
+export const offsetReads = perSession((session) => new OffsetReads(session));
+
 /** The slot of a queue's partition, or −1. */
 function findSlot(state: BrokerState, hasher: Hasher, queue: Queue, partition: string): number {
   // No partition has a name longer than the budget.
@@ -173,7 +145,7 @@ function findSlot(state: BrokerState, hasher: Hasher, queue: Queue, partition: s
 }
 
 /** Takes the bounds in its turn, and searches after the release, because a search may read sidecars. */
-class OffsetsOperation implements Operation {
+export class OffsetsOperation implements Operation {
   readonly caller: Caller;
   readonly facts = new FetchedFacts();
   readonly #reads: OffsetReads;

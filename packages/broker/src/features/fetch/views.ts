@@ -5,9 +5,9 @@
  * Answers can be large, so a reply receives its answer piece by piece while the records are read.
  */
 import type { EntryError } from '@lanemq/protocol';
-import type { BlockReader } from '../codec/mod.ts';
-import type { Refusal } from '../core/mod.ts';
-import type { Caller, Reply } from './engine.ts';
+import type { BlockReader } from '../../codec/mod.ts';
+import type { Refusal } from '../../core/mod.ts';
+import type { Caller } from '../../engine/mod.ts';
 
 export interface FetchEntry {
   readonly queue: string;
@@ -57,6 +57,14 @@ export interface FetchReply {
   hasRoom(): boolean;
   /** Called exactly once, unless the fetch was cancelled. After a failure the written pieces are void. */
   send(failure: Refusal | null): void;
+}
+
+/** Takes records that another shard has read, beside its own. */
+export interface MergedFetchReply extends FetchReply {
+  /** Refuses when there is no memory for an answer. */
+  refuseWithoutRoom(): Refusal | null;
+  /** Writes records of the open entry as the texts that they have in an answer. */
+  recordsAsText(text: Uint8Array): void;
 }
 
 export interface OffsetsEntry {
@@ -109,11 +117,4 @@ export interface ChangedPartition {
   nextOffset: number;
   logStart: number;
   lastStampUs: number;
-}
-
-/** Reads by offset. The returned functions cancel a read whose client has gone; a cancelled read sends no answer. */
-export interface OffsetReader {
-  fetch(request: FetchRequest, reply: FetchReply): () => void;
-  fetchOffsets(entries: readonly OffsetsEntry[], reply: Reply<readonly FoundOffset[]>): void;
-  changed(entries: readonly ChangedEntry[], reply: ChangedReply): () => void;
 }

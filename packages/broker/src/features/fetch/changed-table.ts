@@ -1,7 +1,9 @@
 /** Takes a list of changed partitions as a table. */
+
 import type { EntryError } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
-import type { Caller, ChangedPartition, ChangedReply, Reply } from '../../engine/mod.ts';
+import type { Caller, Reply } from '../../engine/mod.ts';
+import type { ChangedPartition, ChangedReply } from './views.ts';
 
 /**
  * The fields of a `ChangedPartition`, in its order. They have no names, because the stamps among them are shown as they are, and names would

@@ -10,15 +10,17 @@
  * afterwards, once all of them are durable, in waves. Only the due time of a record may change: an answer that contains
  * one is sent when that time is durable, too.
  */
+
 import { type EntryError, limits } from '@lanemq/protocol';
 import { BlockReader, recordFlag } from '../../codec/mod.ts';
 import { type BrokerState, isGone, type Refusal } from '../../core/mod.ts';
-import type { Caller, FetchEntry, FetchReply, FetchRequest, PartitionBounds } from '../../engine/mod.ts';
-import type { Operation } from '../loop/operations.ts';
-import type { BlockWaves, WaveBlock, WaveTarget } from '../store/block-waves.ts';
-import { FetchedFacts, StoreDamage } from '../store/store-access.ts';
-import type { FetchWaiter } from './fetch-waiters.ts';
+import type { Caller } from '../../engine/mod.ts';
+import type { Operation } from '../../runtime/loop/operations.ts';
+import type { FetchWaiter } from '../../runtime/reads/fetch-waiters.ts';
+import type { BlockWaves, WaveBlock, WaveTarget } from '../../runtime/store/block-waves.ts';
+import { FetchedFacts, StoreDamage } from '../../runtime/store/store-access.ts';
 import type { OffsetReads } from './offset-reads.ts';
+import type { FetchEntry, FetchReply, FetchRequest, PartitionBounds } from './views.ts';
 
 /** Records after which a fetch lets the loop serve other work. */
 const recordsPerStep = 8192;

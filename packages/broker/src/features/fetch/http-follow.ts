@@ -8,14 +8,17 @@
  */
 
 import { limits } from '@lanemq/protocol';
-import { joinLines, writeFetchedRecord, writeMissedEvent } from '../../answers/mod.ts';
+import { joinLines, writeMissedEvent } from '../../answers/mod.ts';
 import { type BlockReader, ByteWriter } from '../../codec/mod.ts';
 import type { Refusal } from '../../core/mod.ts';
-import type { FetchReply, FoundOffset, PartitionBounds, Reply } from '../../engine/mod.ts';
-import type { Call } from '../call.ts';
-import { BadParameter } from '../exchange/bad-input.ts';
-import { EventStream } from '../exchange/event-stream.ts';
-import { QueryParameters } from '../exchange/query-parameters.ts';
+import type { Reply } from '../../engine/mod.ts';
+import type { Call } from '../../http/call.ts';
+import { BadParameter } from '../../http/exchange/bad-input.ts';
+import { EventStream } from '../../http/exchange/event-stream.ts';
+import { QueryParameters } from '../../http/exchange/query-parameters.ts';
+import { writeFetchedRecord } from './fetch-json.ts';
+import { fetchInShard, fetchOffsets } from './operations.ts';
+import type { FetchReply, FoundOffset, PartitionBounds } from './views.ts';
 
 export function followLane(call: Call): void {
   new LaneEvents(call).ignoreBody().start();
@@ -59,7 +62,7 @@ class LaneEvents extends EventStream implements FetchReply {
       },
     };
     const stampUs = this.#nextUs > 0 ? this.#nextUs + 1 : engine.nowUs();
-    engine.reads.fetchOffsets([{ queue, partition, stampUs }], reply);
+    this.invoke(fetchOffsets, [{ queue, partition, stampUs }], reply);
   }
 
   /** The offset to begin with, or an end of the lane; null when the request is refused. */
@@ -137,8 +140,8 @@ class LaneEvents extends EventStream implements FetchReply {
       maxBytes,
     };
     this.#cancelFetch = () => undefined;
-    const cancel = this.services.engine.reads.fetch(request, this);
-    if (this.#cancelFetch !== null) this.#cancelFetch = cancel;
+    const cancel = this.invoke(fetchInShard, request, this);
+    if (this.#cancelFetch !== null) this.#cancelFetch = cancel ?? this.#cancelFetch;
   }
 
   // The answer of a fetch

@@ -5,11 +5,10 @@
 
 import type { EntryError } from '@lanemq/protocol';
 import { parseIsoTime } from '@lanemq/protocol';
-import { asciiBytes, type BlockReader, type ByteWriter } from '../codec/mod.ts';
-import { type BrokerIdentity, partitionIdIndex } from '../core/mod.ts';
-import type { ChangedPartition, FoundOffset, OffsetsEntry, PartitionBounds } from '../engine/mod.ts';
-import { isoTime, type Times } from './iso-time.ts';
-import { writeUuid } from './pop-answer.ts';
+import { isoTime, type Times, writeUuid } from '../../answers/mod.ts';
+import { asciiBytes, type BlockReader, type ByteWriter } from '../../codec/mod.ts';
+import { type BrokerIdentity, partitionIdIndex } from '../../core/mod.ts';
+import type { ChangedPartition, FoundOffset, OffsetsEntry, PartitionBounds } from './views.ts';
 
 const entriesAre = asciiBytes('{"entries":[');
 const queueIs = asciiBytes('{"queue":');

@@ -6,12 +6,14 @@
  * walk's place, and deleted ones are not met. `safeTime` is taken before the walk begins: a record stored during the
  * walk has a later stamp, and is found by the next list.
  */
+
 import { limits } from '@lanemq/protocol';
 import type { BrokerState, Queue, Refusal } from '../../core/mod.ts';
-import type { Caller, ChangedEntry, ChangedPartition, ChangedReply } from '../../engine/mod.ts';
-import type { Operation } from '../loop/operations.ts';
-import { FetchedFacts } from '../store/store-access.ts';
+import type { Caller } from '../../engine/mod.ts';
+import type { Operation } from '../../runtime/loop/operations.ts';
+import { FetchedFacts } from '../../runtime/store/store-access.ts';
 import type { OffsetReads } from './offset-reads.ts';
+import type { ChangedEntry, ChangedPartition, ChangedReply } from './views.ts';
 
 /** Partitions walked between two looks at the budget of the turn. */
 const slotsPerStep = 4096;

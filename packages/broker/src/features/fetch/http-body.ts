@@ -2,9 +2,10 @@
 
 import { limits } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { parseIsoTime, readSafeTime } from '../../answers/mod.ts';
-import type { ChangedEntry } from '../../engine/mod.ts';
-import * as field from '../exchange/body-schema.ts';
+import { parseIsoTime } from '../../answers/mod.ts';
+import * as field from '../../http/exchange/body-schema.ts';
+import { readSafeTime } from './fetch-json.ts';
+import type { ChangedEntry } from './views.ts';
 
 const defaultPartition = 'Default';
 const cursorForm = /^p\|(\d{1,15}(?:\.\d{1,15}){0,255})$/;

@@ -1,4 +1,5 @@
 /** Reads by offset in partitions whose oldest records are deleted, and the limits of such reads. */
+
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,15 +9,12 @@ import { setImmediate } from 'node:timers/promises';
 import { type EntryError, limits } from '@lanemq/protocol';
 import { scanPushBody } from '../../../src/codec/mod.ts';
 import type { Refusal } from '../../../src/core/mod.ts';
-import {
-  type ChangedEntry,
-  defaultCaller,
-  type FetchRequest,
-  type FoundOffset,
-  type PartitionBounds,
-} from '../../../src/engine/mod.ts';
+import { defaultCaller } from '../../../src/engine/mod.ts';
+import { offsetReads } from '../../../src/features/fetch/offset-reads.ts';
+import * as reads from '../../../src/features/fetch/operations.ts';
+import type { ChangedEntry, FetchRequest, FoundOffset, PartitionBounds } from '../../../src/features/fetch/views.ts';
 import type { Shard, Store } from '../../../src/runtime/mod.ts';
-import { openShard } from '../open-shard.ts';
+import { openShard } from '../../runtime/open-shard.ts';
 
 interface Entry extends PartitionBounds {
   readonly offsets: readonly number[];
@@ -64,7 +62,8 @@ describe('reads by offset', () => {
     const answer = new Promise<Entry[]>((resolve, reject) => {
       let entries: Entry[] = [];
       let offsets: number[] = [];
-      cancel = shard.reads.fetch(
+      cancel = shard.run(
+        reads.fetchInShard,
         { maxWaitMs: 0, minBytes: 1, maxBytes: Number.POSITIVE_INFINITY, ...request },
         {
           caller: defaultCaller,
@@ -92,7 +91,7 @@ describe('reads by offset', () => {
   }
 
   function slotOf(partition: string): number {
-    return shard.session.reads.find(0, 'q', partition).slot;
+    return offsetReads(shard.session).find(0, 'q', partition).slot;
   }
 
   it('end an answer for good where memory was short, also in the middle of an append', async () => {
@@ -183,7 +182,7 @@ describe('reads by offset', () => {
   function offsetOf(partition: string, stampUs: number): Promise<[number, number]> {
     return new Promise((resolve, reject) => {
       let found: readonly FoundOffset[] = [];
-      shard.reads.fetchOffsets([{ queue: 'q', partition, stampUs }], {
+      shard.run(reads.fetchOffsets, [{ queue: 'q', partition, stampUs }], {
         caller: defaultCaller,
         encode: (offsets) => {
           found = offsets;
@@ -199,7 +198,7 @@ describe('reads by offset', () => {
   ): Promise<{ name: string; nextOffset: number; logStart: number }[]> {
     return new Promise((resolve, reject) => {
       const rows: { name: string; nextOffset: number; logStart: number }[] = [];
-      shard.reads.changed(entries, {
+      shard.run(reads.changed, entries, {
         caller: defaultCaller,
         bytes: 0,
         begin: () => undefined,

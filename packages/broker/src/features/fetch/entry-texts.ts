@@ -1,8 +1,11 @@
 /** Takes the records of a fetch as texts, one for each entry, so that another thread can put them into its answer. */
-import { type Times, writeFetchedRecord } from '../../answers/mod.ts';
+
+import type { Times } from '../../answers/mod.ts';
 import { type BlockReader, ByteWriter } from '../../codec/mod.ts';
 import type { BrokerIdentity, Refusal } from '../../core/mod.ts';
-import type { Caller, Engine, FetchReply, PartitionBounds, Reply } from '../../engine/mod.ts';
+import type { Caller, Engine, Reply } from '../../engine/mod.ts';
+import { writeFetchedRecord } from './fetch-json.ts';
+import type { FetchReply, PartitionBounds } from './views.ts';
 
 export interface FetchedText extends PartitionBounds {
   /** The records as they stand in the answer, separated by commas. */

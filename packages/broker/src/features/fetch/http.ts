@@ -6,6 +6,15 @@
  */
 
 import type { EntryError } from '@lanemq/protocol';
+import { type BlockReader, ByteWriter } from '../../codec/mod.ts';
+import type { Refusal } from '../../core/mod.ts';
+import type { Call } from '../../http/call.ts';
+import { endpoint } from '../../http/endpoint.ts';
+import { pieceBytes, pieceCapacity } from '../../http/exchange/answer-pieces.ts';
+import { BadBody } from '../../http/exchange/bad-input.ts';
+import { parseBody } from '../../http/exchange/json-exchange.ts';
+import { writtenAnswer } from '../../http/exchange/read-route.ts';
+import { parseJson, SmallBodyExchange } from '../../http/exchange/small-body.ts';
 import {
   closeChangedEntry,
   closeFetchedEntry,
@@ -17,25 +26,17 @@ import {
   writeFailedChange,
   writeFetchedRecord,
   writeFoundOffsets,
-} from '../../answers/mod.ts';
-import { type BlockReader, ByteWriter } from '../../codec/mod.ts';
-import type { Refusal } from '../../core/mod.ts';
+} from './fetch-json.ts';
+import { changedBody, fetchBody, offsetsBody } from './http-body.ts';
+import * as operations from './operations.ts';
 import type {
   ChangedEntry,
   ChangedPartition,
   ChangedReply,
   FetchRequest,
-  FoundOffset,
-  OffsetsEntry,
+  MergedFetchReply,
   PartitionBounds,
-} from '../../engine/mod.ts';
-import type { JoinedFetchReply } from '../../routing/merge/reads.ts';
-import type { Call } from '../call.ts';
-import { pieceBytes, pieceCapacity } from '../exchange/answer-pieces.ts';
-import { BadBody } from '../exchange/bad-input.ts';
-import { parseBody } from '../exchange/json-exchange.ts';
-import { parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
-import { changedBody, fetchBody, offsetsBody } from './fetch-body.ts';
+} from './views.ts';
 
 const comma = 44;
 
@@ -159,7 +160,7 @@ export function fetchRecords(call: Call): void {
 }
 fetchRecords.body = fetchBody;
 
-class FetchExchange extends ReadExchange<FetchRequest> implements JoinedFetchReply {
+class FetchExchange extends ReadExchange<FetchRequest> implements MergedFetchReply {
   protected readonly bodyName = 'bad fetch body';
   #request: FetchRequest | null = null;
   #hasRecords = false;
@@ -169,12 +170,12 @@ class FetchExchange extends ReadExchange<FetchRequest> implements JoinedFetchRep
     return { entries, maxWaitMs, minBytes, maxBytes: Math.max(maxBytes ?? Number.POSITIVE_INFINITY, 1) };
   }
 
-  protected ask(request: FetchRequest): () => void {
+  protected ask(request: FetchRequest): (() => void) | null {
     const { supervisor } = this.services;
     this.#request = request;
     // A fetch that waits for records keeps its own deadline until it reads.
     if (request.maxWaitMs === 0) supervisor.handedOver(this);
-    return this.queues.reads.fetch(request, this);
+    return this.invoke(operations.fetchRecords, request, this) ?? null;
   }
 
   begin(): Refusal | null {
@@ -227,32 +228,15 @@ class FetchExchange extends ReadExchange<FetchRequest> implements JoinedFetchRep
 const roomStepBytes = 64 * 1024;
 
 /** POST /api/v1/fetch/offsets */
-export function fetchOffsets(call: Call): void {
-  new FetchOffsetsExchange(call).start();
-}
-fetchOffsets.body = offsetsBody;
-
-class FetchOffsetsExchange extends ReadExchange<readonly OffsetsEntry[]> {
-  protected readonly bodyName = 'bad fetch body';
-  #entries: readonly OffsetsEntry[] = [];
-
-  protected read(body: unknown): readonly OffsetsEntry[] {
-    const { entries } = parseBody(offsetsBody, body);
-    return entries.map(({ timestamp, ...entry }) => ({ ...entry, stampUs: this.services.times.stampFrom(timestamp) }));
-  }
-
-  protected ask(entries: readonly OffsetsEntry[]): null {
-    this.#entries = entries;
-    this.services.supervisor.handedOver(this);
-    this.queues.reads.fetchOffsets(entries, this);
-    return null;
-  }
-
-  encode(found: readonly FoundOffset[]): void {
-    writeFoundOffsets(this.writer, this.#entries, found, this.services.times);
-    this.hold();
-  }
-}
+export const fetchOffsets = endpoint({
+  // Unknown fields get no warning, as in the other reads by offset.
+  body: { name: 'bad fetch body', schema: offsetsBody, reportsUnknown: true },
+  input: ({ body, times }) =>
+    body.entries.map(({ timestamp, ...entry }) => ({ ...entry, stampUs: times.stampFrom(timestamp) })),
+  operation: operations.fetchOffsets,
+  respond: (found, entries, { exchange, times }) =>
+    writtenAnswer(exchange, (writer) => writeFoundOffsets(writer, entries, found, times)),
+});
 
 /** POST /api/v1/partitions/changed */
 export function changedPartitions(call: Call): void {
@@ -275,7 +259,7 @@ class ChangedExchange extends ReadExchange<readonly ChangedEntry[]> implements C
   protected ask(entries: readonly ChangedEntry[]): (() => void) | null {
     this.#entries = entries;
     const refusal = this.beginAnswer();
-    if (refusal === null) return this.queues.reads.changed(entries, this);
+    if (refusal === null) return this.invoke(operations.changed, entries, this) ?? null;
     this.refuse(refusal);
     return null;
   }
