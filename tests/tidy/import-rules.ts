@@ -122,15 +122,15 @@ export const importTable: Readonly<Record<string, Part>> = {
 export const featureTable: Readonly<Record<string, readonly string[]>> = {
   actionbase: [],
 
-  analytics: [],
+  analytics: ['queues'],
 
-  browse: [],
+  browse: ['queues'],
 
   'dead-letters': [],
 
   delayed: [],
 
-  diagnostics: ['groups'],
+  diagnostics: ['browse', 'groups'],
 
   fetch: [],
 

@@ -18,51 +18,12 @@ export { isoTime, Times } from './iso-time.ts';
 export { payloadNames, writeWithPayload } from './json-bytes.ts';
 export { kvLostText, kvResultText } from './kv-json.ts';
 export { extendJson } from './lease-json.ts';
-export { writeMessageDetail, writeMessagePage, writePeek } from './message-json.ts';
 export { groupMissing, messageMissing, partitionMissing, pauseMissingJson, queueMissing } from './missing-json.ts';
 export { PopAnswerWriter, Undecipherable, writeUuid } from './pop-answer.ts';
 export { popWarnings } from './pop-warnings.ts';
 export { pushCountsJson, writePushAnswer } from './push-answer.ts';
 export { writePushRuns } from './push-runs-answer.ts';
-export {
-  configuredJson,
-  laneRowJson,
-  queueDeletionCountJson,
-  queueDeletionJson,
-  queueDepthJson,
-  queueDetailJson,
-  queueListText,
-  queueRowJson,
-  queueSizesText,
-} from './queue-json.ts';
 export { clockText, groupText, sentence } from './sentences.ts';
-export {
-  activityJson,
-  livenessJson,
-  parkedPopsJson,
-  queueLagJson,
-  queueOperationsJson,
-  type Replica,
-  retentionJson,
-  seriesJson,
-  systemMetricsJson,
-  type WorkloadKey,
-  workerMetricsJson,
-  workloadJson,
-} from './series-json.ts';
-export {
-  analyticsJson,
-  backlogJson,
-  namespacesJson,
-  overviewJson,
-  queenQueueJson,
-  queueFiguresDetailJson,
-  queueFiguresJson,
-  type SeriesRange,
-  statusJson,
-  tasksJson,
-} from './status-json.ts';
 export { auditPageJson, tenantJson, tenantPageJson } from './tenant-json.ts';
 export { timerResultJson } from './timer-json.ts';
-export { traceNamesJson, tracePageText } from './trace-json.ts';
 export { refusedTransactionJson, rolledBackText, writeCommitted } from './transaction-answer.ts';

@@ -31,6 +31,30 @@ import {
   scanDelete,
   scanEdges,
 } from '../features/actionbase/http-tables.ts';
+import {
+  partitionBacklogs,
+  refreshStats,
+  resourceLabels,
+  resourceOverview,
+  showStatus,
+  statusAnalytics,
+  statusQueue,
+  statusQueues,
+} from '../features/analytics/http.ts';
+import {
+  parkedPops,
+  partitionLiveness,
+  queueLag,
+  queueOperations,
+  retention,
+  showActivity,
+  showSeries,
+  systemMetrics,
+  workerMetrics,
+  workload,
+} from '../features/analytics/http-series.ts';
+import { listMessages, peekPartition, showMessage } from '../features/browse/http.ts';
+import { recordTrace, traceNames, tracesByName, tracesOfMessage } from '../features/browse/http-traces.ts';
 import { deadLetterCauses, listDeadLetters } from '../features/dead-letters/http.ts';
 import {
   cancelRedrive,
@@ -65,6 +89,7 @@ import {
   watchKeys,
 } from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
+import { configure, deleteQueue, listQueues, queueDepth, queueDetail, queueSizes } from '../features/queues/http.ts';
 import {
   claimStreamPartitions,
   deleteStream,
@@ -103,38 +128,12 @@ import { pop } from '../http/messages/pop-route.ts';
 import { push } from '../http/messages/push-route.ts';
 import { transact } from '../http/messages/transaction-route.ts';
 import { showAudit } from '../http/operators/audit-route.ts';
-import { listMessages, peekPartition, showMessage } from '../http/operators/browse-routes.ts';
 import { handOver, listMembers, removeMember, showCluster, showLiveness } from '../http/operators/cluster-routes.ts';
-import {
-  partitionBacklogs,
-  queueDepth,
-  queueSizes,
-  refreshStats,
-  resourceLabels,
-  resourceOverview,
-  statusPage,
-  statusQueue,
-  statusQueues,
-} from '../http/operators/figures-routes.ts';
 import { answerHealth } from '../http/operators/health-route.ts';
 import { setMaintenance, showMaintenance } from '../http/operators/maintenance-route.ts';
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
-import { configure, deleteQueue, listQueues, queueDetail } from '../http/operators/queue-routes.ts';
-import {
-  parkedPops,
-  partitionLiveness,
-  queueLag,
-  queueOperations,
-  retention,
-  showActivity,
-  showSeries,
-  systemMetrics,
-  workerMetrics,
-  workload,
-} from '../http/operators/series-routes.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
-import { recordTrace, traceNames, tracesByName, tracesOfMessage } from '../http/operators/trace-routes.ts';
 import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
 
 const databases = '/graph/v3/databases';
@@ -283,8 +282,8 @@ export const routes: readonly Route[] = [
   route('GET', '/api/v1/resources/overview', 'read-only', 'all', resourceOverview),
   route('GET', '/api/v1/resources/namespaces', 'read-only', 'all', resourceLabels('namespace')),
   route('GET', '/api/v1/resources/tasks', 'read-only', 'all', resourceLabels('task')),
-  route('GET', '/api/v1/status', 'read-only', 'all', statusPage('status')),
-  route('GET', '/api/v1/status/analytics', 'read-only', 'all', statusPage('analytics')),
+  route('GET', '/api/v1/status', 'read-only', 'all', showStatus),
+  route('GET', '/api/v1/status/analytics', 'read-only', 'all', statusAnalytics),
   route('GET', '/api/v1/status/queues', 'read-only', 'all', statusQueues),
   route('GET', '/api/v1/status/queues/*', 'read-only', 'all', statusQueue),
   reading(route('POST', '/api/v1/stats/refresh', 'admin', 'tenant', refreshStats)),

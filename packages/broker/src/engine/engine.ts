@@ -5,7 +5,7 @@
  * make the answer's bytes there and keep them. `send` runs later, once everything the outcome saw is durable; only
  * then may the answer leave. With a failure, `send` gets a refusal (also after `encode`, whose bytes are then dropped).
  *
- * The parts of an engine (`views`, `groups` …) belong to the open store and are replaced after a disk failure: read them
+ * The parts of an engine (`tenants`, `placements` …) belong to the open store and are replaced after a disk failure: read them
  * from the engine at each request.
  */
 
@@ -30,14 +30,11 @@ import {
   type Worker,
 } from '../core/mod.ts';
 import type { AuditNote } from './audit-note.ts';
-import type { Views } from './browse-views.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
-import type { FigureEngine } from './figure-engine.ts';
 import type { Measurements } from './measurements.ts';
 import type { Cancel, Runnable } from './operation.ts';
 import type { PlacementEngine } from './placement-engine.ts';
 import type { TenantEngine } from './tenant-engine.ts';
-import type { ConfiguredQueue, PartitionPage, QueueDetail } from './views.ts';
 
 /** The sender of a request. */
 export interface Caller {
@@ -122,8 +119,6 @@ export interface ConfigureRequest {
   readonly reading?: ReadingChange;
 }
 
-export type DeleteMode = 'force' | 'protect' | 'check';
-
 export interface DeleteQueueOutcome {
   readonly existed: boolean;
 }
@@ -171,14 +166,6 @@ export interface Engine {
   transact(request: SentTransaction, reply: Reply<Committed | RolledBack>): void;
   /** `leaseStamp` comes from `leaseStampOf`; −1 = the client's text is no lease id of this shard. */
   extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>): void;
-  configureQueue(request: ConfigureRequest, reply: Reply<ConfiguredQueue>): void;
-  /** `protect` refuses a queue that others read or link to, and `check` does only that. Default: `force`. */
-  deleteQueue(queue: string, reply: Reply<DeleteQueueOutcome>, mode?: DeleteMode): void;
-  queueDetail(queue: string, reply: Reply<QueueDetail | null>, page?: PartitionPage): void;
-  /** Reads for consoles and operators, and traces. */
-  readonly views: Views;
-  /** Figures over time, and what happens at this moment. */
-  readonly figures: FigureEngine;
   /** Queues that live in memory alone. */
   readonly ephemeral: EphemeralEngine;
   /** Tenants and the audit log. */

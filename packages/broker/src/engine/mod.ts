@@ -1,28 +1,6 @@
 /** Calls to a running broker, and the plain values that it answers. */
 export { AuditNote, auditText } from './audit-note.ts';
 export type {
-  ConsumptionMode,
-  DueFacts,
-  MessageDetail,
-  MessageFilter,
-  MessagePage,
-  MessageView,
-  MinuteSample,
-  PageOf,
-  PeekGroup,
-  PeekRecord,
-  PeekRequest,
-  PeekView,
-  RecordView,
-  StatusFilter,
-  StatusView,
-  TraceNamePage,
-  TraceNameRow,
-  TracePage,
-  TraceView,
-  Views,
-} from './browse-views.ts';
-export type {
   ClusterFigures,
   ClusterNode,
   ClusterReport,
@@ -36,7 +14,6 @@ export type {
 export {
   type Caller,
   type ConfigureRequest,
-  type DeleteMode,
   type DeleteQueueOutcome,
   defaultCaller,
   type Engine,
@@ -64,24 +41,8 @@ export type {
   SentPayloads,
 } from './ephemeral-engine.ts';
 export { allMembersHave, type Feature, features } from './features.ts';
-export {
-  type ActivityRequest,
-  type ActivityView,
-  type BacklogRequest,
-  type BacklogView,
-  byBacklog,
-  type FigureEngine,
-  type LivenessRequest,
-  type LivenessRow,
-  pendingOf,
-  type QueueSeriesView,
-  type SeriesInterval,
-  type SeriesView,
-  type UnreadMessages,
-} from './figure-engine.ts';
 export { givenUpText } from './given-up-text.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
-export { countMessages, countsOf, OverviewSums, type ReaderCounts } from './message-counts.ts';
 export type { Cancel, Runnable } from './operation.ts';
 export type { GroupOnQueue, PartitionRef } from './partition-ref.ts';
 export type { Fence, PlacementEngine } from './placement-engine.ts';
@@ -109,21 +70,4 @@ export type {
   TenantList,
   TenantView,
 } from './tenant-engine.ts';
-export type {
-  ConfiguredQueue,
-  LabelTotals,
-  MessageCounts,
-  NextPartitions,
-  OverviewView,
-  PartitionDetail,
-  PartitionPage,
-  QueueContents,
-  QueueDepth,
-  QueueDetail,
-  QueueList,
-  QueuePage,
-  QueueSizes,
-  QueueSummary,
-  RouteReaderView,
-  RouteView,
-} from './views.ts';
+export type { PageOf, PartitionPage, RouteReaderView, RouteView } from './views.ts';

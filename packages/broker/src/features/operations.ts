@@ -3,6 +3,8 @@
 import { type PeerCall, servedByEngine } from '../routing/operation.ts';
 import { operations as kernel } from '../routing/operations.ts';
 import * as actionbase from './actionbase/operations.ts';
+import * as analytics from './analytics/operations.ts';
+import * as browse from './browse/operations.ts';
 import * as deadLetters from './dead-letters/operations.ts';
 import * as delayed from './delayed/operations.ts';
 import * as diagnostics from './diagnostics/operations.ts';
@@ -10,10 +12,25 @@ import * as fetch from './fetch/operations.ts';
 import * as groups from './groups/operations.ts';
 import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
+import * as queues from './queues/operations.ts';
 import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
 
-const features = [actionbase, deadLetters, delayed, diagnostics, fetch, groups, kv, locks, streams, timers];
+const features = [
+  actionbase,
+  analytics,
+  browse,
+  deadLetters,
+  delayed,
+  diagnostics,
+  fetch,
+  groups,
+  kv,
+  locks,
+  queues,
+  streams,
+  timers,
+];
 
 const calls = [
   ...Object.values(kernel),

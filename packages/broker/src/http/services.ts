@@ -8,8 +8,6 @@ import { ByteWriter, keptBytesMax } from '../codec/mod.ts';
 import { type BrokerIdentity, type Refusal, tenantGone } from '../core/mod.ts';
 import type { Caller, Engine, HealthReport, TenantEngine } from '../engine/mod.ts';
 import { Histogram } from '../platform/base/histogram.ts';
-import type { QueueEngine } from '../routing/merge/spread-engine.ts';
-import { spreadEngine } from '../routing/merge/spread-engine.ts';
 import { isHandingOver } from '../routing/operation.ts';
 import type { Router } from '../routing/router.ts';
 import type { ShardTime } from '../routing/shard-time.ts';
@@ -199,12 +197,6 @@ export class Services {
   /** Takes pushes and acks, for all shards. */
   get traffic(): Traffic {
     return this.placement?.traffic ?? this.engine;
-  }
-
-  /** Queues and groups of a caller, in all shards that have something of them. */
-  queuesOf(caller: Caller): QueueEngine {
-    const shards = this.placement?.shardsOf(caller, this.times);
-    return shards ? spreadEngine(shards) : this.engine;
   }
 
   /** The identity with which ids in the requests of a caller are read. */

@@ -10,6 +10,7 @@ import {
   type SwitchesRecord,
   type TenantPlacements,
 } from '../core/mod.ts';
+import type { AuditList, AuditRequest } from '../engine/mod.ts';
 import {
   AuditNote,
   type ClusterView,
@@ -21,7 +22,6 @@ import {
   type KnownTenant,
   type LimitMessage,
   type LimitShare,
-  type QueueDetail,
   type QuotaChange,
   type Reply,
   type SeekOutcome,
@@ -34,7 +34,6 @@ import {
 import { isIdempotentAck, isIdempotentPush } from './idempotence.ts';
 import { answerWith, idempotent, once, type PeerCall, read, served, shardWide, unchanged } from './operation.ts';
 import { copyAckOutcome, copyPushOutcome, withDues } from './parts.ts';
-import { queueOperations } from './queue-operations.ts';
 
 type Named<More> = { readonly name: string } & Readonly<More>;
 
@@ -92,7 +91,6 @@ const ack: PeerCall<{ readonly group: string; readonly items: AckItems }, AckOut
 };
 
 export const operations = {
-  ...queueOperations,
   push,
   ack,
   /** Releases a lease that no client has seen. */
@@ -105,17 +103,10 @@ export const operations = {
       send: reply.send,
     });
   }),
-  deleteQueue: served(
-    { ...idempotent('deleteQueue'), withoutTenant: { existed: false } },
-    (engine, queue: string, reply: Reply<DeleteQueueOutcome>) => engine.deleteQueue(queue, reply),
-  ),
-  /** The width of a queue; 0 = it is not spread, or does not exist. */
-  spreadOf: served(
-    { ...read('spreadOf'), withoutTenant: { shards: 0 } },
-    (engine, queue: string, reply: Reply<{ readonly shards: number }>) => {
-      const encode = (found: QueueDetail | null): void => reply.encode({ shards: found?.options.spread ?? 0 });
-      engine.queueDetail(queue, { ...reply, encode }, { limit: 1, after: 0 });
-    },
+
+  tenant: served(read('tenant'), ({ tenants }, _: null, reply: Reply<TenantView | null>) => tenants.show(null, reply)),
+  audit: served(read('audit'), ({ tenants }, request: AuditRequest, reply: Reply<AuditList>) =>
+    tenants.auditEntries(request, reply),
   ),
 
   knownTenants: served(shardWide(read('knownTenants')), ({ tenants }, _: null, reply: Reply<readonly KnownTenant[]>) =>
@@ -171,6 +162,11 @@ export const operations = {
 /** The calls that the kernel makes by name. A feature may serve one: its operation then takes its `peer` from here. */
 export const kernelCalls = {
   ...operations,
+  checkDelete: { peer: read<string, object>('checkDelete') },
+  deleteQueue: {
+    peer: { ...idempotent<string, DeleteQueueOutcome>('deleteQueue'), withoutTenant: { existed: false } },
+  },
+  spreadOf: { peer: { ...read<string, { readonly shards: number }>('spreadOf'), withoutTenant: { shards: 0 } } },
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
   introduce: { peer: idempotent<GroupOnQueue, object>('introduce') },
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },

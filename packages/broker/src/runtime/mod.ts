@@ -2,7 +2,7 @@ export { readSystemKeys, writeSystemKeys } from './changes/system-keys.ts';
 export { DraftJournal } from './loop/draft-journal.ts';
 export { Shard } from './loop/shard.ts';
 export type { ShardHost, ShardOptions } from './loop/shard-host.ts';
-export { queueId } from './reads/queue-views.ts';
+export { queueId } from './reads/sight.ts';
 export { encryptedPayloads } from './store/encrypted-payloads.ts';
 export type { LiveData, Store, StoredSegment } from './store/store.ts';
 export { StoreDamage } from './store/store-access.ts';

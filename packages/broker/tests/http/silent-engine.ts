@@ -15,25 +15,21 @@ import {
   Timeline,
 } from '../../src/core/mod.ts';
 import type {
-  ConfigureRequest,
   Engine,
   EphemeralEngine,
-  FigureEngine,
   HealthReport,
   Measurements,
   PopRequest,
-  QueueDetail,
-  QueueList,
-  QueueSummary,
   Reply,
   RowsReply,
   SentTransaction,
   TenantEngine,
-  Views,
 } from '../../src/engine/mod.ts';
 import { listLetters } from '../../src/features/dead-letters/operations.ts';
 import type { DeadLetterPage } from '../../src/features/dead-letters/views.ts';
 import { operations } from '../../src/features/operations.ts';
+import { deleteQueue, listQueues } from '../../src/features/queues/operations.ts';
+import type { QueueList, QueueSummary } from '../../src/features/queues/views.ts';
 import { buildHttpServer, type HttpOptions, withoutAuthentication } from '../../src/http/mod.ts';
 import { RouteTable } from '../../src/http/route-table.ts';
 
@@ -47,10 +43,8 @@ export type Arrived =
       readonly reply: Reply<Committed | RolledBack>;
     }
   | { readonly route: 'extend'; readonly stamp: number; readonly seconds: number; readonly reply: Reply<ExtendOutcome> }
-  | { readonly route: 'configure'; readonly request: ConfigureRequest; readonly reply: Reply<QueueDetail> }
   | { readonly route: 'delete'; readonly queue: string; readonly reply: Reply<{ existed: boolean }> }
   | { readonly route: 'list'; readonly reply: RowsReply<QueueSummary, QueueList> }
-  | { readonly route: 'detail'; readonly queue: string; readonly reply: Reply<QueueDetail | null> }
   | { readonly route: 'dead letters'; readonly filter: object; readonly reply: Reply<DeadLetterPage> }
   | { readonly route: 'cancel'; readonly request: PopRequest };
 
@@ -97,6 +91,9 @@ export class SilentEngine implements Engine {
 
   run(operation: unknown, input: never, reply: never): undefined {
     if (operation === listLetters) this.#arrive({ route: 'dead letters', filter: input, reply });
+    else if (operation === deleteQueue)
+      this.#arrive({ route: 'delete', queue: (input as { queue: string }).queue, reply });
+    else if (operation === listQueues) this.#arrive({ route: 'list', reply });
     else throw new Error('the silent engine does not know this operation');
   }
 
@@ -121,23 +118,6 @@ export class SilentEngine implements Engine {
     this.#arrive({ route: 'extend', stamp, seconds, reply });
   }
 
-  configureQueue(request: ConfigureRequest, reply: Reply<QueueDetail>): void {
-    this.#arrive({ route: 'configure', request, reply });
-  }
-
-  deleteQueue(queue: string, reply: Reply<{ existed: boolean }>): void {
-    this.#arrive({ route: 'delete', queue, reply });
-  }
-
-  queueDetail(queue: string, reply: Reply<QueueDetail | null>): void {
-    this.#arrive({ route: 'detail', queue, reply });
-  }
-
-  /** Not used by tests of HTTP alone. */
-  get figures(): FigureEngine {
-    throw new Error('the silent engine knows no figures');
-  }
-
   get ephemeral(): EphemeralEngine {
     throw new Error('the silent engine knows no ephemeral queues');
   }
@@ -150,12 +130,6 @@ export class SilentEngine implements Engine {
   get tenants(): TenantEngine {
     const tenants: Pick<TenantEngine, 'callerOf' | 'note'> = { callerOf: () => undefined, note: () => undefined };
     return tenants as TenantEngine;
-  }
-
-  /** Receives only requests for the list of queues. */
-  get views(): Views {
-    const listQueues: Views['listQueues'] = (_page, reply) => this.#arrive({ route: 'list', reply });
-    return { listQueues } as Views;
   }
 
   metrics(): Readonly<Record<string, number>> {

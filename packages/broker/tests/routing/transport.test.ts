@@ -1,4 +1,5 @@
 /** The contract of `ShardTransport`, checked for all three transports against one real shard. */
+
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,6 +15,7 @@ import { ThreadTransport } from '../../src/cluster/transport/thread/thread-trans
 import { scanPushBody } from '../../src/codec/mod.ts';
 import { defaultTenantName, type PushOutcome, tenantGone } from '../../src/core/mod.ts';
 import type { ClusterView } from '../../src/engine/mod.ts';
+import { forceDelete } from '../../src/features/queues/operations.ts';
 import { buildServices } from '../../src/http/build-services.ts';
 import { backendOptions, LocalTransport } from '../../src/http/forwarding/local-transport.ts';
 import { senderText } from '../../src/http/forwarding/sender.ts';
@@ -166,11 +168,11 @@ function contract(transport: HttpTransport): void {
   });
 
   it('passes on the epoch and the audit note, and returns the effects', async (t) => {
-    const { mock } = t.mock.method(shard, 'deleteQueue');
+    const { mock } = t.mock.method(forceDelete, 'run');
     const facts = { action: 'queue.delete', method: 'DELETE', path: '/', subject: null, address: null };
     const audit = { facts, request: null, isPart: true, effects: new Map([['earlier', 2]]) };
     const { effects } = (await call('deleteQueue', queue, { epoch: 7, audit })) as CallResult;
-    assert.equal(mock.calls[0].arguments[1].caller.epoch, 7);
+    assert.equal(mock.calls[0].arguments[2].caller.epoch, 7);
     assert.deepEqual([effects?.get('earlier'), effects?.get('queues')], [2, -1]);
   });
 

@@ -1,7 +1,10 @@
 /** A broker in virtual time, with client calls for push, pop and ack. */
+
 import { BlockReader, scanAckBody, scanPushBody } from '../../src/codec/mod.ts';
 import { type AckOutcome, idText, type PopOutcome, type PushOutcome } from '../../src/core/mod.ts';
-import type { PopRequest, QueueDetail } from '../../src/engine/mod.ts';
+import type { PopRequest } from '../../src/engine/mod.ts';
+import { configureQueue } from '../../src/features/queues/operations.ts';
+import type { QueueDetail } from '../../src/features/queues/views.ts';
 import { VirtualMachine } from './virtual-machine.ts';
 
 const reader = new BlockReader();
@@ -110,7 +113,7 @@ export class MessageMachine extends VirtualMachine {
   configure(options: Record<string, number | boolean>, queue = 'q'): Promise<QueueDetail> {
     const request = { queue, namespace: null, task: null, mode: 'merge' as const, options };
     return this.call<QueueDetail, QueueDetail>(
-      (reply) => this.shard.configureQueue(request, reply),
+      (reply) => this.shard.run(configureQueue, request, reply),
       (detail) => detail,
     );
   }

@@ -13,10 +13,12 @@ import type { LaneSort } from '@lanemq/protocol';
 import { createHasher, scanAckBody } from '../../src/codec/mod.ts';
 import { idText, type PopOutcome, type SeekTarget } from '../../src/core/mod.ts';
 import { defaultCaller, type Reply, type RowsReply } from '../../src/engine/mod.ts';
+import { liveness } from '../../src/features/analytics/operations.ts';
 import * as deadLetters from '../../src/features/dead-letters/operations.ts';
 import { rank, why } from '../../src/features/diagnostics/operations.ts';
 import type { RankingView, WhyView } from '../../src/features/diagnostics/views.ts';
 import * as groups from '../../src/features/groups/operations.ts';
+import { forceDelete } from '../../src/features/queues/operations.ts';
 import type { Shard } from '../../src/runtime/mod.ts';
 import { call, popOf, pushItems, whilePushing } from './loop-watch.ts';
 import { openShard } from './open-shard.ts';
@@ -166,7 +168,7 @@ describe('work on very many rows', () => {
       assert.equal((await watched(context, () => ranked('waiting')))?.lanes.length, 100);
       assert.equal((await watched(context, () => ranked('name', 'no such lane')))?.total, 0);
       const { rows } = await watched(context, () =>
-        call<{ rows: readonly { live1h: number }[] }>((reply) => shard.figures.liveness({ limit: 1 }, reply)),
+        call<{ rows: readonly { live1h: number }[] }>((reply) => shard.run(liveness, { limit: 1 }, reply)),
       );
       assert.equal(rows[0].live1h, partitionCount);
     });
@@ -194,7 +196,7 @@ describe('work on very many rows', () => {
 
     it('go with a queue that is deleted', async (context) => {
       await watched(context, async () => {
-        await call<object>((reply) => shard.deleteQueue('q', reply));
+        await call<object>((reply) => shard.run(forceDelete, 'q', reply));
         while (shard.metrics()['partitions'] > 1) await delay(5);
       });
     });

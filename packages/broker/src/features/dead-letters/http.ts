@@ -6,8 +6,7 @@ import type { LetterFilter } from '../../engine/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
-import { clamped, errorAnswer, ok, readPage, writtenAnswer } from '../../http/exchange/read-route.ts';
-import { timeOf } from '../../http/operators/figures-routes.ts';
+import { clamped, errorAnswer, ok, readPage, timeOf, writtenAnswer } from '../../http/exchange/read-route.ts';
 import { causesJson, writeDeadLetterPage } from './http-json.ts';
 import { letterCauses, listLetters } from './operations.ts';
 

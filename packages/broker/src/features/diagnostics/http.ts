@@ -14,7 +14,7 @@ import type { GiveUpBody, LaneSort } from '@lanemq/protocol';
 import { limits } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { groupMissing, partitionMissing, queueMissing } from '../../answers/mod.ts';
-import type { MessageDetail, Reply } from '../../engine/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../../http/call.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
@@ -22,7 +22,7 @@ import * as field from '../../http/exchange/body-schema.ts';
 import { resultErrors } from '../../http/exchange/error-format.ts';
 import { exchangeOf } from '../../http/exchange/exchange.ts';
 import { readMessageId } from '../../http/exchange/partition-ref.ts';
-import { QueryParameters, shown } from '../../http/exchange/query-parameters.ts';
+import { type QueryParameters, shown } from '../../http/exchange/query-parameters.ts';
 import {
   beginRead,
   clamped,
@@ -32,6 +32,8 @@ import {
   readKnownParameters,
   replyWith,
 } from '../../http/exchange/read-route.ts';
+import { findMessage } from '../browse/operations.ts';
+import type { MessageDetail } from '../browse/views.ts';
 import { consumersJson, foundJson, rankingJson, whyJson } from './http-json.ts';
 import * as operations from './operations.ts';
 import type { FoundView, LaneChange, LaneChangeOutcome, RankingRequest } from './views.ts';
@@ -117,7 +119,7 @@ export function find(call: Call): void {
       else exchange.refuse(failure);
     },
   };
-  exchange.queues.views.message(ref, text, reply);
+  exchange.invoke(findMessage, { partition: ref, name: text }, reply);
 }
 
 function foundMessage({ queue, partition, pid, transactionId, offset }: MessageDetail) {

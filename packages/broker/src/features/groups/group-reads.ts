@@ -9,7 +9,7 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { unfinished } from '../../runtime/loop/sliced-operation.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import { GroupWalk, type Place, placeOf, type Slice, sliceLimits, stampAt } from '../../runtime/reads/group-walk.ts';
-import { partitionId } from '../../runtime/reads/queue-views.ts';
+import { partitionId } from '../../runtime/reads/sight.ts';
 import { failingLanes } from './failing-lanes.ts';
 import type {
   DescribeRequest,

@@ -9,7 +9,6 @@ import { type ErrorBody, type ErrorCode, errorTable } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import type { Caller, Cancel, Reply } from '../../engine/mod.ts';
 import type { RoutedOperation } from '../../routing/merge/asked-shards.ts';
-import type { QueueEngine } from '../../routing/merge/spread-engine.ts';
 import type { Call } from '../call.ts';
 import type { Services } from '../services.ts';
 import { BadBody, BadInput } from './bad-input.ts';
@@ -113,11 +112,6 @@ export class Exchange implements Supervised {
 
   get services(): Services {
     return this.call.services;
-  }
-
-  /** Queues and groups of the caller, in whatever shards they are. */
-  get queues(): QueueEngine {
-    return this.services.queuesOf(this.caller);
   }
 
   /** Runs an operation on this thread's shard, or merges it over the shards of a tenant with spread queues. */

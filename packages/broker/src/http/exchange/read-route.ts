@@ -1,6 +1,6 @@
 /** Shared code of the routes that read: parameters, memory for the answer, and the answer. */
 
-import { type ErrorBody, errorTable, limits } from '@lanemq/protocol';
+import { type ErrorBody, errorTable, limits, parseIsoTime } from '@lanemq/protocol';
 import { pauseMissingJson } from '../../answers/mod.ts';
 import type { ByteWriter } from '../../codec/mod.ts';
 import type { PartitionPage, Reply } from '../../engine/mod.ts';
@@ -141,4 +141,14 @@ export function readPartitionPage(parameters: QueryParameters): PartitionPage {
   const text = parameters.text('partitionsAfter') ?? '';
   if (afterEachForm.test(text)) return { limit, after: 0, afterEach: text.split('.').map(Number) };
   return { limit, after: clamped(parameters.integer('partitionsAfter'), 0, Number.MAX_SAFE_INTEGER, 0) };
+}
+
+/** A time parameter; null when it was not sent. */
+export function timeOf(parameters: QueryParameters, name: string): number | null {
+  const text = parameters.name(name);
+  if (text === null) return null;
+  const us = parseIsoTime(text);
+  if (us === undefined)
+    throw new BadParameter(`${name} must be an ISO-8601 time, got ${JSON.stringify(text.slice(0, 64))}`);
+  return us;
 }

@@ -4,25 +4,25 @@ import { limits } from '@lanemq/protocol';
 import { auditPageJson, type Times } from '../../answers/mod.ts';
 import { auditIdIndex, type BrokerIdentity, type IdParts, parseId } from '../../core/mod.ts';
 import type { AuditList, AuditRequest } from '../../engine/mod.ts';
+import { mergeAudit } from '../../routing/merge/tenants.ts';
 import type { Call } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { type QueryParameters } from '../exchange/query-parameters.ts';
-import { clamped, jsonAnswer, readKnownParameters, replyWith } from '../exchange/read-route.ts';
-import { timeOf } from './figures-routes.ts';
+import type { QueryParameters } from '../exchange/query-parameters.ts';
+import { clamped, jsonAnswer, readKnownParameters, replyWith, timeOf } from '../exchange/read-route.ts';
 
 export function showAudit(call: Call): void {
   const exchange = exchangeOf(call);
-  const { engine, supervisor, times } = exchange.services;
+  const { engine, placement, supervisor, times } = exchange.services;
   const request = readKnownParameters(exchange, call.query, (parameters) =>
     readRequest(parameters, engine.identity, times),
   );
   if (request === null) return;
   supervisor.handedOver(exchange);
-  exchange.queues.tenants.auditEntries(
-    request,
-    replyWith<AuditList>(exchange, (list) => jsonAnswer(200, auditPageJson(list, engine.identity, times))),
-  );
+  const reply = replyWith<AuditList>(exchange, (list) => jsonAnswer(200, auditPageJson(list, engine.identity, times)));
+  const shards = placement?.shardsOf(exchange.caller, times);
+  if (shards) shards.answer(reply, mergeAudit(shards, request));
+  else engine.tenants.auditEntries(request, reply);
 }
 
 function readRequest(parameters: QueryParameters, identity: BrokerIdentity, times: Times): AuditRequest {

@@ -12,6 +12,7 @@ import {
   tenantNameRefusal,
 } from '../../core/mod.ts';
 import type { QuotaChange, TenantList, TenantView } from '../../engine/mod.ts';
+import { mergeTenant } from '../../routing/merge/tenants.ts';
 import { refuseAccess } from '../access/challenge.ts';
 import type { Call, Handler } from '../call.ts';
 import { BadBody } from '../exchange/bad-input.ts';
@@ -48,15 +49,18 @@ export function showTenant(call: Call): void {
     refuseAccess(exchange, operatorsOnly);
     return;
   }
-  const { supervisor, times } = exchange.services;
+  const { engine, placement, supervisor, tenants, times } = exchange.services;
   supervisor.handedOver(exchange);
-  const { tenants } = read.name === null ? exchange.queues : exchange.services;
-  tenants.show(
-    read.name === null ? null : tenantNameOf(read.name),
-    replyWith<TenantView | null>(exchange, (tenant) =>
-      tenant === null ? errorAnswer(tenantMissing) : jsonAnswer(200, tenantJson(tenant, times)),
-    ),
+  const reply = replyWith<TenantView | null>(exchange, (tenant) =>
+    tenant === null ? errorAnswer(tenantMissing) : jsonAnswer(200, tenantJson(tenant, times)),
   );
+  if (read.name !== null) {
+    tenants.show(tenantNameOf(read.name), reply);
+    return;
+  }
+  const shards = placement?.shardsOf(exchange.caller, times);
+  if (shards) shards.answer(reply, mergeTenant(shards));
+  else engine.tenants.show(null, reply);
 }
 
 /** GET /api/v1/resources/tenants */

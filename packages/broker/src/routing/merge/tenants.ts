@@ -25,7 +25,7 @@ export function joinTenant(parts: readonly TenantView[]): TenantView {
   };
 }
 
-export async function showTenant(shards: AskedShards): Promise<TenantView | null> {
+export async function mergeTenant(shards: AskedShards): Promise<TenantView | null> {
   const parts = existing(await shards.askAll(shards.of(null), operations.tenant, null));
   return parts.length === 0 ? null : joinTenant(parts);
 }
@@ -33,7 +33,7 @@ export async function showTenant(shards: AskedShards): Promise<TenantView | null
 /** Changes that each shard notes for itself. */
 const notedInAll: readonly string[] = ['queue.configure', 'queue.delete'];
 
-export async function joinAudit(shards: AskedShards, request: AuditRequest): Promise<AuditList> {
+export async function mergeAudit(shards: AskedShards, request: AuditRequest): Promise<AuditList> {
   const asked = shards.of(null);
   const lists = await shards.askAll(asked, operations.audit, request);
   const found = lists

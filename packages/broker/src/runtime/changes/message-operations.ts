@@ -1,4 +1,4 @@
-/** Operations on messages and their queues: push, pop, ack, lease, configure, delete. */
+/** Operations on messages: push, pop, ack, transaction, lease. */
 
 import { type Hasher, hashAckItems, hashPushItems } from '../../codec/mod.ts';
 import {
@@ -6,12 +6,8 @@ import {
   type AckItems,
   type AckOutcome,
   type Committed,
-  decideConfigure,
-  decideDeleteQueue,
   decideExtend,
   type ExtendOutcome,
-  findQueue,
-  hasReadersRefusal,
   type NeedsLoad,
   nameRefusal,
   type PopOutcome,
@@ -19,38 +15,24 @@ import {
   PushDecider,
   type PushItems,
   type PushOutcome,
-  type Queue,
   type Refusal,
   type RolledBack,
   storesKeys,
   TransactionDecider,
   tooDistantRefusal,
 } from '../../core/mod.ts';
-import type {
-  Caller,
-  ConfiguredQueue,
-  ConfigureRequest,
-  DeleteMode,
-  DeleteQueueOutcome,
-  PopRequest,
-  ReadReply,
-  Reply,
-  SentTransaction,
-} from '../../engine/mod.ts';
-import { routeWarnings } from '../links/route-warnings.ts';
+import type { Caller, PopRequest, ReadReply, Reply, SentTransaction } from '../../engine/mod.ts';
 import { TransactionLinks } from '../links/transaction-links.ts';
-import { isRefusal, SimpleOperation } from '../loop/operations.ts';
+import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
-import { queueId } from '../reads/queue-views.ts';
 import { encryptItems } from './encrypt-items.ts';
 import { scopeRefusal } from './key-scope.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
 import { groupNameRefusal } from './names.ts';
 import { HandBackOperation, PopOperation } from './pop-operation.ts';
 import { preparingTimers } from './prepare-timers.ts';
-import { SlicedQueueDeletion, timersPerSlice } from './queue-deletion.ts';
 import { keyMissing, storageFull } from './storage-refusals.ts';
 
 /** Work of deciding one item, in bytes delivered in the same time. */
@@ -81,7 +63,7 @@ export class MessageOperations implements LargePushHost {
     this.#session = session;
     this.hasher = session.hasher;
     this.turnBudget = session.turns.budget;
-    this.#noteEncrypted();
+    this.noteEncrypted();
   }
 
   /** Names of the encrypted queues of the tenant whose operation is being decided. */
@@ -89,7 +71,8 @@ export class MessageOperations implements LargePushHost {
     return this.#encryptedNames.get(this.#session.context.tenant) ?? noNames;
   }
 
-  #noteEncrypted(): void {
+  /** Must follow each change of the set of encrypted queues. */
+  noteEncrypted(): void {
     this.#encryptedNames = new Map();
     for (const { tenant, name, options } of this.#session.state.queues.values()) {
       if (!options.encryptionEnabled) continue;
@@ -262,67 +245,5 @@ export class MessageOperations implements LargePushHost {
   extendLease(leaseStamp: number, seconds: number, reply: Reply<ExtendOutcome>): void {
     const { context } = this.#session;
     this.#session.submit(new SimpleOperation(() => decideExtend(context, leaseStamp, seconds), reply));
-  }
-
-  configureQueue(request: ConfigureRequest, reply: Reply<ConfiguredQueue>): void {
-    let warnings: string[] = [];
-    const { backfills, context, routes, state } = this.#session;
-    const { caller } = reply;
-    const encode = (queue: Queue): void => {
-      const { name, namespace, task, options, setOptions } = queue;
-      reply.encode({
-        id: queueId(state, queue),
-        name,
-        namespace,
-        task,
-        options,
-        setOptions,
-        warnings,
-        ...routes.summary(queue),
-      });
-    };
-    let configured: Queue | undefined;
-    const send = (failure: Refusal | null): void => {
-      const queue = configured;
-      // If the second look fails, the first response still holds.
-      const again = { caller: { tenant: caller.tenant }, encode, send: () => reply.send(null) };
-      const look = (): void => this.#session.submit(new SimpleOperation(() => queue as Queue, again));
-      if (failure !== null || queue === undefined) reply.send(failure);
-      else if (!backfills.wait(queue, look)) look();
-    };
-    this.#session.submit(
-      new SimpleOperation(
-        () => {
-          const before = findQueue(context, request.queue)?.route ?? null;
-          const queue = decideConfigure(context, { ...request, queueBytes: utf8Length(request.queue) });
-          if (isRefusal(queue)) return queue;
-          warnings = routeWarnings(queue, before, request.reading?.start);
-          this.#noteEncrypted();
-          backfills.start();
-          // The shards of a spread queue are configured in turn, and nobody can use it meanwhile.
-          if (queue.backfill !== null && queue.spread === 0) configured = queue;
-          return queue;
-        },
-        { caller, encode, send },
-      ),
-    );
-  }
-
-  deleteQueue(queue: string, reply: Reply<DeleteQueueOutcome>, mode: DeleteMode = 'force'): void {
-    const { context } = this.#session;
-    const decide = (): DeleteQueueOutcome | Refusal => {
-      const found = findQueue(context, queue);
-      const refusal = found === undefined || mode === 'force' ? null : hasReadersRefusal(context, found);
-      if (refusal !== null || mode === 'check') return refusal ?? { existed: found !== undefined };
-      const existed = decideDeleteQueue(context, queue);
-      if (this.encryptedQueues.has(queue)) this.#noteEncrypted();
-      return { existed };
-    };
-    const isLarge = (context.state.timers.queue(reply.caller.tenant, queue)?.timers ?? 0) > timersPerSlice;
-    this.#session.submit(
-      isLarge && mode !== 'check'
-        ? new SlicedQueueDeletion(this.#session, queue, decide, reply)
-        : new SimpleOperation(decide, reply),
-    );
   }
 }

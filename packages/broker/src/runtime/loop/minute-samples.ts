@@ -2,7 +2,16 @@
  * Counts of pushed, delivered, acked and dead-lettered messages for each of the last minutes, since the process began.
  * The first turn after the end of a minute takes its sample, so sampling costs one comparison per turn.
  */
-import type { MinuteSample } from '../../engine/mod.ts';
+
+/** Counts of one minute. */
+export interface MinuteSample {
+  /** Start of the minute. */
+  readonly atUs: number;
+  readonly pushed: number;
+  readonly delivered: number;
+  readonly acked: number;
+  readonly deadLettered: number;
+}
 
 const usPerMinute = 60_000_000;
 

@@ -34,9 +34,7 @@ import { Backfills } from '../links/backfills.ts';
 import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';
 import { FetchWaiters } from '../reads/fetch-waiters.ts';
-import { FigureReads } from '../reads/figure-reads.ts';
 import { PollWaiters } from '../reads/poll-waiters.ts';
-import { ShardViews } from '../reads/shard-views.ts';
 import type { Store } from '../store/store.ts';
 import { StoreAccess } from '../store/store-access.ts';
 import { PlacementOperations } from '../tenants/placement-operations.ts';
@@ -116,8 +114,6 @@ export class Session {
 
   readonly messages: MessageOperations;
   readonly ephemeralDeclarations: EphemeralDeclarations;
-  readonly figures: FigureReads;
-  readonly views: ShardViews;
   readonly tenants: TenantOperations;
   readonly placements = new PlacementOperations(this);
 
@@ -214,8 +210,6 @@ export class Session {
 
     this.messages = new MessageOperations(this);
     this.ephemeralDeclarations = new EphemeralDeclarations(this);
-    this.figures = new FigureReads(this);
-    this.views = new ShardViews(this);
     this.tenants = new TenantOperations(this);
     this.tenants.resumeDeletions();
   }

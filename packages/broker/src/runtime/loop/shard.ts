@@ -19,7 +19,6 @@
  * all requests without an answer get `retry`. A broker can also hand over in order: then everything is answered first.
  */
 
-import { limits } from '@lanemq/protocol';
 import type {
   AckItems,
   AckOutcome,
@@ -36,25 +35,17 @@ import type {
 import type {
   Caller,
   Cancel,
-  ConfiguredQueue,
-  ConfigureRequest,
-  DeleteMode,
-  DeleteQueueOutcome,
   Engine,
   EphemeralEngine,
-  FigureEngine,
   HealthReport,
   Measurements,
-  PartitionPage,
   PlacementEngine,
   PopRequest,
-  QueueDetail,
   ReadReply,
   Reply,
   Runnable,
   SentTransaction,
   TenantEngine,
-  Views,
 } from '../../engine/mod.ts';
 import { OwnerMoved } from '../../platform/ports/mod.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
@@ -406,22 +397,6 @@ export class Shard implements Engine {
     this.session.messages.extendLease(leaseStamp, seconds, reply);
   }
 
-  configureQueue(request: ConfigureRequest, reply: Reply<ConfiguredQueue>): void {
-    this.session.messages.configureQueue(request, reply);
-  }
-
-  deleteQueue(queue: string, reply: Reply<DeleteQueueOutcome>, mode?: DeleteMode): void {
-    this.session.messages.deleteQueue(queue, reply, mode);
-  }
-
-  queueDetail(queue: string, reply: Reply<QueueDetail | null>, page: PartitionPage = firstPartitions): void {
-    this.session.views.queueDetail(queue, page, reply);
-  }
-
-  get figures(): FigureEngine {
-    return this.session.figures;
-  }
-
   get ephemeral(): EphemeralEngine {
     return this.#ephemeral;
   }
@@ -432,10 +407,6 @@ export class Shard implements Engine {
 
   get tenants(): TenantEngine {
     return this.session.tenants;
-  }
-
-  get views(): Views {
-    return this.session.views;
   }
 
   health(): HealthReport {
@@ -464,5 +435,3 @@ export class Shard implements Engine {
     return { ...this.#meter.measure(this.#hasStore ? this.session : null), commits: this.#tally.commits };
   }
 }
-
-const firstPartitions: PartitionPage = { limit: limits.partitionsPageDefault, after: 0 };

@@ -3,9 +3,29 @@
 import type { MessageHeaders } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
 import { type BlockView, type BrokerIdentity, idText } from '../../core/mod.ts';
-import type { RecordView } from '../../engine/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../loop/text.ts';
+
+/** A stored record. */
+export interface RecordView {
+  readonly pid: number;
+  readonly offset: number;
+  readonly id: string;
+  readonly transactionId: string;
+  /** Fingerprint of the transactionId, 16 hexadecimal digits. */
+  readonly fingerprint: string;
+  readonly traceId: string | null;
+  readonly producerSub: string | null;
+  /** Null: it was pushed without headers. */
+  readonly headers: MessageHeaders | null;
+  readonly createdAtUs: number;
+  readonly isEncrypted: boolean;
+  /** The payload's JSON text as it was pushed; null when it is encrypted and no key fits. */
+  readonly payload: Uint8Array | null;
+  /** Offset of the first record of its append, and the record's index in the append. */
+  readonly appendOffset: number;
+  readonly appendIndex: number;
+}
 
 /** UUID text of 16 stored bytes. */
 export function uuidText(bytes: Uint8Array, at: number): string {

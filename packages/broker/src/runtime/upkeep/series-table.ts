@@ -11,7 +11,9 @@
  * process ended, or is damaged.
  */
 import { type SeriesFigure, seriesFigures } from '@lanemq/protocol';
-import type { SeriesInterval } from '../../engine/mod.ts';
+
+/** Figures of one interval, which begins at a minute, counted since 1970. */
+export type SeriesInterval = { readonly [Name in SeriesFigure | 'minute']: number };
 
 const magic = 0x7365_7249;
 const format = 1;

@@ -6,6 +6,7 @@ import { parseFilter } from '@lanemq/protocol';
 import type { ReadingChange } from '../../../src/core/mod.ts';
 import type { PopRequest } from '../../../src/engine/mod.ts';
 import * as groups from '../../../src/features/groups/operations.ts';
+import { configureQueue } from '../../../src/features/queues/operations.ts';
 import { MessageMachine } from '../../runtime/message-machine.ts';
 
 const field = 'data.labels["app.kind"]';
@@ -21,7 +22,7 @@ async function started(): Promise<MessageMachine> {
 
 function read(machine: MessageMachine, queue: string, reading: ReadingChange): Promise<unknown> {
   const request = { queue, namespace: null, task: null, mode: 'merge', options: {}, reading } as const;
-  return machine.call((reply) => machine.shard.configureQueue(request, reply), String);
+  return machine.call((reply) => machine.shard.run(configureQueue, request, reply), String);
 }
 
 function join(machine: MessageMachine, group: string, filter: PopRequest['where']): Promise<unknown> {

@@ -4,15 +4,10 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { scanAckBody, scanPushBody } from '../../../src/codec/mod.ts';
 import { idText, type PopOutcome, type Refusal } from '../../../src/core/mod.ts';
-import {
-  defaultCaller,
-  type PageOf,
-  type PopRequest,
-  type RedriveView,
-  type Reply,
-  type TraceNamePage,
-} from '../../../src/engine/mod.ts';
+import { defaultCaller, type PageOf, type PopRequest, type Reply } from '../../../src/engine/mod.ts';
 import * as actionbase from '../../../src/features/actionbase/operations.ts';
+import { traceNames } from '../../../src/features/browse/operations.ts';
+import type { TraceNamePage } from '../../../src/features/browse/views.ts';
 import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import * as reads from '../../../src/features/fetch/operations.ts';
 import { EdgeMachine } from '../edge-machine.ts';
@@ -88,8 +83,8 @@ class Machine extends EdgeMachine {
     });
   }
 
-  traceNames(views = this.shard.views): Promise<Answer> {
-    return this.#ask((reply: Reply<TraceNamePage>) => views.traceNames(firstPage, reply));
+  traceNames(session = this.shard.session): Promise<Answer> {
+    return this.#ask((reply: Reply<TraceNamePage>) => traceNames.run(session, firstPage, reply));
   }
 
   /** Turns pushed messages into dead letters. */
@@ -131,7 +126,7 @@ describe('when the disk fails under load', () => {
   const run = <Result>(work: Promise<Result>): Promise<Result> => machine.scheduler.runUntil(work);
   let redrive = '';
   let answers: Readonly<Record<string, Answer>> = {};
-  let viewsBefore: typeof machine.shard.views;
+  let sessionBefore: typeof machine.shard.session;
 
   before(async () => {
     await machine.begin();
@@ -141,7 +136,7 @@ describe('when the disk fails under load', () => {
     redrive = await machine.startRedrive();
     await machine.pass(1);
     assert.equal(machine.shard.session.redrives.get(redrive, defaultCaller)?.moved, 1);
-    viewsBefore = machine.shard.views;
+    sessionBefore = machine.shard.session;
     const waiting = { pop: machine.popFrom('empty'), fetch: machine.fetch(), poll: machine.waitingPoll() };
     await machine.pass(1);
     assert.equal(machine.shard.metrics()['reloads'], 0);
@@ -176,8 +171,8 @@ describe('when the disk fails under load', () => {
   });
 
   it('what belonged to the failed session refuses, and touches nothing of the new one', async () => {
-    assert.notEqual(machine.shard.views, viewsBefore);
-    assert.equal(await run(machine.traceNames(viewsBefore)), 'retry');
+    assert.notEqual(machine.shard.session, sessionBefore);
+    assert.equal(await run(machine.traceNames(sessionBefore)), 'retry');
   });
 
   it('a redrive has failed, also one that was waiting for its next message', async () => {

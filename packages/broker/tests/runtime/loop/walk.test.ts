@@ -2,13 +2,17 @@
  * Reads of a queue with very many partitions take many turns, and pushes are served between them.
  * With LANEMQ_TEST_SLOW=1 the queue has a million partitions.
  */
+
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { createHasher } from '../../../src/codec/mod.ts';
-import type { QueueSizes, Reply } from '../../../src/engine/mod.ts';
+import type { Reply } from '../../../src/engine/mod.ts';
+import { listMessages, recordTrace, traceNames } from '../../../src/features/browse/operations.ts';
+import { queueDepth, queueDetail, queueSizes } from '../../../src/features/queues/operations.ts';
+import type { QueueSizes } from '../../../src/features/queues/views.ts';
 import { rowsPerTurn } from '../../../src/runtime/loop/turn-budget.ts';
 import { comparedPerRow } from '../../../src/runtime/loop/walk.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
@@ -57,7 +61,7 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
     const page = { limit: 1000, after: 0 };
     const { outcome, turns, pushes } = await watched(context, () =>
       call((reply: Reply<{ pending: number; partitionsPending: number } | null>) =>
-        shard.views.queueDepth('q', 'g', page, reply),
+        shard.run(queueDepth, { queue: 'q', group: 'g', page }, reply),
       ),
     );
     assert.equal(outcome?.partitionsPending, partitionCount);
@@ -80,7 +84,7 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
       offset: 0,
     };
     const { outcome, turns } = await watched(context, () =>
-      call((reply: Reply<{ rows: readonly { createdAtUs: number }[] }>) => shard.views.messages(filter, reply)),
+      call((reply: Reply<{ rows: readonly { createdAtUs: number }[] }>) => shard.run(listMessages, filter, reply)),
     );
     assert.equal(outcome.rows.length, 1000);
     for (let i = 1; i < outcome.rows.length; i++) {
@@ -104,7 +108,9 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
       offset: 0,
     };
     const { outcome } = await watched(context, () =>
-      call((reply: Reply<{ rows: readonly object[]; totalIsExact: boolean }>) => shard.views.messages(filter, reply)),
+      call((reply: Reply<{ rows: readonly object[]; totalIsExact: boolean }>) =>
+        shard.run(listMessages, filter, reply),
+      ),
     );
     assert.deepEqual([outcome.rows.length, outcome.totalIsExact], [0, false]);
   });
@@ -116,7 +122,7 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
       let after = 0;
       for (let pages = 0; pages < 20; pages++) {
         const page = await call((reply: Reply<QueueSizes | null>) =>
-          shard.views.queueSizes('q', { limit: 1000, after }, reply),
+          shard.run(queueSizes, { queue: 'q', page: { limit: 1000, after } }, reply),
         );
         for (const { name } of page?.partitions ?? []) names.add(name);
         seen += page?.partitions.length ?? 0;
@@ -129,7 +135,7 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
   it('show a page of its detail', async (context) => {
     const { outcome } = await watched(context, () =>
       call((reply: Reply<{ partitions: readonly object[] } | null>) =>
-        shard.session.views.queueDetail('q', { limit: 1000, after: 0 }, reply),
+        shard.run(queueDetail, { queue: 'q', page: { limit: 1000, after: 0 } }, reply),
       ),
     );
     assert.equal(outcome?.partitions.length, 1000);
@@ -140,7 +146,7 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
     const { turns } = await watched(context, () =>
       Promise.all(
         Array.from({ length: slow ? 5 : 20 }, () =>
-          call((reply: Reply<object | null>) => shard.views.queueDepth('q', 'g', page, reply)),
+          call((reply: Reply<object | null>) => shard.run(queueDepth, { queue: 'q', group: 'g', page }, reply)),
         ),
       ),
     );
@@ -154,7 +160,8 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
       await Promise.all(
         Array.from({ length: 2000 }, (_, i) =>
           call((reply: Reply<object>) =>
-            shard.views.recordTrace(
+            shard.run(
+              recordTrace,
               { ...facts, transactionId: `t${first + i}`, names: ['all', `n${i}`], data: 'null', messageId: null },
               reply,
             ),
@@ -164,7 +171,7 @@ describe(`reads of a queue with ${partitionCount} partitions`, () => {
     }
     const { outcome } = await watched(context, () =>
       call((reply: Reply<{ rows: readonly { name: string; messages: number }[]; total: number }>) =>
-        shard.views.traceNames({ limit: 10, offset: 0 }, reply),
+        shard.run(traceNames, { limit: 10, offset: 0 }, reply),
       ),
     );
     assert.equal(outcome.total, 2001);

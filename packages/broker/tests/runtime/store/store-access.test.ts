@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import { BlockReader, scanAckBody, scanPushBody } from '../../../src/codec/mod.ts';
 import { type AckOutcome, idText, type PopOutcome } from '../../../src/core/mod.ts';
 import { defaultCaller, type PopRequest } from '../../../src/engine/mod.ts';
+import { configureQueue } from '../../../src/features/queues/operations.ts';
 import { VirtualMachine } from '../virtual-machine.ts';
 
 const appends = 3000;
@@ -79,7 +80,7 @@ class Machine extends VirtualMachine {
       options: { delayedProcessing },
     };
     return this.call(
-      (reply) => this.shard.configureQueue(request, reply),
+      (reply) => this.shard.run(configureQueue, request, reply),
       () => null,
     );
   }

@@ -3,9 +3,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { idText, itemStatus } from '../../../src/core/mod.ts';
-import type { QueueDetail, Reply } from '../../../src/engine/mod.ts';
+import type { Reply } from '../../../src/engine/mod.ts';
 import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import type { DeadLetterPage } from '../../../src/features/dead-letters/views.ts';
+import { forceDelete, queueDetail } from '../../../src/features/queues/operations.ts';
+import type { QueueDetail } from '../../../src/features/queues/views.ts';
 import { MessageMachine } from '../message-machine.ts';
 
 const segmentBytes = 8192;
@@ -18,7 +20,7 @@ class Machine extends MessageMachine {
 
   async detail(queue = 'q'): Promise<QueueDetail> {
     const detail = await this.call<QueueDetail | null, QueueDetail | null>(
-      (reply) => this.shard.queueDetail(queue, reply),
+      (reply) => this.shard.run(queueDetail, { queue, page: { limit: 1000, after: 0 } }, reply),
       (found) => found,
     );
     assert.ok(detail);
@@ -425,7 +427,7 @@ describe('reclaiming', () => {
     await machine.start();
     await pushEach(machine, records(0, 300));
     await machine.call(
-      (reply: Reply<{ existed: boolean }>) => machine.shard.deleteQueue('q', reply),
+      (reply: Reply<{ existed: boolean }>) => machine.shard.run(forceDelete, 'q', reply),
       ({ existed }) => assert.ok(existed),
     );
     await machine.push([{ queue: 'other', id: 'one' }]);
@@ -444,7 +446,7 @@ describe('reclaiming', () => {
     const visit = segments.visitBlocks;
     segments.visitBlocks = async () => false;
     await machine.call(
-      (reply: Reply<{ existed: boolean }>) => machine.shard.deleteQueue('q', reply),
+      (reply: Reply<{ existed: boolean }>) => machine.shard.run(forceDelete, 'q', reply),
       ({ existed }) => assert.ok(existed),
     );
     await machine.pass(5);

@@ -1,7 +1,10 @@
 /** Figures over time of a broker in virtual time: what they count, and that they survive restarts and damage. */
+
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { SeriesInterval, SeriesView } from '../../../src/engine/mod.ts';
+import * as analytics from '../../../src/features/analytics/operations.ts';
+import type { SeriesView } from '../../../src/features/analytics/views.ts';
+import type { SeriesInterval } from '../../../src/runtime/upkeep/series-table.ts';
 import { SeriesTable, seriesFileBytes } from '../../../src/runtime/upkeep/series-table.ts';
 import { FolderSeries } from '../../../src/storage/folder/series-file.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
@@ -17,7 +20,7 @@ async function started(disk: SimulatedDisk): Promise<MessageMachine> {
 
 function series(machine: MessageMachine, queue: string | null, stepSeconds: 60 | 900 = 60): Promise<SeriesView | null> {
   return machine.call<SeriesView | null, SeriesView | null>(
-    (reply) => machine.shard.figures.series(queue, stepSeconds, reply),
+    (reply) => machine.shard.run(analytics.series, { queue, stepSeconds }, reply),
     (view) => view,
   );
 }

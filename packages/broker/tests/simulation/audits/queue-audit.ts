@@ -1,6 +1,7 @@
 /** Queues: who created them, their options and labels, their deletion, and the groups that registered on them. */
+
 import { defaultTenant, type Queue, type Subscription } from '../../../src/core/mod.ts';
-import type { ConfiguredQueue, QueueDetail } from '../../../src/engine/mod.ts';
+import type { ConfiguredQueue, QueueDetail } from '../../../src/features/queues/views.ts';
 import type { ExpectedBroker } from '../expected/expected-broker.ts';
 import {
   configuredOptions,

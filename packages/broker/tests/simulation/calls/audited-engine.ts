@@ -15,12 +15,10 @@ import {
 import type { AckOutcome, ExtendOutcome, PopOutcome, PushOutcome, Refusal } from '../../../src/core/mod.ts';
 import {
   type Caller,
-  type ConfiguredQueue,
   type ConfigureRequest,
   type DeleteQueueOutcome,
   defaultCaller,
   type PopRequest,
-  type QueueDetail,
   type ReplayOutcome,
   type ReplayTarget,
   type Reply,
@@ -29,6 +27,8 @@ import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import type { DeadLetterPage, DeadLetterView } from '../../../src/features/dead-letters/views.ts';
 import { why } from '../../../src/features/diagnostics/operations.ts';
 import type { WhyView } from '../../../src/features/diagnostics/views.ts';
+import { configureQueue, forceDelete, queueDetail } from '../../../src/features/queues/operations.ts';
+import type { ConfiguredQueue, QueueDetail } from '../../../src/features/queues/views.ts';
 import type { PayloadCipher } from '../../../src/platform/ports/mod.ts';
 import type { Operation } from '../../../src/runtime/loop/operations.ts';
 import type { Shard } from '../../../src/runtime/mod.ts';
@@ -333,7 +333,7 @@ export class AuditedEngine {
     this.#call<ConfiguredQueue, null>(
       `configure ${JSON.stringify(request)}`,
       done,
-      (shard, reply) => shard.configureQueue(request, reply),
+      (shard, reply) => shard.run(configureQueue, request, reply),
       (view, moment) => {
         this.#host.auditor.queues.configured(moment, request, view);
         return null;
@@ -345,7 +345,7 @@ export class AuditedEngine {
     this.#call<DeleteQueueOutcome, boolean>(
       `delete ${queue}`,
       done,
-      (shard, reply) => shard.deleteQueue(queue, reply),
+      (shard, reply) => shard.run(forceDelete, queue, reply),
       ({ existed }, moment) => {
         this.#host.auditor.queues.deleted(moment, queue, existed);
         return existed;
@@ -357,7 +357,7 @@ export class AuditedEngine {
     this.#call<QueueDetail | null, null>(
       `detail ${queue}`,
       done,
-      (shard, reply) => shard.queueDetail(queue, reply),
+      (shard, reply) => shard.run(queueDetail, { queue, page: { limit: 1000, after: 0 } }, reply),
       (view, moment) => {
         this.#host.auditor.queues.shown(moment, queue, view);
         return null;

@@ -10,6 +10,7 @@ import { defaultCaller, type PopRequest, type Reply } from '../../../src/engine/
 import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import type { DeadLetterPage } from '../../../src/features/dead-letters/views.ts';
 import * as groups from '../../../src/features/groups/operations.ts';
+import { configureQueue, queueContents } from '../../../src/features/queues/operations.ts';
 import { scanTransaction } from '../../../src/http/exchange/scan-body.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { MessageMachine } from '../../runtime/message-machine.ts';
@@ -184,7 +185,7 @@ export class LinksWorld {
           retained = sources.flatMap((source) => this.#retainedIn(source));
       };
       // Reads are decided right before and after the creation.
-      shard.views.queueContents(name, { ...ignored, encode: noteRetained });
+      shard.run(queueContents, name, { ...ignored, encode: noteRetained });
       if (isGroup)
         shard.pop(
           { ...probe(model), where, subscriptionMode: isAll ? 'all' : 'new' },
@@ -198,7 +199,11 @@ export class LinksWorld {
           partitionBy: model.isByKey ? 'data.key' : 'same',
           start: isAll ? 'all' : 'now',
         } as const;
-        shard.configureQueue({ queue: name, namespace: null, task: null, mode: 'merge', options: {}, reading }, reply);
+        shard.run(
+          configureQueue,
+          { queue: name, namespace: null, task: null, mode: 'merge', options: {}, reading },
+          reply,
+        );
       }
       shard.run(groups.registrations, name, { ...ignored, encode: reply.encode });
     };

@@ -2,6 +2,7 @@
  * Real shards, routers and coordinators on a network that delays, reorders and loses calls. An operator creates and deletes one queue
  * while producers push to it. Their maps change only after a refusal. The first coordinator fails at a chosen step.
  */
+
 import { Times } from '../../../src/answers/mod.ts';
 import { createHasher, scanPushBody } from '../../../src/codec/mod.ts';
 import {
@@ -14,10 +15,10 @@ import {
 } from '../../../src/core/mod.ts';
 import type { Engine, Reply } from '../../../src/engine/mod.ts';
 import { operations as registry } from '../../../src/features/operations.ts';
+import { configureQueue } from '../../../src/features/queues/operations.ts';
 import { asked, type Called, isRefused, orThrow } from '../../../src/routing/called.ts';
 import { Coordinator, type QueueChange } from '../../../src/routing/coordinator.ts';
 import { execute, fenced, idempotent, type PeerCall, served } from '../../../src/routing/operation.ts';
-import { operations } from '../../../src/routing/operations.ts';
 import { refreshMap } from '../../../src/routing/refresh-map.ts';
 import { Router, type Routing } from '../../../src/routing/router.ts';
 import { ShardMap, type TenantPlace } from '../../../src/routing/shard-map.ts';
@@ -51,7 +52,7 @@ const configure = served(
   idempotent('configure'),
   (engine, options: { spread: number; leaseTime: number }, reply: Reply<null>) => {
     const request = { queue, namespace: null, task: null, mode: 'merge', options } as const;
-    engine.configureQueue(request, { ...reply, encode: () => reply.encode(null) });
+    engine.run(configureQueue, request, { ...reply, encode: () => reply.encode(null) });
   },
 );
 
@@ -214,9 +215,9 @@ export class PlacementWorld {
       send: (shard, epoch, spread) => {
         const context = { tenant: this.#tenant.name, epoch };
         if (width > 0) return this.#send(gate, shard, configure, context, { spread, leaseTime });
-        if (spread > 0) return this.#send(gate, shard, operations.deleteQueue, context, queue);
+        if (spread > 0) return this.#send(gate, shard, registry.get('deleteQueue'), context, queue);
         // Nothing fences the deletion of an ordinary queue, so it must not be delayed.
-        return this.#execute(shard, operations.deleteQueue, context, queue).then(({ result }) => result);
+        return this.#execute(shard, registry.get('deleteQueue'), context, queue).then(({ result }) => result);
       },
     };
     return new Promise((resolve) => {

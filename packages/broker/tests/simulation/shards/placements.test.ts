@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
+import { forceDelete, spreadOf } from '../../../src/features/queues/operations.ts';
 import { Coordinator } from '../../../src/routing/coordinator.ts';
 import { answerWith } from '../../../src/routing/operation.ts';
-import { operations } from '../../../src/routing/operations.ts';
 import { PlacementOperations } from '../../../src/runtime/tenants/placement-operations.ts';
 import { Violation } from '../audits/violation.ts';
 import { firstSeeds } from '../fixed-seeds.ts';
@@ -45,16 +45,16 @@ describe('placements survive stale maps and a coordinator that fails after each 
 const bugs: Record<string, (mock: TestContext['mock']) => void> = {
   'there is no fence': (mock) => mock.method(PlacementOperations.prototype, 'isStale', () => false),
   'the fence lets a late deletion pass': (mock) => {
-    const { run } = operations.deleteQueue;
-    const unfenced: typeof run = (engine, queue, reply, host) =>
-      run(engine, queue, { ...reply, caller: { tenant: reply.caller.tenant } }, host);
-    mock.method(operations.deleteQueue, 'run', unfenced);
+    const { run } = forceDelete;
+    const unfenced: typeof run = (session, queue, reply) =>
+      run(session, queue, { ...reply, caller: { tenant: reply.caller.tenant } });
+    mock.method(forceDelete, 'run', unfenced);
   },
   'a new coordinator does not recover': (mock) =>
     mock.method(Coordinator.prototype, 'recover', () => Promise.resolve()),
   'the home shard is not asked whether the queue exists': (mock) => {
-    const exists: typeof operations.spreadOf.run = (_engine, _queue, reply) => answerWith(reply, { shards: 3 });
-    mock.method(operations.spreadOf, 'run', exists);
+    const exists: typeof spreadOf.run = (_session, _queue, reply) => answerWith(reply, { shards: 3 });
+    mock.method(spreadOf, 'run', exists);
   },
 };
 

@@ -1,0 +1,124 @@
+/** Routes about queues: configure, delete, list, detail, depth and sizes. */
+
+import { limits } from '@lanemq/protocol';
+import { queueMissing } from '../../answers/mod.ts';
+import { defaultGroup } from '../../core/mod.ts';
+import type { Handler } from '../../http/call.ts';
+import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';
+import { withBody } from '../../http/exchange/json-exchange.ts';
+import { QueryParameters } from '../../http/exchange/query-parameters.ts';
+import { errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
+import { configureBody, forShards, ignoredNames } from '../../http/operators/configure-body.ts';
+import { readingChange } from '../../http/operators/reading-options.ts';
+import {
+  configuredJson,
+  laneRowJson,
+  queueDeletionCountJson,
+  queueDeletionJson,
+  queueDepthJson,
+  queueDetailJson,
+  queueListText,
+  queueRowJson,
+  queueSizesText,
+} from './http-json.ts';
+import * as operations from './operations.ts';
+import type { ConfiguredQueue } from './views.ts';
+
+const bodyOptions = { name: 'bad configure body', reportsUnknown: true };
+
+/** POST /api/v1/configure */
+export const configure = withBody(configureBody, bodyOptions, (exchange, body, sent) => {
+  const reading = readingChange(body.reading);
+  if ('ok' in reading) {
+    exchange.refuse(reading);
+    return;
+  }
+  const request = { ...body.request, ...(Object.keys(reading).length > 0 && { reading }) };
+  const { options, supervisor } = exchange.services;
+  // Only the coordinator may spread a queue. A broker of release 63253c20 bypasses it, and sends no epoch.
+  const shards = exchange.caller.epoch === 0 ? 1 : options.shards;
+  const warnings = ignoredNames(sent);
+  if (shards === 1 && request.options.spread)
+    warnings.push('spread has no effect: the broker has one shard (serve --shards)');
+  supervisor.handedOver(exchange);
+  const reply = replyWith<ConfiguredQueue>(exchange, (queue) => ok(configuredJson(queue, warnings)));
+  exchange.invoke(operations.configureQueue, forShards(request, shards), reply);
+});
+
+const isCheap = (query: QueryParameters): boolean => query.text('stats') === 'lanes';
+
+/** GET /api/v1/resources/queues. `stats=lanes` leaves out the figures that are costly to count. */
+export const listQueues = endpoint({
+  query: 'warn',
+  admission: 'search',
+  input: ({ query }) => ({
+    counted: !isCheap(query),
+    ...readPage(query, limits.queuesPageDefault, limits.queuesPageMax),
+  }),
+  operation: operations.listQueues,
+  row: (queue, { query, times }) => JSON.stringify((isCheap(query) ? laneRowJson : queueRowJson)(queue, times)),
+  respond: (list, { counted }, { rows }) => ok(queueListText(rows, list, !counted)),
+});
+
+/** GET /api/v1/resources/queues/{queue} */
+export const queueDetail = endpoint({
+  query: 'warn',
+  admission: 'search',
+  input: ({ names: [queue], query }) => ({ queue, page: readPartitionPage(query) }),
+  operation: operations.queueDetail,
+  respond: (detail, _, { times }) => (detail === null ? errorAnswer(queueMissing) : ok(queueDetailJson(detail, times))),
+});
+
+/** GET /api/v1/resources/queues/{queue}/depth?group= */
+export const queueDepth = endpoint({
+  query: 'warn',
+  admission: 'search',
+  input: ({ names: [queue], query }) => ({
+    queue,
+    group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup,
+    page: readPartitionPage(query),
+  }),
+  operation: operations.queueDepth,
+  respond: (depth) => (depth === null ? errorAnswer(queueMissing) : ok(queueDepthJson(depth))),
+});
+
+/** GET /api/v1/resources/queues/{queue}/sizes */
+export const queueSizes = endpoint({
+  query: 'warn',
+  admission: 'search',
+  input: ({ names: [queue], query }) => ({ queue, page: readPartitionPage(query) }),
+  operation: operations.queueSizes,
+  respond: (sizes) => (sizes === null ? errorAnswer(queueMissing) : ok(queueSizesText(sizes))),
+});
+
+function readDeletion({ names: [queue], query }: EndpointRequest) {
+  return { queue, dryRun: query.flag('dryRun'), force: query.flag('force') };
+}
+
+/** DELETE /api/v1/resources/queues/{queue}. `dryRun=true` only counts what it would delete. */
+export const deleteQueue = byDryRun(
+  endpoint({
+    query: 'warn',
+    input: (request) => readDeletion(request).queue,
+    operation: operations.queueContents,
+    respond: (contents, queue) => ok(queueDeletionCountJson(queue, contents)),
+  }),
+  endpoint({
+    query: 'warn',
+    input: readDeletion,
+    operation: operations.deleteQueue,
+    respond: (outcome, { queue }) => ok(queueDeletionJson(queue, outcome)),
+  }),
+);
+
+/** An invalid query goes to `count`, which rejects it. */
+function byDryRun(count: Handler, change: Handler): Handler {
+  const isDryRun = (query: string): boolean => {
+    try {
+      return new QueryParameters(query).flag('dryRun');
+    } catch {
+      return true;
+    }
+  };
+  return (call) => (isDryRun(call.query) ? count : change)(call);
+}
