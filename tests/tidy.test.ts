@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { importsGoOneWay } from './tidy/cycle-rules.ts';
 import { dependenciesAreExplained, flagsExist, linksResolve, namedSourcesExist } from './tidy/document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './tidy/file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './tidy/import-rules.ts';
@@ -10,6 +11,7 @@ import { findingText, type Rule, readTree } from './tidy/tree.ts';
 
 const rules: Readonly<Record<string, Rule>> = {
   'imports keep to the table': importsKeepToTheTable,
+  'imports go one way': importsGoOneWay,
   'imported packages are declared': importsAreDeclared,
   'pure folders ask nobody for time, chance, timers or output': pureFoldersStayPure,
   'nothing is left for later without a reason': nothingIsLeftForLater,

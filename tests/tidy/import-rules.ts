@@ -121,29 +121,17 @@ export const importTable: Readonly<Record<string, Part>> = {
 /** The other features that each feature may import. */
 export const featureTable: Readonly<Record<string, readonly string[]>> = {
   actionbase: [],
-
   analytics: ['queues'],
-
   browse: ['queues'],
-
   'dead-letters': [],
-
   delayed: [],
-
   diagnostics: ['browse', 'groups'],
-
   fetch: [],
-
   groups: [],
-
   kv: [],
-
   locks: [],
-
   queues: [],
-
   streams: [],
-
   timers: [],
 };
 

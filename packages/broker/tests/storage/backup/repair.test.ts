@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { LaneClient } from '@lanemq/client';
+import { backUp } from '../../../src/app/backups.ts';
 import { type BrokerOptions, inspectDataFolder, startBroker } from '../../../src/app/mod.ts';
 import { createToken, listTokens } from '../../../src/http/tokens/mod.ts';
 import { NodeDisk } from '../../../src/platform/system/node-disk.ts';
-import { backUp } from '../../../src/storage/backup/backup.ts';
 import { type RepairReport, repairDataFolder } from '../../../src/storage/backup/repair.ts';
 import { buildSnapshot } from '../../../src/storage/folder/snapshots.ts';
 
