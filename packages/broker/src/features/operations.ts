@@ -38,4 +38,5 @@ const calls = [
 ] as PeerCall[];
 
 export const operations: ReadonlyMap<string, PeerCall> = new Map(calls.map((call) => [call.peer.name, call]));
-if (operations.size < calls.length) throw new Error('two operations have the same peer name');
+const shadowed = calls.find((call) => operations.get(call.peer.name) !== call);
+if (shadowed) throw new Error(`two operations have the peer name ${shadowed.peer.name}`);
