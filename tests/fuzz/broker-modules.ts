@@ -2,9 +2,9 @@
 import type * as Answers from '../../packages/broker/src/answers/mod.ts';
 import type * as Routes from '../../packages/broker/src/app/routes.ts';
 import type * as Codec from '../../packages/broker/src/codec/mod.ts';
+import type * as Operations from '../../packages/broker/src/features/operations.ts';
 import type * as Bodies from '../../packages/broker/src/http/exchange/scan-body.ts';
 import type * as Heads from '../../packages/broker/src/http/exchange/whole-request.ts';
-import type * as Operations from '../../packages/broker/src/features/operations.ts';
 import type * as Binary from '../../packages/broker/tests/codec/binary-bodies.ts';
 import type * as Random from '../../packages/broker/tests/simulation/host/simulated-random.ts';
 

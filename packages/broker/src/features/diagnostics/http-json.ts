@@ -5,7 +5,7 @@
 
 import type * as Json from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
-import { type Times } from '../../answers/iso-time.ts';
+import type { Times } from '../../answers/iso-time.ts';
 import { clockText, groupText, sentence } from '../../answers/mod.ts';
 import type {
   FoundView,

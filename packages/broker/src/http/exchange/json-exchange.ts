@@ -3,8 +3,8 @@
 import type { ErrorCode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Call, Handler } from '../call.ts';
-import { noteIgnored } from './body-schema.ts';
 import { BadBody } from './bad-input.ts';
+import { noteIgnored } from './body-schema.ts';
 import type { ClientRequest } from './client-request.ts';
 import type { ErrorFormat } from './error-format.ts';
 import { generalErrors } from './error-format.ts';
