@@ -137,6 +137,13 @@ test('options and missing values that would widen a call are refused', async () 
     () => queue.limit(1).commitOnDelivery().pop(),
     () => queue.partition('alice').group('g').where('data.n', '=', 1).replaceFilter(),
     () => client.admin.deleteConsumerGroupForQueue('g', null),
+    () => queue.group('').dlq().purge(),
+    () => queue.group('g').dlq('').redrive(),
+    () => queue.partition('bob').cancelDue('delayed', { dryRun: true }),
+    () => client.timers.cancel(queue, 'of-bob', { partition: 'alice' }),
+    () => client.ephemeral.reset('e', { partition: 'alice' }),
+    () => client.ephemeral.delete('e', { dryRun: true }),
+    async () => await client.kv.delete('n', 'k', { dryRun: true }),
   ];
   for (const call of calls) await assert.rejects(call, { code: 'bad_argument' }, String(call));
   assert.equal(await queue.dlq().error('other').countRedrive({ error: undefined }), 0);
@@ -158,12 +165,21 @@ test('a parameter or field that would narrow a change is refused where the route
     ['POST', 'dlq/redrive?partition=alice', { queue: queue.name }],
     ['POST', 'consumer-groups/g/subscription', { subscriptionTimestamp: '2030-01-01T00:00:00Z', queue: 'other' }],
     ['POST', 'ephemeral/reset', { queue: 'e', partition: 'alice' }],
+    ['DELETE', `dlq?queue=${queue.name}&partition=`],
+    ['DELETE', `dlq?queue=${queue.name}&consumerGroup=`],
+    ['POST', 'dlq/redrive', { queue: queue.name, partition: '' }],
+    ['DELETE', `resources/queues/${queue.name}`, { dryRun: true }],
+    ['DELETE', `dlq?queue=${queue.name}`, { partition: 'alice' }],
+    ['DELETE', 'consumer-groups/g', { queue: 'other' }],
   ];
   for (const [method, path, json] of requests) {
     assert.equal((await broker.client.request(method, `/api/v1/${path}`, { json })).status, 400, path);
   }
   assert.equal((await contents(queue)).length, 20);
-  const unrelated = await broker.client.request('DELETE', `/api/v1/resources/queues/${queue.name}?_=1`);
+  const commit = await broker.client.request('DELETE', '/queue/v1/namespaces/n/queues/q/messages?offset=1');
+  assert.equal(commit.status, 400);
+  const json = { queue: queue.name, dryRun: false, reason: 'unused' };
+  const unrelated = await broker.client.request('DELETE', `/api/v1/resources/queues/${queue.name}?_=1`, { json });
   assert.equal(unrelated.body.deleted, true);
 });
 

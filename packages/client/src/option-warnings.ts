@@ -97,6 +97,8 @@ export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: obj
   const known = optionNames[owner];
   for (const name in options) {
     if (known.includes(name) || Reflect.get(options, name) === undefined) continue;
+    if (owner === 'kv.delete' && (name === 'dryRun' || name === 'partition'))
+      throw badArgument(`kv.delete() has no option ${name}. Nothing was changed`);
     const closest = closestName(name, known);
     const hint = closest === undefined ? `its options are ${known.join(', ')}` : `did you mean ${closest}?`;
     log.warnOnce('option.unknown', `${owner} ignores the option ${name}: ${hint}`, { option: name });
@@ -107,12 +109,16 @@ export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: obj
 const destructiveOptionNames = {
   delete: ['force'],
   purge: [],
+  reset: [],
+  cancel: [],
+  cancelDue: [],
   redrive: ['error', 'from', 'to', 'max', 'perSecond', 'destination', 'toAllGroups'],
 } satisfies Record<string, readonly string[]>;
 
 /** @throws LaneError `bad_argument` */
 export function refuseUnknownOptions(call: keyof typeof destructiveOptionNames, options: object | undefined): void {
   const known: readonly string[] = destructiveOptionNames[call];
+  if (typeof options !== 'object') return;
   const [unknown] =
     Object.entries(options ?? {}).find(([name, value]) => value !== undefined && !known.includes(name)) ?? [];
   if (unknown === undefined) return;

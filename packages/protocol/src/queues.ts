@@ -75,6 +75,8 @@ export interface QueueDeletionCount {
   readonly deadLetters: number;
   /** The groups, and how many messages each has not settled. */
   readonly groups: readonly { readonly group: string; readonly unread: number }[];
+  /** Queues that read this one or link to it, and would lose its messages. If present, the deletion needs `force`. */
+  readonly readers?: readonly { readonly queue: string }[];
 }
 
 /** Messages by state, counted for the named group that is furthest behind, or for queue mode when there is none. */

@@ -301,6 +301,7 @@ export { type FieldValue, structured } from './links/predicates.ts';
 export {
   backfillRefusal,
   decideReplaceFilter,
+  dependentsOf,
   type GroupFilter,
   hasReadersRefusal,
   type ReadingChange,

@@ -18,7 +18,7 @@ import { actionbaseErrors, errorsBeforeRouting } from './exchange/error-format.t
 import { exchangeByPath, exchangeOf } from './exchange/exchange.ts';
 import { originForm } from './exchange/request-target.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
-import { ignoredScope } from './ignored-scope.ts';
+import { ignoredBodyScope, ignoredScope } from './ignored-scope.ts';
 import { ack } from './messages/ack-route.ts';
 import { PopExchange, pop } from './messages/pop-route.ts';
 import { push } from './messages/push-route.ts';
@@ -190,8 +190,20 @@ function dispatchPath(services: Services, request: ClientRequest, response: Clie
  */
 function run(visit: Visit, route: Route): void {
   const reason = route.audit !== 'reading' ? visit.services.admission.refuseUnmarked(visit.request) : null;
-  const ignored = ignoredScope(route, visit.query);
-  if (reason !== null) refuseForeign(anonymousCall(visit), reason);
-  else if (ignored !== null) exchangeByPath(anonymousCall(visit)).fail('bad_request', ignored);
-  else enter(visit, route);
+  if (reason !== null) {
+    refuseForeign(anonymousCall(visit), reason);
+    return;
+  }
+  const { services, request, response, query } = visit;
+  const ignored = ignoredScope(route, query) ?? ignoredBodyScope(route, request);
+  if (ignored instanceof Promise) {
+    ignored
+      .then((found) => response.destroyed || enterUnless(found, visit, route))
+      .catch((error: unknown) => failUnexpectedly(services, request, response, error));
+  } else enterUnless(ignored, visit, route);
+}
+
+function enterUnless(ignored: string | null, visit: Visit, route: Route): void {
+  if (ignored === null) enter(visit, route);
+  else exchangeByPath(anonymousCall(visit)).fail('bad_request', ignored);
 }

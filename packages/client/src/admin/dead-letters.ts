@@ -271,9 +271,11 @@ export class DeadLetterQueue<T = unknown> {
     if (isDestructive && [error, from, to].includes(undefined as never)) {
       refuseWidening(this.#context, `${call} got undefined in error(), from() or to(), which would match everything`);
     }
+    if (isDestructive && group === '')
+      refuseWidening(this.#context, `${call} got an empty group, which would match all`);
     const effect = 'it applies to dead letters whether they match or not';
     await checkGroupFilter(this.#context, queue, this.#settings, { call, effect, isDestructive });
-    return { queue, consumerGroup: group, partition, error, from, to };
+    return { queue, consumerGroup: group || null, partition, error, from, to };
   }
 
   #with(changes: Partial<PageSettings>): DeadLetterQueue<T> {

@@ -5,7 +5,7 @@ import type { EnqueueResult, QueueV1Description, QueueV1Row } from '@lanemq/prot
 import { counted } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
-import { warnOfUnknownOptions } from '../option-warnings.ts';
+import { refuseUnknownOptions, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { CallOptions } from '../queues/queue-calls.ts';
 import { arrayIn, objectIn, pathSegment, queryOf } from '../transport/answers.ts';
 import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
@@ -240,7 +240,9 @@ export class QueueV1<T = unknown> {
    * await scratch.disable();
    * await scratch.delete();
    */
-  async delete(): Promise<void> {
+  delete(): Promise<void>;
+  async delete(options?: object): Promise<void> {
+    refuseUnknownOptions('delete', options);
     await this.#call('DELETE', '', { repeatable: false });
   }
 
@@ -251,7 +253,9 @@ export class QueueV1<T = unknown> {
    * await client.v1('shop').queue('parcels').ensure();
    * const purged = await client.v1('shop').queue('parcels').purge();
    */
-  async purge(): Promise<number> {
+  purge(): Promise<number>;
+  async purge(options?: object): Promise<number> {
+    refuseUnknownOptions('purge', options);
     return objectIn<Json.PurgedV1>(await this.#call('DELETE', '/messages', { repeatable: false })).purged;
   }
 

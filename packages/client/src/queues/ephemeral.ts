@@ -19,7 +19,7 @@ import { withFittingErrors } from '../consumer/ack-errors.ts';
 import { popUntil } from '../consumer/pop-stop.ts';
 import type { ClientContext } from '../context.ts';
 import { EPHEMERAL_QUEUE_NOT_FOUND, EPHEMERAL_UNSUPPORTED, LaneError } from '../errors.ts';
-import { warnOfUnknownOptions } from '../option-warnings.ts';
+import { refuseUnknownOptions, warnOfUnknownOptions } from '../option-warnings.ts';
 import { BufferManager, type BufferOptions } from '../producer/buffer.ts';
 import { messageOptionNames, type OutgoingItem, outgoingItem } from '../producer/push.ts';
 import { arrayIn, badArgument, checkName, objectIn, pathSegment, queryOf, shown } from '../transport/answers.ts';
@@ -154,7 +154,9 @@ export class Ephemeral {
    * @example
    * const { dropped } = await client.ephemeral.reset('cursors');
    */
-  async reset(queue: string): Promise<EphemeralReset> {
+  reset(queue: string): Promise<EphemeralReset>;
+  async reset(queue: string, options?: object): Promise<EphemeralReset> {
+    refuseUnknownOptions('reset', options);
     checkQueue(queue);
     return objectIn(await this.#send({ method: 'POST', path: `${root}/reset`, body: { queue } }));
   }
@@ -165,7 +167,9 @@ export class Ephemeral {
    * @example
    * const { deleted } = await client.ephemeral.delete('cursors');
    */
-  async delete(queue: string): Promise<EphemeralDeletion> {
+  delete(queue: string): Promise<EphemeralDeletion>;
+  async delete(queue: string, options?: object): Promise<EphemeralDeletion> {
+    refuseUnknownOptions('delete', options);
     checkQueue(queue);
     return objectIn(await this.#send({ method: 'DELETE', path: `${root}/queue/${pathSegment(queue)}` }));
   }

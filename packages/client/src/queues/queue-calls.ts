@@ -837,7 +837,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { message_id: id } = await orders.push({ orderId: 9137 }, { delayMs: 60_000 });
    * await orders.cancelDue(id);
    */
-  async cancelDue(id: string): Promise<DueChange> {
+  cancelDue(id: string): Promise<DueChange>;
+  async cancelDue(id: string, options?: object): Promise<DueChange> {
+    refuseUnknownOptions('cancelDue', options);
     this.checkScope({ call: 'cancelDue()', ignores: ['group', 'where'], effect: everyGroup, isDestructive: true });
     return await changeDue(this.context.transport, this.name, this.settings.partition, id, null);
   }

@@ -11,7 +11,7 @@ import type {
   TimerRow,
 } from '@lanemq/protocol';
 import { durationMillis } from '../duration.ts';
-import { warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
+import { refuseUnknownOptions, warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
 import { type OutgoingItem, validateOutgoing } from '../producer/push.ts';
 import { arrayIn, badArgument, checkName, objectIn, pathSegment, queryOf, shown } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
@@ -269,7 +269,9 @@ export class Timers {
    * @example
    * const { cancelled } = await client.timers.cancel(client.queue('reminders'), 'order-9137');
    */
-  async cancel<In>(queue: AnyQueue<In>, key: string): Promise<CancelledTimer> {
+  cancel<In>(queue: AnyQueue<In>, key: string): Promise<CancelledTimer>;
+  async cancel<In>(queue: AnyQueue<In>, key: string, options?: object): Promise<CancelledTimer> {
+    refuseUnknownOptions('cancel', options);
     const { ok, txn } = await cancelTimer(this.#transport, queue.name, key, null, partitionOf(queue));
     return { cancelled: ok, ...(ok && txn !== undefined ? { transactionId: txn } : {}) };
   }
@@ -358,7 +360,9 @@ export class TransactionTimers<Owner> {
    * @example
    * await client.transaction().ack(message).timers.cancel(client.queue('reminders'), 'order-1').commit();
    */
-  cancel<In>(queue: AnyQueue<In>, key: string): Owner {
+  cancel<In>(queue: AnyQueue<In>, key: string): Owner;
+  cancel<In>(queue: AnyQueue<In>, key: string, options?: object): Owner {
+    refuseUnknownOptions('cancel', options);
     checkKey(key);
     const partition = partitionOf(queue);
     return this.#add({ op: 'cancel', queue: queue.name, timerKey: key, ...(partition === null ? {} : { partition }) });

@@ -33,11 +33,14 @@ function parseHeaders(text: string): MessageHeaders {
   }
 }
 
-async function idsOf({ client, given }: Call): Promise<ImportIds | undefined> {
+async function idsOf({ client, given, terminal }: Call): Promise<ImportIds | undefined> {
   const id = given.text('--id');
   if (id === undefined) return undefined;
   if (given.has('payload')) return importIds(id);
-  return await resumedImportIds(client, given.required('queue'), given.required('lane'), id);
+  const ids = await resumedImportIds(client, given.required('queue'), given.required('lane'), id);
+  if (ids(1) === `${id}-1`)
+    terminal.err('lanemq push: resuming the import with the keys ID, ID-1, …; new messages need another --id');
+  return ids;
 }
 
 async function* batches(call: Call, fromLine: number): AsyncGenerator<Batch> {

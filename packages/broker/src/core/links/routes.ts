@@ -210,16 +210,21 @@ function hasLetters({ base, subscriptions }: Queue): boolean {
   return base.deadLetterCount > 0 || subscriptions.some(({ revisits }) => revisits > 0);
 }
 
-/** Refuses to delete a queue that other queues read, or whose payloads they still have links to. */
-export function hasReadersRefusal({ state }: DecisionContext, queue: Queue): Refusal | null {
+/** Names of the other queues that read this one, or still have links to its payloads. */
+export function dependentsOf({ state }: DecisionContext, queue: Queue): string[] {
   const holders = queue.linkHolds
     .map(({ holder }) => state.links.queue(holder))
     .filter((each) => hasLetters(each) || Math.min(each.retainedRecords, queue.retainedRecords) > 0);
   const names = new Set([...queue.readers, ...holders].map(({ name }) => name));
   names.delete(queue.name);
-  if (names.size === 0) return null;
-  const message = `queue ${queue.name} is read by ${[...names].join(', ')}: with force=true they lose its messages`;
-  const readers = Array.from(names, (name) => ({ queue: name }));
+  return [...names];
+}
+
+/** Refuses to delete a queue that has dependents. */
+export function hasReadersRefusal(queue: string, names: readonly string[]): Refusal | null {
+  if (names.length === 0) return null;
+  const message = `queue ${queue} is read by ${names.join(', ')}: with force=true they lose its messages`;
+  const readers = names.map((name) => ({ queue: name }));
   return { ...refusal('has_readers', message), facts: { deleted: false, readers } };
 }
 

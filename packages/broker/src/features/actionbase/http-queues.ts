@@ -103,7 +103,11 @@ export function deleteEdgeQueue(call: Call): void {
 /** DELETE …/queues/{queue}/messages */
 export const purgeQueue = endpoint({
   errors: actionbaseErrors,
-  input: ({ names: [database, queue] }) => ({ database, queue }),
+  input: ({ names: [database, queue], exchange }) => {
+    if (new URLSearchParams(exchange.call.query).has('offset'))
+      throw new BadParameter('nothing was deleted: this route purges the queue. To commit an offset, name a partition');
+    return { database, queue };
+  },
   operation: operations.purge,
   respond: ({ purged }, { database, queue }) => ok({ namespace: database, queue, purged } satisfies PurgedV1),
 });

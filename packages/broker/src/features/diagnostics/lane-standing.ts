@@ -52,7 +52,9 @@ export function viewStanding(
   };
   const standing = standingOf(state, nowUs, stampOf, queue, subscription, slot);
   const row = cursors.find(partitions.firstCursor[slot], subscription.number);
-  let unsettled = standing.pending + standing.processing;
+  const inflow = inflowOf(queue);
+  // Without their sources, the remaining links have no payloads, and the next pop skips them.
+  let unsettled = inflow === 'sources_deleted' && standing.lease === null ? 0 : standing.pending + standing.processing;
   let head = -1;
   if (unsettled > 0) {
     head = isPlaced(state, row) ? nextRecord(state, subscription, row, nowUs) : standing.committed + 1;
@@ -68,7 +70,6 @@ export function viewStanding(
   if (!isKnown) return undefined;
   const letters = deadLetters.countOfPid(pid, group);
   const reasons = head < 0 ? [] : reasonsOf(session, subscription, slot, row, standing, head, headUs);
-  const inflow = inflowOf(queue);
   const isCutOff = inflow === 'sources_deleted' || session.backfills.errorOf(queue) !== undefined;
   const idle = isCutOff ? 'stuck' : inflow === undefined ? 'caught_up' : 'waits';
   return {

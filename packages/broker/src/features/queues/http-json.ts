@@ -57,8 +57,9 @@ export function queueDeletionJson(queue: string, { existed }: DeleteQueueOutcome
 }
 
 export function queueDeletionCountJson(queue: string, contents: QueueContents | null): Json.QueueDeletionCount {
-  const { partitions = 0, messages = 0, deadLetters = 0, groups = [] } = contents ?? {};
-  return { dryRun: true, existed: contents !== null, queue, partitions, messages, deadLetters, groups };
+  const { partitions = 0, messages = 0, deadLetters = 0, groups = [], readers = [] } = contents ?? {};
+  const others = readers.length > 0 && { readers: readers.map((name) => ({ queue: name })) };
+  return { dryRun: true, existed: contents !== null, queue, partitions, messages, deadLetters, groups, ...others };
 }
 
 export function queueRowJson(queue: QueueSummary, times: Times): Json.QueueRow {

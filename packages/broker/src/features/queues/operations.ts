@@ -1,6 +1,6 @@
 /** Configures, deletes, lists and measures queues. Where an output may be null, null = the queue does not exist. */
 
-import { decideConfigure, findQueue, type Queue, type Refusal } from '../../core/mod.ts';
+import { decideConfigure, dependentsOf, findQueue, type Queue, type Refusal } from '../../core/mod.ts';
 import type { ConfigureRequest, DeleteQueueOutcome, GroupOnQueue, Reply } from '../../engine/mod.ts';
 import type { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, sum } from '../../routing/merge/combine.ts';
@@ -173,7 +173,13 @@ export const queueContents: Operation<string, QueueContents | null> = {
       const queue = findQueue(session.context, name);
       if (queue === undefined) return null;
       const { slotCount: partitions, retainedRecords: messages, deadLetterCount: deadLetters } = queue;
-      return { partitions, messages, deadLetters, groups: unreadIn(queue) };
+      return {
+        partitions,
+        messages,
+        deadLetters,
+        groups: unreadIn(queue),
+        readers: dependentsOf(session.context, queue),
+      };
     }, reply),
   async merge(shards, queue) {
     const parts = existing(await shards.askAll(shards.of(queue), queueContents, queue));
@@ -183,6 +189,7 @@ export const queueContents: Operation<string, QueueContents | null> = {
       messages: sum(parts, ({ messages }) => messages),
       deadLetters: sum(parts, ({ deadLetters }) => deadLetters),
       groups: mergeUnread(parts.map(({ groups: unread }) => ({ unread }))),
+      readers: [...new Set(parts.flatMap(({ readers = [] }) => readers))],
     };
   },
 };

@@ -1,6 +1,13 @@
 /** Deletes a queue. */
 
-import { decideDeleteQueue, findQueue, hasReadersRefusal, type Refusal, widthOf } from '../../core/mod.ts';
+import {
+  decideDeleteQueue,
+  dependentsOf,
+  findQueue,
+  hasReadersRefusal,
+  type Refusal,
+  widthOf,
+} from '../../core/mod.ts';
 import type { DeleteQueueOutcome, Reply } from '../../engine/mod.ts';
 import { refusals, SimpleOperation } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -53,7 +60,8 @@ export function submitDeletion(
   const { context, messages } = session;
   const decide = (): DeleteQueueOutcome | Refusal => {
     const found = findQueue(context, queue);
-    const refusal = found === undefined || mode === 'force' ? null : hasReadersRefusal(context, found);
+    const refusal =
+      found === undefined || mode === 'force' ? null : hasReadersRefusal(queue, dependentsOf(context, found));
     if (refusal !== null || mode === 'check') return refusal ?? { existed: found !== undefined };
     const existed = decideDeleteQueue(context, queue);
     if (messages.encryptedQueues.has(queue)) messages.noteEncrypted();

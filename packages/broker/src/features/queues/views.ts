@@ -143,6 +143,8 @@ export interface QueueContents {
   readonly deadLetters: number;
   /** `unread`: messages that the group has not settled. */
   readonly groups: readonly UnreadMessages[];
+  /** Queues that read this one or link to it. Older brokers omit it. */
+  readonly readers?: readonly string[];
 }
 
 export interface QueueSizes {

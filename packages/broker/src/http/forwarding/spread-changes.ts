@@ -4,6 +4,7 @@ import type { ErrorBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
+import { hasReadersRefusal } from '../../core/mod.ts';
 import { allMembersHave } from '../../engine/mod.ts';
 import { type Called, isRefused } from '../../routing/called.ts';
 import type { Coordinator, QueueChange } from '../../routing/coordinator.ts';
@@ -156,7 +157,12 @@ export class DeleteEverywhere extends SpreadChange {
     const shards = isForced ? [] : this.spread.shards.filter((shard) => !router.isDown(shard));
     const context = map.contextOf(this.spread.tenant);
     const checks = await Promise.all(shards.map((shard) => router.call(shard, 'checkDelete', queue, context)));
-    const refusal = checks.filter(isRefused).find(({ code }) => code === 'has_readers');
+    const readers = checks
+      .filter(isRefused)
+      .flatMap(({ code, facts }) =>
+        code === 'has_readers' ? (facts as { readers: { queue: string }[] }).readers : [],
+      );
+    const refusal = hasReadersRefusal(queue, [...new Set(readers.map((reader) => reader.queue))]);
     return refusal ?? this.coordinator.delete(this.changeOf(queue, () => noBody));
   }
 }
