@@ -40,6 +40,8 @@ export class PlacedTenants implements TenantEngine {
   readonly #map: ShardMap;
   /** Deletions under way, by the names of the tenants. Until one ends, another shard may have something of its tenant. */
   readonly #deletions = new Map<string, Promise<void>>();
+  /** Their home shards. `callerOf` forgets a tenant before its deletion is durable, while reads may still show it. */
+  readonly #formerHomes = new Map<string, number>();
 
   readonly #directory: TenantDirectory | null;
   /** Resolves when nothing on this broker can recreate the tenant in another shard any more. */
@@ -137,7 +139,7 @@ export class PlacedTenants implements TenantEngine {
    * @param others what other shards know of it, by their numbers
    */
   #joined(own: TenantView, others: ReadonlyMap<number, TenantView | undefined>): TenantView {
-    const home = others.get(this.#own.callerOf(own.name)?.shard ?? 0) ?? own;
+    const home = others.get(this.#own.callerOf(own.name)?.shard ?? this.#formerHomes.get(own.name) ?? 0) ?? own;
     const rest = [own, ...others.values()].filter((view) => view !== home);
     return joinTenant([home, ...rest.filter((view) => view !== undefined)]);
   }
@@ -160,7 +162,11 @@ export class PlacedTenants implements TenantEngine {
 
   delete(name: string, reply: Reply<{ readonly existed: boolean }>): void {
     this.#whenFree(name, () => {
-      const deletion = this.#delete(name, reply).finally(() => this.#deletions.delete(name));
+      this.#formerHomes.set(name, this.#homeOf(name));
+      const deletion = this.#delete(name, reply).finally(() => {
+        this.#deletions.delete(name);
+        this.#formerHomes.delete(name);
+      });
       this.#deletions.set(name, deletion);
     });
   }
