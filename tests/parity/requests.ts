@@ -51,8 +51,11 @@ function* mistyped(value: unknown, path = ''): Generator<[string, unknown]> {
   }
 }
 
-/** Variants that get past authentication and the route table, so their response may depend on the shards. */
-export const routedVariants = /^(?!method|bad signature|.* token$)/;
+/**
+ * Variants that get past authentication and the route table, so their response may depend on the shards. An oversized body
+ * is left out: the limit that its 413 names depends on which thread the kernel gives the connection to.
+ */
+export const routedVariants = /^(?!method|too large|bad signature|.* token$)/;
 
 /** The variants have the same names and order whatever the variables are. */
 export function* invalidRequests(step: Step, variables: Variables): Generator<Request> {
