@@ -14,6 +14,7 @@ const shardsByFixture = {
   '63253c20-backup': 3,
   '1a8a4eaa-compacted': 1,
   '1a8a4eaa-shards': 3,
+  '1a8a4eaa-backoff': 3,
   '1a8a4eaa-member': 1,
   '1a8a4eaa-backup': 3,
 };

@@ -37,6 +37,23 @@ export class Workload {
     this.reads.push([`${api}/kv/shop/${tag}`], [`${api}/timers/${tag}`]);
   }
 
+  /** Cursors that wait an hour for their retry, and a key in the scope of each of their partitions. */
+  async backoffAndScopedKeys(tag: string, options: object): Promise<void> {
+    const queue = `backoff-${tag}`;
+    const partitions = ['a', 'b', 'c'];
+    await this.#configure(queue, { retryDelay: 3_600_000, ...options });
+    await this.#push(partitions.flatMap((partition) => [1, 2].map((payload) => ({ queue, partition, payload }))));
+    for (const partition of partitions) {
+      const retried = `${pop(queue, partition, 1)}&retryPolicy=backoff`;
+      await this.#send(...ack((await this.#send(retried)).messages[0], 'failed'));
+      const key = { ns: { name: 'totals', queue, partition }, key: 'sum' };
+      await this.#send(`${api}/kv`, { operations: [{ op: 'put', ...key, value: partition, forever: true }] });
+      this.reads.push([`${api}/kv`, { operations: [{ op: 'get', ...key }] }]);
+      this.writes.push([retried]);
+    }
+    this.#probeQueue(queue, partitions);
+  }
+
   /** A filtered group, reading queues and links, with acks and dead letters of messages whose payload is elsewhere. */
   async links(tag: string, options: object): Promise<void> {
     const [sales, large, regions, review] = ['sales', 'large', 'regions', 'review'].map((name) => `${name}-${tag}`);

@@ -7,6 +7,7 @@
  *   compacting killed when compaction has copied live data and not yet removed the segments
  *   compacted  after snapshots, retention and compaction; killed
  *   shards     like compacted, with three shards and spread queues; also writes the fixture `backup`
+ *   backoff    like shards, plus cursors in backoff and partition-scoped keys; no backup
  *   member     like compacted, the directory of a cluster member; stopped cleanly
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -28,10 +29,11 @@ const parent = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 const data = join(parent, 'data');
 const [port] = await freePorts(1);
 const url = `http://127.0.0.1:${port}`;
-const isCompacted = ['compacted', 'shards', 'member'].includes(kind);
+const isCompacted = ['compacted', 'shards', 'backoff', 'member'].includes(kind);
+const isSharded = ['shards', 'backoff'].includes(kind);
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
-  ...(kind === 'shards' ? ['--shards', '3'] : []),
+  ...(isSharded ? ['--shards', '3'] : []),
   ...(kind === 'member' ? ['--cluster', natsUrl, '--advertise', url, '--node', 'a', '--cluster-copies', '1'] : []),
 ];
 
@@ -66,10 +68,11 @@ if (kind === 'member') run('cluster', 'create', '--cluster', natsUrl, '--replica
 let end = await serve(...(kind === 'member' ? ['--auth', 'tokens', '--public-paths', '/api/,/graph/,/queue/'] : []));
 const workload = new Workload(url);
 for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
-  const options = kind === 'shards' ? { spread: true } : {};
+  const options = isSharded ? { spread: true } : {};
   await workload.basics(tag, options);
   if (release !== '942754bc') await workload.keysAndTimers(tag);
   if (!['942754bc', '63253c20'].includes(release)) await workload.links(tag, options);
+  if (kind === 'backoff') await workload.backoffAndScopedKeys(tag, options);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);
