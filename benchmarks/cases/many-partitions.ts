@@ -8,7 +8,7 @@ import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
 import { consumeLoop, OrderWatch, pushLoop, registerGroup } from '../support/load.ts';
 import { type PushShape, payloadBytesMin } from '../support/push-request.ts';
-import type { CaseFigures } from '../support/report.ts';
+import type { CaseFigures, PhaseFigures } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
 
 const queue = 'bench-e';
@@ -81,6 +81,8 @@ export const manyPartitions: BenchCase = {
       phases: [created, consumed, late],
       facts: {
         'order violations': watch.violations + lateWatch.violations,
+        'longest wait / p99 while creating': waitRatio(created),
+        'longest wait / p99 while consuming': waitRatio(consumed),
         'RSS before, MB': mb(rssBefore),
         'RSS with all partitions, MB': mb(rssCreated),
         'RSS per partition, bytes': (rssCreated - rssBefore) / partitions,
@@ -93,6 +95,10 @@ export const manyPartitions: BenchCase = {
     };
   },
 };
+
+function waitRatio({ latency }: PhaseFigures): number {
+  return latency === null ? Number.NaN : latency.maxMs / latency.p99Ms;
+}
 
 function rest(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, restMs));

@@ -67,6 +67,51 @@ export function grownUint8(column: Uint8Array, capacity: number, space?: ColumnS
   return grown;
 }
 
+/** Columns grow this share of the capacity apart. */
+const growthGap = 1 / 128;
+
+/**
+ * Doubles the columns of a table one at a time while its last rows are taken, because copying all of them at once
+ * stalls a large table for seconds. The column that grows last has the table's capacity.
+ */
+export class ColumnGrowth {
+  readonly #columns: readonly ((capacity: number) => void)[];
+  #capacity: number;
+  #grown = 0;
+  #dueRow = 0;
+
+  /** @param columns each replaces one column with a longer copy. */
+  constructor(capacity: number, columns: readonly ((capacity: number) => void)[]) {
+    this.#capacity = capacity;
+    this.#columns = columns;
+    this.#plan();
+  }
+
+  /** Makes room for a row. */
+  reach(row: number): void {
+    while (row >= this.#dueRow) {
+      this.#columns[this.#grown++](this.#capacity * 2);
+      if (this.#grown === this.#columns.length) {
+        this.#grown = 0;
+        this.#capacity *= 2;
+      }
+      this.#plan();
+    }
+  }
+
+  /** Grows all columns at once. Only for a table that was never used. */
+  reserve(capacity: number): void {
+    for (const grow of this.#columns) grow(capacity);
+    this.#capacity = capacity;
+    this.#plan();
+  }
+
+  #plan(): void {
+    const later = this.#columns.length - 1 - this.#grown;
+    this.#dueRow = this.#capacity - later * Math.floor(this.#capacity * growthGap);
+  }
+}
+
 /** Default capacity of a new table, in rows. */
 export const rowsAtFirst = 1024;
 

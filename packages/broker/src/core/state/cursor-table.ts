@@ -10,7 +10,16 @@
  */
 import { assert } from '../assert.ts';
 import type { CursorRecord } from '../record-kinds.ts';
-import { grownFloat64, grownInt32, grownUint8, grownUint32, RowAllocator, roomToGrow, rowsAtFirst } from './columns.ts';
+import {
+  ColumnGrowth,
+  grownFloat64,
+  grownInt32,
+  grownUint8,
+  grownUint32,
+  RowAllocator,
+  roomToGrow,
+  rowsAtFirst,
+} from './columns.ts';
 
 /** Bits of `CursorTable.flags`. */
 export const cursorBit = {
@@ -86,6 +95,7 @@ export class CursorTable {
   ticket: Uint32Array;
   deadlineAt: Int32Array;
   readonly #rows = new RowAllocator();
+  readonly #growth: ColumnGrowth;
 
   // Claims
   leaseStamp = new Float64Array(firstClaims);
@@ -124,6 +134,7 @@ export class CursorTable {
     this.readiness = new Uint8Array(rows);
     this.ticket = new Uint32Array(rows);
     this.deadlineAt = new Int32Array(rows);
+    this.#growth = this.#growthFrom(rows);
   }
 
   get count(): number {
@@ -144,7 +155,7 @@ export class CursorTable {
   add(slot: number, subscription: number, nextOfSlot: number): number {
     const usedBefore = this.#rows.used;
     const row = this.#rows.take();
-    if (row >= this.slot.length) this.#grow(this.slot.length * 2);
+    this.#growth.reach(row);
     this.slot[row] = slot;
     this.subscription[row] = subscription;
     this.nextOfSlot[row] = nextOfSlot;
@@ -319,24 +330,54 @@ export class CursorTable {
   /** Makes room for so many cursors at once, instead of step by step while they are added. Only for a table that was never used. */
   reserve(cursors: number): void {
     assert(this.#rows.used === 0, 'room is reserved before the first cursor');
-    if (cursors > this.slot.length) this.#grow(Math.ceil(cursors * roomToGrow));
+    if (cursors > this.slot.length) this.#growth.reserve(Math.ceil(cursors * roomToGrow));
   }
 
-  #grow(capacity: number): void {
-    this.slot = grownInt32(this.slot, capacity);
-    this.subscription = grownInt32(this.subscription, capacity);
-    this.nextOfSlot = grownInt32(this.nextOfSlot, capacity);
-    this.flags = grownUint8(this.flags, capacity);
-    this.committed = grownFloat64(this.committed, capacity);
-    this.claim = grownInt32(this.claim, capacity);
-    this.memoStamp = grownFloat64(this.memoStamp, capacity);
-    this.memoFrom = grownFloat64(this.memoFrom, capacity);
-    this.memoCount = grownUint32(this.memoCount, capacity);
-    this.totalConsumed = grownFloat64(this.totalConsumed, capacity);
-    this.batchesConsumed = grownUint32(this.batchesConsumed, capacity);
-    this.readiness = grownUint8(this.readiness, capacity);
-    this.ticket = grownUint32(this.ticket, capacity);
-    this.deadlineAt = grownInt32(this.deadlineAt, capacity);
+  #growthFrom(rows: number): ColumnGrowth {
+    return new ColumnGrowth(rows, [
+      (capacity) => {
+        this.subscription = grownInt32(this.subscription, capacity);
+      },
+      (capacity) => {
+        this.nextOfSlot = grownInt32(this.nextOfSlot, capacity);
+      },
+      (capacity) => {
+        this.flags = grownUint8(this.flags, capacity);
+      },
+      (capacity) => {
+        this.committed = grownFloat64(this.committed, capacity);
+      },
+      (capacity) => {
+        this.claim = grownInt32(this.claim, capacity);
+      },
+      (capacity) => {
+        this.memoStamp = grownFloat64(this.memoStamp, capacity);
+      },
+      (capacity) => {
+        this.memoFrom = grownFloat64(this.memoFrom, capacity);
+      },
+      (capacity) => {
+        this.memoCount = grownUint32(this.memoCount, capacity);
+      },
+      (capacity) => {
+        this.totalConsumed = grownFloat64(this.totalConsumed, capacity);
+      },
+      (capacity) => {
+        this.batchesConsumed = grownUint32(this.batchesConsumed, capacity);
+      },
+      (capacity) => {
+        this.readiness = grownUint8(this.readiness, capacity);
+      },
+      (capacity) => {
+        this.ticket = grownUint32(this.ticket, capacity);
+      },
+      (capacity) => {
+        this.deadlineAt = grownInt32(this.deadlineAt, capacity);
+      },
+      (capacity) => {
+        this.slot = grownInt32(this.slot, capacity);
+      },
+    ]);
   }
 
   #growClaims(capacity: number): void {

@@ -13,6 +13,7 @@
  */
 import { assert } from '../assert.ts';
 import {
+  ColumnGrowth,
   grownFloat64,
   grownInt32,
   grownUint8,
@@ -29,6 +30,9 @@ const nameBytesExpected = 32;
 const recentSlots = 4096;
 /** A hash table is doubled when more than this share of its buckets is taken. */
 const loadMax = 0.6;
+/** Work on the doubled hash tables per added partition. They are complete before the load reaches 0.66. */
+const touchedBucketsPerAdd = 128;
+const copiedSlotsPerAdd = 16;
 /** Buckets of a part of a hash table that fits into the processor's caches. */
 const bucketsPerPart = 1 << 17;
 const onceText = 'a partition name is added once';
@@ -46,6 +50,16 @@ function mixPid(pid: number): number {
 }
 
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** Doubled hash tables that are being filled. Lookups use the old ones until these are complete. */
+interface NextTables {
+  readonly byName: Int32Array<ArrayBuffer>;
+  readonly byPid: Int32Array<ArrayBuffer>;
+  /** Buckets before this one are resident. */
+  touched: number;
+  /** The tables hold the live slots before this one. */
+  copied: number;
+}
 
 export class PartitionTable {
   pid: Float64Array;
@@ -71,12 +85,14 @@ export class PartitionTable {
   #arenaGarbage = 0;
   #byName = new Int32Array(4 * rowsAtFirst);
   #byPid = new Int32Array(4 * rowsAtFirst);
+  #next: NextTables | null = null;
   /**
    * Slots found most recently, by the lowest bits of their pids. A partition found by name or in a plan is looked up by
    * pid a moment later, and the tables above are too large for the processor's caches.
    */
   readonly #recent = new Int32Array(recentSlots);
   readonly #rows = new RowAllocator();
+  readonly #growth: ColumnGrowth;
   /** True while the hash tables are not kept. */
   #isFilling = false;
 
@@ -95,6 +111,7 @@ export class PartitionTable {
     this.#nameLength = new Uint16Array(rows);
     this.#nameHash = new Uint32Array(rows);
     this.#arena = new Uint8Array(rows * nameBytesExpected);
+    this.#growth = this.#growthFrom(rows);
   }
 
   get liveNameBytes(): number {
@@ -213,7 +230,7 @@ export class PartitionTable {
     assert(this.#isFilling || this.find(queueNumber, nameHash, bytes, start, end) < 0, onceText);
     const usedBefore = this.#rows.used;
     const slot = this.#rows.take();
-    if (slot >= this.pid.length) this.#grow(this.pid.length * 2);
+    this.#growth.reach(slot);
     const length = end - start;
     if (this.#arenaUsed + length > this.#arena.length) {
       this.#arena = grownUint8(this.#arena, Math.max(this.#arena.length * 2, this.#arenaUsed + length));
@@ -237,15 +254,19 @@ export class PartitionTable {
       this.retainedBytes[slot] = 0;
     }
     if (this.#isFilling) return slot;
-    if (this.#rows.live > this.#byName.length * loadMax) this.#rehash(this.#byName.length * 2, slot);
     this.#insert(this.#byName, PartitionTable.#bucketHash(queueNumber, nameHash), slot);
     this.#insert(this.#byPid, mixPid(pid), slot);
+    if (this.#next !== null || this.#rows.live > this.#byName.length * loadMax) this.#rehashStep(slot);
     return slot;
   }
 
   remove(slot: number): void {
     this.#erase(this.#byName, PartitionTable.#bucketHash(this.queueNumber[slot], this.#nameHash[slot]), slot, true);
     this.#erase(this.#byPid, mixPid(this.pid[slot]), slot, false);
+    if (this.#next !== null && slot < this.#next.copied) {
+      this.#erase(this.#next.byName, this.#homeOf(slot, true), slot, true);
+      this.#erase(this.#next.byPid, this.#homeOf(slot, false), slot, false);
+    }
     this.#arenaGarbage += this.#nameLength[slot];
     this.queueNumber[slot] = -1;
     this.pid[slot] = 0;
@@ -283,14 +304,29 @@ export class PartitionTable {
     table[hole] = 0;
   }
 
-  #rehash(capacity: number, except: number): void {
-    this.#byName = new Int32Array(capacity);
-    this.#byPid = new Int32Array(capacity);
-    for (let slot = 0; slot < this.#rows.used; slot++) {
-      if (slot === except || this.pid[slot] === 0) continue;
-      this.#insert(this.#byName, this.#homeOf(slot, true), slot);
-      this.#insert(this.#byPid, this.#homeOf(slot, false), slot);
+  #rehashStep(added: number): void {
+    const buckets = this.#byName.length * 2;
+    this.#next ??= { byName: new Int32Array(buckets), byPid: new Int32Array(buckets), touched: 0, copied: 0 };
+    const next = this.#next;
+    if (next.touched < buckets) {
+      // Otherwise the first random inserts would take the page faults of both tables within a few requests.
+      next.byName[next.touched] = 0;
+      next.byPid[next.touched] = 0;
+      next.touched += touchedBucketsPerAdd;
+      return;
     }
+    if (added < next.copied) this.#copy(added, next);
+    const end = Math.min(next.copied + copiedSlotsPerAdd, this.#rows.used);
+    for (; next.copied < end; next.copied++) if (this.pid[next.copied] !== 0) this.#copy(next.copied, next);
+    if (end < this.#rows.used) return;
+    this.#byName = next.byName;
+    this.#byPid = next.byPid;
+    this.#next = null;
+  }
+
+  #copy(slot: number, { byName, byPid }: NextTables): void {
+    this.#insert(byName, this.#homeOf(slot, true), slot);
+    this.#insert(byPid, this.#homeOf(slot, false), slot);
   }
 
   /**
@@ -299,7 +335,7 @@ export class PartitionTable {
   beginFilling(partitions: number): void {
     assert(this.#rows.used === 0, 'a table is filled once');
     this.#isFilling = true;
-    if (partitions > this.pid.length) this.#grow(Math.ceil(partitions * roomToGrow));
+    if (partitions > this.pid.length) this.#growth.reserve(Math.ceil(partitions * roomToGrow));
   }
 
   /**
@@ -351,19 +387,45 @@ export class PartitionTable {
     return Math.floor((hash & (this.#byName.length - 1)) / bucketsPerPart);
   }
 
-  #grow(capacity: number): void {
-    this.pid = grownFloat64(this.pid, capacity);
-    this.queueNumber = grownInt32(this.queueNumber, capacity);
-    this.nextOffset = grownFloat64(this.nextOffset, capacity);
-    this.logStart = grownFloat64(this.logStart, capacity);
-    this.lastStampUs = grownFloat64(this.lastStampUs, capacity);
-    this.createdAtUs = grownFloat64(this.createdAtUs, capacity);
-    this.keptSinceUs = grownFloat64(this.keptSinceUs, capacity);
-    this.retainedBytes = grownFloat64(this.retainedBytes, capacity);
-    this.firstCursor = grownInt32(this.firstCursor, capacity);
-    this.#nameAt = grownUint32(this.#nameAt, capacity);
-    this.#nameLength = grownUint16(this.#nameLength, capacity);
-    this.#nameHash = grownUint32(this.#nameHash, capacity);
+  #growthFrom(rows: number): ColumnGrowth {
+    return new ColumnGrowth(rows, [
+      (capacity) => {
+        this.queueNumber = grownInt32(this.queueNumber, capacity);
+      },
+      (capacity) => {
+        this.nextOffset = grownFloat64(this.nextOffset, capacity);
+      },
+      (capacity) => {
+        this.logStart = grownFloat64(this.logStart, capacity);
+      },
+      (capacity) => {
+        this.lastStampUs = grownFloat64(this.lastStampUs, capacity);
+      },
+      (capacity) => {
+        this.createdAtUs = grownFloat64(this.createdAtUs, capacity);
+      },
+      (capacity) => {
+        this.keptSinceUs = grownFloat64(this.keptSinceUs, capacity);
+      },
+      (capacity) => {
+        this.retainedBytes = grownFloat64(this.retainedBytes, capacity);
+      },
+      (capacity) => {
+        this.firstCursor = grownInt32(this.firstCursor, capacity);
+      },
+      (capacity) => {
+        this.#nameAt = grownUint32(this.#nameAt, capacity);
+      },
+      (capacity) => {
+        this.#nameLength = grownUint16(this.#nameLength, capacity);
+      },
+      (capacity) => {
+        this.#nameHash = grownUint32(this.#nameHash, capacity);
+      },
+      (capacity) => {
+        this.pid = grownFloat64(this.pid, capacity);
+      },
+    ]);
   }
 
   #compactArena(): void {

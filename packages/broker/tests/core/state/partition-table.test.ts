@@ -149,3 +149,25 @@ describe('the partition table', () => {
     }
   });
 });
+
+it('finds exactly the live partitions when they come and go while the table grows', () => {
+  const table = new PartitionTable(128);
+  const live = new Map<number, number>();
+  const keyOf = (pid: number) =>
+    [1, Math.imul(pid, 0x9e3779b1) >>> 0, Buffer.from(`${pid}`.padStart(5)), 0, 5] as const;
+  const count = 30_000;
+  for (let pid = 1; pid <= count; pid++) {
+    const [queue, ...name] = keyOf(pid);
+    live.set(pid, table.add(pid, queue, pid, ...name));
+    const old = 1 + (keyOf(pid)[1] % pid);
+    const slot = live.get(old);
+    if (pid % 3 !== 0 || slot === undefined) continue;
+    table.remove(slot);
+    live.delete(old);
+  }
+  for (let pid = 1; pid <= count; pid++) {
+    const slot = live.get(pid) ?? -1;
+    assert.deepEqual([table.findPid(pid), table.find(...keyOf(pid))], [slot, slot]);
+    if (slot >= 0) assert.equal(table.createdAtUs[slot], pid);
+  }
+});
