@@ -3,7 +3,7 @@ import type { BrokerIdentity } from '../core/mod.ts';
 import type { Clock, Random } from '../platform/ports/mod.ts';
 import { drawName, type Membership } from '../storage/folder/membership.ts';
 import { newGenesis } from '../storage/folder/open-folder.ts';
-import { encodeFacts, encodeFrame, frameKind, type History } from './frame.ts';
+import { decodeFacts, decodeFrame, encodeFacts, encodeFrame, frameKind, type History } from './frame.ts';
 
 /**
  * The first frame of a log, which begins a new history.
@@ -20,13 +20,25 @@ export function continueHistory(
   { sequence, digest }: Pick<History, 'sequence' | 'digest'>,
   random: Random,
   plain: Hasher,
+  history: number = drawHistory(random),
 ): { readonly frame: Uint8Array; readonly membership: Membership } {
-  const history = drawHistory(random);
   const mark = { place: 1, epoch: 0, number: 1 };
   return {
     frame: firstFrame(history, { genesis: null, sequence, digest }, plain),
     membership: { history, member: drawName(random), genesis: null, mark, owner: null, sequence },
   };
+}
+
+/** The history of a first frame that `continueHistory` made for this end of a log; null for any other frame. */
+export function historyContinuing(
+  end: Pick<History, 'sequence' | 'digest'>,
+  bytes: Uint8Array,
+  plain: Hasher,
+): number | null {
+  const frame = decodeFrame(bytes, plain);
+  if (frame.kind !== frameKind.history) return null;
+  const { genesis, sequence, digest } = decodeFacts<History>(frame);
+  return genesis === null && sequence === end.sequence && digest === end.digest ? frame.history : null;
 }
 
 function drawHistory(random: Random): number {

@@ -1,8 +1,15 @@
 /** Begins a cluster: makes the logs that its brokers share, one for each shard. */
 
 import { resolve } from 'node:path';
-import { beginHistory, continueHistory } from '../../cluster/history.ts';
-import { createStreams, findStreams, type LinkOptions, readSyncSetting, streamName } from '../../cluster/nats/mod.ts';
+import { beginHistory, continueHistory, historyContinuing } from '../../cluster/history.ts';
+import {
+  createStreams,
+  findStreams,
+  type LinkOptions,
+  readFirstFrame,
+  readSyncSetting,
+  streamName,
+} from '../../cluster/nats/mod.ts';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
 import { inventoryOf, missingPlacements, nextPlacement, type PlacementInventory } from '../../core/mod.ts';
 import type { NatsConfig } from '../../platform/config/mod.ts';
@@ -11,7 +18,7 @@ import { SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { appendOffline, leaveCluster } from '../../storage/backup/fork-history.ts';
 import { listShards, refuseFewerShards, shardLocation } from '../../storage/backup/shard-folders.ts';
-import { writeMembership } from '../../storage/folder/membership.ts';
+import { readMembership, writeMembership } from '../../storage/folder/membership.ts';
 import { StateReplay } from '../../storage/folder/state-replay.ts';
 import { verifyLog } from '../../storage/offline.ts';
 import { natsSettings } from './nats-settings.ts';
@@ -42,7 +49,7 @@ export interface CreatedCluster {
   readonly replicas: number;
 }
 
-/** Idempotent without a data directory. Rejects when the servers cannot be reached, and when one of them does not sync what it confirms. */
+/** Idempotent; with a data directory, until a broker has joined. Rejects when the servers cannot be reached, and when one of them does not sync what it confirms. */
 export async function createCluster(order: ClusterOrder, log: (text: string) => void): Promise<CreatedCluster> {
   for (const url of order.monitors) {
     const { server, isAlways, intervalSeconds } = await readSyncSetting(url).catch((error: Error) => {
@@ -59,9 +66,7 @@ export async function createCluster(order: ClusterOrder, log: (text: string) => 
   const found = await findStreams(
     linkOf(order, log),
     numbers.map((shard) => streamName(order.name, shard)),
-  ).catch((error: Error) => {
-    throw new NoStream(error.message);
-  });
+  ).catch(noStream);
   const [first] = found;
   const isNew = first === null || first.frames === 0;
   if (dataFolder !== null) {
@@ -102,17 +107,39 @@ async function continueFolder(
       });
       logs[0] = await continueLog(disks[0], plain, log);
     }
-    const begun = new Map(logs.map(({ frame }, shard) => [shard, frame]));
     const numbers = Array.from({ length: shards }, (_, shard) => shard);
-    const created = await makeStreams(order, numbers, begun, log);
+    const names = numbers.map((shard) => streamName(order.name, shard));
+    const link = linkOf(order, log);
+    const streams = await findStreams(link, names).catch(noStream);
+    // An interrupted run has written some of the first frames. Their histories stay.
+    for (const [shard, stream] of streams.entries()) {
+      if (stream === null || stream.frames === 0) continue;
+      const frame =
+        stream.frames === 1 && shard < logs.length ? await readFirstFrame(link, names[shard]).catch(noStream) : null;
+      const history = frame && historyContinuing(logs[shard].end, frame, plain);
+      const known = history === null ? null : await readMembership(disks[shard]);
+      if (history === null || (known !== null && known.isForked !== true && known.history !== history)) {
+        throw new NoStream(
+          `the stream ${names[shard]} exists and holds ${stream.frames} frames: another cluster has this name, or this one already exists`,
+        );
+      }
+      logs[shard] = { ...logs[shard], ...continueHistory(logs[shard].end, new SystemRandom(), plain, history) };
+    }
+    const begun = new Map(logs.map(({ frame }, shard) => [shard, frame]));
+    const empty = numbers.filter((shard) => (streams[shard]?.frames ?? 0) === 0);
+    const streamBytes = streams.find((stream) => stream !== null && stream.frames > 0)?.bytesMax ?? order.streamBytes;
+    const { bytesMax, replicas } = await makeStreams({ ...order, streamBytes }, empty, begun, log);
     for (const [shard, { membership }] of logs.entries()) await writeMembership(disks[shard], membership);
-    return { isNew: true, ...created };
+    return { isNew: true, streams: names, bytesMax, replicas };
   } finally {
     await lock.release();
   }
 }
 
-type ContinuedLog = ReturnType<typeof continueHistory> & { readonly inventory: PlacementInventory };
+type ContinuedLog = ReturnType<typeof continueHistory> & {
+  readonly end: Parameters<typeof continueHistory>[0];
+  readonly inventory: PlacementInventory;
+};
 
 /** Reads the log of a shard, and makes the first frame of one that continues it. */
 async function continueLog(disk: NodeDisk, plain: Hasher, log: (text: string) => void): Promise<ContinuedLog> {
@@ -123,7 +150,7 @@ async function continueLog(disk: NodeDisk, plain: Hasher, log: (text: string) =>
     throw new NoFolder(`the log in ${disk.location} is damaged: ${damage[0].reason}; see \`lanemq repair\``);
   if (lastSequence === 0) throw new NoFolder(`${disk.location} holds no log: without --data a new cluster begins`);
   const end = { sequence: lastSequence, digest: replay.state.digest >>> 0 };
-  return { ...continueHistory(end, new SystemRandom(), plain), inventory: inventoryOf(replay.state) };
+  return { ...continueHistory(end, new SystemRandom(), plain), end, inventory: inventoryOf(replay.state) };
 }
 
 function linkOf({ nats }: ClusterOrder, log: (text: string) => void): LinkOptions {
@@ -139,12 +166,12 @@ async function makeStreams(
 ): Promise<Omit<CreatedCluster, 'isNew'>> {
   const { name, replicas, streamBytes } = order;
   const frames = new Map(shards.map((shard) => [streamName(name, shard), firstFrames.get(shard) ?? null]));
-  const bytesMax = await createStreams({ ...linkOf(order, log), replicas, streamBytes }, frames).catch(
-    (error: Error) => {
-      throw new NoStream(error.message);
-    },
-  );
+  const bytesMax = await createStreams({ ...linkOf(order, log), replicas, streamBytes }, frames).catch(noStream);
   return { streams: [...frames.keys()], bytesMax, replicas };
+}
+
+function noStream(error: Error): never {
+  throw new NoStream(error.message);
 }
 
 class NoFolder extends Error {

@@ -129,6 +129,11 @@ export function findStreams(options: LinkOptions, streams: readonly string[]): P
   });
 }
 
+/** The first frame of a stream that has never been trimmed. */
+export function readFirstFrame(options: LinkOptions, stream: string): Promise<Uint8Array | null> {
+  return withApi(options, async (api) => (await api.streams.getMessage(stream, { seq: 1 }))?.data ?? null);
+}
+
 /** Refuses servers that could not be used. All of a cluster should be alike. */
 function checkServer({ info }: NatsConnection): void {
   const { version = '', max_payload = 0 } = info ?? {};

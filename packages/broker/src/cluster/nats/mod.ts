@@ -4,6 +4,7 @@ export {
   createStreams,
   findStreams,
   type NewStream,
+  readFirstFrame,
   readSyncSetting,
   type SyncSetting,
   streamName,
