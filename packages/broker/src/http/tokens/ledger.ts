@@ -19,7 +19,7 @@ export interface IssuerEntry {
 
 export type LedgerEntry =
   | { readonly kind: 'token'; readonly row: TokenRow; readonly digest: string }
-  | { readonly kind: 'revoked'; readonly id: string }
+  | { readonly kind: 'revoked'; readonly id: string; readonly keepUntilMs?: number }
   | { readonly kind: 'revokedAll'; readonly atMs: number }
   | IssuerEntry;
 
@@ -36,13 +36,32 @@ export function keyOfEntry(entry: LedgerEntry): string {
   return entry.kind === 'issuer' ? `issuer ${entry.name}` : entry.kind;
 }
 
+/** Covers clock skew, and members that learn of a revocation late. */
+const revocationKeptMs = 30 * 86_400_000;
+
+/** The revocation of a token whose expiry is unknown is kept forever. */
+export function revocationOf(
+  {
+    id,
+    expiresAt = '',
+  }: {
+    readonly id: string;
+    readonly expiresAt?: string;
+  },
+  atMs: number = Date.now(),
+): LedgerEntry {
+  const keepUntilMs = Math.max(Date.parse(expiresAt), atMs) + revocationKeptMs;
+  return Number.isNaN(keepUntilMs) ? { kind: 'revoked', id } : { kind: 'revoked', id, keepUntilMs };
+}
+
 /** Returns `known` itself when `next` adds nothing. */
 export function merged(known: LedgerEntry | undefined, next: LedgerEntry): LedgerEntry {
   if (known === undefined) return next;
   if (known.kind === 'revoked') return known;
   if (known.kind === 'token') {
+    if (next.kind === 'revoked' && next.keepUntilMs !== undefined) return next;
     // Another digest means that the signing key was replaced.
-    return next.kind === 'token' && next.digest === known.digest ? known : { kind: 'revoked', id: known.row.id };
+    return next.kind === 'token' && next.digest === known.digest ? known : revocationOf(known.row);
   }
   if (!('atMs' in next)) return known;
   if (next.atMs !== known.atMs) return next.atMs > known.atMs ? next : known;
@@ -71,6 +90,16 @@ export class Ledger {
       if (next === known) continue;
       this.#entries.set(key, next);
       if (next.kind === 'revokedAll') this.revokedUntilMs = next.atMs;
+      this.#index = null;
+      this.version++;
+    }
+  }
+
+  /** Drops the revocations of tokens that expired long ago. */
+  prune(): void {
+    for (const [key, entry] of this.#entries) {
+      if (entry.kind !== 'revoked' || entry.keepUntilMs === undefined || entry.keepUntilMs > Date.now()) continue;
+      this.#entries.delete(key);
       this.#index = null;
       this.version++;
     }

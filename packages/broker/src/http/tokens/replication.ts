@@ -175,11 +175,15 @@ export class TokenReplication {
   async #write({ entries, requests }: Proposal): Promise<void> {
     const keys = this.#log.read();
     if (keys === null) return;
-    const writes = entries.flatMap((entry) => {
+    const writes = entries.flatMap((entry): KeyWrite[] => {
       const key = entryPrefix + keyOfEntry(entry);
       const known = keys.get(key);
-      const value = JSON.stringify(merged(known === null ? undefined : JSON.parse(known), entry));
-      return value === known ? [] : [{ key, value }];
+      const next = merged(known === null ? undefined : JSON.parse(known), entry);
+      const value = JSON.stringify(next);
+      if (value === known) return [];
+      if (next.kind !== 'revoked' || next.keepUntilMs === undefined) return [{ key, value }];
+      // The proposer must be able to read it back, even if its clock is behind.
+      return [{ key, value, ttlMs: Math.max(next.keepUntilMs - Date.now(), receiptTtlMs) }];
     });
     if (writes.length > 0) {
       await this.#log.write([...writes, { key: versionKey, value: String(Number(keys.get(versionKey)) + 1) }], null);

@@ -1,5 +1,5 @@
 /** The ledger of a data directory: `tokens/ledger`, which the broker writes, plus the files that commands have written since. */
-import { digestOf, Ledger, type LedgerEntry } from './ledger.ts';
+import { digestOf, Ledger, type LedgerEntry, revocationOf } from './ledger.ts';
 import { PeerTokens } from './peer-tokens.ts';
 import { signToken } from './sign.ts';
 import { TokenFolder } from './token-folder.ts';
@@ -42,6 +42,7 @@ export class StoredLedger {
     const isNewKey = Buffer.compare(key, this.key) !== 0;
     for (const id of own) if (isNewKey || !this.own.has(id)) ledger.merge(await this.#entriesOf(id, key));
     ledger.merge(before.filter((id) => !own.has(id)).map((id) => ({ kind: 'revoked', id })));
+    ledger.prune();
     this.own = own;
     if (isNewKey) this.key = key;
   }
@@ -83,9 +84,9 @@ export class StoredLedger {
 
 function revocationsIn(note: string | null): LedgerEntry[] {
   try {
-    const { action, tokens, revokedUntilMs } = JSON.parse(note ?? '') as TokenChange;
+    const { action, at, tokens, revokedUntilMs } = JSON.parse(note ?? '') as TokenChange;
     if (action === 'token.create') return [];
-    const revoked = tokens.map(({ id }): LedgerEntry => ({ kind: 'revoked', id }));
+    const revoked = tokens.map((token) => revocationOf(token, Date.parse(at)));
     return revokedUntilMs === undefined ? revoked : [...revoked, { kind: 'revokedAll', atMs: revokedUntilMs }];
   } catch {
     // `TokenNotes` reports damaged notes.

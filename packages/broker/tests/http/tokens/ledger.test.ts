@@ -102,3 +102,22 @@ test('a damaged ledger stops the start and is named', async (t) => {
   await assert.rejects(listTokens(data), /tokens\/ledger cannot be read/);
   await assert.rejects(statuses(data), /tokens\/ledger cannot be read/);
 });
+
+test('a revocation is pruned 30 days after its token has expired', async (t) => {
+  const { data, a, b } = await directoryWithTokens(t);
+  assert.deepEqual(await statuses(data, a, b), [200, 200]);
+  await revokeTokens(data, { token: 'a' });
+  await rm(join(data, 'tokens', `${b.row.id}.json`));
+  assert.deepEqual(await statuses(data, a, b), [401, 401]);
+  const { now } = Date;
+  for (const [days, kept] of [
+    [30, 2],
+    [32, 0],
+  ]) {
+    const clock = t.mock.method(Date, 'now', () => now() + days * 86_400_000);
+    assert.deepEqual(await statuses(data, a, b), [401, 401]);
+    clock.mock.restore();
+    assert.equal(JSON.parse(await readFile(join(data, 'tokens/ledger'), 'utf8')).entries.length, kept);
+  }
+  assert.deepEqual(await statuses(data, a, b), [401, 401]);
+});
