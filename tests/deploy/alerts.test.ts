@@ -79,3 +79,24 @@ it('fires every alert on its condition, and not otherwise', { skip: without('pro
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
   assert.equal(status, 0, stdout + stderr);
 });
+
+it('lowers the autoscaling signal only when no worker is busy', { skip: without('promtool') }, (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'lanemq-alerts-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const labels = 'queue="jobs",group="workers"';
+  // Eight jobs arrive. One runs until minute 22, across a failover without metrics.
+  const input_series = [
+    { series: `lanemq_group_lanes{${labels},state="ready"}`, values: '0 8 0x9 stale _ 0x20' },
+    { series: `lanemq_group_lanes{${labels},state="leased"}`, values: '0 0 8 1x8 stale _ 1x8 0x11' },
+  ];
+  const promql_expr_test = Object.entries({ 0: 0, 1: 8, 10: 8, 13: 8, 21: 8, 25: 8, 28: 0 }).map(([minute, value]) => ({
+    expr: 'lanemq:group_demand',
+    eval_time: `${minute}m`,
+    exp_samples: [{ labels: `lanemq:group_demand{${labels}}`, value }],
+  }));
+  const file = join(directory, 'tests.yml');
+  const tests = [{ interval: '1m', input_series, promql_expr_test }];
+  writeFileSync(file, JSON.stringify({ rule_files: [join(repositoryRoot, 'deploy/autoscaling.yml')], tests }));
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
+  assert.equal(status, 0, stdout + stderr);
+});

@@ -250,7 +250,7 @@ export const groupMetrics: Readonly<Record<string, GroupMetric>> = {
   },
   groupWaitSeconds: {
     kind: 'gauge',
-    meaning: 'How long the oldest ready lane has waited for a consumer. Use it for autoscaling and alerts.',
+    meaning: 'How long the oldest ready lane has waited for a consumer. Use it for alerts.',
     label: '',
     samples: { '': 'waitSeconds' },
   },
