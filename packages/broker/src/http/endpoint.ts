@@ -10,7 +10,7 @@ import { type ErrorFormat, generalErrors } from './exchange/error-format.ts';
 import { type Exchange, exchangeOf } from './exchange/exchange.ts';
 import { type BodyOptions, withBody, withScannedBody } from './exchange/json-exchange.ts';
 import { QueryParameters } from './exchange/query-parameters.ts';
-import { type Answer, beginRead, replyWith } from './exchange/read-route.ts';
+import { type Answer, admitLargeResponse, beginRead, replyWith } from './exchange/read-route.ts';
 import type { JsonObject } from './exchange/small-body.ts';
 
 /** What an endpoint's functions know of the request. */
@@ -45,18 +45,12 @@ const admissions = {
   /** The response is small. */
   small: () => true,
   /** The response may be large, so it needs room. */
-  sized: (exchange: Exchange) => hasRoom(exchange),
+  sized: admitLargeResponse,
   /** A list or search, of which only a few run at once. */
   search: beginRead,
   /** As `sized`, for an input with `waitMs`. The operation is cancelled when the client disconnects. */
-  waiting: (exchange: Exchange) => hasRoom(exchange),
+  waiting: admitLargeResponse,
 } satisfies Record<string, (exchange: Exchange) => boolean>;
-
-function hasRoom(exchange: Exchange): boolean {
-  if (exchange.services.supervisor.hasRoomForAnswer()) return true;
-  exchange.failWithoutRoom();
-  return false;
-}
 
 export interface Endpoint<In, Out, Body, Row> {
   /** Default: the general format. */

@@ -11,7 +11,7 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { actionbaseErrors } from '../../http/exchange/error-format.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
-import { ok } from '../../http/exchange/read-route.ts';
+import { admitLargeResponse, ok } from '../../http/exchange/read-route.ts';
 import {
   EdgeWriteExchange,
   edgeBodyOptions,
@@ -224,10 +224,7 @@ export function pollQueue(call: Call): void {
     const writeSeq = seqWriter(parameters);
     const [database, queue, partitionText] = call.names;
     const partition = int32(partitionText, 'partition');
-    if (!supervisor.hasRoomForAnswer()) {
-      exchange.failWithoutRoom();
-      return;
-    }
+    if (!admitLargeResponse(exchange)) return;
     // A poll that waits is supervised only from its answer on.
     if (waitMs === 0) supervisor.handedOver(exchange);
     const after = compound?.seq ?? offset;

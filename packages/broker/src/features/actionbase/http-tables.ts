@@ -11,7 +11,7 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { actionbaseErrors } from '../../http/exchange/error-format.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
-import { ok } from '../../http/exchange/read-route.ts';
+import { admitLargeResponse, ok } from '../../http/exchange/read-route.ts';
 import {
   bodyNode,
   EdgeWriteExchange,
@@ -224,10 +224,7 @@ export function scanEdges(call: Call): void {
       after: offsetKey(parameters),
       filters: parameters.name('filters'),
     };
-    if (!supervisor.hasRoomForAnswer()) {
-      exchange.failWithoutRoom();
-      return;
-    }
+    if (!admitLargeResponse(exchange)) return;
     supervisor.handedOver(exchange);
     exchange.invoke(
       operations.scan,

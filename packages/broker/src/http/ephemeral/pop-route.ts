@@ -8,7 +8,7 @@ import type { Call } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
-import { clamped } from '../exchange/read-route.ts';
+import { admitLargeResponse, clamped } from '../exchange/read-route.ts';
 import { BadEphemeralRequest, readName } from './names.ts';
 
 interface ReadPop {
@@ -46,7 +46,7 @@ function readPop(parameters: QueryParameters): EphemeralPopRequest {
 
 export function popEphemeral(call: Call): void {
   const exchange = exchangeOf(call);
-  const { engine, supervisor } = exchange.services;
+  const { engine } = exchange.services;
   let read: ReadPop;
   try {
     read = readQuery(call.query);
@@ -57,10 +57,7 @@ export function popEphemeral(call: Call): void {
   }
   const { request } = read;
   exchange.warnings = read.warnings;
-  if (!supervisor.hasRoomForAnswer()) {
-    exchange.failWithoutRoom();
-    return;
-  }
+  if (!admitLargeResponse(exchange)) return;
   const cancel = engine.ephemeral.pop(call.caller, request, (outcome) => {
     if ('ok' in outcome) {
       exchange.refuse(outcome);

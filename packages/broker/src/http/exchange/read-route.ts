@@ -32,13 +32,17 @@ export function replyWith<Outcome>(exchange: Exchange, answer: (outcome: Outcome
   };
 }
 
+/** False when there is no memory for a large response; the request is then refused. */
+export function admitLargeResponse(exchange: Exchange): boolean {
+  if (exchange.services.supervisor.hasRoomForAnswer()) return true;
+  exchange.failWithoutRoom();
+  return false;
+}
+
 /** Begins a large read. False when there is no room for it or its answer; the request is then refused. */
 export function beginRead(exchange: Exchange): boolean {
   const { services } = exchange;
-  if (!services.supervisor.hasRoomForAnswer()) {
-    exchange.failWithoutRoom();
-    return false;
-  }
+  if (!admitLargeResponse(exchange)) return false;
   // The data that a running read collects is not counted as answer bytes, and a disconnect does not end the read.
   if (services.readsRunning >= limits.readsAtOnceMax) {
     exchange.fail('retry', `${services.readsRunning} large reads are running, which is the limit`);
