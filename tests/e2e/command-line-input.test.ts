@@ -204,13 +204,21 @@ describe('command-line input', { skip: isOverTls }, () => {
   });
 
   it('finds dead letters by each printed cause', async () => {
-    for (const error of ['order 17 failed', 'order 18 failed badly', 'two\nlines', `code 5 ${'x'.repeat(200)}`]) {
+    const statuses = ['HTTP 410 for order 1', 'HTTP 500 for order 2'];
+    for (const error of [
+      ...statuses,
+      'order 17 failed',
+      'order 18 failed badly',
+      'two\nlines',
+      `code 5 ${'x'.repeat(200)}`,
+    ]) {
       await lanemq('push failing a 1 --text=off');
       const { out } = await lanemq('pop failing -o json');
       assert.equal((await lanemq(['ack', '--status=dlq', '--error', error], out[0])).code, 0);
     }
     const rows = (await lanemq('dead failing --causes=True -o table')).out.slice(2);
-    assert.equal(rows.length, 4);
+    assert.equal(rows.length, 6);
+    assert.match(rows.join(), /HTTP 410 for order <n>/);
     for (const row of rows) {
       const { out } = await lanemq(['dead', 'failing', '--error', row.replace(/^ *1 +/, '')]);
       assert.deepEqual(

@@ -23,10 +23,10 @@ export interface DeadLetters {
   };
   /** Deletes a message's dead letters in all groups. */
   deleteDeadLetter: { route: 'DELETE messages/{partitionId}/{transactionId}'; 200: P.DeletedDeadLetters };
-  /** Returns the eight most common errors. It reads the newest 100,000, and masks IDs, dates and numbers. */
+  /** Returns the eight most common errors. It reads the newest 100,000, and masks IDs, dates and numbers. `keepStatusCodes` keeps `HTTP 410` and `status 500` apart. */
   listDeadLetterCauses: {
     route: 'GET analytics/dlq-signatures';
-    query: Required<Q.ByQueue> & { limit?: number };
+    query: Required<Q.ByQueue> & { limit?: number; keepStatusCodes?: boolean };
     200: P.DeadLetterCauses;
   };
 }

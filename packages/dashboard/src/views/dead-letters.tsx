@@ -62,7 +62,11 @@ export function DeadLettersView() {
 function OfQueue(filter: Filter) {
   const { queue, consumerGroup, partition, error } = filter;
   const key = JSON.stringify([queue, consumerGroup, partition, error]);
-  const causes = useLive(`causes ${queue}`, ({ admin }) => admin.getDeadLetterCauses(queue), causesMillis);
+  const causes = useLive(
+    `causes ${queue}`,
+    ({ admin }) => admin.getDeadLetterCauses(queue, { keepStatusCodes: true }),
+    causesMillis,
+  );
   const letters = useLive(`letters ${key}`, ({ admin }) =>
     admin.listDeadLetters({ queue, consumerGroup, partition, error, limit: pageSize }),
   );

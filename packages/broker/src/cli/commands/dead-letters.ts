@@ -40,7 +40,9 @@ function selected({ client, given }: Call): DeadLetterQueue {
 async function showCauses({ client, given, printer, terminal }: Call): Promise<void> {
   const ignored = ['lane', '--limit', ...filterFlags.map(({ flag }) => flag)].filter((name) => given.has(name));
   if (ignored.length > 0) terminal.err(`warning: --causes covers the whole queue and ignores ${ignored.join(', ')}`);
-  const { signatures, rowsNow, sample } = await client.admin.getDeadLetterCauses(given.required('queue'));
+  const { signatures, rowsNow, sample } = await client.admin.getDeadLetterCauses(given.required('queue'), {
+    keepStatusCodes: true,
+  });
   printer.say(
     rowsNow === 0 ? 'there are no dead letters' : `${count(rowsNow, 'dead letter')}; causes of the newest ${sample}`,
   );

@@ -48,10 +48,11 @@ export const deadLetterCauses = endpoint({
   input: ({ exchange, query }) => {
     const queue = query.name('queue');
     const limit = clamped(query.integer('limit'), limits.deadLetterCausesMax, limits.deadLetterCausesMax);
+    const keepStatusCodes = query.flag('keepStatusCodes');
     // The error carries the warnings too: they name a misspelt `queue`.
     exchange.warnings = query.warnings();
     if (queue === null) throw new BadParameter('queue is required');
-    return { queue, limit };
+    return { queue, limit, keepStatusCodes };
   },
   operation: letterCauses,
   respond: (causes, { queue }, { times }) =>

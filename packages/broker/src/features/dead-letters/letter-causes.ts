@@ -25,7 +25,12 @@ function count<Key>(counts: Map<Key, number>, key: Key): void {
   counts.set(key, (counts.get(key) ?? 0) + 1);
 }
 
-export function* readCauses(state: BrokerState, queue: Queue | undefined, limit: number): Walk<LetterCauses | null> {
+export function* readCauses(
+  state: BrokerState,
+  queue: Queue | undefined,
+  limit: number,
+  keepStatusCodes = false,
+): Walk<LetterCauses | null> {
   if (queue === undefined) return null;
   const byRetryCount = new Map<number, number>();
   const byGroup = new Map<string, number>();
@@ -46,7 +51,7 @@ export function* readCauses(state: BrokerState, queue: Queue | undefined, limit:
     let cause = byError.get(row.error);
     if (cause === undefined) {
       looked += foldRows;
-      let text = foldError(row.error);
+      let text = foldError(row.error, keepStatusCodes);
       if (causes.size >= causesMax && !causes.has(text)) text = 'other';
       cause = causes.get(text) ?? { count: 0, example: row.error };
       causes.set(text, cause);

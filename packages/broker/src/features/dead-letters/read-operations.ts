@@ -47,17 +47,21 @@ export const countLetters: Operation<QueueLetterFilter & { readonly max?: number
 };
 
 /** Counts the dead letters of a queue by cause, the newest first, up to `limit`. Null = the queue does not exist. */
-export const letterCauses: Operation<{ readonly queue: string; readonly limit: number }, LetterCauses | null> = {
+export const letterCauses: Operation<
+  { readonly queue: string; readonly limit: number; readonly keepStatusCodes?: boolean },
+  LetterCauses | null
+> = {
   peer: read('causes'),
-  run: (session, { queue, limit }, reply) =>
-    session.walk(() => readCauses(session.state, findQueue(session.context, queue), limit), reply),
-  async merge(shards, { queue, limit }) {
+  run: (session, { queue, limit, keepStatusCodes }, reply) =>
+    session.walk(() => readCauses(session.state, findQueue(session.context, queue), limit, keepStatusCodes), reply),
+  async merge(shards, input) {
+    const { queue, limit } = input;
     const asked = shards.of(queue);
-    let parts = existing(await shards.askAll(asked, letterCauses, { queue, limit }));
+    let parts = existing(await shards.askAll(asked, letterCauses, input));
     if (parts.length === 0) return null;
     if (sum(parts, ({ examined }) => examined) > limit) {
       const shares = await newestIn(shards, asked, { queue, group: null }, limit);
-      const again = asked.map((shard, list) => shards.ask(shard, letterCauses, { queue, limit: shares[list] }));
+      const again = asked.map((shard, list) => shards.ask(shard, letterCauses, { ...input, limit: shares[list] }));
       parts = existing(await Promise.all(again));
     }
     const causes = groupBy(
