@@ -55,6 +55,8 @@ export interface Delivery {
   readonly partitionsClaimed: number;
   /** Length of the lease in milliseconds, from the delivery on. Absent unless the pop had `tellLease`. */
   readonly leaseMs?: number;
+  /** True: leases of the only message expired repeatedly, so it may crash its worker. Absent unless the pop had `tellLease`. */
+  readonly suspect?: true;
   /** True: the group gets the newest message of each partition only. */
   readonly conflation?: true;
   /** True: conflation was asked for, and the group was registered without it. */

@@ -8,6 +8,13 @@ interface DeadLetterFilter extends Q.ByPartition, Q.TimeRange {
   error?: string;
 }
 
+interface ReplayScope extends Q.ByPartition {
+  /** The queue that the dead letter must belong to. */
+  queue?: string;
+  /** The group that must have failed the message. */
+  consumerGroup?: string;
+}
+
 export interface DeadLetters {
   /** Lists dead letters, newest first. A page ends at 8 MiB. */
   listDeadLetters: {
@@ -32,8 +39,8 @@ export interface DeadLetters {
 }
 
 export interface Replay {
-  /** Redelivers a dead letter and removes it atomically. */
-  replayDeadLetter: { route: 'POST dlq/{id}/replay'; body?: P.ReplayBody; 200: P.ReplayResult };
+  /** Redelivers a dead letter and removes it atomically. One outside the query's scope is `gone`. */
+  replayDeadLetter: { route: 'POST dlq/{id}/replay'; query: ReplayScope; body?: P.ReplayBody; 200: P.ReplayResult };
   /** Replays the dead letter of a message. */
   retryMessage: {
     route: 'POST messages/{partitionId}/{transactionId}/retry';

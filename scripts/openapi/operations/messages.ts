@@ -32,7 +32,7 @@ interface PopQuery {
   autopilot?: boolean;
   /** Worker name for diagnostics, up to 128 bytes. */
   consumer?: string;
-  /** Adds `leaseMs` to the response. */
+  /** Adds `leaseMs` to the response, and `suspect` if the message may crash its worker: run one such message per process. */
   tellLease?: boolean;
   /** Allows a binary response. */
   frames?: boolean;

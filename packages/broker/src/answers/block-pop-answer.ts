@@ -25,6 +25,7 @@ export class BlockPopWriter extends BinaryPopWriter {
       consumerGroup: group,
       partitionsClaimed: runs.length,
       ...(tellsLease && leaseUs > 0 ? { leaseMs: Math.floor(leaseUs / 1000) } : {}),
+      ...(tellsLease && outcome.isSuspect ? { suspect: true } : {}),
       ...(outcome.conflation ? { conflation: true } : {}),
       ...(outcome.conflationConflict ? { conflationConflict: true } : {}),
       ...(outcome.isFiltered ? { filtered: true } : {}),

@@ -25,6 +25,7 @@ const messagesAre = asciiBytes(',"messages":[');
 const noPartition = asciiBytes(',"partition":"","partitionId":"');
 const partitionsClaimedIs = asciiBytes('],"partitionsClaimed":');
 const leaseMsIs = asciiBytes(',"leaseMs":');
+const suspectOn = asciiBytes(',"suspect":true');
 const filteredOn = asciiBytes(',"filtered":true');
 const conflationOn = asciiBytes(',"conflation":true');
 const conflationConflict = asciiBytes(',"conflationConflict":true');
@@ -119,6 +120,7 @@ export class PopAnswerWriter {
       writer.raw(leaseMsIs);
       writer.integer(Math.floor(outcome.leaseUs / 1000));
     }
+    if (tellsLease && outcome.isSuspect) writer.raw(suspectOn);
     if (outcome.isFiltered) writer.raw(filteredOn);
     if (outcome.conflation) writer.raw(conflationOn);
     if (outcome.conflationConflict) writer.raw(conflationConflict);

@@ -227,7 +227,10 @@ export const routes: readonly Route[] = [
     ['queue', 'consumerGroup', 'partition', 'dryRun'],
     noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters)),
   ),
-  noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
+  narrowedBy(
+    ['queue', 'consumerGroup', 'partition'],
+    noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
+  ),
   noted('deadLetter.redrive', bodyRoute('POST', '/api/v1/dlq/redrive', 'read-write', 'all', redrive)),
   route('GET', '/api/v1/dlq/redrive', 'read-only', 'all', listRedrives),
   route('GET', '/api/v1/dlq/redrive/*', 'read-only', 'all', showRedrive),

@@ -100,6 +100,8 @@ export interface PopOutcome {
   readonly conflation: boolean;
   readonly conflationConflict: boolean;
   readonly isFiltered?: boolean;
+  /** True when the only message may crash its worker. */
+  readonly isSuspect?: boolean;
   readonly autopilot: { readonly partitions: number; readonly batch: number } | null;
   /** null = none. */
   readonly notes: PopNotes | null;

@@ -8,8 +8,10 @@
 import { limits } from '@lanemq/protocol';
 import type { Conditions } from '../links/link-records.ts';
 import { ensureFilter } from '../links/routes.ts';
+import type { Worker } from '../readiness/claim-notes.ts';
 import { rateAllowance, returnRate, useRate } from '../readiness/group-limits.ts';
 import { taken } from '../readiness/ready-rows.ts';
+import { mayCrashWorker } from '../readiness/suspects.ts';
 import { CursorRecord, type SubscriptionMode } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
@@ -53,6 +55,7 @@ export interface PopCommand {
   /** Stamp of the first decision on this pop. The mode `new` starts there, however long the pop waits. */
   readonly arrivedUs: number;
   readonly where?: Conditions;
+  readonly worker?: Worker | null;
 }
 
 /** A row whose next block must be read before the row can be claimed. */
@@ -121,6 +124,7 @@ class Claims {
   leaseUs = 0;
   /** True when a message that must be alone in its answer was left to the next pop. */
   leftSuspect = false;
+  mayCrashWorker = false;
   budget: number;
   bytesLeft: number = limits.popBytesMax;
 
@@ -158,6 +162,7 @@ function popQueue(context: DecisionContext, command: PopCommand, queueName: stri
       conflationConflict: command.conflation && !conflated,
       autopilot: autopilot ? { partitions: width, batch } : null,
       notes: claims.notes,
+      ...(claims.mayCrashWorker && { isSuspect: true }),
     },
     missing: claims.missing,
     unfinished: claims.unfinished,
@@ -233,6 +238,7 @@ function popDiscover(
       conflationConflict: false,
       autopilot: null,
       notes: claims.notes,
+      ...(claims.mayCrashWorker && { isSuspect: true }),
     },
     missing: claims.missing,
     unfinished: claims.unfinished,
@@ -312,6 +318,7 @@ function popPartition(
       conflationConflict: command.conflation && !(subscription?.conflation ?? false),
       autopilot: null,
       notes: claims.notes,
+      ...(claims.mayCrashWorker && { isSuspect: true }),
     },
     missing: claims.missing,
     unfinished: claims.unfinished,
@@ -525,6 +532,15 @@ function claim(
     record.aloneThrough = aloneThrough;
     giveUp(context, subscription, slot, firstDelivered, seeded, claims);
     return;
+  }
+  if (isSameHead && command.worker && !command.commitOnDelivery && mayCrashWorker(queue, record)) {
+    const untilUs = schedule.suspects.admit(context.tenant, command.worker, row, firstDelivered, nowUs);
+    if (untilUs > 0) {
+      schedule.hold(row, untilUs);
+      if (++claims.passed >= partitionsPassedMax) claims.unfinished = true;
+      return;
+    }
+    claims.mayCrashWorker = true;
   }
   let attempt = 1;
   if (command.commitOnDelivery) {

@@ -29,6 +29,7 @@ import { Deadlines } from './deadlines.ts';
 import { Expiry } from './expiry.ts';
 import { hasLimits, hasRoom, RateWaits } from './group-limits.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
+import { Suspects } from './suspects.ts';
 
 /** Values of `CursorTable.readiness`. */
 export const readiness = { idle: 0, ready: 1, leased: 2, held: 3, loading: 4, paused: 5, damaged: 6 } as const;
@@ -93,6 +94,7 @@ export class Schedule implements StateObserver {
   #builtAtUs = 0;
   readonly rateWaits = new RateWaits();
   readonly notes: ClaimNotes;
+  readonly suspects: Suspects;
   /** Rows whose next record is damaged on disk, and since when that is known. In memory only: a restart reads them again. */
   readonly damage = new Map<number, DamagedRecords & { readonly sinceUs: number }>();
   watcher: LaneWatcher | null = null;
@@ -107,6 +109,7 @@ export class Schedule implements StateObserver {
     this.deadlines = new Deadlines(state.cursors);
     this.expiry = new Expiry(state, cleanupUs);
     this.notes = new ClaimNotes(state.cursors);
+    this.suspects = new Suspects(state.cursors);
   }
 
   /** Builds everything from the state, as after a restart. */

@@ -79,7 +79,11 @@ function replayTarget(body: v.InferOutput<typeof replayFields>): ReplayTarget {
 export const replay = endpoint({
   errors: changeErrors,
   body: replayBody,
-  input: ({ names: [id], body }) => ({ id, target: replayTarget(body) }),
+  input: ({ names: [id], query, body }) => ({
+    id,
+    scope: { queue: query.name('queue'), partition: query.name('partition'), group: query.name('consumerGroup') },
+    target: replayTarget(body),
+  }),
   operation: operations.replay,
   respond: replayAnswer,
 });

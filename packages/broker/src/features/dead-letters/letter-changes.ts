@@ -138,6 +138,21 @@ export function rowWithId(session: Session, id: string): DeadLetterRecord | unde
   return row !== undefined && state.queueByNumber.get(row.queueNumber)?.tenant === tenant ? row : undefined;
 }
 
+/** null: any. */
+export type LetterScope = Readonly<Record<'queue' | 'partition' | 'group', string | null>>;
+
+export function isInScope(
+  { state }: Session,
+  row: DeadLetterRecord,
+  { queue, partition, group }: LetterScope,
+): boolean {
+  if (group !== null && group !== row.group) return false;
+  if (queue !== null && queue !== state.queueByNumber.get(row.queueNumber)?.name) return false;
+  return (
+    partition === null || partition === (row.partition ?? state.partitions.nameText(state.partitions.findPid(row.pid)))
+  );
+}
+
 /** Dead letters of an address. Hashes choose the candidates; their records decide. */
 export function rowsAt(
   session: Session,

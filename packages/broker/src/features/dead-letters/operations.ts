@@ -5,18 +5,22 @@ import type { QueueLetterFilter, ReplayOutcome, ReplayTarget } from '../../engin
 import { sum } from '../../routing/merge/combine.ts';
 import { decideReplay, gone } from '../../runtime/changes/replay.ts';
 import { type Operation, once } from '../operation.ts';
-import { purgeMatching, removeLetter, rowsAt, rowWithId } from './letter-changes.ts';
+import { isInScope, type LetterScope, purgeMatching, removeLetter, rowsAt, rowWithId } from './letter-changes.ts';
 import type { DeadLetterAddress } from './views.ts';
 
 export { countLetters, letterCauses, listLetters } from './read-operations.ts';
 export { cancelRedrive, cancelRedrivePart, listRedrives, startRedrive } from './redrive-operations.ts';
 
-/** Replays the dead letter with this row id. */
-export const replay: Operation<{ readonly id: string; readonly target: ReplayTarget }, ReplayOutcome> = {
-  run: (session, { id, target }, reply) =>
+/** Replays the dead letter with this row id, if it is within the scope. */
+export const replay: Operation<
+  { readonly id: string; readonly scope?: LetterScope; readonly target: ReplayTarget },
+  ReplayOutcome
+> = {
+  run: (session, { id, scope, target }, reply) =>
     session.decide(() => {
       const row = rowWithId(session, id);
-      return row === undefined ? gone : decideReplay(session, row, target);
+      const isFound = row !== undefined && (scope === undefined || isInScope(session, row, scope));
+      return isFound ? decideReplay(session, row, target) : gone;
     }, reply),
 };
 

@@ -114,6 +114,7 @@ export class PopOperation extends Waiter implements Operation {
       backoff: this.#request.backoff,
       autopilot: this.#request.autopilot,
       where: this.#request.where ?? null,
+      worker: this.worker,
       arrivedUs: Math.min(nowUs, this.#request.continuedUs ?? nowUs),
     };
   }
