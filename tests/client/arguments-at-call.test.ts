@@ -146,6 +146,10 @@ test('a schema checks the payload as consumers will read it', async () => {
   const validate = (value) => (value.at instanceof Date ? { value } : { issues: [{ message: 'expected a Date' }] });
   const queue = client.queue('q', { schema: { '~standard': { version: 1, vendor: 'test', validate } } });
   await assert.rejects(queue.push({ at: at() }), { code: 'bad_payload' });
+  await assert.rejects(queue.pushMany([{ value: { at: at() } }]), { code: 'bad_payload' });
+  await assert.rejects(queue.buffer().push({ at: at() }), { code: 'bad_payload' });
+  const scheduling = client.transaction().timers.schedule(queue, 'k', { at: at() }, { delayMs: 1 });
+  await assert.rejects(scheduling.commit(), { code: 'bad_payload' });
   await assert.rejects(client.transaction().push(queue, { at: at() }).commit(), { code: 'bad_payload' });
   await assert.rejects(client.timers.schedule(queue, 'k', { at: at() }, { delayMs: 1 }), { code: 'bad_payload' });
 });

@@ -78,7 +78,7 @@ const calls = {
   fetchOffsets: [(q) => q.fetchOffsets([{ timestamp: 0 }]), [...notScope, 'group']],
   changedSince: [(q) => q.changedSince(), [...notScope, 'group']],
   dlq: [(q) => q.dlq().get(), but(notScope, 'limit')],
-  'dlq replay': [(q) => q.dlq().replay('id'), [...producing, 'partition']],
+  'dlq replay': [(q) => q.dlq().replay('id'), [...notScope, 'where']],
   'dlq purge': [(q) => q.dlq().purge(), but(notScope, 'limit')],
   'dlq countPurge': [(q) => q.dlq().countPurge(), but(notScope, 'limit')],
   'dlq redrive': [(q) => q.dlq().redrive(), but(notScope, 'limit')],
@@ -113,7 +113,7 @@ const calls = {
           .foreach(() => {})
           .run({ queryId: 's' })
       ).ended,
-    [...creating, 'autopilot', 'wait', 'timeoutMillis', 'renewLease', 'each', 'buffer'],
+    [...creating, 'autopilot', 'wait', 'timeoutMillis', 'renewLease', 'each', 'buffer', 'concurrency'],
   ],
 };
 

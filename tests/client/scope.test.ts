@@ -209,3 +209,18 @@ test('Queen acts on the whole queue, and warns even without a logger', async (t)
   assert.match(lines[0], /cannot honour partition\(\): maxWaitTimeSeconds can delete messages/);
   assert.match(lines[1], /delete\(\) cannot honour group\(\): it deletes the whole queue/);
 });
+
+test('a replay by ID leaves a dead letter of another partition, group or queue', async () => {
+  const queue = await filledQueue();
+  const own = queue.partition('alice').dlq('g');
+  const [{ id }] = (await own.get()).messages;
+  for (const other of [queue.partition('bob').dlq(), queue.dlq('h'), client.queue('other').dlq('g')]) {
+    await assert.rejects(other.replay(id), { status: 404 });
+  }
+  assert.equal((await own.replay(id)).result, 'moved');
+});
+
+test('a plain push says that it drops a traceId', async () => {
+  await client.queue(freshName('traced')).push(1, { traceId: crypto.randomUUID() });
+  assert.match(warnings.at(-1), /traceId only in a transaction/);
+});

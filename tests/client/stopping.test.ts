@@ -4,12 +4,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { LaneClient } from '@lanemq/client';
 import { BrokerProcess, repositoryRoot } from '../e2e/broker-process.ts';
 import { clock } from '../e2e/manual-clock.ts';
 import type { StoppedWorkerTask } from './stopped-worker.ts';
 
 const workerMain = join(repositoryRoot, 'dist/tests/client/stopped-worker.js');
+const serverMain = fileURLToPath(new URL('./stopped-server.js', import.meta.url));
 
 let broker: BrokerProcess;
 let client: LaneClient;
@@ -89,4 +91,21 @@ describe('a worker that gets SIGTERM', { concurrency: 4 }, () => {
     assert.ok(Number(seconds) > 0 && Number(seconds) <= 60, log);
     assert.deepEqual(await client.queue('cut').group('g').wait(false).pop(), []);
   });
+});
+
+describe('a web server that gets SIGTERM', { concurrency: 3 }, () => {
+  for (const ending of ['exit', 'return', 'no handler']) {
+    it(`finishes its request and loses no push: ${ending}`, async (t) => {
+      const name = `served-${ending}`;
+      const child = spawn(process.execPath, [serverMain, broker.url, name, ending]);
+      t.after(() => child.kill('SIGKILL'));
+      const ended = once(child, 'close');
+      const [port] = await once(child.stdout, 'data');
+      assert.equal(await (await fetch(`http://127.0.0.1:${Number(String(port))}`)).text(), 'closed');
+      assert.deepEqual(await ended, ending === 'no handler' ? [null, 'SIGTERM'] : [0, null]);
+      const stored = await client.queue(name).batch(10).wait(false).pop();
+      assert.deepEqual(stored.map(({ data }) => data).sort(), ['before', 'buffered', 'locked', 'plain']);
+      assert.equal((await client.locks.get(name)).held, ending === 'exit');
+    });
+  }
 });

@@ -132,6 +132,22 @@ test('a pop rejects when the schema does not take a payload', async () => {
   await assert.rejects(client.queue('schema-pop', { schema: eventSchema }).pop(), { code: 'bad_payload' });
 });
 
+test('one invalid payload hides no other from a pop or a list of dead letters', async () => {
+  const valid = { at: '2031-01-01T00:00:00Z' };
+  const entries = [valid, { at: 'soon' }, valid].map((value) => ({ partition: 'a', value }));
+  const queue = client.queue('schema-many', { schema: eventSchema }).subscriptionMode('all').partitions(2).batch(9);
+  const plain = client.queue('schema-many').subscriptionMode('all').partitions(2).batch(9);
+  await plain.pushMany([...entries, { partition: 'b', value: valid }]);
+  const places = (messages) => messages.map(({ partition, offset }) => partition + offset).sort();
+  assert.deepEqual(places(await queue.group('leased').pop()), ['a0', 'b0']);
+  assert.deepEqual(places(await queue.group('committed').commitOnDelivery().pop()), ['a0', 'a2', 'b0']);
+  await client.ack(await plain.group('dead').pop(), 'dlq');
+  const { messages } = await queue.dlq('dead').get();
+  assert.equal(messages.filter(({ data }) => data.at instanceof Date).length, 3);
+  const invalid = messages.find(({ schemaError }) => /no time/.test(schemaError ?? ''));
+  assert.deepEqual(invalid?.data, { at: 'soon' });
+});
+
 test('the declarations of the package pass the compiler of a program that checks them', async () => {
   const folder = await mkdtemp(join(repositoryRoot, 'dist/declarations-'));
   const program = `import { LaneClient, Queen } from '@lanemq/client';

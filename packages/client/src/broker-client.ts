@@ -40,7 +40,9 @@ const calmShare = 0.8;
 /** Work that `close` waits for. */
 interface Work {
   readonly stop: (closesAtMs: number) => void;
-  readonly late: LateWork | undefined;
+  readonly late?: LateWork | undefined;
+  /** True: it may begin after a signal, as part of a request that is still being served. */
+  readonly outlivesSignal?: boolean;
 }
 
 /** Common part of `LaneClient` and `Queen`. */
@@ -60,12 +62,13 @@ export abstract class BrokerClient {
   #closesAtMs = 0;
   readonly #closeOnSignal: Closer = async () => {
     const hadWork = this.#running.size > 0;
-    await Promise.allSettled([this.close()]);
+    this.#signalled ??= this.#stopConsumers();
+    await Promise.allSettled([this.#signalled, this.#closing]);
     // Work that was cut off never ends, and nothing that waits for it comes about.
-    if (!hadWork || this.#running.size > 0) return null;
+    if (!hadWork || this.#hasCutOff) return null;
     return (signal, seconds) => {
       const text =
-        `${signal} ends the process: the application was still running ${seconds} s after the client closed. ` +
+        `${signal} ends the process: the application was still running ${seconds} s after its consumers stopped. ` +
         `Install your own ${signal} handler to allow more time`;
       this.context.log.warn('program.cut', text, { signal });
     };
@@ -80,6 +83,8 @@ export abstract class BrokerClient {
   };
   #handlesSignals: boolean;
   #closing: Promise<void> | null = null;
+  #signalled: Promise<void> | null = null;
+  #hasCutOff = false;
 
   /** @internal */
   constructor(config: LaneClientConfig, conventions: Conventions) {
@@ -108,7 +113,9 @@ export abstract class BrokerClient {
     this.admin = new Admin(context);
     this.kv = new KeyValue(transport, context.keys, track);
     this.ephemeral = new Ephemeral(context, this.#watchBuffers);
-    this.locks = new Locks(context, () => this.#watchSignals());
+    this.locks = new Locks({ transport, log, track: (stop) => this.#track({ stop, outlivesSignal: true }) }, () =>
+      this.#watchSignals(),
+    );
     this.#handlesSignals = settings.handleSignals;
     this.#closeTimeoutMillis = settings.closeTimeoutMillis;
   }
@@ -235,7 +242,7 @@ export abstract class BrokerClient {
   }
 
   /**
-   * Makes SIGINT and SIGTERM close this client before the process ends. On by default.
+   * Makes SIGINT and SIGTERM stop this client's consumers, and close it before the process ends. On by default.
    *
    * @example
    * client.enableGracefulShutdown();
@@ -280,13 +287,8 @@ export abstract class BrokerClient {
   }
 
   async #close(): Promise<void> {
-    const calmMillis = this.#closeTimeoutMillis * calmShare;
-    this.#closesAtMs = performance.now() + this.#closeTimeoutMillis;
-    for (const { stop } of this.#running.values()) stop(this.#closesAtMs);
-    await this.#workEnded(calmMillis);
-    for (const { late } of this.#running.values()) late?.hurry?.();
-    await this.#workEnded(this.#closeTimeoutMillis - calmMillis);
-    for (const { late } of this.#running.values()) late?.leave();
+    if (this.#signalled !== null) await this.#signalled;
+    await this.#endWork(this.#running);
     const buffers = [this.context.buffers, this.ephemeral];
     const unsent = await Promise.all(buffers.map((each) => each.close(bufferMillis)));
     const left = unsent.reduce((sum, count) => sum + count, 0);
@@ -298,25 +300,50 @@ export abstract class BrokerClient {
     throw new LaneError({ code: 'closed', message: `${counted(left, 'buffered message')} could not be sent in time` });
   }
 
-  /** Resolves when no work is running, or the time is over. */
-  async #workEnded(millis: number): Promise<void> {
-    if (this.#running.size === 0) return;
+  /** Producers go on, without buffering. */
+  async #stopConsumers(): Promise<void> {
+    if (this.#closing !== null) return;
+    const sent = [this.context.buffers, this.ephemeral].map((each) => each.stopBuffering(bufferMillis));
+    await this.#endWork(new Map(this.#running));
+    this.context.transport.stopConsuming();
+    await Promise.all(sent);
+  }
+
+  async #endWork(works: ReadonlyMap<Promise<void>, Work>): Promise<void> {
+    const calmMillis = this.#closeTimeoutMillis * calmShare;
+    const running = () => [...works].filter(([ended]) => this.#running.has(ended));
+    this.#closesAtMs = performance.now() + this.#closeTimeoutMillis;
+    for (const { stop } of works.values()) stop(this.#closesAtMs);
+    await this.#workEnded(works, calmMillis);
+    for (const [, { late }] of running()) late?.hurry?.();
+    await this.#workEnded(works, this.#closeTimeoutMillis - calmMillis);
+    for (const [ended, { late }] of running()) {
+      late?.leave();
+      this.#running.delete(ended);
+      this.#hasCutOff = true;
+    }
+  }
+
+  /** Resolves when the works have ended, or the time is over. */
+  async #workEnded(works: ReadonlyMap<Promise<void>, Work>, millis: number): Promise<void> {
+    if (works.size === 0) return;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const deadline = new Promise<void>((resolve) => {
       timer = startTimer(resolve, millis);
     });
-    await Promise.race([Promise.all(this.#running.keys()), deadline]);
+    await Promise.race([Promise.all(works.keys()), deadline]);
     clearTimeout(timer);
   }
 
   /** Called at the first consumer or buffered push: before that, a signal loses nothing. */
   #watchSignals(): void {
-    if (this.#handlesSignals && this.#closing === null) signalHandlers.add(this.#closeOnSignal);
+    if (!this.#handlesSignals || this.#closing !== null || this.#signalled !== null) return;
+    signalHandlers.add(this.#closeOnSignal, () => this.close().catch(() => {}));
   }
 
   #track(work: Work): () => void {
     this.#watchSignals();
-    if (this.#closing !== null) work.stop(this.#closesAtMs);
+    if (this.#closing !== null || (this.#signalled !== null && !work.outlivesSignal)) work.stop(this.#closesAtMs);
     let end!: () => void;
     const ended = new Promise<void>((resolve) => {
       end = resolve;

@@ -63,7 +63,7 @@ export interface LaneClientOptions {
    */
   readonly hostHeader?: string | null;
   /**
-   * Close the client on SIGINT and SIGTERM before the process ends, as `close` does. Code that awaited a consumer then has 5 s to end
+   * Stop consumers on SIGINT and SIGTERM, and close the client when the process ends; producers work until then. Code that awaited a consumer then has 5 s to end
    * the program. A program with a handler of its own for the signal ends when it wants to. Default true.
    */
   readonly handleSignals?: boolean;

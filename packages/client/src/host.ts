@@ -82,7 +82,7 @@ const signals = ['SIGINT', 'SIGTERM'] as const;
 const programMillis = 5000;
 
 /**
- * Closes a client. Resolves with null when the process may end at once. Otherwise the program has awaited work that has ended, and
+ * Stops the consumers of a client. Resolves with null when the process may end at once. Otherwise the program has awaited work that has ended, and
  * may go on; the function reports a program that needs longer than it may.
  */
 export type Closer = () => Promise<((signal: string, seconds: number) => void) | null>;
@@ -104,14 +104,15 @@ function raise(signal: string): void {
   hostProcess?.kill?.(hostProcess.pid ?? 0, signal);
 }
 
-/** Runs the registered closers on a signal, then lets the signal take its usual effect. */
+/** Stops consumers on a signal. Clients close when the process ends, and the signal then takes its usual effect. */
 class SignalHandlers {
-  readonly #closers = new Set<Closer>();
+  readonly #closers = new Map<Closer, () => Promise<unknown>>();
   readonly #listeners = new Map<string, () => void>();
   #isEnding = false;
 
-  add(close: Closer): void {
-    this.#closers.add(close);
+  /** `finish` runs last, and must not reject. */
+  add(close: Closer, finish: () => Promise<unknown> = async () => {}): void {
+    this.#closers.set(close, finish);
     if (this.#listeners.size > 0 || hostProcess?.prependListener === undefined) return;
     for (const signal of signals) {
       const listener = () => void this.#end(signal);
@@ -131,20 +132,27 @@ class SignalHandlers {
     if (this.#isEnding) return;
     this.#isEnding = true;
     const isHandled = handlerCount(signal) > 1;
-    const reports = (await Promise.all([...this.#closers].map((close) => close()))).filter((report) => report !== null);
+    const stopped = await Promise.all([...this.#closers.keys()].map((close) => close()));
+    const reports = stopped.filter((report) => report !== null);
+    const finishers = [...this.#closers.values()];
+    const finish = () => Promise.all(finishers.map((each) => each()));
     this.#closers.clear();
     this.#detach();
     this.#isEnding = false;
     // A program with its own signal handler ends when it wants to; without one, the signal would have ended the
     // process.
-    if (isHandled || hostProcess === undefined || handlerCount(signal) > 0) return;
-    const end = () => raise(signal);
+    if (isHandled || hostProcess === undefined || handlerCount(signal) > 0) {
+      hostProcess?.once?.('beforeExit', () => void finish());
+      return;
+    }
+    const end = () => void finish().then(() => raise(signal));
     if (reports.length === 0) {
       end();
       return;
     }
     hostProcess.once?.('beforeExit', () => {
       if (hostProcess.exitCode === undefined) end();
+      else void finish();
     });
     idleTimer(() => {
       reports[0](signal, programMillis / 1000);

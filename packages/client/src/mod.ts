@@ -137,7 +137,12 @@ export type {
   Workload,
 } from '@lanemq/protocol';
 export { Admin, type Figures } from './admin/admin.ts';
-export { DeadLetterQueue, type RedriveOptions, type ReplayTarget } from './admin/dead-letters.ts';
+export {
+  type CheckedDeadLetterPage,
+  DeadLetterQueue,
+  type RedriveOptions,
+  type ReplayTarget,
+} from './admin/dead-letters.ts';
 export type { LaneSelection, ListParameters } from './admin/diagnosis.ts';
 export type { DueFilter, DueTime } from './admin/due.ts';
 export type { PauseTerms, SeekEnd, SeekTarget } from './admin/groups.ts';

@@ -11,6 +11,7 @@ import type {
 } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import type { Conventions } from '../conventions.ts';
+import { errorText } from '../log.ts';
 import { refuseUnknownOptions } from '../option-warnings.ts';
 import { checkGroupFilter, checkScope, refuseWidening } from '../queues/builder-scope.ts';
 import type { QueueSettings } from '../queues/queue-calls.ts';
@@ -53,6 +54,12 @@ export interface RedriveOptions {
   readonly destination?: Pick<ReplayTarget, 'queue' | 'partition'>;
   /** As in {@link ReplayTarget}. */
   readonly toAllGroups?: boolean;
+}
+
+/** A page of dead letters of a queue that may have a schema. */
+export interface CheckedDeadLetterPage<T = unknown> extends DeadLetterPage<T> {
+  /** With `schemaError`, `data` is the stored payload, which is not a `T`. */
+  readonly messages: readonly (DeadLetter<T> & { readonly schemaError?: string })[];
 }
 
 interface PageSettings {
@@ -150,24 +157,26 @@ export class DeadLetterQueue<T = unknown> {
   }
 
   /**
-   * A page, newest failure first; `total` counts all that match.
-   *
-   * @throws LaneError `bad_payload` when the queue has a schema and a payload does not pass it.
+   * A page, newest failure first; `total` counts all that match. A payload that does not pass the queue's schema is
+   * returned as stored, with the reason in `schemaError`.
    *
    * @example
    * const { messages, total } = await client.queue<Order>('orders').dlq('billing').get();
    */
-  async get(): Promise<DeadLetterPage<T>> {
+  async get(): Promise<CheckedDeadLetterPage<T>> {
     const { limit, offset } = this.#page;
     const rule = { call: 'dlq().get()', ignores: ['limit'], effect: 'call it after dlq()' } as const;
     if (limit === null) checkScope(this.#context, this.#settings, rule);
     const query = queryOf({ ...(await this.#selection('dlq().get()', false)), limit: limit ?? 100, offset });
     const answer = await this.#context.transport.send({ method: 'GET', path: `/api/v1/dlq${query}` });
     const page = objectIn<DeadLetterPage<T>>(answer);
-    const messages: DeadLetter<T>[] = [];
+    const messages: CheckedDeadLetterPage<T>['messages'][number][] = [];
     for (const row of arrayIn<DeadLetter<T>>(answer, page.messages)) {
-      const data = this.#schema === null ? row.data : ((await validated(this.#schema, row.data)) as T);
-      messages.push({ ...row, data });
+      try {
+        messages.push(this.#schema === null ? row : { ...row, data: (await validated(this.#schema, row.data)) as T });
+      } catch (error) {
+        messages.push({ ...row, schemaError: errorText(error) });
+      }
     }
     return { messages, total: page.total };
   }
@@ -178,7 +187,7 @@ export class DeadLetterQueue<T = unknown> {
    * {@link redrive}, which keeps their order. Sent once: when the outcome is unknown, look whether the dead letter is
    * still there. `id` is the one of a row of `get()`.
    *
-   * @throws LaneError with status 404 when there is no such dead letter, 409 when its group is gone or the push was
+   * @throws LaneError with status 404 when there is no such dead letter in the builder's partition and group, 409 when its group is gone or the push was
    * refused.
    *
    * @example
@@ -188,7 +197,9 @@ export class DeadLetterQueue<T = unknown> {
    * await letters.replay(messages[0].id);
    */
   async replay(id: string, target: ReplayTarget = {}): Promise<ReplayResult> {
-    const path = `/api/v1/dlq/${pathSegment(id)}/replay`;
+    const { partition, group } = this.#settings;
+    const scope = { queue: this.#queue || null, partition, consumerGroup: group || null };
+    const path = `/api/v1/dlq/${pathSegment(id)}/replay${partition || group ? queryOf(scope) : ''}`;
     const isElsewhere = (target.queue ?? this.#queue) !== this.#queue;
     const body = replayBody(this.#context.conventions, target, isElsewhere);
     return objectIn(await this.#context.transport.send({ method: 'POST', path, body, repeatable: false }));

@@ -34,6 +34,7 @@ import type { HandlerContext } from './lease.ts';
 import type { Message } from './message.ts';
 import type { PopSettings, PopTarget } from './pop.ts';
 import { batchMillis } from './pop-sizer.ts';
+import { suspectPause } from './suspects.ts';
 
 /** Handles the messages of one pop. */
 export type BatchHandler<T> = (messages: readonly Message<T>[], context: HandlerContext) => unknown;
@@ -286,6 +287,7 @@ class Consumer<T> {
     for (let task = this.#ready.shift(); task !== undefined; task = this.#ready.shift()) {
       const { open, messages } = task;
       const { delivery } = open;
+      if (open.isRedelivery) await suspectPause(messages[0].leaseId);
       try {
         if (this.#job.settings.each) {
           const beganAtMs = performance.now();

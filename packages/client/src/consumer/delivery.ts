@@ -8,7 +8,7 @@ import type { Fetched } from './fetcher.ts';
 import type { HandlerWatch } from './handler-watch.ts';
 import { type HandlerContext, Lease } from './lease.ts';
 import { Message } from './message.ts';
-import { readMessage } from './pop.ts';
+import { readMessage, readValid } from './pop.ts';
 import { Settler } from './settler.ts';
 
 /** Thrown by the client's own handlers: the message is returned, neither completed nor failed. */
@@ -89,12 +89,12 @@ export class Delivery<T> {
   /** Passes the messages to one call of the handler. */
   async handleBatch(wire: readonly WireMessage[], watch: HandlerWatch): Promise<void> {
     const { lease, settler } = this;
-    const { handler, callbacks } = this.#job;
+    const { context, schema, target, handler, callbacks } = this.#job;
     if (lease.isDoubtful) await lease.confirm();
     const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
     const taken = this.#state.isStopped ? [] : held.slice(0, this.#state.left);
     this.#state.left -= taken.length;
-    const { valid, messages, refused } = await this.#readBatch(taken);
+    const { valid, messages, refused } = await readValid<T>(context, schema, taken, target.queue);
     try {
       if (messages.length > 0) {
         const result = await this.#call(watch, valid, (handling) => (handler as BatchHandler<T>)(messages, handling));
@@ -110,24 +110,6 @@ export class Delivery<T> {
     for (const { wire, error } of refused) await this.#failed(error, [wire], []);
     await settler.flushed();
     this.giveBack(held.slice(taken.length));
-  }
-
-  /** The messages whose payload passes the schema; in each partition only those before the first that does not. */
-  async #readBatch(taken: readonly WireMessage[]) {
-    const { context, schema, target } = this.#job;
-    const valid: WireMessage[] = [];
-    const messages: Message<T>[] = [];
-    const refused: { wire: WireMessage; error: unknown }[] = [];
-    for (const wire of taken) {
-      if (refused.some((earlier) => earlier.wire.partitionId === wire.partitionId)) continue;
-      try {
-        messages.push(await readMessage<T>(context, schema, wire, target.queue));
-        valid.push(wire);
-      } catch (error) {
-        refused.push({ wire, error });
-      }
-    }
-    return { valid, messages, refused };
   }
 
   /**

@@ -14,6 +14,7 @@ import { startTimer } from '../host.ts';
 import { errorText } from '../log.ts';
 import { pause } from '../transport/transport.ts';
 import { extendLease } from './ack.ts';
+import { endSuspect } from './suspects.ts';
 
 /** Second argument of a handler. */
 export interface HandlerContext {
@@ -181,6 +182,7 @@ export class Lease {
     const found = [...new Set(partitionIds)].filter((id) => this.#open.delete(id));
     if (found.length === 0) return;
     for (const id of found) this.#lost.add(id);
+    endSuspect(this.#terms.leaseId);
     const reason = new LaneError({ code: 'lease_lost', message: `the lease is lost: ${why}` });
     for (const handling of this.#handlings) {
       if (handling.partitionIds.some((id) => found.includes(id))) handling.lose(reason);
@@ -226,6 +228,7 @@ export class Lease {
   /** Called when no handler has messages of the lease any more. */
   close(): void {
     this.#isOver = true;
+    endSuspect(this.#terms.leaseId);
     this.#over?.abort();
     clearTimeout(this.#renewTimer);
     clearTimeout(this.#endTimer);

@@ -13,6 +13,7 @@ import { sendAcks } from './ack.ts';
 import { readPopped } from './binary-pop.ts';
 import { Message } from './message.ts';
 import type { PopStop } from './pop-stop.ts';
+import { admitSuspect } from './suspects.ts';
 
 /** Where a pop looks for messages. */
 export interface PopTarget {
@@ -54,6 +55,7 @@ export interface SourceQueue<T = unknown> {
   readonly context: ClientContext;
   readonly target: PopTarget;
   readonly pop: PopSettings;
+  readonly concurrency: number;
   readonly schema: StandardSchema<unknown, T> | null;
 }
 
@@ -98,9 +100,10 @@ export async function popMessages(
   context: ClientContext,
   target: PopTarget,
   settings: PopSettings,
-  { signal, cut }: PopStop,
+  stop: PopStop,
   isConsumer = false,
 ): Promise<PopAnswer> {
+  const { signal, cut } = stop;
   const { wait, timeoutMillis } = settings;
   const path = `${popPath(target)}?${popQuery(target, settings, isConsumer, context.conventions.namesItself)}`;
   const longPoll = {
@@ -114,6 +117,7 @@ export async function popMessages(
     signal,
     cut,
     waiting: wait,
+    consumes: true,
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
     ...(context.conventions.usesBinaryForms ? { accepts: popped } : {}),
@@ -129,6 +133,10 @@ export async function popMessages(
     throw filtersUnsupported(context);
   }
   if (settings.conflation) checkConflation(context, target, body, answer.status);
+  if (body.suspect === true && !admitSuspect(messages[0].leaseId)) {
+    await release(context, target, messages);
+    return await popMessages(context, target, settings, stop, isConsumer);
+  }
   const leaseMillis = typeof body.leaseMs === 'number' ? body.leaseMs : null;
   return { messages, autopilot: autopilotOf(body.autopilot), leaseMillis, name };
 }
@@ -178,6 +186,31 @@ export async function readMessage<T>(
 ): Promise<Message<T>> {
   const data = schema === null ? wire.data : await validated(schema, wire.data);
   return new Message<T>(context, wire, data as T, queue);
+}
+
+/**
+ * The messages whose payload passes the schema. Under a lease, a partition's messages end before its first invalid one,
+ * which an ack of a later message would complete.
+ */
+export async function readValid<T>(
+  context: ClientContext,
+  schema: StandardSchema | null,
+  delivered: readonly WireMessage[],
+  queue: string,
+) {
+  const valid: WireMessage[] = [];
+  const messages: Message<T>[] = [];
+  const refused: { wire: WireMessage; error: unknown }[] = [];
+  for (const wire of delivered) {
+    if (wire.leaseId !== '' && refused.some((earlier) => earlier.wire.partitionId === wire.partitionId)) continue;
+    try {
+      messages.push(await readMessage<T>(context, schema, wire, queue));
+      valid.push(wire);
+    } catch (error) {
+      refused.push({ wire, error });
+    }
+  }
+  return { valid, messages, refused };
 }
 
 function checkConflation(context: ClientContext, target: PopTarget, body: Partial<Delivery>, status: number): void {

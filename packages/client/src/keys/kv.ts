@@ -411,6 +411,7 @@ export class KeyValue {
       body: { ns, ...watched, after, waitMs: watchWaitMillis },
       timeoutMillis: watchWaitMillis + answerMillis,
       waiting: true,
+      consumes: true,
       longPoll: {
         waitMillis: watchWaitMillis,
         shortened: (waitMs: number) => ({ body: { ns, ...watched, after, waitMs } }),

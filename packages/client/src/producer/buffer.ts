@@ -68,6 +68,8 @@ export class BufferManager {
   /** Pushes that were called and are not in their buffer yet. */
   readonly #coming = new Set<Promise<void>>();
   #isClosed = false;
+  /** Set by `stopBuffering`. */
+  #sendWithinMillis: number | null = null;
 
   /** `onAdd` is called before messages are buffered. */
   constructor(send: Send, log: Log, onAdd: () => void) {
@@ -108,7 +110,19 @@ export class BufferManager {
       buffer = new MessageBuffer(queue, this.#send, this.#log, limitsOf(options));
       this.#buffers.set(queue, buffer);
     }
-    await buffer.add(items, callbacks, signal);
+    const added = buffer.add(items, callbacks, signal);
+    if (this.#sendWithinMillis === null) return await added;
+    const [, isSent] = await Promise.all([added, buffer.sendNow(this.#sendWithinMillis)]);
+    if (!isSent) throw closedError(true);
+  }
+
+  /**
+   * For a process that may exit at any moment: sends what is buffered, and makes each later add wait until its messages
+   * are sent. A buffer that needs longer than `deadlineMillis` is closed, so that its retries let the process end.
+   */
+  async stopBuffering(deadlineMillis: number): Promise<void> {
+    this.#sendWithinMillis = deadlineMillis;
+    await Promise.all([...this.#buffers.values()].map((buffer) => buffer.sendNow(deadlineMillis)));
   }
 
   /** Resolves when every message now in the buffer is stored or reported as refused. */
@@ -172,6 +186,8 @@ class MessageBuffer {
   #roomWaiter: (() => void) | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #draining: Promise<void> | null = null;
+  #sending: Promise<void> | null = null;
+  #isInCallback = false;
   /** Most messages of the next request; fewer than `messageCount` while a refused message is searched for. */
   #batchMax: number;
   #saidWaitingAtMs = Number.NEGATIVE_INFINITY;
@@ -222,6 +238,24 @@ class MessageBuffer {
     this.#flushTo = this.#added;
     this.#wake();
     while (this.#draining !== null && this.#sent < this.#flushTo) await this.#draining;
+  }
+
+  /** Resolves when the messages added so far are sent. False: that took too long, and the buffer is closed. */
+  async sendNow(deadlineMillis: number): Promise<boolean> {
+    // The next batch waits for the running callback, which may be the caller.
+    const mayWait = !this.#isInCallback;
+    let closed: Promise<number> | undefined;
+    const timer = startTimer(() => {
+      closed = this.close(0);
+    }, deadlineMillis);
+    await this.#lastAdd;
+    const target = this.#added;
+    this.#flushTo = target;
+    this.#wake();
+    while (mayWait && this.#sent < target && !this.#end.signal.aborted) await this.#sending;
+    clearTimeout(timer);
+    await closed;
+    return !mayWait || this.#sent >= target;
   }
 
   async close(deadlineMillis: number): Promise<number> {
@@ -284,7 +318,10 @@ class MessageBuffer {
   }
 
   async #drain(): Promise<void> {
-    while (this.#isDue() && !this.#end.signal.aborted) await this.#sendBatch();
+    while (this.#isDue() && !this.#end.signal.aborted) {
+      this.#sending = this.#sendBatch();
+      await this.#sending;
+    }
     this.#draining = null;
     if (!this.#end.signal.aborted) this.#wake();
   }
@@ -360,6 +397,7 @@ class MessageBuffer {
    */
   async #told(context: AsyncContext, tell: () => Promise<void>): Promise<void> {
     try {
+      this.#isInCallback = true;
       await context.runInAsyncScope(tell);
     } catch (error) {
       const queue = this.#queue;
@@ -367,6 +405,8 @@ class MessageBuffer {
       if (isLaneError(error, 'closed')) return;
       const text = `buffered messages of ${queue} were refused and are not stored: ${errorText(error)}`;
       this.#log.error('buffer.refused', text, { queue, error: errorText(error) });
+    } finally {
+      this.#isInCallback = false;
     }
   }
 }

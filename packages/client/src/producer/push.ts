@@ -17,7 +17,7 @@ export interface MessageOptions {
    * window, an hour by default. Default: a new UUID of version 7.
    */
   readonly transactionId?: string;
-  /** A UUID that is delivered with the message if it is pushed in a transaction. Default: none. */
+  /** A UUID that is delivered with the message if it is pushed in a transaction. A plain push drops it with a warning: use `headers`. */
   readonly traceId?: string;
   /** Texts that travel with the message beside its value. Default: none. */
   readonly headers?: MessageHeaders;

@@ -330,7 +330,9 @@ export class QueueV1<T = unknown> {
     const longPoll = { waitMillis, shortened: waitInQuery(this.#path() + path, 'waitMs'), isEmpty: hasNoMessages };
     const answer = await this.#call('GET', path, {
       signal,
-      ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + pollGraceMillis, longPoll } : {}),
+      ...(waitMillis > 0
+        ? { waiting: true, consumes: true, timeoutMillis: waitMillis + pollGraceMillis, longPoll }
+        : {}),
     });
     const body = objectIn<Json.PageV1<T>>(answer);
     return {

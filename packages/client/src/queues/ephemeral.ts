@@ -124,6 +124,11 @@ export class Ephemeral {
   }
 
   /** @internal */
+  stopBuffering(deadlineMillis: number): Promise<void> {
+    return this.#buffers.stopBuffering(deadlineMillis);
+  }
+
+  /** @internal */
   sayWhatIsLost(): void {
     this.#buffers.sayWhatIsLost();
   }
@@ -286,6 +291,7 @@ export class Ephemeral {
         method: 'GET',
         path,
         waiting: wait,
+        consumes: true,
         signal: stop.signal,
         cut: stop.cut,
         affinityKey: `${queue}:${partition ?? '*'}:${group ?? '__QUEUE_MODE__'}`,

@@ -38,7 +38,7 @@ import {
   type PopSettings,
   type PopTarget,
   popMessages,
-  readMessage,
+  readValid,
   type SourceQueue,
 } from '../consumer/pop.ts';
 import { popUntil } from '../consumer/pop-stop.ts';
@@ -47,6 +47,7 @@ import type { ClientContext } from '../context.ts';
 import type { RetryPolicy } from '../conventions.ts';
 import { CONSUME_DEFAULTS } from '../defaults.ts';
 import { LaneError } from '../errors.ts';
+import { errorText } from '../log.ts';
 import { refuseUnknownOptions, warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
 import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../producer/push.ts';
@@ -573,8 +574,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * Leases messages: no other worker of the group gets them until they are acked or the lease ends. Waits for messages
    * unless `wait(false)` was called. An empty array means that there were none.
    *
-   * @throws LaneError when the broker does not answer or refuses; `bad_payload` when a payload does not pass the
-   * schema: the messages come again when their lease ends. (`Queen`: most failures give an empty array.)
+   * @throws LaneError when the broker does not answer or refuses; `bad_payload` when the schema leaves no message
+   * to return. Otherwise an invalid message is logged and left out, with the rest of its partition; they come again
+   * when their lease ends. (`Queen`: most failures give an empty array.)
    *
    * @example
    * const messages = await client.queue('orders').group('billing').batch(10).pop();
@@ -604,8 +606,12 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const pop = () =>
       popUntil(signal, this.settings.wait, (stop) => popMessages(this.context, this.#target(), this.settings, stop));
     const { messages: wire, autopilot } = await (this.context.tracing?.receive(this.#target(), pop) ?? pop());
-    const messages: Message<Out>[] = [];
-    for (const each of wire) messages.push(await readMessage<Out>(this.context, this.schema, each, this.name));
+    const { messages, refused } = await readValid<Out>(this.context, this.schema, wire, this.name);
+    if (messages.length === 0 && refused.length > 0) throw refused[0].error;
+    for (const { wire, error } of refused) {
+      const text = `pop() left out ${wire.partition} #${wire.offset} of ${this.name}: ${errorText(error)}`;
+      this.context.log.warn('pop.schema', text, { queue: this.name, partition: wire.partition });
+    }
     return { messages, autopilot };
   }
 
@@ -863,6 +869,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       let added: Promise<void>;
       try {
         outgoing = made();
+        if (outgoing.some(({ item }) => item.traceId !== undefined)) {
+          context.log.warnOnce('setting.ignored', 'a push stores its traceId only in a transaction: use headers');
+        }
         const turn = context.producer.inCallOrder(
           this.name,
           schema === null ? undefined : validateAll(context, schema, outgoing),
@@ -951,7 +960,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /** @internal What a stream needs to read the queue. */
   source(): SourceQueue<Out> {
     const schema = this.schema as StandardSchema<unknown, Out> | null;
-    return { context: this.context, target: this.#target(), pop: this.settings, schema };
+    const { concurrency } = this.settings;
+    return { context: this.context, target: this.#target(), pop: this.settings, concurrency, schema };
   }
 
   #target(): PopTarget {

@@ -221,7 +221,7 @@ async function fetchOnce<T>(
     body: { entries, maxBytes, ...(waitMillis > 0 ? { maxWaitMs: waitMillis } : {}) } satisfies FetchBody,
     signal,
     affinityKey: `${queue}:*:__READ__`,
-    ...(waitMillis > 0 ? { waiting: true, timeoutMillis: waitMillis + waitGraceMillis, longPoll } : {}),
+    ...(waitMillis > 0 ? { waiting: true, consumes: true, timeoutMillis: waitMillis + waitGraceMillis, longPoll } : {}),
   });
   return arrayIn(answer, objectIn<{ entries?: unknown }>(answer).entries, chunk.length);
 }

@@ -7,9 +7,11 @@
  */
 import { LaneError } from '../errors.ts';
 import { newTransactionId } from '../producer/transaction-id.ts';
+import { concurrencyOf, forEachConcurrently, type KeyLocks } from './concurrency.ts';
 import { type ClockRules, type KeyState, quietClock, skewMsMax } from './key-state.ts';
 import type { KeyedOperator, Result } from './keyed-operator.ts';
-import type { Outputs } from './outputs.ts';
+import { Outputs } from './outputs.ts';
+import { isShared, type Plan } from './plan.ts';
 import type { Alarm, CycleState, StateStore } from './state-store.ts';
 
 /** How far the stream has come. Milliseconds since 1970. */
@@ -39,22 +41,24 @@ export class Closer {
   readonly #operator: KeyedOperator;
   readonly #rules: ClockRules;
   readonly #store: StateStore;
-  readonly #outputs: Outputs;
+  readonly #plan: Plan;
+  readonly #locks: KeyLocks;
   readonly #onError: (error: unknown) => void;
 
-  /** `isShared`: messages of several partitions may have the same key. `onError` hears of keys whose result has to wait. */
+  /** `onError` hears of keys whose result has to wait. */
   constructor(
+    plan: Plan,
     operator: KeyedOperator,
-    isShared: boolean,
     store: StateStore,
-    outputs: Outputs,
+    locks: KeyLocks,
     onError: (error: unknown) => void,
   ) {
     this.#operator = operator;
-    this.#rules = { ...operator.clock, isShared };
+    this.#rules = { ...operator.clock, isShared: isShared(plan) };
     this.#onError = onError;
     this.#store = store;
-    this.#outputs = outputs;
+    this.#plan = plan;
+    this.#locks = locks;
   }
 
   /** Gives an alarm to the keys of a cycle that have something open and none yet. */
@@ -106,7 +110,10 @@ export class Closer {
       const before = cycles;
       for (const alarm of alarms) {
         if (signal.aborted) return { cycles, pushed };
-        const answered = await this.#answer(alarm, frontier);
+        // A key that a running cycle has must not delay the others.
+        const free = new Set(alarm.names.filter((name) => !this.#locks.isLocked(name)));
+        if (free.size === 0 && alarms.length < alarmsAtOnce) continue;
+        const answered = await this.#locks.holding(free, () => this.#answer(alarm, free, frontier));
         if (answered === null) continue;
         pushed += answered;
         cycles++;
@@ -121,30 +128,32 @@ export class Closer {
    * their own. A key whose result cannot be made or stored is tried again later, so that it holds up nobody. Returns the number of
    * pushed messages; null = the alarm was not answered here.
    */
-  async #answer(alarm: Alarm, frontier: Frontier): Promise<number | null> {
-    let count = alarm.names.length;
+  async #answer(alarm: Alarm, held: ReadonlySet<string>, frontier: Frontier): Promise<number | null> {
+    const free = [...held];
+    const busy = alarm.names.filter((name) => !held.has(name));
+    let count = free.length;
     const failed = new Set<string>();
     for (let tries = 0; tries < triesMax; ) {
-      const names = new Set(alarm.names.slice(0, count));
+      const names = new Set(free.slice(0, count));
       const cycle = await this.#store.open(names);
-      const error = await this.#closeAll(cycle, names, failed, frontier);
-      if (error !== null) {
-        this.#onError(error);
-        continue;
-      }
+      const outputs = new Outputs(this.#plan);
+      const errors = await this.#closeAll(cycle, outputs, names, failed, frontier);
+      for (const error of errors) this.#onError(error);
+      if (errors.length > 0) continue;
       this.#arm(cycle, frontier.throughMs + this.#operator.idleFlushMs, () => true);
       const later = [...failed].filter((name) => names.has(name));
       if (later.length > 0) cycle.alarm(frontier.throughMs + failedPauseMs, newTransactionId(), later);
-      if (count < alarm.names.length) cycle.alarm(alarm.atMs, newTransactionId(), alarm.names.slice(count));
+      if (count < free.length) cycle.alarm(alarm.atMs, newTransactionId(), free.slice(count));
+      if (busy.length > 0) cycle.alarm(frontier.throughMs + 1, newTransactionId(), busy);
       cycle.endAlarm(alarm);
-      const pushed = this.#outputs.take();
+      const { pushed } = outputs;
       const refusal = await this.#commit(cycle, pushed);
       if (refusal === null) return pushed.length;
       this.#store.forget(names);
       if (!(await this.#store.hasAlarm(alarm))) return null;
       if (refusal instanceof Error && count === 1) {
         this.#onError(refusal);
-        failed.add(alarm.names[0]);
+        failed.add(free[0]);
       }
       if (!(refusal instanceof Error)) tries++;
       count = Math.ceil(count / 8);
@@ -152,16 +161,17 @@ export class Closer {
     return null;
   }
 
-  /** Closes what is due of these keys. Returns the error of the first whose result could not be made, which is then in `failed`. */
+  /** Closes what is due of these keys. Stops at a result that cannot be made: returns the errors, whose keys are then in `failed`. */
   async #closeAll(
     cycle: CycleState,
+    outputs: Outputs,
     names: ReadonlySet<string>,
     failed: Set<string>,
     { throughMs, behind }: Frontier,
-  ): Promise<unknown> {
-    this.#outputs.clear();
-    for (const name of names) {
-      if (failed.has(name)) continue;
+  ): Promise<readonly unknown[]> {
+    const errors: unknown[] = [];
+    await forEachConcurrently(names, concurrencyOf(this.#plan), async (name) => {
+      if (failed.has(name) || errors.length > 0) return;
       try {
         const state = cycle.of(name);
         if (state.z !== undefined && state.z <= throughMs) delete state.z;
@@ -169,13 +179,13 @@ export class Closer {
         const settledMs = this.#rules.isShared ? throughMs : (behind.get(name) ?? throughMs);
         const clockMs = quietClock(state, this.#rules, settledMs, this.#operator.idleFlushMs);
         await this.#operator.close(state, clockMs, results);
-        for (const result of results) await this.#outputs.addResult(result, name, state);
+        for (const result of results) await outputs.addResult(result, name, state);
       } catch (error) {
         failed.add(name);
-        return error ?? new Error('a function threw nothing');
+        errors.push(error ?? new Error('a function threw nothing'));
       }
-    }
-    return null;
+    });
+    return errors;
   }
 
   /** Returns null when it is done, an error when the broker cannot take it, and `changed` when another program was first. */

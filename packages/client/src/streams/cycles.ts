@@ -18,9 +18,10 @@ import { errorText, type Log } from '../log.ts';
 import { warnOfSeconds } from '../option-warnings.ts';
 import { pause } from '../transport/transport.ts';
 import type { Closer } from './closer.ts';
+import { concurrencyOf, forEachConcurrently, type KeyLocks } from './concurrency.ts';
 import { advance, type ClockRules, type KeyState, skewMsMax } from './key-state.ts';
 import type { KeyedEvent, Result } from './keyed-operator.ts';
-import type { Outputs } from './outputs.ts';
+import { Outputs } from './outputs.ts';
 import { isShared, type Plan } from './plan.ts';
 import type { StreamErrorContext, StreamMetrics } from './run-options.ts';
 import type { Lane } from './source-reader.ts';
@@ -77,6 +78,7 @@ export interface CycleHost {
   readonly log: Log;
   readonly metrics: StreamMetrics;
   readonly signal: AbortSignal;
+  readonly locks: KeyLocks;
   report(error: unknown, phase: StreamErrorContext['phase'], partition?: string): void;
   /** Returns messages to the broker. */
   giveBack(lanes: readonly Lane[]): Promise<void>;
@@ -88,15 +90,13 @@ export class Cycles {
   readonly #plan: Plan;
   readonly #rules: ClockRules | null;
   readonly #store: StateStore;
-  readonly #outputs: Outputs;
   readonly #closer: Closer | null;
   readonly #host: CycleHost;
 
-  constructor(plan: Plan, store: StateStore, outputs: Outputs, closer: Closer | null, host: CycleHost) {
+  constructor(plan: Plan, store: StateStore, closer: Closer | null, host: CycleHost) {
     this.#plan = plan;
     this.#rules = plan.operator === null ? null : { ...plan.operator.clock, isShared: isShared(plan) };
     this.#store = store;
-    this.#outputs = outputs;
     this.#closer = closer;
     this.#host = host;
   }
@@ -122,12 +122,32 @@ export class Cycles {
       }),
     );
     const work = await this.#prepare(lanes, standings);
+    const names = new Set<string>();
+    if (this.#keepsState) for (const { items } of work) for (const { context } of items) names.add(context.key);
+    const outcome = await this.#host.locks.holding(names, () => this.#complete(work, names, standings));
+    if (outcome === 'done') return settled(standings);
+    if (outcome !== 'failed') return await this.#separate(lanes, most, outcome);
+    await this.#host.giveBack(lanes);
+    return [];
+  }
+
+  get #keepsState(): boolean {
+    return this.#plan.operator !== null || this.#plan.gate !== null;
+  }
+
+  /** Applies the work to the state of its keys, and commits it. */
+  async #complete(
+    work: readonly Work[],
+    names: ReadonlySet<string>,
+    standings: ReadonlyMap<Lane, Standing>,
+  ): Promise<'done' | 'failed' | Error> {
     for (let tries = 0; ; tries++) {
-      const cycle = await this.#apply(work, standings);
+      const outputs = new Outputs(this.#plan);
+      const cycle = await this.#apply(work, names, standings, outputs);
       if (cycle === null) continue;
       const acks = withFittingErrors(acksOf(standings));
-      const pushed = this.#outputs.take();
-      if (acks.length === 0) return settled(standings);
+      const { pushed } = outputs;
+      if (acks.length === 0) return 'done';
       const outcome = await this.#commit(cycle, pushed, acks);
       if (outcome === 'state_changed') {
         this.#host.metrics.conflictsTotal++;
@@ -136,13 +156,8 @@ export class Cycles {
         await this.#pause(Math.random() * Math.min(conflictPauseMillisMax, 2 ** tries));
         continue;
       }
-      if (outcome === 'failed') {
-        await this.#host.giveBack(lanes);
-        return [];
-      }
-      if (outcome !== 'done') return await this.#separate(lanes, most, outcome);
-      this.#count(standings, pushed.length, cycle.lateEvents);
-      return settled(standings);
+      if (outcome === 'done') this.#count(standings, pushed.length, cycle.lateEvents);
+      return outcome;
     }
   }
 
@@ -202,8 +217,8 @@ export class Cycles {
 
   /** Runs the steps that keep no state. */
   async #prepare(lanes: readonly Lane[], standings: ReadonlyMap<Lane, Standing>): Promise<readonly Work[]> {
-    const work: Work[] = [];
-    for (const lane of lanes) {
+    const byLane = new Map<Lane, Work[]>(lanes.map((lane) => [lane, []]));
+    await forEachConcurrently(byLane, concurrencyOf(this.#plan), async ([lane, work]) => {
       const { source, steps } = this.#plan.branches[lane.side];
       const { done } = standings.get(lane) as Standing;
       for (const [index, wire] of lane.messages.slice(0, done).entries()) {
@@ -226,7 +241,8 @@ export class Cycles {
         }
         work.push({ lane, index, storedMs: Date.parse(wire.createdAt), items });
       }
-    }
+    });
+    const work = [...byLane.values()].flat();
     // Messages of several partitions with the same key are folded in the order in which they were stored.
     if (this.#rules?.isShared === true) work.sort((a, b) => a.storedMs - b.storedMs);
     return work;
@@ -240,29 +256,30 @@ export class Cycles {
   }
 
   /** Runs the steps that keep state, and those behind them. Null = a message failed, and what it began to change must be left out. */
-  async #apply(work: readonly Work[], standings: ReadonlyMap<Lane, Standing>): Promise<CycleState | null> {
+  async #apply(
+    work: readonly Work[],
+    names: ReadonlySet<string>,
+    standings: ReadonlyMap<Lane, Standing>,
+    outputs: Outputs,
+  ): Promise<CycleState | null> {
     const { operator, gate } = this.#plan;
-    const keepsState = operator !== null || gate !== null;
-    const names = new Set<string>();
-    if (keepsState) for (const { items } of work) for (const { context } of items) names.add(context.key);
     const cycle = await this.#store.open(names);
     for (const key of accidentalKeys) {
       if (!names.has(key)) continue;
       const text = `stream ${this.#host.metrics.queryId} groups events under the key "${key}": keyBy must return a string or a number`;
       this.#host.log.warnOnce('stream.key', text);
     }
-    this.#outputs.clear();
     for (const { lane, index, storedMs, items } of work) {
       const standing = standings.get(lane) as Standing;
       if (index >= standing.done) continue;
-      if (this.#outputs.count >= pushedMax) {
+      if (outputs.pushed.length >= pushedMax) {
         // The next cycle goes on here.
         standing.done = index;
         standing.failure = null;
         standing.againAtMs = 0;
         continue;
       }
-      const before = this.#outputs.count;
+      const before = outputs.pushed.length;
       try {
         const waitMillis = gate === null ? null : await this.#ask(items, cycle);
         if (waitMillis !== null) {
@@ -272,17 +289,17 @@ export class Cycles {
           continue;
         }
         for (const item of items) {
-          if (operator === null) await this.#outputs.add(item);
+          if (operator === null) await outputs.add(item);
           else {
-            const folded = this.#fold(cycle, item, lane, storedMs);
+            const folded = this.#fold(cycle, outputs, item, lane, storedMs);
             const isTaken = isPromise(folded) ? await folded : folded;
             if (!isTaken) cycle.lateEvents++;
           }
         }
       } catch (error) {
         this.#failed(standing, index, error, lane);
-        if (keepsState) return null;
-        this.#outputs.cut(before);
+        if (this.#keepsState) return null;
+        outputs.pushed.length = before;
       }
     }
     this.#closer?.arm(cycle);
@@ -290,16 +307,18 @@ export class Cycles {
   }
 
   /** Adds a value to the state of its key. Returns false when it came too late. */
-  #fold(cycle: CycleState, item: Item, lane: Lane, storedMs: number): boolean | Promise<boolean> {
+  #fold(cycle: CycleState, outputs: Outputs, item: Item, lane: Lane, storedMs: number): boolean | Promise<boolean> {
     const { operator } = this.#plan;
-    if (operator === null || operator.eventTime === null) return this.#foldAt(cycle, item, lane, storedMs, storedMs);
+    if (operator === null || operator.eventTime === null)
+      return this.#foldAt(cycle, outputs, item, lane, storedMs, storedMs);
     const time = operator.eventTime(item.value, item.context);
-    if (!isPromise(time)) return this.#foldAt(cycle, item, lane, storedMs, timeOf(time, this.#host.log));
-    return time.then((settled) => this.#foldAt(cycle, item, lane, storedMs, timeOf(settled, this.#host.log)));
+    if (!isPromise(time)) return this.#foldAt(cycle, outputs, item, lane, storedMs, timeOf(time, this.#host.log));
+    return time.then((settled) => this.#foldAt(cycle, outputs, item, lane, storedMs, timeOf(settled, this.#host.log)));
   }
 
   #foldAt(
     cycle: CycleState,
+    outputs: Outputs,
     { value, context }: Item,
     lane: Lane,
     storedMs: number,
@@ -323,7 +342,7 @@ export class Cycles {
     if (results.length === 0) return added;
     const give = async (): Promise<boolean> => {
       const isTaken = await added;
-      for (const result of results) await this.#outputs.addResult(result, context.key, state);
+      for (const result of results) await outputs.addResult(result, context.key, state);
       return isTaken;
     };
     return give();

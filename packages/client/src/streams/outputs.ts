@@ -14,33 +14,13 @@ export class Outputs {
   /** True: messages of several partitions may have the same key. */
   readonly #isShared: boolean;
   /** Messages to push, as JSON texts. */
-  #pushed: string[] = [];
-  #id = newTransactionId();
+  readonly pushed: string[] = [];
+  readonly #id = newTransactionId();
+  #made = 0;
 
   constructor(plan: Plan) {
     this.#plan = plan;
     this.#isShared = isShared(plan);
-  }
-
-  get count(): number {
-    return this.#pushed.length;
-  }
-
-  clear(): void {
-    this.#pushed = [];
-  }
-
-  /** Takes back what was added last, down to `count` messages. */
-  cut(count: number): void {
-    this.#pushed.length = count;
-  }
-
-  /** The messages of a cycle. */
-  take(): readonly string[] {
-    const pushed = this.#pushed;
-    this.#pushed = [];
-    this.#id = newTransactionId();
-    return pushed;
   }
 
   /** Adds a value of a stream that keeps no state for it. */
@@ -79,13 +59,13 @@ export class Outputs {
       else if (sink !== null) {
         const chosen = typeof sink.partition === 'function' ? String(sink.partition(value, context)) : sink.partition;
         const place = { queue: sink.queue, partition: chosen ?? partition };
-        const transactionId = `${this.#id}-${this.#pushed.length + texts.length}`;
+        const transactionId = `${this.#id}-${this.#made++}`;
         const text = storedText(value);
         if (sink.schema !== null) await this.#warnIfInvalid(sink.queue, sink.schema, text);
         texts.push(`${JSON.stringify({ ...place, transactionId }).slice(0, -1)},"payload":${text}}`);
       }
     }
-    for (const text of texts) this.#pushed.push(text);
+    for (const text of texts) this.pushed.push(text);
   }
 }
 

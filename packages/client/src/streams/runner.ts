@@ -1,14 +1,16 @@
 /**
- * Runs a stream: reads messages, gives them to one cycle after the other (cycles.ts), and looks after keys to which nothing comes
- * (closer.ts). Only one of them changes the state at a time. The next messages are fetched meanwhile.
+ * Runs a stream: reads messages, gives them to cycles (cycles.ts), and looks after keys to which nothing comes
+ * (closer.ts). Only one of them changes a key at a time (concurrency.ts). The next messages are fetched meanwhile.
  */
 import type { GroupProgress, StreamBody, StreamRegistration } from '@lanemq/protocol';
+import { suspectPause } from '../consumer/suspects.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
 import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
 import { pause } from '../transport/transport.ts';
 import type { Frontier } from './closer.ts';
+import { concurrencyOf, cyclesOverlap, KeyLocks } from './concurrency.ts';
 import { type CycleHost, type Held, isFinal } from './cycles.ts';
 import { isShared, type Plan } from './plan.ts';
 import {
@@ -77,6 +79,10 @@ class Runner {
   readonly #stop = new AbortController();
   readonly #metrics: StreamMetrics;
   #held: readonly Held[] = [];
+  /** Cycles that may run at once, and that do. */
+  readonly #slots: number;
+  #running = 0;
+  #onCycleEnded = () => {};
   /** The last work on the state that was begun. */
   #last: Promise<unknown> = Promise.resolve();
 
@@ -90,6 +96,7 @@ class Runner {
     const { branches } = plan;
     const { signal } = this.#stop;
     this.#plan = plan;
+    this.#slots = cyclesOverlap(plan) ? concurrencyOf(plan) : 1;
     this.#context = branches[0].source.context;
     this.#settings = settings;
     this.#options = options;
@@ -104,6 +111,7 @@ class Runner {
       log: this.#context.log,
       metrics: this.#metrics,
       signal,
+      locks: new KeyLocks(),
       report,
       giveBack: (lanes) => this.#giveBack(lanes),
     };
@@ -179,34 +187,74 @@ class Runner {
     for (const reader of this.#readers) await reader.giveBack(lanes.filter(({ side }) => side === reader.side));
   }
 
-  /** Runs `work` when nothing else uses the state. */
-  #alone<Result>(work: () => Promise<Result>): Promise<Result> {
+  /** Runs `work` when nothing else uses the state, unless cycles overlap. */
+  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.#slots > 1) return work();
     const run = this.#last.then(work, work);
     this.#last = run.catch(() => {});
     return run;
   }
 
   async #read(): Promise<void> {
-    while (!this.#stop.signal.aborted) {
-      const due = this.#takeDue();
-      const taken = due.length > 0 ? due : await this.#nextLanes();
-      if (taken.length === 0) continue;
-      const states = this.#states;
-      const state = states.of(taken[0]);
-      const lanes = taken.filter((lane) => states.of(lane) === state);
-      const ofOtherShards = taken.filter((lane) => states.of(lane) !== state);
-      this.#held = [...this.#held, ...ofOtherShards.map((lane) => ({ lane, againAtMs: 0 }))];
+    const { signal } = this.#stop;
+    const failures: unknown[] = [];
+    const start = async (lanes: readonly Lane[]): Promise<void> => {
+      this.#running++;
       try {
-        const held = await this.#alone(() => state.cycles.run(lanes));
-        this.#held = [...this.#held, ...held];
+        await this.#cycle(lanes);
       } catch (error) {
-        await this.#giveBack(lanes);
-        if (isLaneError(error, 'closed')) return;
-        if (await this.#followsSource(error, states)) continue;
-        if (isFinal(error)) throw error;
-        this.#report(error, 'commit');
-        await pause(failedPauseMillis, this.#stop.signal).catch(() => {});
+        failures.push(error);
+        this.#stop.abort();
       }
+      this.#running--;
+      this.#onCycleEnded();
+    };
+    try {
+      while (!signal.aborted) {
+        const due = this.#takeDue();
+        for (const lanes of this.#cyclesOf(due.length > 0 ? due : await this.#nextLanes())) {
+          if (signal.aborted) this.#hold(lanes);
+          else void start(lanes);
+          while (this.#running >= this.#slots) await this.#cycleEnded();
+        }
+      }
+    } finally {
+      while (this.#running > 0) await this.#cycleEnded();
+    }
+    if (failures.length > 0) throw failures[0];
+  }
+
+  #cycleEnded(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onCycleEnded = resolve;
+    });
+  }
+
+  #hold(lanes: readonly Lane[]): void {
+    this.#held = [...this.#held, ...lanes.map((lane) => ({ lane, againAtMs: 0 }))];
+  }
+
+  /** The lanes of each cycle to run now. A cycle stays within one shard. */
+  #cyclesOf(taken: readonly Lane[]): readonly (readonly Lane[])[] {
+    if (this.#slots > 1 || taken.length === 0) return taken.map((lane) => [lane]);
+    const state = this.#states.of(taken[0]);
+    this.#hold(taken.filter((lane) => this.#states.of(lane) !== state));
+    return [taken.filter((lane) => this.#states.of(lane) === state)];
+  }
+
+  async #cycle(lanes: readonly Lane[]): Promise<void> {
+    const states = this.#states;
+    try {
+      for (const { messages } of lanes) if (messages[0].deliveryAttempt > 1) await suspectPause(messages[0].leaseId);
+      const held = await this.#inTurn(() => states.of(lanes[0]).cycles.run(lanes));
+      this.#held = [...this.#held, ...held];
+    } catch (error) {
+      await this.#giveBack(lanes);
+      if (isLaneError(error, 'closed')) return this.#stop.abort();
+      if (await this.#followsSource(error, states)) return;
+      if (isFinal(error)) throw error;
+      this.#report(error, 'commit');
+      await pause(failedPauseMillis, this.#stop.signal).catch(() => {});
     }
   }
 
@@ -224,6 +272,8 @@ class Runner {
     const isFull = this.#held.length >= this.#settings.maxPartitions;
     const readers = isFull ? [] : this.#readers;
     const waits = readers.map((reader) => reader.ready());
+    // A cycle may leave messages that are due at once.
+    if (this.#running > 0) waits.push(this.#cycleEnded());
     if (this.#held.length > 0) {
       const untilDueMs = Math.min(...this.#held.map(({ againAtMs }) => againAtMs)) - performance.now();
       waits.push(pause(Math.min(heldPauseMillisMax, Math.max(0, untilDueMs)), wake.signal).catch(() => {}));
@@ -270,7 +320,7 @@ class Runner {
         for (const { cycles, closer } of states.all) {
           cycles.throughMs = frontier.throughMs;
           if (closer === null) continue;
-          const flushed = await this.#alone(() => closer.close(frontier, signal));
+          const flushed = await this.#inTurn(() => closer.close(frontier, signal));
           this.#metrics.flushCyclesTotal += flushed.cycles;
           this.#metrics.pushItemsTotal += flushed.pushed;
         }

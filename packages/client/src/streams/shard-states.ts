@@ -4,8 +4,7 @@
  */
 import { Closer } from './closer.ts';
 import { type CycleHost, Cycles } from './cycles.ts';
-import { Outputs } from './outputs.ts';
-import { isShared, type Plan } from './plan.ts';
+import type { Plan } from './plan.ts';
 import type { Lane } from './source-reader.ts';
 import { StateStore } from './state-store.ts';
 
@@ -24,15 +23,14 @@ export class ShardStates {
   constructor(plan: Plan, shape: string, width: number, host: CycleHost) {
     const { operator, branches } = plan;
     const { transport } = branches[0].source.context;
-    const outputs = new Outputs(plan);
     this.width = width;
     this.all = Array.from({ length: Math.max(width, 1) }, (_, shard) => {
       const store = new StateStore(transport, host.metrics.serverQueryId, shape, width === 0 ? null : shard);
       const isQuiet = operator === null || operator.idleFlushMs === 0;
       const closer = isQuiet
         ? null
-        : new Closer(operator, isShared(plan), store, outputs, (error) => host.report(error, 'flush'));
-      return { cycles: new Cycles(plan, store, outputs, closer, host), closer };
+        : new Closer(plan, operator, store, host.locks, (error) => host.report(error, 'flush'));
+      return { cycles: new Cycles(plan, store, closer, host), closer };
     });
   }
 

@@ -172,7 +172,7 @@ export interface Stream<T> extends StreamResults<T, EventContext> {
  */
 export const Stream = {
   /**
-   * The messages of a queue. Its `subscriptionMode`, `subscriptionFrom`, `partition` and `leaseSeconds` count for the stream.
+   * The messages of a queue. Its `subscriptionMode`, `subscriptionFrom`, `partition`, `leaseSeconds` and `concurrency` count for the stream.
    *
    * @throws LaneError `bad_argument` when the queue has no name.
    */
@@ -197,7 +197,7 @@ export const Stream = {
 /** The function of a join. */
 const streamScope: ScopeRule = {
   call: 'Stream.from()',
-  ignores: ['group', 'batch', 'partitions', 'concurrency', 'limit', 'idleMillis', 'autoAck', 'commitOnDelivery'],
+  ignores: ['group', 'batch', 'partitions', 'limit', 'idleMillis', 'autoAck', 'commitOnDelivery'],
   effect: 'a stream takes its settings from run()',
 };
 

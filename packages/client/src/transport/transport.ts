@@ -62,6 +62,8 @@ export interface Call {
   /** True for a long poll, which repeats 429 without limit. */
   readonly waiting?: boolean;
   readonly longPoll?: LongPoll;
+  /** True for a call that a consuming loop repeats, which `stopConsuming` ends. */
+  readonly consumes?: boolean;
   /** Replaces the client's `parse` option. */
   readonly parse?: ClientSettings['parse'];
   /** Returns false for a 429 or `memory_pressure` that the caller wants at once, without retries. */
@@ -123,6 +125,9 @@ export class Transport {
   /** Warnings of the broker that were logged. */
   readonly #warnings = new Set<string>();
   #isClosed = false;
+  /** The requests of `#active` that consume. */
+  readonly #consuming = new Set<AbortController>();
+  #consumes = true;
   /** The client's headers, once a request has checked them. */
   #headers: Readonly<Record<string, string>> | undefined;
   /** The event loop has read its sockets since this time. */
@@ -155,6 +160,12 @@ export class Transport {
   close(): void {
     this.#isClosed = true;
     for (const controller of this.#active) controller.abort();
+  }
+
+  /** As `close`, but only for calls that consume. */
+  stopConsuming(): void {
+    this.#consumes = false;
+    for (const controller of this.#consuming) controller.abort();
   }
 
   /** Resolves with a 2xx answer; rejects with a {@link LaneError} once no further try is allowed. */
@@ -314,6 +325,7 @@ export class Transport {
 
   async #sendOnce(call: Call, body: FetchInit['body'], endpoint: Endpoint, token: string | null): Promise<Answer> {
     this.#throwIfEnded(call.signal);
+    if (call.consumes && !this.#consumes) throw closedError();
     const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
     const stop = new AbortController();
     let late = false;
@@ -327,6 +339,7 @@ export class Transport {
     const cut = call.cut ?? call.signal;
     cut?.addEventListener('abort', onAbort, { once: true });
     this.#active.add(stop);
+    if (call.consumes) this.#consuming.add(stop);
     let isStreaming = false;
     try {
       const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
@@ -346,6 +359,7 @@ export class Transport {
         throw new LaneError({ code: 'deadline', message, cause: error });
       }
       this.#throwIfEnded(call.signal, true);
+      if (call.consumes && !this.#consumes) throw closedError(true);
       throw new LaneError({
         code: 'network',
         message: `no response to ${nameOf(call)}: ${networkReason(error)}`,
@@ -354,6 +368,7 @@ export class Transport {
     } finally {
       clearTimeout(timer);
       this.#active.delete(stop);
+      this.#consuming.delete(stop);
       if (!isStreaming) cut?.removeEventListener('abort', onAbort);
     }
   }
