@@ -6,7 +6,7 @@ const [url, kind, ...queues] = process.argv.slice(2);
 process.on('disconnect', () => process.exit(0));
 
 async function handle({ data, partition }): Promise<void> {
-  await sleep(data === 'kills' ? 50 : 300);
+  await sleep(data === 'kills' ? 200 : 600);
   if (data === 'kills') process.kill(process.pid, 'SIGKILL');
   process.send?.(partition);
 }
@@ -17,6 +17,6 @@ for (const name of queues) {
     .subscriptionMode('all')
     .leaseSeconds(1)
     .concurrency(10);
-  if (kind === 'stream') await Stream.from(queue).foreach(handle).run({ queryId: name });
-  else void queue.each().consume(handle);
+  if (kind === 'stream') await Stream.from(queue).foreach(handle).run({ queryId: name, consumerGroup: 'g' });
+  else void queue.group('g').each().consume(handle);
 }
