@@ -17,6 +17,8 @@ export interface AckItem {
   readonly error?: string;
   /** With `retry`: no handler has begun with the message, so its delivery does not count. */
   readonly unhandled?: true;
+  /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
+  readonly delayMs?: number;
 }
 
 /** The body of an ack. The fields of a single item may also stand beside `consumerGroup`. */

@@ -99,6 +99,10 @@ export const limits = {
   dueMessagesMax: 1_000_000,
   /** Cancelled messages that are still kept, in all queues together. */
   cancelledMessagesMax: 1_000_000,
+  /** Longest wait of a request for the final state of a message. */
+  statusWaitMsMax: 60_000,
+  /** Entries of a queue's `retrySchedule`. */
+  retryScheduleLengthMax: 100,
   duePageDefault: 100,
   duePageMax: 1000,
   /** Request bytes in flight above which a request waits; after `admissionWaitMs` it is refused with `overloaded`. */

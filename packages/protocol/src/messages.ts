@@ -116,10 +116,10 @@ export interface MessageDetail extends MessageRow {
 }
 
 /**
- * State of a message in one group. `held`: behind a failed message that waits for its retry; `delayed`: held by
+ * State of a message in one group. `dead`: it is a dead letter of the group; `held`: behind a failed message that waits for its retry; `delayed`: held by
  * `delayedProcessing` or `windowBuffer` of the queue, or because a message up to this one waits for its due time.
  */
-export type PeekState = 'consumed' | 'leased' | 'held' | 'delayed' | 'cancelled' | 'ready';
+export type PeekState = 'consumed' | 'dead' | 'leased' | 'held' | 'delayed' | 'cancelled' | 'ready';
 
 /** State of a group in the partition of a peek. */
 export interface PeekGroup {

@@ -178,6 +178,9 @@ export {
   type QueueOptions,
   queueOptionTable,
   readQueueOption,
+  isDefaultOption,
+  type QueueOptionValue,
+  sparseQueueOptions,
 } from './queue-options.ts';
 export type {
   CommittedV1,
@@ -309,7 +312,9 @@ export type {
 } from './transaction.ts';
 export type {
   DamagedReason,
+  DeferredReason,
   DelayReason,
+  ThrottledReason,
   InLineReason,
   LaneStanding,
   LeasedReason,
@@ -323,3 +328,12 @@ export type {
   Why,
   WorkerName,
 } from './why.ts';
+export {
+  type DeliveryStatus,
+  type MessageCancellation,
+  type MessageState,
+  messageStates,
+  type PartitionDeletion,
+  type PartitionRate,
+  type PartitionRateBody,
+} from './partitions.ts';

@@ -1,11 +1,18 @@
+import { limits } from './limits.ts';
+
 /** One option of a queue: its type, default and bounds as the contract gives them. */
 export interface QueueOptionFacts {
-  readonly type: 'integer' | 'boolean' | 'text';
-  readonly default: number | boolean | string;
+  /** `list`: of integers, each between `min` and `max`. */
+  readonly type: 'integer' | 'number' | 'boolean' | 'text' | 'list';
+  readonly default: QueueOptionValue;
+  /** The only values that a text may have. */
+  readonly choices?: readonly string[];
   readonly min?: number;
   readonly max?: number;
   readonly meaning: string;
 }
+
+export type QueueOptionValue = number | boolean | string | readonly number[];
 
 const secondsMax = 10 * 365 * 24 * 3600;
 
@@ -179,17 +186,75 @@ export const queueOptionTable = {
     meaning:
       'Number of shards (cores) to spread the partitions over; true = all, 0 = not spread. Fixed at queue creation.',
   },
+  retryPolicy: {
+    type: 'text',
+    default: 'immediate',
+    choices: ['immediate', 'backoff'],
+    meaning: 'backoff applies that retry policy to every consumer; immediate leaves the choice to each pop.',
+  },
+  retrySchedule: {
+    type: 'list',
+    default: [],
+    min: 0,
+    max: limits.dueDelayMsMax,
+    meaning:
+      'Milliseconds before each retry, such as [60000, 600000, 3600000]. Implies retryPolicy backoff. Its length is ' +
+      'the number of retries unless retryLimit is set; the last delay then repeats.',
+  },
+  maxPerSecondPerPartition: {
+    type: 'number',
+    default: 0,
+    min: 0,
+    max: 1_000_000_000,
+    meaning:
+      'Rate limit per partition and group in messages per second; 0.1 = one every ten seconds, 0 = no limit. A ' +
+      'partition can override it.',
+  },
+  partitionIdleSeconds: {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    max: secondsMax,
+    meaning:
+      'Delete a partition that has been empty for this long, is past its deduplication window, and has no dead ' +
+      "letters, timers or stream state; 0 = the broker's cleanup period.",
+  },
 } as const satisfies Record<string, QueueOptionFacts>;
+
+/** Options that responses leave out while they have their default, and that release 1a8a4eaa ignores. */
+export const sparseQueueOptions = [
+  'retryPolicy',
+  'retrySchedule',
+  'maxPerSecondPerPartition',
+  'partitionIdleSeconds',
+] as const;
 
 export type QueueOptionName = keyof typeof queueOptionTable;
 
-export type QueueOptions = {
-  -readonly [K in QueueOptionName]: (typeof queueOptionTable)[K]['type'] extends 'integer'
-    ? number
-    : (typeof queueOptionTable)[K]['type'] extends 'boolean'
-      ? boolean
-      : string;
+interface ValueTypes {
+  integer: number;
+  number: number;
+  boolean: boolean;
+  text: string;
+  list: readonly number[];
+}
+
+type OptionValues = {
+  -readonly [K in QueueOptionName]: (typeof queueOptionTable)[K] extends { choices: readonly (infer Choice)[] }
+    ? Choice
+    : ValueTypes[(typeof queueOptionTable)[K]['type']];
 };
+
+type SparseName = (typeof sparseQueueOptions)[number];
+
+export type QueueOptions = {
+  [K in keyof (Omit<OptionValues, SparseName> & Partial<Pick<OptionValues, SparseName>>)]: OptionValues[K];
+};
+
+/** True if the value is the option's default, or is missing. */
+export function isDefaultOption(name: QueueOptionName, value: unknown): boolean {
+  return value === undefined || String(value) === String(queueOptionTable[name].default);
+}
 
 /** Options to change; null resets one to its default. `spread`: true = over all shards of the broker. */
 export type QueueOptionChanges = {
@@ -199,9 +264,11 @@ export type QueueOptionChanges = {
 const sinkNamePattern = /^[A-Za-z0-9._-]{0,64}$/;
 /** Smallest retentionSinkHoldMaxSeconds that is not 0. */
 const sinkHoldSecondsMin = 60;
+/** Smallest rate that is not 0: one message in about twelve days. */
+const rateMin = 1e-6;
 
 export type ReadQueueOption =
-  | { readonly ok: true; readonly value: number | boolean | string }
+  | { readonly ok: true; readonly value: QueueOptionValue }
   /** The text begins with the option's name. */
   | { readonly ok: false; readonly message: string };
 
@@ -216,7 +283,22 @@ export function readQueueOption(name: QueueOptionName, value: unknown): ReadQueu
       return typeof value === 'boolean' ? { ok: true, value } : refuse('must be a boolean');
     case 'text':
       if (typeof value !== 'string') return refuse('must be a string');
+      if ('choices' in facts) {
+        const isKnown = facts.choices.some((choice) => choice === value);
+        return isKnown ? { ok: true, value } : refuse(`must be ${facts.choices.join(' or ')}`);
+      }
       return sinkNamePattern.test(value) ? { ok: true, value } : refuse('must be at most 64 of A-Z a-z 0-9 . _ -');
+    case 'list': {
+      const isValid = (each: unknown): boolean => Number.isInteger(each) && Number(each) >= 0 && Number(each) <= facts.max;
+      if (!Array.isArray(value) || !value.every(isValid)) {
+        return refuse(`must be a list of whole milliseconds from 0 to ${facts.max}`);
+      }
+      const lengthMax = limits.retryScheduleLengthMax;
+      return value.length > lengthMax ? refuse(`must have at most ${lengthMax} entries`) : { ok: true, value };
+    }
+    case 'number':
+      if (typeof value === 'number' && (value === 0 || (value >= rateMin && value <= facts.max))) return { ok: true, value };
+      return refuse(`must be 0, or a number from ${rateMin.toFixed(6)} to ${facts.max}`);
     case 'integer': {
       if (typeof value !== 'number' || !Number.isInteger(value)) return refuse('must be an integer');
       const { min, max } = facts;

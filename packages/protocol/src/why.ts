@@ -1,5 +1,4 @@
 /** `GET /api/v1/why`: why a group gets nothing of a lane, and who has it. */
-import type { Block } from './queues.ts';
 import type { FilteredGroup } from './reading-queues.ts';
 
 /**
@@ -89,6 +88,22 @@ export interface LimitReason extends ReasonFacts {
   readonly used: number | null;
 }
 
+/** A worker asked for a delay with `delayMs` in its ack, which lasts until `until`. No failure is counted. */
+export interface DeferredReason extends ReasonFacts {
+  readonly kind: 'deferred';
+  /** The message that waits. */
+  readonly offset: number;
+  /** Error text of that ack, at most 200 bytes; null: none, or not known. */
+  readonly lastError: string | null;
+}
+
+/** The partition has reached its rate limit until `until`. */
+export interface ThrottledReason extends ReasonFacts {
+  readonly kind: 'throttled';
+  /** Messages per second. */
+  readonly limit: number;
+}
+
 /** Messages are ready, and no worker of the group asks for them. `since` is the last time that one did. */
 export interface NoWorkerReason extends ReasonFacts {
   readonly kind: 'no_worker';
@@ -109,11 +124,13 @@ export type WaitReason =
   | DelayReason
   | DamagedReason
   | LimitReason
+  | DeferredReason
+  | ThrottledReason
   | NoWorkerReason
   | InLineReason;
 
 /** Names of all reasons. */
-export type WaitReasonKind = Block | 'leased' | 'retrying' | 'due' | 'delayed' | 'damaged' | 'no_worker' | 'in_line';
+export type WaitReasonKind = WaitReason['kind'];
 
 /** How a group stands in a lane. */
 export interface LaneStanding extends FilteredGroup {
@@ -145,6 +162,8 @@ export interface LaneStanding extends FilteredGroup {
 
 /** Answer to `why`. */
 export interface Why {
+  /** The partition's rate limit, in messages per second for each group; absent if it has none and no override. */
+  readonly rate?: { readonly maxPerSecond: number; readonly overridden: boolean };
   /** Filtered groups that have no match in this partition; absent if there are none. */
   readonly unmatched?: readonly (FilteredGroup & { readonly group: string })[];
   /** Name of the queue. */

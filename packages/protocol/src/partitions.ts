@@ -1,0 +1,91 @@
+/** Calls about one partition or one of its messages: delete, rate limit, cancel and status. */
+
+/** What deleting a partition removed, or would remove. */
+export interface PartitionDeletion {
+  readonly queue: string;
+  readonly partition: string;
+  readonly dryRun: boolean;
+  /** False if the name had no partition, timers, keys or rate limit. */
+  readonly existed: boolean;
+  /** Retained messages, consumed or not. */
+  readonly messages: number;
+  readonly deadLetters: number;
+  readonly timers: number;
+  /** Partition-scoped keys and rows of stream state. */
+  readonly keys: number;
+  /** Queues that read this queue or link to it. If there are any, the deletion needs `force`. */
+  readonly readers: readonly { readonly queue: string }[];
+}
+
+/** Sets the rate limit of one partition, which need not exist yet. */
+export interface PartitionRateBody {
+  /** Messages per second for each group. 0 = no limit; null = the queue's `maxPerSecondPerPartition`. */
+  readonly maxPerSecond: number | null;
+}
+
+/** The rate limit of one partition. */
+export interface PartitionRate {
+  readonly queue: string;
+  readonly partition: string;
+  /** The limit in effect, in messages per second for each group; 0 = no limit. */
+  readonly maxPerSecond: number;
+  /** True if the partition has its own limit, and false if it has the queue's. */
+  readonly overridden: boolean;
+}
+
+/** The result of cancelling a message. */
+export interface MessageCancellation {
+  readonly queue: string;
+  readonly partition: string;
+  readonly offset: number;
+  /** False if the message was already cancelled. */
+  readonly changed: boolean;
+  /** Groups that had already acked, dead-lettered or skipped the message. */
+  readonly processedBy: readonly string[];
+  /** Groups whose workers hold the message now. They may still ack it, but it is not retried. */
+  readonly leasedBy: readonly string[];
+}
+
+/**
+ * The state of a message in one group.
+ *
+ * - `pending`: waiting for a worker, for earlier messages, or for a pause or rate limit to end.
+ * - `delayed`: not due yet.
+ * - `leased`: a worker holds it.
+ * - `retrying`: it was delivered before, and will be delivered again.
+ * - `completed`: the group is past it, and has no dead letter for it.
+ * - `dead`: it is in the dead-letter queue.
+ * - `cancelled`: it was cancelled.
+ * - `unknown`: the partition has no such message, retention removed it, or it does not match the group's filter.
+ */
+export type MessageState = (typeof messageStates)[number];
+
+export const messageStates = [
+  'pending',
+  'delayed',
+  'leased',
+  'retrying',
+  'completed',
+  'dead',
+  'cancelled',
+  'unknown',
+] as const;
+
+/** What has happened to a message in one group. */
+export interface DeliveryStatus {
+  readonly queue: string;
+  readonly partition: string;
+  /** `__QUEUE_MODE__` for consumers without a group. */
+  readonly group: string;
+  readonly state: MessageState;
+  /** True for `completed`, `dead`, `cancelled` and `unknown`. A wait that times out returns false. */
+  readonly final: boolean;
+  /** Offset in the partition; null for `unknown`. */
+  readonly offset: number | null;
+  /** Deliveries so far, or the failures of a dead letter; null if not known, as after completion. */
+  readonly attempts: number | null;
+  /** The error of the last failure. Unless the state is `dead`, a restart or failover forgets it. */
+  readonly lastError: string | null;
+  /** ISO time before which the message is not delivered; null if no such time is known. */
+  readonly nextDeliveryAt: string | null;
+}
