@@ -130,6 +130,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   groups: [],
   kv: [],
   locks: [],
+  partitions: ['browse'],
   queues: [],
   streams: [],
   timers: [],

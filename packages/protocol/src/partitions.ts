@@ -38,12 +38,18 @@ export interface MessageCancellation {
   readonly queue: string;
   readonly partition: string;
   readonly offset: number;
-  /** False if the message was already cancelled. */
+  /** False if the message was already cancelled; the lists are then empty. */
   readonly changed: boolean;
   /** Groups that had already acked, dead-lettered or skipped the message. */
   readonly processedBy: readonly string[];
   /** Groups whose workers hold the message now. They may still ack it, but it is not retried. */
   readonly leasedBy: readonly string[];
+  /** The same for reading queues that have the message. One that renames partitions is listed only while it works on it. */
+  readonly readers: readonly {
+    readonly queue: string;
+    readonly processedBy: readonly string[];
+    readonly leasedBy: readonly string[];
+  }[];
 }
 
 /**

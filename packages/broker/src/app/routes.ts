@@ -2,6 +2,7 @@
  * The table of routes: method, path, the right that a caller needs, the target, the handler, and what the audit log notes. `router.ts` finds
  * the row of a request. If several rows match, the first one counts.
  */
+
 import {
   commitQueue,
   createQueue,
@@ -89,6 +90,7 @@ import {
   watchKeys,
 } from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
+import { cancelMessage, deletePartition, messageStatus, setPartitionRate } from '../features/partitions/http.ts';
 import { configure, deleteQueue, listQueues, queueDepth, queueDetail, queueSizes } from '../features/queues/http.ts';
 import {
   claimStreamPartitions,
@@ -167,6 +169,16 @@ export const routes: readonly Route[] = [
   route('GET', `${queues}/*/sizes`, 'read-only', 'all', queueSizes),
   noted('queue.pause', bodyRoute('POST', `${queues}/*/pause`, 'read-write', 'all', pause('queue'))),
   noted('queue.resume', route('POST', `${queues}/*/resume`, 'read-write', 'all', resume('queue'))),
+  narrowedBy(
+    ['dryRun'],
+    noted('partition.delete', route('DELETE', `${queues}/*/partitions/*`, 'admin', 'partition', deletePartition)),
+  ),
+  noted(
+    'partition.rate',
+    bodyRoute('POST', `${queues}/*/partitions/*/rate`, 'read-write', 'partition', setPartitionRate),
+  ),
+  traffic(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage)),
+  route('GET', `${queues}/*/partitions/*/messages/*/status`, 'read-only', 'partition', messageStatus),
   route('GET', `${queues}/*/partitions/*/peek`, 'read-only', 'partition', peekPartition),
   endless(route('GET', `${queues}/*/partitions/*/events`, 'read-only', 'partition', followLane)),
   noted(

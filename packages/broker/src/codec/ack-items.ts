@@ -2,7 +2,7 @@
  * Parser of the body of an acknowledgement. An object is one item; an object with a non-empty `acknowledgments` array
  * has as many items as the array has elements, whatever their types.
  *
- * The whole body is refused only when it is no JSON object, or its group cannot be the name of a group. An unusable
+ * The whole body is refused only when it is no JSON object, its group cannot be the name of a group, or a delay is invalid. An unusable
  * value of a single item is answered per item: a bad partitionId becomes pid −1, a bad transactionId the empty one, a
  * bad leaseId −1 (a lease id was sent, and no lease of this broker has it).
  *
@@ -55,6 +55,7 @@ export const ackFields = [
   'status',
   'error',
   'unhandled',
+  'delayMs',
   'consumerGroup',
   'acknowledgments',
   'answer',
@@ -67,11 +68,13 @@ const property = {
   status: 3,
   error: 4,
   unhandled: 5,
-  consumerGroup: 6,
-  acknowledgments: 7,
-  answer: 8,
+  delayMs: 6,
+  consumerGroup: 7,
+  acknowledgments: 8,
+  answer: 9,
 } as const;
 
+const delayName = asciiBytes('delayMs');
 const countsWord = asciiBytes('"counts"');
 
 const statusWords = [
@@ -92,6 +95,8 @@ interface OpenItem {
   errorEnd: number;
   /** The client fetched the message and never began it. Only used for `retry`. */
   isUnhandled: boolean;
+  /** −1 = none. */
+  delayMs: number;
 }
 
 function openItem(): OpenItem {
@@ -104,6 +109,7 @@ function openItem(): OpenItem {
     errorStart: -1,
     errorEnd: 0,
     isUnhandled: false,
+    delayMs: -1,
   };
 }
 
@@ -116,6 +122,7 @@ function clearItem(item: OpenItem): void {
   item.errorStart = -1;
   item.errorEnd = 0;
   item.isUnhandled = false;
+  item.delayMs = -1;
 }
 
 const noIdentity: BrokerIdentity = { shard: 0, saltHigh: 0, saltLow: 0, seedHigh: 0, seedLow: 0 };
@@ -143,6 +150,8 @@ export class AckScan {
   private leaseStamps = new Float64Array(firstItems);
   private statuses = new Uint8Array(firstItems);
   private errors: (string | null)[] = [];
+  /** Null until an item has a delay. */
+  private delaysMs: number[] | null = null;
 
   /** Position and stamp of the last leaseId: the items of one batch mostly have the same lease. */
   private leaseStart = -1;
@@ -243,6 +252,7 @@ export class AckScan {
       leaseStamps: this.leaseStamps.slice(0, count),
       statuses: this.statuses.slice(0, count),
       errors: this.errors,
+      ...(this.delaysMs !== null && { delaysMs: this.delaysMs }),
       offsets: null,
     };
   }
@@ -260,11 +270,16 @@ export class AckScan {
     while (p >= 0) {
       const nameAt = scanner.openName(p);
       const name = names.find(scanner, nameAt);
-      if (depth === 1 || name <= property.unhandled) seen = names.note(seen, name, p);
+      if (depth === 1 || name <= property.delayMs) seen = names.note(seen, name, p);
       p = scanner.colon(names.after);
       if (name === property.unhandled) {
         item.isUnhandled = scanner.bytes[p] === ascii.lowerT;
         p = scanner.value(p, depth);
+      } else if (name === property.delayMs) {
+        const valueAt = p;
+        p = scanner.value(p, depth);
+        item.delayMs = readDelay(scanner.bytes, valueAt, p);
+        if (depth === 1 && item.delayMs >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
       } else if (name >= 0 && name <= property.error) {
         const valueAt = p;
         if (depth === 1 && scanner.bytes[p] !== ascii.lowerN) {
@@ -361,6 +376,10 @@ export class AckScan {
     this.leaseStamps[i] = item.leaseStamp;
     this.statuses[i] = item.isUnhandled && item.status === ackStatus.retry ? ackStatus.unhandled : item.status;
     this.errors.push(this.errorText(item.errorStart, item.errorEnd));
+    const defers = item.delayMs >= 0 && (item.status === ackStatus.failed || item.status === ackStatus.retry);
+    if (defers) this.delaysMs ??= new Array<number>(i).fill(-1);
+    else if (item.delayMs >= 0) this.unread.note(delayName, 0, delayName.length);
+    this.delaysMs?.push(defers ? item.delayMs : -1);
   }
 
   /** The error text, cut at a character when it is longer than the limit; null when there is none. */
@@ -433,6 +452,7 @@ export class AckScan {
     this.ids.reset();
     // The caller owns the errors of its answer.
     this.errors = [];
+    this.delaysMs = null;
   }
 
   private allocate(size: number): void {
@@ -447,6 +467,14 @@ export class AckScan {
     this.leaseStamps.set(leaseStamps.subarray(0, kept));
     this.statuses.set(statuses.subarray(0, kept));
   }
+}
+
+/** The `delayMs` in the JSON text [from, to); −1 for null. Fractions are rounded up, since delays are often computed. */
+function readDelay(bytes: Uint8Array, from: number, to: number): number {
+  if (bytes[from] === ascii.lowerN) return -1;
+  const delayMs = Math.ceil(Number(textOf(bytes, from, to)));
+  if (delayMs >= 0 && delayMs <= limits.dueDelayMsMax) return Math.abs(delayMs);
+  throw new JsonError('value', from, `"delayMs" must be a number from 0 to ${limits.dueDelayMsMax}`);
 }
 
 /** `word` must be in lower case. */

@@ -12,9 +12,10 @@ const faults = {
   syntax: 'invalid JSON',
   depth: 'JSON nested too deeply',
   doubled: 'duplicate key',
+  value: 'invalid value',
 } as const;
 
-/** A text that is not JSON, is nested deeper than the limit, or has a key twice in one object. */
+/** A text that is not JSON, is nested deeper than the limit, or has a key twice in one object or a value out of range. */
 export class JsonError extends Error {
   override readonly name = 'JsonError';
   readonly kind: keyof typeof faults;

@@ -13,6 +13,7 @@ export { adoptGroups, type ConfigureCommand, decideConfigure, decideDeleteQueue 
 export {
   type Blocks,
   type BlockView,
+  controlsRefusal,
   type DecisionContext,
   findPartition,
   findQueue,
@@ -29,6 +30,7 @@ export {
   decideDueChange,
   type RecordName,
   tooDistantRefusal,
+  tooManyCancelledRefusal,
   tooManyDueRefusal,
 } from './decisions/due.ts';
 export { declareEphemeral, removeEphemeral } from './decisions/ephemeral.ts';
@@ -295,7 +297,7 @@ export type { JsonKind } from './json-kinds.ts';
 export { hasBracketPath } from './links/bracket-routes.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
-export type { Conditions } from './links/link-records.ts';
+export type { Conditions, OriginPlace } from './links/link-records.ts';
 export type { Route } from './links/link-state.ts';
 export { type FieldValue, structured } from './links/predicates.ts';
 export {
@@ -319,6 +321,7 @@ export type { Worker } from './readiness/claim-notes.ts';
 export { Deadlines } from './readiness/deadlines.ts';
 export { Expiry } from './readiness/expiry.ts';
 export { hasLimits, rateAllowance } from './readiness/group-limits.ts';
+export { ownRate, partitionRate, throttledUntilUs } from './readiness/partition-rate.ts';
 export {
   type BlockPlaces,
   type DamagedRecords,
@@ -326,6 +329,7 @@ export {
   type ReadyListener,
   Schedule,
 } from './readiness/schedule.ts';
+export type { PartitionRateRecord } from './record-kinds.ts';
 export {
   type AuditRecord,
   type ClockRecord,
@@ -358,9 +362,10 @@ export { claimBit, cursorBit } from './state/cursor-table.ts';
 export type { LetterPlace, LetterSelection } from './state/dead-letters.ts';
 export { GroupCounters } from './state/group-counters.ts';
 export type { KvHistory } from './state/kv-history.ts';
-export { kvPlace } from './state/kv-table.ts';
+export { kvPlace, namesOfPlace } from './state/kv-table.ts';
 export { type LimitGate, type SharedLimit, totalDepth } from './state/limit-gate.ts';
 export type { MemoryGate } from './state/memory-gate.ts';
+export { forEachKeyIn, type KeyPrefix, scopedKeys, streamState } from './state/partition-keys.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
 export { QueueCounters } from './state/queue-counters.ts';
 export { type PartitionScope, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';

@@ -98,6 +98,26 @@ export interface PartitionsDeletedRecord {
   readonly pids: readonly number[];
 }
 
+/** Deletes a partition with its messages, cursors and traces. It has no dead letters. */
+export interface PartitionDeletedRecord {
+  readonly pid: number;
+}
+
+/** Sets the rate limit of the partition with this name, which need not exist. */
+export interface PartitionRateRecord {
+  readonly queueNumber: number;
+  readonly partition: string;
+  readonly nameHash: number;
+  /** 0 = no limit; null = that of the queue. */
+  readonly perSecond: number | null;
+}
+
+/** Cancels a retained message, whether or not it is delayed. */
+export interface MessageCancelledRecord {
+  readonly pid: number;
+  readonly offset: number;
+}
+
 /** Reschedules or cancels a message that waits for its due time. */
 export interface DueChangedRecord {
   readonly pid: number;
@@ -390,6 +410,9 @@ export const recordType = {
   backfill: json<BackfillRecord>(53),
   pin: json<PinRecord>(54),
   bracketRoute: json<RouteRecord>(55),
+  partitionDeleted: json<PartitionDeletedRecord>(56),
+  partitionRate: json<PartitionRateRecord>(57),
+  messageCancelled: json<MessageCancelledRecord>(58),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */

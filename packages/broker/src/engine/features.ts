@@ -20,6 +20,8 @@ export const features = [
   'links',
   // Reads the record `bracketRoute`.
   'bracket-paths',
+  // Reads the records `partitionDeleted`, `partitionRate` and `messageCancelled`, and applies the sparse queue options.
+  'partition-controls',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -12,6 +12,7 @@ import * as fetch from './fetch/operations.ts';
 import * as groups from './groups/operations.ts';
 import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
+import * as partitions from './partitions/operations.ts';
 import * as queues from './queues/operations.ts';
 import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
@@ -27,6 +28,7 @@ const features = [
   groups,
   kv,
   locks,
+  partitions,
   queues,
   streams,
   timers,

@@ -61,7 +61,7 @@ function ownPart(items: PushItems, places: readonly number[]): PushItems {
 
 /** Acks of some items alone. */
 function someAcked(items: AckItems, places: readonly number[]): AckItems {
-  const { offsets } = items;
+  const { offsets, delaysMs } = items;
   const ends = new Int32Array(places.length + 1);
   places.forEach((place, i) => {
     ends[i + 1] = ends[i] + items.ends[place + 1] - items.ends[place];
@@ -80,6 +80,7 @@ function someAcked(items: AckItems, places: readonly number[]): AckItems {
     leaseStamps: Float64Array.from(places, (place) => items.leaseStamps[place]),
     statuses: Uint8Array.from(places, (place) => items.statuses[place]),
     errors: places.map((place) => items.errors[place]),
+    ...(delaysMs && { delaysMs: places.map((place) => delaysMs[place]) }),
     offsets: offsets === null ? null : Float64Array.from(places, (place) => offsets[place]),
   };
 }

@@ -47,6 +47,8 @@ const byReason: Readonly<Record<WaitReasonKind, State>> = {
   retrying: 'retrying',
   due: 'due',
   delayed: 'due',
+  deferred: 'due',
+  throttled: 'due',
   damaged: 'dead',
   queue_paused: 'paused',
   group_paused: 'paused',
@@ -65,6 +67,7 @@ export function stateOfStanding({ verdict, reasons }: LaneStanding): State {
 
 export const byPeekState: Readonly<Record<PeekState, { readonly state: State; readonly word: string }>> = {
   consumed: { state: 'settled', word: 'acked' },
+  dead: { state: 'dead', word: 'dead' },
   leased: { state: 'leased', word: 'leased' },
   held: { state: 'retrying', word: 'retrying' },
   delayed: { state: 'due', word: 'delayed' },

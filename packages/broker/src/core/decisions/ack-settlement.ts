@@ -4,7 +4,7 @@
  */
 
 import { CursorRecord } from '../record-kinds.ts';
-import type { Queue, Subscription } from '../state/queue.ts';
+import { type Queue, type Subscription, usPerMs } from '../state/queue.ts';
 import { unresolved } from './ack-resolve.ts';
 import type { ItemNumbers } from './ack-targets.ts';
 import { type AckItems, ackStatus } from './commands.ts';
@@ -12,7 +12,7 @@ import type { DecisionContext, RecordFacts } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
 import { type AckOutcome, ackError } from './outcomes.ts';
 import { isLive } from './retention.ts';
-import { forgetHead, retriesMax, retryWaitUs } from './retry-policy.ts';
+import { forgetHead, nackWaitUs, retriesMax } from './retry-policy.ts';
 import { writeCursor } from './revisit.ts';
 
 /** Error text of a dead letter when no client gave one. */
@@ -74,6 +74,8 @@ export class Settlement {
   #retriesMax = 0;
   /** Offset of a record that had its last allowed delivery and was not settled; −1 = none. */
   #lastDelivered = -1;
+  /** The longest delay that an item asks for; −1 = none does. */
+  #delayMs = -1;
   /** True: a record failed and comes again. */
   #isCharged = false;
   /** The failure that ended the lease; null = none did. */
@@ -104,6 +106,7 @@ export class Settlement {
     this.#lastDelivered = -1;
     this.#failure = null;
     this.#isCharged = false;
+    this.#delayMs = -1;
     this.#retriesBefore = this.record.retryCount;
     this.#retriesMax = retriesMax(queue, this.record.backoff);
     const before = this.record.committed;
@@ -156,6 +159,7 @@ export class Settlement {
       if (offset <= committed || offset > end) continue;
       const status = this.#items.statuses[item];
       const error = this.#items.errors[item] ?? null;
+      this.#delayMs = Math.max(this.#delayMs, this.#items.delaysMs?.[item] ?? -1);
       const named = byOffset.get(offset);
       if (named === undefined) byOffset.set(offset, { item, status, error });
       else {
@@ -208,6 +212,19 @@ export class Settlement {
     }
     this.#breakOff(signal);
     this.#uncount(record.conflated ? signal : record.committed + 1);
+    if (this.#delayMs >= 0) this.#defer();
+  }
+
+  /** Holds the partition for as long as the ack asks, in place of the retry delay. */
+  #defer(): void {
+    const record = this.record;
+    record.heldUntilUs = this.#delayMs === 0 ? 0 : this.#context.nowUs + this.#delayMs * usPerMs;
+    // Under `backoff` a hold ends with its message. If that is settled already, the hold belongs to the cursor.
+    if (record.attemptOffset <= record.committed) record.backoff = false;
+  }
+
+  #isCancelled(offset: number): boolean {
+    return this.#context.state.due.isCancelledAt(this.record.pid, offset);
   }
 
   /** Ends the lease because of a record that did not complete. */
@@ -225,7 +242,7 @@ export class Settlement {
     if (head.status === ackStatus.unhandled) return;
     const comesAgain =
       head.status === ackStatus.retry || (head.status === ackStatus.failed && this.#retriesBefore < this.#retriesMax);
-    if (!comesAgain) {
+    if (!comesAgain || this.#isCancelled(signal)) {
       this.#settleAbove(signal, head, head.error ?? noText);
     } else if (this.#wasLastDelivery(signal)) {
       // The record is given up now, and not by the next pop, because only now its error text is known.
@@ -259,7 +276,7 @@ export class Settlement {
 
   /**
    * Under `backoff`: messages that were named together with a failure were begun, and are delivered one by one next
-   * time.
+   * time. So are retried messages if the rest of the lease was not begun: a delivery has one attempt number.
    */
   #separate(): void {
     const record = this.record;
@@ -270,7 +287,8 @@ export class Settlement {
       if (offset > last && status !== ackStatus.unhandled) last = offset;
       if (status === ackStatus.failed) hasFailed = true;
     }
-    if (hasFailed && last > record.aloneThrough) record.aloneThrough = last;
+    const isSplit = last > record.committed && last < record.leaseEnd;
+    if ((hasFailed || isSplit) && last > record.aloneThrough) record.aloneThrough = last;
   }
 
   /**
@@ -283,7 +301,7 @@ export class Settlement {
     const { backoff } = record;
     if (!backoff || record.attemptOffset === offset) record.retryCount++;
     const failures = record.attemptOffset === offset ? record.retryCount : 1;
-    const waitUs = retryWaitUs(this.#queue, backoff, failures, this.#context.state.isQueenMode);
+    const waitUs = nackWaitUs(this.#queue, backoff, failures, this.#context.state.isQueenMode);
     if (waitUs > 0) record.heldUntilUs = this.#context.nowUs + waitUs;
   }
 
@@ -314,10 +332,10 @@ export class Settlement {
       const named = this.#named?.get(offset);
       if (named === undefined) {
         // A cancelled record lies within the lease, but was never delivered.
-        if (offset > lastCompleted && this.#context.state.due.cancelledIn(record.pid, offset, offset) === 0) break;
+        if (offset > lastCompleted && !this.#isCancelled(offset)) break;
       } else if (named.status === ackStatus.dlq || (named.status === ackStatus.failed && isExhausted)) {
         this.#give(offset, named, named.error ?? headError, backoff ? 0 : this.#retriesBefore);
-      } else if (named.status !== ackStatus.completed) {
+      } else if (named.status !== ackStatus.completed && !this.#isCancelled(offset)) {
         next = named;
         break;
       }
@@ -353,7 +371,7 @@ export class Settlement {
   #give(offset: number, named: Named, error: string, retryCount: number): void {
     const { options } = this.#queue;
     const isKept = named.status === ackStatus.dlq || options.deadLetterQueue || options.dlqAfterMaxRetries;
-    if (!isKept || (offset < this.#logStart() && !this.#isLetter())) return;
+    if (!isKept || this.#isCancelled(offset) || (offset < this.#logStart() && !this.#isLetter())) return;
     this.#filed ??= [];
     this.#filed.push({ offset, named, error, retryCount });
   }

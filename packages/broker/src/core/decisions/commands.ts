@@ -96,6 +96,8 @@ export interface AckItems {
   readonly statuses: Uint8Array;
   /** Text for each item that has one. */
   readonly errors: readonly (string | null)[];
+  /** `delayMs` of each item; −1 = it has none. Absent if no item has one. */
+  readonly delaysMs?: readonly number[];
   /** Offsets of the messages, whose ids are then not needed; null = the ids name them. */
   readonly offsets: Float64Array | null;
   /** True: a completed item stands for all messages of its lease, whichever of them it names. */

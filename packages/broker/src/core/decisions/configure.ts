@@ -1,9 +1,17 @@
 /** Decisions that create, configure and delete queues. */
-import { type QueueOptionName, type QueueOptions, queueOptionTable, readQueueOption } from '@lanemq/protocol';
+import {
+  isDefaultOption,
+  type QueueOptionName,
+  type QueueOptions,
+  type QueueOptionValue,
+  queueOptionTable,
+  readQueueOption,
+  sparseQueueOptions,
+} from '@lanemq/protocol';
 import { planRoute, type ReadingChange } from '../links/routes.ts';
 import type { SubscriptionRecord } from '../record-kinds.ts';
 import { defaultOptions, type Queue } from '../state/queue.ts';
-import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
+import { controlsRefusal, type DecisionContext, findQueue, nameRefusal } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
 import { oneQueue, tooManyRefusal } from './quota.ts';
 
@@ -56,7 +64,7 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
   if (typeof applyRoute !== 'function') return applyRoute;
   const defaults = defaultOptions;
   const isMerged = existing !== undefined && command.mode === 'merge';
-  const options: Record<string, number | boolean | string> = {
+  const options: Record<string, QueueOptionValue | undefined> = {
     ...defaults,
     ...(isMerged ? existing.options : null),
   };
@@ -77,6 +85,10 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
     if (isAsked || (value !== null && wasSet && options[name] === read.value)) setOptions.push(name);
     options[name] = read.value;
   }
+  for (const name of sparseQueueOptions) if (isDefaultOption(name, options[name])) delete options[name];
+  const isNew = sparseQueueOptions.some((name) => options[name] !== undefined && existing?.options[name] === undefined);
+  const tooEarly = isNew ? controlsRefusal(context) : null;
+  if (tooEarly !== null) return tooEarly;
   const groups = isMadeAnew ? named.subscriptions.map((each) => each.record()) : [];
   if (isMadeAnew) journal.queueDeleted({ number: named.number });
   journal.queue({

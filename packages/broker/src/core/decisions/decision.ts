@@ -149,6 +149,12 @@ export function nameRefusal(
   };
 }
 
+/** Refuses what an older member of the cluster could not read from the log, or would not enforce as the leader. */
+export function controlsRefusal({ fanOut }: DecisionContext): Refusal | null {
+  if (fanOut?.isSupported('partition-controls') !== false) return null;
+  return { ok: false, code: 'retry', message: 'this needs every member of the cluster to be upgraded' };
+}
+
 /** The queue that the command means by this name. */
 export function findQueue(
   { state, tenant }: Pick<DecisionContext, 'state' | 'tenant'>,

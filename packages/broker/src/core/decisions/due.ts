@@ -135,7 +135,8 @@ export function decideDueChange(
   return { offset, dueUs, changed: true };
 }
 
-function cancel(context: DecisionContext, pid: number, offset: number): DueChange | Refusal {
+/** Refuses `more` cancelled records when they would exceed the limit. */
+export function tooManyCancelledRefusal(context: DecisionContext, more: number): Refusal | null {
   const { due, tenants } = context.state;
   const what = 'retained cancelled messages';
   const bound = {
@@ -144,14 +145,16 @@ function cancel(context: DecisionContext, pid: number, offset: number): DueChang
     used: due.cancelled,
     own: () => due.cancelledOf(context.tenant),
   };
-  const fault = sharedBoundFault(tenants, bound, 1);
-  if (fault !== null) {
-    return {
-      ok: false,
-      code: 'too_many_due',
-      message: `${fault}; retention or deleting a queue frees capacity; the message is still delayed and can be rescheduled`,
-      retryAfterSeconds: 60,
-    };
+  const fault = sharedBoundFault(tenants, bound, more);
+  if (fault === null) return null;
+  const message = `${fault}; retention or deleting a queue frees capacity`;
+  return { ok: false, code: 'too_many_due', message, retryAfterSeconds: 60 };
+}
+
+function cancel(context: DecisionContext, pid: number, offset: number): DueChange | Refusal {
+  const refusal = tooManyCancelledRefusal(context, 1);
+  if (refusal !== null) {
+    return { ...refusal, message: `${refusal.message}; the message is still delayed and can be rescheduled` };
   }
   changeDue(context, { pid, offset, dueUs: 0, isDate: false });
   return { offset, dueUs: 0, changed: true };

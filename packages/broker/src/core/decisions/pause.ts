@@ -76,13 +76,9 @@ function countPaused({ state, tenant }: DecisionContext): number {
 /** Ends the pauses whose time has come. */
 export function decideEndedPauses(context: DecisionContext): void {
   const { state, nowUs } = context;
-  const timeUs = state.timeline.timeOf(nowUs);
-  for (const paused of [...state.timedPauses]) {
-    const terms = typeof paused === 'number' ? state.partitionPauseTerms.get(paused) : paused.pauseTerms;
-    const untilTimeUs = terms?.untilTimeUs ?? 0;
-    if (untilTimeUs > timeUs && isKept(context, paused)) continue;
-    state.timedPauses.delete(paused);
-    if (untilTimeUs === 0 || !isKept(context, paused)) continue;
+  const timeUs = nowUs - state.timeline.aheadUs;
+  for (let paused = state.timedPauses.take(timeUs); paused !== undefined; paused = state.timedPauses.take(timeUs)) {
+    if (!isKept(context, paused)) continue;
     if (typeof paused === 'number') decidePausePartition(context, state.slotOf(paused), null);
     else if (paused instanceof Queue) decidePauseQueue(context, paused, null);
     else decidePauseGroup(context, paused, null);

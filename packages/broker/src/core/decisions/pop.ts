@@ -10,6 +10,7 @@ import type { Conditions } from '../links/link-records.ts';
 import { ensureFilter } from '../links/routes.ts';
 import type { Worker } from '../readiness/claim-notes.ts';
 import { rateAllowance, returnRate, useRate } from '../readiness/group-limits.ts';
+import { burstOf, partitionRate } from '../readiness/partition-rate.ts';
 import { taken } from '../readiness/ready-rows.ts';
 import { mayCrashWorker } from '../readiness/suspects.ts';
 import { CursorRecord, type SubscriptionMode } from '../record-kinds.ts';
@@ -493,7 +494,12 @@ function claim(
     return;
   }
   if (isAlone) run.max = 1;
-  run.max = Math.min(run.max, rateAllowance(subscription, nowUs));
+  const rate = partitionRate(state, queue, slot);
+  run.max = Math.min(run.max, rateAllowance(subscription, nowUs), burstOf(rate));
+  const backoff = command.backoff || queue.forcesBackoff;
+  // A delivery has one attempt number, so later messages do not join those that are retried.
+  const retried = record.memoFrom + record.memoCount - head;
+  if (backoff && record.attemptOffset === head && retried > 0) run.max = Math.min(run.max, retried);
   if (!onlyNewest) collect(context, queue, slot, last, claims);
   const { pieces, next, end, count, missingAt } = run;
   // Expired records are passed at once, even when the next block must be read: then only that block is needed.
@@ -521,11 +527,11 @@ function claim(
     return;
   }
   // The attempt of a conflated delivery is that of its newest record; of any other delivery, that of the first record.
-  const firstDelivered = onlyNewest && (queue.deliveriesMax > 0 || command.backoff) ? end - 1 : record.committed + 1;
+  const firstDelivered = onlyNewest && (queue.deliveriesMax > 0 || backoff) ? end - 1 : record.committed + 1;
   const isSameHead = record.attemptOffset === firstDelivered;
   if (!isSameHead) {
     record.lostCount = 0;
-    if (command.backoff) record.retryCount = 0;
+    if (backoff) record.retryCount = 0;
   }
   if (isLost && firstDelivered <= record.leaseEnd) record.lostCount++;
   if (isGivenUp(queue, isSameHead ? record.attemptCount : 0, record.lostCount)) {
@@ -549,10 +555,16 @@ function claim(
     record.leaseStamp = 0;
     forgetHead(record);
     record.batchDone = true;
+    if (rate > 0) {
+      // The rate limit counts from the memo.
+      record.memoStamp = nowUs;
+      record.memoFrom = end - count;
+      record.memoCount = count;
+    }
   } else {
     if (isSameHead) attempt = record.attemptCount + 1;
     // The record was in the delivery that was lost or failed as a whole.
-    else if (command.backoff && firstDelivered <= aloneThrough) attempt = 2;
+    else if (backoff && firstDelivered <= aloneThrough) attempt = 2;
     record.consumed = record.committed - seeded;
     record.leaseStamp = nowUs;
     record.leaseEnd = end - 1;
@@ -560,7 +572,7 @@ function claim(
     claims.leaseUs = claims.leaseUs === 0 ? lengthUs : Math.min(claims.leaseUs, lengthUs);
     record.expiresAtUs = nowUs + lengthUs;
     record.conflated = onlyNewest;
-    record.backoff = command.backoff;
+    record.backoff = backoff;
     record.attemptOffset = firstDelivered;
     record.attemptCount = attempt;
     record.heldUntilUs = 0;

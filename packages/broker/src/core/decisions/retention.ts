@@ -10,8 +10,10 @@
 
 import { heldSinceUs } from '../links/holds.ts';
 import type { OriginPlace } from '../links/link-records.ts';
+import { throttledUntilUs } from '../readiness/partition-rate.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
+import { forEachKeyIn, streamState } from '../state/partition-keys.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 
@@ -163,14 +165,33 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
   if (state.revisits.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.links.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.pausedPartitions.has(partitions.pid[slot])) return false;
+  const queue = state.queueOfSlot(slot);
+  if (queue.idleUs > 0 && isAwaited(state, queue, slot, nowUs)) return false;
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     if (cursors.memoStamp[row] > sinceUs) return false;
+    const subscription = state.subscriptionOf(row);
+    if (subscription !== undefined && throttledUntilUs(state, subscription, row) > nowUs) return false;
     const claim = cursors.claim[row];
     if (claim < 0) continue;
     if (cursors.leaseStamp[claim] > sinceUs || cursors.expiresAtUs[claim] > sinceUs) return false;
     if (cursors.heldUntilUs[claim] > nowUs) return false;
   }
   return true;
+}
+
+/** True when a timer will push to the partition, or a stream has state for it. */
+function isAwaited(state: BrokerState, queue: Queue, slot: number, nowUs: number): boolean {
+  const { partitions, timers, kv } = state;
+  let hasTimers = false;
+  if (timers.size > 0) {
+    timers.forEachOfPartition(queue.tenant, queue.name, partitions.nameText(slot), () => {
+      hasTimers = true;
+      return false;
+    });
+  }
+  return (
+    hasTimers || (kv.count > 0 && !forEachKeyIn(state, streamState(queue, partitions.pid[slot]), nowUs, () => false))
+  );
 }
 
 /** Deletes the abandoned partitions among `slots`, which may be in any order. Returns their pids. */
@@ -211,6 +232,5 @@ export function isLive(state: BrokerState, pid: number, firstOffset: number, cou
 /** True for a link whose origin was removed, cancelled or lost in a repair. Consumers skip it. Once true, it stays true. */
 export function isGone(state: BrokerState, { originPid, originOffset }: OriginPlace): boolean {
   if (originPid === 0) return false;
-  const row = state.due.size === 0 ? -1 : state.due.find(originPid, originOffset);
-  return (row >= 0 && state.due.isCancelled(row)) || !isLive(state, originPid, originOffset, 1);
+  return state.due.isCancelledAt(originPid, originOffset) || !isLive(state, originPid, originOffset, 1);
 }

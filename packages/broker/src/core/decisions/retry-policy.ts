@@ -1,7 +1,7 @@
 /**
  * Retry policies: which failures are charged to a message, how long it waits, and when its group gives it up.
  *
- * Each lease has the policy that its pop asked for. Under `immediate`, the policy of the contract, charged failures
+ * Each lease has the policy that its pop asked for, unless the queue forces `backoff`. Under `immediate`, the policy of the contract, charged failures
  * belong to the cursor, a lease that ends is no failure, and a failed message waits only when `retryDelay` was set.
  * Under `backoff`, failures and lost deliveries belong to one message (the one at `attemptOffset`), waits grow, and
  * limits that no client set are generous.
@@ -21,7 +21,8 @@ export function leaseSeconds(queue: Queue, backoff: boolean): number {
 
 /** Number of charged failures that a message may have; the next failure makes the group give it up. */
 export function retriesMax(queue: Queue, backoff: boolean): number {
-  return backoff && !queue.isSet('retryLimit') ? limits.backoffRetriesMax : queue.options.retryLimit;
+  if (queue.isSet('retryLimit')) return queue.options.retryLimit;
+  return queue.retrySchedule.length || (backoff ? limits.backoffRetriesMax : queue.options.retryLimit);
 }
 
 /** Number of doublings after which a wait of a millisecond exceeds the longest wait. */
@@ -39,6 +40,13 @@ export function retryWaitUs(queue: Queue, backoff: boolean, failures: number, is
     firstUs * 2 ** Math.min(failures - 1, doublingsMax),
     Math.max(firstUs, limits.backoffWaitMsMax * usPerMs),
   );
+}
+
+/** As `retryWaitUs`, after a nack. Lost leases do not follow the schedule, or a crash would delay healthy messages by it. */
+export function nackWaitUs(queue: Queue, backoff: boolean, failures: number, isQueenMode: boolean): number {
+  const { retrySchedule } = queue;
+  if (retrySchedule.length === 0) return retryWaitUs(queue, backoff, failures, isQueenMode);
+  return retrySchedule[Math.min(failures, retrySchedule.length) - 1] * usPerMs;
 }
 
 /** True when a message is given up after this many deliveries, and this many leases that ended without an answer. */

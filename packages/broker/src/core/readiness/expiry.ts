@@ -69,12 +69,14 @@ export class Expiry {
     return -1;
   }
 
-  /** Files a slot by its state: at the moment at which it must be checked, or nowhere. */
-  file(queue: Queue, slot: number): void {
+  /** Files a slot by its state: at the moment at which it must be checked, or nowhere. `trimmedUs`: it just lost records. */
+  file(queue: Queue, slot: number, trimmedUs = 0): void {
     const { partitions, timeline } = this.#state;
     let untilUs = 0;
     if (partitions.isEmpty(slot)) {
-      if (this.#cleanupUs > 0) untilUs = timeline.expiresAt(partitions.lastStampUs[slot], this.#cleanupUs);
+      const keptUs = queue.keptEmptyUs(this.#cleanupUs);
+      if (keptUs > 0) untilUs = timeline.expiresAt(partitions.lastStampUs[slot], keptUs);
+      if (queue.idleUs > 0) untilUs = Math.max(untilUs, trimmedUs + queue.idleUs);
     } else {
       const { ageUs, completedUs } = queue;
       const afterUs = ageUs === 0 || completedUs === 0 ? ageUs + completedUs : Math.min(ageUs, completedUs);

@@ -6,7 +6,7 @@
  *   idle ──append──▶ ready ──claim──▶ leased ──ack, expiry──▶ ready or idle
  *                     ▲ │                 │
  *                     │ └─block not in memory─▶ loading ──loaded──▶ ready
- *                     ├──hold ends── held ◀──failed or lost with retry delay, delayedProcessing, windowBuffer, next record not due
+ *                     ├──hold ends── held ◀──failed or lost with retry delay, delayedProcessing, windowBuffer, next record not due, rate limit
  *                     ├──resumed──── paused ◀──its partition was paused
  *                     └──moved────── damaged ◀──loading: the block with its next record is damaged on disk
  *
@@ -28,6 +28,7 @@ import { ClaimNotes } from './claim-notes.ts';
 import { Deadlines } from './deadlines.ts';
 import { Expiry } from './expiry.ts';
 import { hasLimits, hasRoom, RateWaits } from './group-limits.ts';
+import { throttledUntilUs } from './partition-rate.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
 import { Suspects } from './suspects.ts';
 
@@ -98,6 +99,8 @@ export class Schedule implements StateObserver {
   /** Rows whose next record is damaged on disk, and since when that is known. In memory only: a restart reads them again. */
   readonly damage = new Map<number, DamagedRecords & { readonly sinceUs: number }>();
   watcher: LaneWatcher | null = null;
+  /** Told when a message of a partition may have reached a final state. */
+  statusWaiters: { slotChanged(slot: number, isRemoved: boolean): void } | null = null;
 
   /** @param cleanupUs microseconds that an empty partition is kept; 0 = for ever. */
   constructor(state: BrokerState, places: BlockPlaces, listener: ReadyListener, cleanupUs = 0) {
@@ -345,6 +348,13 @@ export class Schedule implements StateObserver {
       untilUs = this.#dueAt(subscription, slot, wanted, placed);
       if (untilUs > 0) condition = readiness.held;
     }
+    if (condition === readiness.ready) {
+      const freeAtUs = throttledUntilUs(this.#state, subscription, row);
+      if (freeAtUs > this.nowUs) {
+        condition = readiness.held;
+        untilUs = freeAtUs;
+      }
+    }
     const { pausedPartitions } = this.#state;
     if (condition === readiness.ready && pausedPartitions.size > 0 && pausedPartitions.has(partitions.pid[slot])) {
       condition = readiness.paused;
@@ -523,6 +533,7 @@ export class Schedule implements StateObserver {
   }
 
   dueChanged(slot: number): void {
+    this.statusWaiters?.slotChanged(slot, false);
     this.pauseChanged(slot);
   }
 
@@ -545,6 +556,7 @@ export class Schedule implements StateObserver {
 
   cursorChanged(row: number, consumed: number): void {
     this.watcher?.cursorChanged(row, consumed);
+    this.statusWaiters?.slotChanged(this.#cursors.slot[row], false);
     this.expiry.cursorMoved(this.#cursors.slot[row]);
     this.evaluate(row);
   }
@@ -555,6 +567,8 @@ export class Schedule implements StateObserver {
       const subscription = this.#state.subscriptionOf(row);
       if (subscription !== undefined) {
         subscription.leasedPartitions--;
+        const { leasedMax, spread } = subscription.queue;
+        if (leasedMax > 0 && spread > 1) this.#state.tenants.limits.leaseEnded(subscription);
         this.#listener.roomAgain(subscription);
       }
     }
@@ -575,7 +589,8 @@ export class Schedule implements StateObserver {
   }
 
   logStartMoved(queue: Queue, slot: number): void {
-    this.expiry.file(queue, slot);
+    this.expiry.file(queue, slot, this.nowUs);
+    this.statusWaiters?.slotChanged(slot, false);
     // A group whose next records were removed goes on with the records that are kept, or has nothing left to get.
     for (let row = this.#partitions.firstCursor[slot]; row >= 0; row = this.#cursors.nextOfSlot[row]) {
       const condition = this.#cursors.readiness[row];
@@ -603,6 +618,7 @@ export class Schedule implements StateObserver {
   }
 
   partitionRemoved(slot: number): void {
+    this.statusWaiters?.slotChanged(slot, true);
     this.expiry.slotRemoved(slot);
     this.#places.partitionRemoved(slot);
   }

@@ -27,7 +27,10 @@ import type {
   KvExtendedRecord,
   KvWrittenRecord,
   LogStartRecord,
+  MessageCancelledRecord,
+  PartitionDeletedRecord,
   PartitionPausedRecord,
+  PartitionRateRecord,
   PartitionsDeletedRecord,
   PauseTerms,
   PlacementRecord,
@@ -57,6 +60,7 @@ import { RevisitTable } from './revisit-table.ts';
 import { isStreamState } from './stream-keys.ts';
 import { TenantNames } from './tenant-names.ts';
 import { Tenants } from './tenants.ts';
+import { TimedPauses } from './timed-pauses.ts';
 import { Timeline } from './timeline.ts';
 import { TimerTable } from './timer-table.ts';
 import { Traces } from './traces.ts';
@@ -86,7 +90,7 @@ export interface StateObserver {
   subscriptionRemoved(subscription: Subscription): void;
   /** The pause of the group or of its queue has ended. */
   subscriptionResumed(subscription: Subscription): void;
-  /** The partition was paused or resumed. */
+  /** The partition was paused or resumed, or got another rate limit. */
   pauseChanged(slot: number): void;
   /** A waiting record of the partition was given another due time, or cancelled. */
   dueChanged(slot: number): void;
@@ -152,8 +156,7 @@ export class BrokerState implements RecordHandlers {
   readonly pausedPartitions = new Map<number, number>();
   /** Terms of the pauses of partitions that have some, by pid. */
   readonly partitionPauseTerms = new Map<number, PauseTerms>();
-  /** Derived: pauses that end by themselves, of a queue, a group or the partition with this pid. May hold ended ones. */
-  readonly timedPauses = new Set<Queue | Subscription | number>();
+  readonly timedPauses = new TimedPauses();
 
   /** Deleted queues with partition rows that are not given back yet. */
   readonly #deleted: Queue[] = [];
@@ -595,7 +598,9 @@ export class BrokerState implements RecordHandlers {
 
   /** Remembers a pause that ends by itself. */
   noteTimedPause(paused: Queue | Subscription): void {
-    if ((paused.pauseTerms?.untilTimeUs ?? 0) > 0) this.timedPauses.add(paused);
+    // A hidden queue is resumed with its base.
+    if (paused instanceof Queue && paused.group !== null) return;
+    this.timedPauses.set(paused, paused.pauseTerms?.untilTimeUs ?? 0);
   }
 
   setPartitionPause({ pid, pausedAtUs, pauseTerms }: PartitionPausedRecord): void {
@@ -603,7 +608,7 @@ export class BrokerState implements RecordHandlers {
     else this.pausedPartitions.delete(pid);
     if (pausedAtUs > 0 && pauseTerms !== undefined) this.partitionPauseTerms.set(pid, pauseTerms);
     else this.partitionPauseTerms.delete(pid);
-    if ((pauseTerms?.untilTimeUs ?? 0) > 0) this.timedPauses.add(pid);
+    this.timedPauses.set(pid, pauseTerms?.untilTimeUs ?? 0);
   }
 
   partitionPaused(record: PartitionPausedRecord): void {
@@ -671,7 +676,12 @@ export class BrokerState implements RecordHandlers {
     this.#mix(record.offset);
   }
 
-  logStart({ pid, logStart, records, bytes, keptSinceUs }: LogStartRecord): void {
+  logStart(record: LogStartRecord): void {
+    this.#moveLogStart(record, true);
+  }
+
+  /** `isExpiry`: groups that had not reached the records have missed them. */
+  #moveLogStart({ pid, logStart, records, bytes, keptSinceUs }: LogStartRecord, isExpiry: boolean): void {
     const { partitions, cursors } = this;
     const slot = this.slotOf(pid);
     assert(slot >= 0, 'only a known partition loses records');
@@ -701,7 +711,7 @@ export class BrokerState implements RecordHandlers {
       if (position < last && isEmptied) subscription.placedBehind--;
       subscription.placedRecords -= records;
       subscription.placedPending -= missed;
-      subscription.missed += missed;
+      if (isExpiry) subscription.missed += missed;
     }
     if (this.due.size > 0) this.due.forgetBelow(pid, logStart);
     this.#mix(logStart);
@@ -725,6 +735,31 @@ export class BrokerState implements RecordHandlers {
       this.#removeSlot(slot);
     }
     this.#mix(queue.slotCount);
+  }
+
+  partitionDeleted({ pid }: PartitionDeletedRecord): void {
+    const { partitions } = this;
+    const slot = this.slotOf(pid);
+    assert(slot >= 0, 'a known partition is deleted');
+    assert(!this.deadLetters.refersTo(pid, 0, Number.POSITIVE_INFINITY), 'dead letters go before their partition');
+    const queue = this.queueOfSlot(slot);
+    const logStart = partitions.nextOffset[slot];
+    const records = logStart - partitions.logStart[slot];
+    const bytes = partitions.retainedBytes[slot];
+    if (records > 0) this.#moveLogStart({ pid, logStart, records, bytes, keptSinceUs: 0 }, false);
+    this.traces.forgetPartition(queue.tenant, pid);
+    this.partitionsDeleted({ queueNumber: queue.number, pids: [pid] });
+  }
+
+  partitionRate(record: PartitionRateRecord): void {
+    const queue = this.links.queue(record.queueNumber);
+    queue.overrideRate(record);
+    const name = new TextEncoder().encode(record.partition);
+    for (const { number } of [queue, ...queue.filtered]) {
+      const slot = this.partitions.find(number, record.nameHash, name, 0, name.length);
+      if (slot >= 0) this.observer?.pauseChanged(slot);
+    }
+    this.#mix(queue.rateOverrides.size);
   }
 
   /** Index of the partition in `queue.slots`. */
@@ -967,6 +1002,14 @@ export class BrokerState implements RecordHandlers {
     else this.due.cancel(row);
     this.#mix(offset);
     this.#mix(dueUs);
+    this.observer?.dueChanged(slot);
+  }
+
+  messageCancelled({ pid, offset }: MessageCancelledRecord): void {
+    const slot = this.slotOf(pid);
+    assert(slot >= 0 && offset < this.partitions.nextOffset[slot], 'a known message is cancelled');
+    this.due.addCancelled(pid, offset, this.queueOfSlot(slot).tenant);
+    this.#mix(offset);
     this.observer?.dueChanged(slot);
   }
 

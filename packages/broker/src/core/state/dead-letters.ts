@@ -323,6 +323,13 @@ export class DeadLetters {
     return count;
   }
 
+  /** Up to `max` dead letters of a partition. */
+  someOfPid(pid: number, max: number): DeadLetterRecord[] {
+    const rows: DeadLetterRecord[] = [];
+    this.#forEachOf(pid, 0, (row) => rows.push(this.#rows.record(row)) < max);
+    return rows;
+  }
+
   /** Dead letters of one record, one per group, in the order in which they were filed. */
   rowsAt(pid: number, offset: number): DeadLetterRecord[] {
     const rows: DeadLetterRecord[] = [];

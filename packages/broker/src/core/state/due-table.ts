@@ -1,5 +1,5 @@
 /**
- * Records that must not be delivered yet, and records cancelled before their delivery. Both are found by partition and
+ * Records that must not be delivered yet, and cancelled records. Both are found by partition and
  * offset, the waiting ones by their due time as well. Other records have no row here, so partitions without due
  * messages cost nothing.
  *
@@ -204,6 +204,19 @@ export class DueTable {
     this.#count(this.#waitingOf, row, -1);
     this.#count(this.#cancelledOf, row, 1);
     this.#kind[row] = kind.cancelled;
+  }
+
+  /** Cancels any record. Its row is made anew, because that of a record that became due may or may not be there. */
+  addCancelled(pid: number, offset: number, tenant: number): void {
+    const known = this.find(pid, offset);
+    if (known >= 0) this.#remove(known);
+    this.add(pid, offset, 0, 0, false, -1, tenant);
+    this.cancel(this.find(pid, offset));
+  }
+
+  isCancelledAt(pid: number, offset: number): boolean {
+    const row = this.size === 0 ? -1 : this.find(pid, offset);
+    return row >= 0 && this.isCancelled(row);
   }
 
   /** Notes that all records of the partition below `offset` were removed. */

@@ -1,8 +1,14 @@
 /** Queues and their subscriptions: few, so plain objects. */
-import { type QueueOptionName, type QueueOptions, queueOptionTable } from '@lanemq/protocol';
+import { type QueueOptionName, type QueueOptions, queueOptionTable, sparseQueueOptions } from '@lanemq/protocol';
 import type { BackfillProgress, HoldRecord } from '../links/link-records.ts';
 import type { Route } from '../links/link-state.ts';
-import type { PauseTerms, QueueRecord, SubscriptionMode, SubscriptionRecord } from '../record-kinds.ts';
+import type {
+  PartitionRateRecord,
+  PauseTerms,
+  QueueRecord,
+  SubscriptionMode,
+  SubscriptionRecord,
+} from '../record-kinds.ts';
 import { grownInt32 } from './columns.ts';
 import { GroupCounters } from './group-counters.ts';
 import { QueueCounters } from './queue-counters.ts';
@@ -14,9 +20,13 @@ export const defaultGroup = '__QUEUE_MODE__';
 export const usPerSecond = 1_000_000;
 export const usPerMs = 1000;
 
-/** Default options of a queue that is configured. */
+/** Default options of a queue that is configured. Sparse options are missing while they have their default. */
 export const defaultOptions = Object.freeze(
-  Object.fromEntries(Object.entries(queueOptionTable).map(([name, facts]) => [name, facts.default])),
+  Object.fromEntries(
+    Object.entries(queueOptionTable)
+      .filter(([name]) => !sparseQueueOptions.some((sparse) => sparse === name))
+      .map(([name, facts]) => [name, facts.default]),
+  ),
 ) as unknown as QueueOptions;
 
 /** Default options of a queue that a push or pop made. */
@@ -87,6 +97,16 @@ export class Queue {
   leasedMax = 0;
   /** Records delivered to one group per second by this shard; 0 = no bound. */
   perSecondMax = 0;
+  /** Records delivered to one group per second from one partition; 0 = no bound. */
+  partitionRate = 0;
+  /** Limits of single partitions, by the hash of their names. A hidden queue uses those of its base. */
+  readonly rateOverrides = new Map<number, readonly PartitionRateRecord[]>();
+  /** Milliseconds before each retry; empty = the retry policy decides. */
+  retrySchedule: readonly number[] = none;
+  /** Every lease has the retry policy `backoff`. */
+  forcesBackoff = false;
+  /** `partitionIdleSeconds`; 0 = off. */
+  idleUs = 0;
   /** Shards over which the partitions are spread; 0 = this shard has them all. */
   spread = 0;
   /** Unfinished records that the queue may hold; 0 = no bound. */
@@ -131,7 +151,8 @@ export class Queue {
    * `expiry`, for removing records.
    */
   set(record: QueueRecord): { holds: boolean; expiry: boolean } {
-    const { windowUs, delayUs, ageUs, completedUs, deliveriesMax } = this;
+    const { windowUs, delayUs, ageUs, completedUs, deliveriesMax, partitionRate } = this;
+    const keptEmptyUs = this.keptEmptyUs(0);
     const { retryDelay } = this.options;
     const boundsDeliveries = this.isSet('maxDeliveries');
     if (record.pausedAtUs !== undefined) {
@@ -155,6 +176,10 @@ export class Queue {
     this.sizeMax = options.maxSize;
     this.leasedMax = options.maxLeasedPartitions ?? 0;
     this.perSecondMax = (options.maxPerSecond ?? 0) / Math.max(1, this.spread);
+    this.partitionRate = options.maxPerSecondPerPartition ?? 0;
+    this.retrySchedule = options.retrySchedule ?? none;
+    this.forcesBackoff = options.retryPolicy === 'backoff' || this.retrySchedule.length > 0;
+    this.idleUs = (options.partitionIdleSeconds ?? 0) * usPerSecond;
     if (this.spread > 0) this.owner.limitsVersion++;
     this.holds = this.windowUs > 0 || this.delayUs > 0;
     const retentionUs = options.retentionEnabled ? options.retentionSeconds * usPerSecond : 0;
@@ -165,12 +190,26 @@ export class Queue {
       holds:
         windowUs !== this.windowUs ||
         delayUs !== this.delayUs ||
+        partitionRate !== this.partitionRate ||
         // The retry delay of a message whose lease was lost follows from these options.
         retryDelay !== options.retryDelay ||
         deliveriesMax !== this.deliveriesMax ||
         boundsDeliveries !== this.isSet('maxDeliveries'),
-      expiry: ageUs !== this.ageUs || completedUs !== this.completedUs,
+      expiry: ageUs !== this.ageUs || completedUs !== this.completedUs || keptEmptyUs !== this.keptEmptyUs(0),
     };
+  }
+
+  /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */
+  keptEmptyUs(cleanupUs: number): number {
+    return this.idleUs > 0 ? Math.max(this.idleUs, this.dedupUs) : cleanupUs;
+  }
+
+  overrideRate(record: PartitionRateRecord): void {
+    const others =
+      this.rateOverrides.get(record.nameHash)?.filter(({ partition }) => partition !== record.partition) ?? [];
+    if (record.perSecond !== null) others.push(record);
+    if (others.length === 0) this.rateOverrides.delete(record.nameHash);
+    else this.rateOverrides.set(record.nameHash, others);
   }
 
   /** True when a client set the option, even to its default. */

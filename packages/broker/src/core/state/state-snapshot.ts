@@ -30,6 +30,7 @@
  *   ephemeral       JSON array of records of the kind ephemeralDeclared, by tenant and name
  *   placements      JSON array of placement records, by tenant
  *   links           JSON array of {route}, {backfill}, {hold} and {pin} records
+ *   rates           JSON array of records of the kind partitionRate, by queue and name
  */
 import { assert } from '../assert.ts';
 import { forgetHead } from '../decisions/retry-policy.ts';
@@ -44,6 +45,7 @@ import {
   type EphemeralDeclaredRecord,
   type KvWrittenRecord,
   type PartitionPausedRecord,
+  type PartitionRateRecord,
   type PlacementRecord,
   type PositionNotedRecord,
   type QueueRecord,
@@ -151,6 +153,11 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
   yield* jsonPieces('ephemeral', ephemeralRows(state));
   yield* jsonPieces('placements', state.tenants.placementRecords());
   yield* jsonPieces('links', state.links.rows(queues));
+  yield* jsonPieces('rates', queues.flatMap(rateRows));
+}
+
+function rateRows({ rateOverrides }: Queue): PartitionRateRecord[] {
+  return [...rateOverrides.values()].flat().sort((a, b) => (a.partition < b.partition ? -1 : 1));
 }
 
 function ephemeralRows({ ephemeralQueues }: BrokerState): EphemeralDeclaredRecord[] {
@@ -419,6 +426,11 @@ export class StateLoader {
         break;
       case 'links':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as LinkRow[]) this.state.links.restore(row);
+        break;
+      case 'rates':
+        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as PartitionRateRecord[]) {
+          this.state.links.queue(row.queueNumber).overrideRate(row);
+        }
         break;
       case 'traces':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TraceRecord[]) this.state.traces.restore(row);

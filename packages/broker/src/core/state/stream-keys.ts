@@ -8,7 +8,7 @@
  */
 export const streamNamespace = 'queen-streams';
 const separator = '\x1f';
-const stateStart = `${streamNamespace}.`;
+export const stateStart: string = `${streamNamespace}.`;
 
 /** Key that leads from the number of a query to its name. */
 export function streamNumberKey(number: number): string {

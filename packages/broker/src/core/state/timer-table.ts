@@ -1,5 +1,5 @@
 /**
- * Timers: messages that are pushed later. A timer is found by queue and key, and by its time. Payloads stay in the log, and
+ * Timers: messages that are pushed later. A timer is found by queue and key, by partition, and by its time. Payloads stay in the log, and
  * rows refer to them by address; everything else that finding, listing and firing need is in memory, about 65 bytes and the
  * texts per timer.
  *
@@ -76,6 +76,9 @@ export class TimerTable {
   #soughtStart = 0;
   #soughtEnd = 0;
   readonly #byKey = new OrderedRows((a, b) => this.#queue[a] - this.#queue[b] || this.#compareKeys(a, b));
+  readonly #byPartition = new OrderedRows(
+    (a, b) => this.#queue[a] - this.#queue[b] || this.#comparePartitions(a, b) || a - b,
+  );
   readonly #byTime = new WaitingRows(
     rowsAtFirst,
     (a, b) => this.#scheduledUs[a] - this.#scheduledUs[b] || this.#index[a] - this.#index[b],
@@ -168,19 +171,40 @@ export class TimerTable {
   }
 
   #compareKeys(a: number, b: number): number {
+    return this.#compareTexts(a, b, 0, 0, this.#keyBytes);
+  }
+
+  #comparePartitions(a: number, b: number): number {
+    return this.#compareTexts(a, b, this.#keyBytes[a], this.#keyBytes[b], this.#partitionBytes);
+  }
+
+  /** Compares the parts of two rows' texts that begin after the skipped bytes. */
+  #compareTexts(a: number, b: number, leftSkip: number, rightSkip: number, lengths: Uint16Array): number {
     const { bytes } = this.#texts;
     const left = a === probe ? this.#sought : bytes;
     const right = b === probe ? this.#sought : bytes;
-    const leftAt = a === probe ? this.#soughtStart : this.#texts.startOf(a);
-    const rightAt = b === probe ? this.#soughtStart : this.#texts.startOf(b);
-    const leftBytes = a === probe ? this.#soughtEnd - leftAt : this.#keyBytes[a];
-    const rightBytes = b === probe ? this.#soughtEnd - rightAt : this.#keyBytes[b];
+    const leftAt = a === probe ? this.#soughtStart : this.#texts.startOf(a) + leftSkip;
+    const rightAt = b === probe ? this.#soughtStart : this.#texts.startOf(b) + rightSkip;
+    const leftBytes = a === probe ? this.#soughtEnd - leftAt : lengths[a];
+    const rightBytes = b === probe ? this.#soughtEnd - rightAt : lengths[b];
     const common = Math.min(leftBytes, rightBytes);
     for (let i = 0; i < common; i++) {
       const difference = left[leftAt + i] - right[rightAt + i];
       if (difference !== 0) return difference;
     }
     return leftBytes - rightBytes;
+  }
+
+  /** Visits the timers of a partition, in the order of their rows, until `visit` returns false. */
+  forEachOfPartition(tenant: number, name: string, partition: string, visit: (row: number) => boolean): void {
+    const queue = this.queue(tenant, name);
+    if (queue === undefined) return;
+    const bytes = encoder.encode(partition);
+    this.#seek(queue, bytes, 0, bytes.length);
+    this.#byPartition.forEachFrom(
+      probe,
+      (row) => this.#queue[row] === queue.number && this.#comparePartitions(row, probe) === 0 && visit(row),
+    );
   }
 
   /** The queue of this name; undefined when no timer names it. */
@@ -263,6 +287,7 @@ export class TimerTable {
     this.#texts.add(row, bytes, keyStart, textsEnd);
     if (timer.notes !== null) this.#notes.set(row, timer.notes);
     this.#byKey.add(row);
+    this.#byPartition.add(row);
     this.#byTime.add(row, timer.dueUs, timer.isDate);
     const memory = timerRowBytes + textsEnd - keyStart + (timer.notes?.headers?.length ?? 0);
     this.#countAdded(queue.tenant, timer.dueUs, memory);
@@ -276,6 +301,7 @@ export class TimerTable {
     const dueUs = this.dueUsOf(row);
     this.#byTime.remove(row);
     this.#byKey.remove(row);
+    this.#byPartition.remove(row);
     const bytes =
       timerRowBytes + this.#texts.endOf(row) - this.#texts.startOf(row) + (this.notesOf(row).headers?.length ?? 0);
     this.#countRemoved(queue.tenant, dueUs, bytes);

@@ -64,6 +64,10 @@ export class Traces {
     this.#rows.forget(tenant);
   }
 
+  forgetPartition(tenant: number, pid: number): void {
+    this.#rows.remove(tenant, Number.POSITIVE_INFINITY, (row) => row.pid === pid);
+  }
+
   /** Tenant by tenant, oldest first. */
   all(): Generator<TraceRecord> {
     return this.#rows.all();

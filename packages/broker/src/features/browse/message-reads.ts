@@ -6,6 +6,7 @@ import type { Caller, PartitionRef, Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { ReadPace } from '../../runtime/reads/read-pace.ts';
+import type { RecordView } from '../../runtime/reads/record-view.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import { slotOfRef } from '../../runtime/reads/slot-of-ref.ts';
@@ -70,23 +71,21 @@ export function readMessage(
   transactionId: string,
   reply: Reply<MessageDetail | null>,
 ): void {
-  const { access, host, state } = session;
   readInSteps(session, 'a message', reply, async () => {
     const address = await walked(session, reply.caller, (sight) =>
       found(addressOf(sight, slotOfRef(sight, partition))),
     );
     if (address === null) return null;
-    const record = await findRecord(
-      state,
-      access,
-      host.cipher,
-      new ReadPace(host.scheduler),
-      (text) => hashOf(session, text),
-      address,
-      transactionId,
-    );
+    const record = await findIn(session, address, transactionId);
     return record === null ? null : walked(session, reply.caller, (sight) => viewDetail(sight, record));
   });
+}
+
+/** The record with this transactionId or message ID. */
+export function findIn(session: Session, address: Address, id: string): Promise<RecordView | null> {
+  const { access, host, state } = session;
+  const pace = new ReadPace(host.scheduler);
+  return findRecord(state, access, host.cipher, pace, (text) => hashOf(session, text), address, id);
 }
 
 export function readPeek(session: Session, request: PeekRequest, reply: Reply<PeekView | null>): void {
@@ -126,7 +125,7 @@ function slotOf(session: Session, sight: Sight, { queue, partition, group }: Pee
     : sight.state.partitions.find(number, hashOf(session, name).low, name, 0, name.length);
 }
 
-function addressOf({ state }: Sight, slot: number): Address | null {
+export function addressOf({ state }: Sight, slot: number): Address | null {
   if (slot < 0) return null;
   const { pid, logStart, nextOffset } = state.partitions;
   return { slot, pid: pid[slot], logStart: logStart[slot], end: nextOffset[slot] };

@@ -11,6 +11,7 @@ import {
   idIndexMax,
   idText,
   messageKeyOf,
+  namesakeIn,
   parseId,
   type Queue,
 } from '../../core/mod.ts';
@@ -96,7 +97,12 @@ export function viewMessage(sight: Sight, record: RecordView, dead: DeadByRecord
     } else if (committed >= record.offset) consumedBy++;
   }
   const isDead = dead.has(recordKey(record.pid, record.offset));
-  const isCompleted = queueCommitted >= record.offset;
+  const totalGroups = queue.subscriptions.length - (hasQueueMode ? 1 : 0);
+  // Queen MQ looks only at the consumers without a group.
+  const isCompleted =
+    hasQueueMode || state.isQueenMode
+      ? queueCommitted >= record.offset
+      : queue.groups.length > 0 && consumedBy === totalGroups && haveFiltersPassed(sight, queue, slot, record);
   const statusWith = (leasedUntilUs: number): MessageStatus =>
     isDead ? 'dead_letter' : isCompleted ? 'completed' : leasedUntilUs > 0 ? 'processing' : 'pending';
   return {
@@ -111,9 +117,20 @@ export function viewMessage(sight: Sight, record: RecordView, dead: DeadByRecord
     status: statusWith(leaseExpiresAtUs),
     queueStatus: hasQueueMode ? statusWith(queueLeaseEnds) : null,
     consumedBy,
-    totalGroups: queue.subscriptions.length - (hasQueueMode ? 1 : 0),
+    totalGroups,
     leaseExpiresAtUs,
   };
+}
+
+/** True when every filtered group has acked all its matches in the partition. The offset of a link is not known here. */
+function haveFiltersPassed({ state, schedule }: Sight, queue: Queue, slot: number, record: RecordView): boolean {
+  return queue.filtered.every((hidden) => {
+    if (hidden.backfill !== null && hidden.backfill.nextUs <= record.createdAtUs) return false;
+    const own = namesakeIn(state, hidden, slot);
+    if (own < 0) return true;
+    const { pending, processing } = standingOf(state, schedule.nowUs, () => 0, hidden, hidden.subscriptions[0], own);
+    return pending + processing === 0;
+  });
 }
 
 export function* viewMessages(sight: Sight, records: readonly RecordView[]): Walk<{ rows: MessageView[] }> {
@@ -289,9 +306,10 @@ export function* viewPeek(
       ...record,
       ...due,
       isDeadLetter: dead.has(recordKey(pid, record.offset)),
-      states: shown.map(({ standing }) => {
+      states: shown.map(({ group, standing }) => {
+        const isDead = dead.size > 0 && state.deadLetters.rowsAt(pid, record.offset).some((row) => row.group === group);
         const waits = record.offset < standing.waitsFrom ? null : dueOf(state, pid, standing.waitsFrom, nowUs);
-        return stateOf(queue, standing, { ...record, ...due }, waits, nowUs);
+        return stateOf(queue, standing, { ...record, ...due, isDead }, waits, nowUs);
       }),
     });
     yield shown.length;
@@ -342,12 +360,13 @@ function viewGroup(state: BrokerState, group: string, standing: GroupStanding, b
 function stateOf(
   queue: Queue,
   standing: GroupStanding,
-  record: RecordView & DueFacts,
+  record: RecordView & DueFacts & { readonly isDead: boolean },
   waits: DueFacts | null,
   nowUs: number,
 ): { readonly state: PeekState; readonly untilUs: number } {
   const comesAgain = standing.comesAgain(record.offset);
-  if (record.offset <= standing.committed && !comesAgain) return { state: 'consumed', untilUs: 0 };
+  if (record.offset <= standing.committed && !comesAgain)
+    return { state: record.isDead ? 'dead' : 'consumed', untilUs: 0 };
   const { lease } = standing;
   if (lease !== null && record.offset >= lease.from && record.offset <= lease.end)
     return { state: 'leased', untilUs: lease.expiresAtUs };
@@ -355,7 +374,12 @@ function stateOf(
   if (standing.heldUntilUs > 0) return { state: 'held', untilUs: standing.heldUntilUs };
   if (comesAgain) return { state: 'ready', untilUs: 0 };
   const dueUs = Math.max(waits?.dueUs ?? 0, record.dueUs);
-  const delayedUntilUs = Math.max(standing.delayedUntilUs, record.createdAtUs + queue.delayUs, dueUs);
+  const delayedUntilUs = Math.max(
+    standing.delayedUntilUs,
+    record.createdAtUs + queue.delayUs,
+    dueUs,
+    standing.throttledUntilUs,
+  );
   if (delayedUntilUs > nowUs) return { state: 'delayed', untilUs: delayedUntilUs };
   return { state: 'ready', untilUs: 0 };
 }

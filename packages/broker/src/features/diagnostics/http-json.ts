@@ -27,6 +27,7 @@ export function whyJson(view: WhyView, times: Times): Json.Why {
     logStart: view.logStart,
     nextOffset: view.nextOffset,
     groups: view.groups.map((standing) => standingJson(view, standing, times)),
+    ...(view.rate && { rate: view.rate }),
     ...(view.unmatched && { unmatched: view.unmatched }),
   };
 }
@@ -126,6 +127,12 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
           `continue without ${them}, run \`lanemq repair\`, or restore a backup`,
       );
     }
+    case 'deferred': {
+      const why = reason.lastError === null ? '' : `, after ${JSON.stringify(reason.lastError)}`;
+      return sentence(`a worker of ${who} deferred message ${reason.offset} until ${until}${why}`);
+    }
+    case 'throttled':
+      return sentence(`lane ${place.partition} is at its rate limit of ${reason.limit} per second until ${until}`);
     case 'due':
       return sentence(`message ${reason.offset} is due at ${until}`);
     case 'delayed':

@@ -8,6 +8,8 @@ import {
   type NeedsLoad,
   namesakeIn,
   needsLoad,
+  ownRate,
+  partitionRate,
   type Queue,
   type Subscription,
   type Worker,
@@ -77,8 +79,11 @@ export class LaneReads {
     }
     if (!isKnown) return needsLoad;
     const { logStart, nextOffset } = state.partitions;
+    const overridden = ownRate(state, queue, slot) !== undefined;
+    const maxPerSecond = partitionRate(state, queue, slot);
     return {
       ...placeOf(state, slot),
+      ...((overridden || maxPerSecond > 0) && { rate: { maxPerSecond, overridden } }),
       logStart: logStart[slot],
       nextOffset: nextOffset[slot],
       groups: groups.sort(byTrouble),

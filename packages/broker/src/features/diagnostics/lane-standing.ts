@@ -11,6 +11,7 @@ import {
   namesakeIn,
   nextRecord,
   type PauseTerms,
+  partitionRate,
   type Subscription,
   waitsUntilUs,
 } from '../../core/mod.ts';
@@ -118,14 +119,16 @@ function reasonsOf(
   }
   const reasons: ReasonView[] = [...pauses];
   const failures = standing.retryCount + standing.lostCount;
-  if (failures > 0 || standing.heldUntilUs > 0) {
+  if (standing.heldUntilUs > 0 && failures === 0) {
+    reasons.push({ kind: 'deferred', sinceUs: 0, untilUs: standing.heldUntilUs, offset: head, lastError });
+  } else if (failures > 0) {
     reasons.push({
       kind: 'retrying',
       sinceUs: notes.triedSinceUs(row, () => headUs),
       untilUs: standing.heldUntilUs,
       ...who,
       offset: head,
-      failures: Math.max(1, failures),
+      failures,
       failuresMax: standing.retriesMax === null ? null : standing.retriesMax + 1,
       lastError,
     });
@@ -146,6 +149,10 @@ function reasonsOf(
     const isWindow = queue.windowUs > 0 && windowFromUs + queue.windowUs > nowUs;
     const option = isWindow ? 'windowBuffer' : 'delayedProcessing';
     reasons.push({ kind: 'delayed', sinceUs: headUs, untilUs: standing.delayedUntilUs, offset: head, option });
+  }
+  if (standing.throttledUntilUs > 0) {
+    const limit = partitionRate(state, queue, slot);
+    reasons.push({ kind: 'throttled', sinceUs: 0, untilUs: standing.throttledUntilUs, limit });
   }
   reasons.push(...limitsOf(state, subscription, nowUs));
   const isReady = reasons.every(({ kind, untilUs }) => kind === 'retrying' && untilUs === 0);

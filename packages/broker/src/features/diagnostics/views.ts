@@ -40,6 +40,7 @@ export interface WhyRequest {
 }
 
 export interface WhyView extends LanePlace {
+  readonly rate?: Why['rate'];
   readonly unmatched?: Why['unmatched'];
   readonly logStart: number;
   readonly nextOffset: number;

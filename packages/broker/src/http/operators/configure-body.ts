@@ -1,14 +1,18 @@
 /** The body of configure: a queue and its changes. One refused value refuses the whole body. */
 
-import { type ConfigureBody, type QueueOptionName, queueOptionTable, readQueueOption } from '@lanemq/protocol';
+import {
+  type ConfigureBody,
+  type QueueOptionName,
+  type QueueOptionValue,
+  queueOptionTable,
+  readQueueOption,
+} from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { ConfigureRequest } from '../../engine/mod.ts';
 import * as field from '../exchange/body-schema.ts';
 import { isObject, type JsonObject, type Unread } from '../exchange/small-body.ts';
 import { withHint } from '../exchange/unknown-names.ts';
 import { readingEntries } from './reading-options.ts';
-
-type OptionValue = number | boolean | string;
 
 /** Most ignored names of one body that are reported. */
 const warningsMax = 20;
@@ -25,12 +29,14 @@ function option(name: QueueOptionName) {
     boolean: v.boolean(`${name} must be a boolean`),
     text: field.string,
     integer: field.integer(`${name} must be an integer`),
+    number: v.number(`${name} must be a number`),
+    list: v.custom<readonly number[]>(Array.isArray, `${name} must be a list of milliseconds`),
   };
-  const type: v.GenericSchema<unknown, OptionValue> =
+  const type: v.GenericSchema<unknown, QueueOptionValue> =
     name === 'spread'
       ? v.union([v.boolean(), types.integer], types.integer.message)
       : types[queueOptionTable[name].type];
-  const rules = v.rawTransform<OptionValue, OptionValue>(({ dataset: { value }, addIssue }) => {
+  const rules = v.rawTransform<QueueOptionValue, QueueOptionValue>(({ dataset: { value }, addIssue }) => {
     const read = readQueueOption(name, name === 'spread' ? Number(value) : value);
     if (!read.ok) addIssue({ message: read.message });
     return read.ok ? read.value : value;

@@ -27,6 +27,7 @@ import { KeyWatchers } from '../changes/key-watchers.ts';
 import { KeyWrites } from '../changes/key-writes.ts';
 import { LockLines } from '../changes/lock-lines.ts';
 import { MessageOperations } from '../changes/message-operations.ts';
+import { PauseEnds } from '../changes/pause-ends.ts';
 import type { RedriveJobs } from '../changes/redrive.ts';
 import { TimerFiring } from '../changes/timer-firing.ts';
 import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
@@ -35,6 +36,7 @@ import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';
 import { FetchWaiters } from '../reads/fetch-waiters.ts';
 import { PollWaiters } from '../reads/poll-waiters.ts';
+import { StatusWaiters } from '../reads/status-waiters.ts';
 import type { Store } from '../store/store.ts';
 import { StoreAccess } from '../store/store-access.ts';
 import { PlacementOperations } from '../tenants/placement-operations.ts';
@@ -99,6 +101,7 @@ export class Session {
   readonly parkedFetches: FetchWaiters;
   readonly parkedPolls = new PollWaiters();
   readonly parkedWatches = new KeyWatchers();
+  readonly parkedStatuses = new StatusWaiters();
   readonly parkedLocks = new LockLines(this);
   readonly keyWrites: KeyWrites;
 
@@ -108,6 +111,7 @@ export class Session {
   readonly housekeeping: Housekeeping;
   readonly memory: MemoryGuard | null;
   readonly timerFiring: TimerFiring;
+  readonly pauseEnds = new PauseEnds(this);
   readonly claimSums = new ClaimSums(this);
   readonly backfills = new Backfills(this);
   readonly routes = new RouteViews(this);
@@ -149,6 +153,7 @@ export class Session {
     this.parkedPops = new Waiters(state, this.parkedFetches, this.pace);
     const housekeeping = { ...housekeepingDefaults, ...options.housekeeping };
     this.schedule = new Schedule(state, this.access, this.parkedPops, housekeeping.cleanupUs);
+    this.schedule.statusWaiters = this.parkedStatuses;
     state.observer = this.schedule;
     this.schedule.rebuild(host.clock.nowUs());
     // What was counted while the log was read is no news.
@@ -234,7 +239,14 @@ export class Session {
 
   /** All requests that wait for something. */
   get parked(): readonly { endAll(): void; endOf(tenant: number): void; refuseAll(refusal: Refusal): void }[] {
-    return [this.parkedPops, this.parkedFetches, this.parkedPolls, this.parkedWatches, this.parkedLocks];
+    return [
+      this.parkedPops,
+      this.parkedFetches,
+      this.parkedPolls,
+      this.parkedWatches,
+      this.parkedLocks,
+      this.parkedStatuses,
+    ];
   }
 
   submit(operation: Operation): void {

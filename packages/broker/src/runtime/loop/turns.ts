@@ -178,6 +178,7 @@ export class Turns {
     this.#seal();
     this.releaseDurable();
     timerFiring.look(Math.max(this.#nowUs, state.lastStampUs));
+    this.#session.pauseEnds.look(Math.max(this.#nowUs, state.lastStampUs));
     this.#armDeadline();
     if (state.hasGarbage) state.collectGarbage(turnLimits.garbagePartitions);
     if (this.#queue.size > 0 || moreDeadlines || state.hasGarbage) this.request();
@@ -307,8 +308,8 @@ export class Turns {
   }
 
   #armDeadline(): void {
-    const { schedule, timerFiring } = this.#session;
-    const nextUs = Math.min(schedule.nextUs, timerFiring.nextUs);
+    const { schedule, timerFiring, pauseEnds } = this.#session;
+    const nextUs = Math.min(schedule.nextUs, timerFiring.nextUs, pauseEnds.nextUs);
     if (nextUs === this.#deadlineArmedUs) return;
     this.#cancelDeadline?.();
     this.#cancelDeadline = null;

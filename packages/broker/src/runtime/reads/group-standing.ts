@@ -4,7 +4,15 @@
 
 import type { Block, GroupBounds } from '@lanemq/protocol';
 import type { BrokerState, Queue, Subscription } from '../../core/mod.ts';
-import { claimBit, cursorBit, hasLimits, rateAllowance, retriesMax, waitsUntilUs } from '../../core/mod.ts';
+import {
+  claimBit,
+  cursorBit,
+  hasLimits,
+  rateAllowance,
+  retriesMax,
+  throttledUntilUs,
+  waitsUntilUs,
+} from '../../core/mod.ts';
 import type { Session } from '../loop/session.ts';
 
 export interface GroupStanding {
@@ -37,6 +45,8 @@ export interface GroupStanding {
   readonly aloneThrough: number;
   /** End of the retry delay of a failed message; 0 = none. */
   readonly heldUntilUs: number;
+  /** Stamp until which the partition's rate limit allows no delivery; 0 = it allows one. */
+  readonly throttledUntilUs: number;
   /** Time until which `delayedProcessing` or `windowBuffer` holds the next record; 0 = neither does. */
   readonly delayedUntilUs: number;
   /** Offset of the first record behind the position that waits for its due time; Infinity = none. */
@@ -151,13 +161,14 @@ export function standingOf(
     state.due.size === 0
       ? Number.POSITIVE_INFINITY
       : state.due.firstWaiting(pid, committed + 1, nowUs, expiredBeforeUs);
-  const isHeld = lease !== null || heldUntilUs > nowUs || delayedUntilUs > nowUs;
+  const freeAtUs = row < 0 || subscription === undefined ? 0 : throttledUntilUs(state, subscription, row);
+  const isHeld = lease !== null || Math.max(heldUntilUs, delayedUntilUs, freeAtUs) > nowUs;
   let ready = isHeld ? 0 : Math.min(next - 1, waitsFrom - 1) - committed;
   if (ready > 0 && state.due.size > 0) {
     ready -= state.due.cancelledIn(pid, committed + 1, committed + ready);
   }
   const isAmongRevisits = claim >= 0 && (cursors.claimFlags[claim] & claimBit.revisits) !== 0;
-  if (lease === null && (heldUntilUs === 0 || !isAmongRevisits)) ready += again;
+  if (lease === null && freeAtUs <= nowUs && (heldUntilUs === 0 || !isAmongRevisits)) ready += again;
   return {
     committed,
     comesAgain: (offset) => subscription !== undefined && again > 0 && revisits.holds(subscription.number, pid, offset),
@@ -170,6 +181,7 @@ export function standingOf(
     lostCount: counts ? cursors.lostCount[claim] + lostLease : lostLease,
     aloneThrough: aloneThrough > committed ? aloneThrough : -1,
     heldUntilUs,
+    throttledUntilUs: freeAtUs > nowUs ? freeAtUs : 0,
     delayedUntilUs,
     waitsFrom,
     ready,

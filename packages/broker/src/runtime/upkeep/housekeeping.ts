@@ -1,5 +1,5 @@
 /**
- * Work that a broker does without a request: it ends pauses whose time has come, removes expired messages, deletes abandoned partitions, and reclaims
+ * Work that a broker does without a request: it removes expired messages, deletes abandoned partitions, and reclaims
  * their room on disk.
  *
  * The first pass begins soon after the start, so that a broker that never lives long makes progress too; each further
@@ -11,7 +11,6 @@ import {
   type BrokerState,
   type DecisionContext,
   decideCleanup,
-  decideEndedPauses,
   decideKvExpiry,
   decideTrim,
   decideTrimWhole,
@@ -137,10 +136,7 @@ export class Housekeeping {
     this.#host.backfills.start();
     try {
       while (this.#host.schedule.expiry.walk(steps.filed)) await this.#steps.pause();
-      await this.#decide(() => {
-        decideEndedPauses(this.#host.context);
-        decideKvExpiry(this.#host.context);
-      });
+      await this.#decide(() => decideKvExpiry(this.#host.context));
       if (this.#state.links.isUsed) {
         await measureHolders(
           this.#state,
@@ -201,13 +197,16 @@ export class Housekeeping {
       }
     }
     for (const [queue, slots] of abandoned) {
-      this.counts.deletedPartitions += decideCleanup(context, queue, slots, this.#options.cleanupUs).length;
+      const keptUs = queue.keptEmptyUs(this.#options.cleanupUs);
+      this.counts.deletedPartitions += decideCleanup(context, queue, slots, keptUs).length;
     }
     return taken;
   }
 
   #lookAtEmpty(queue: Queue, slot: number, abandoned: Map<Queue, number[]>): void {
-    const { cleanupUs } = this.#options;
+    const cleanupUs = queue.keptEmptyUs(this.#options.cleanupUs);
+    // The option was reset after the partition was filed.
+    if (cleanupUs === 0) return;
     const { nowUs } = this.#host.context;
     if (!isAbandoned(this.#state, slot, nowUs, cleanupUs)) {
       const again = nowUs + Math.ceil(cleanupUs * cleanupShare);

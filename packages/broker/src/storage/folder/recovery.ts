@@ -39,6 +39,7 @@ function forgetting(state: BrokerState, index: SegmentedIndex): Partial<RecordHa
       const queue = state.queueByNumber.get(number);
       if (queue !== undefined) for (let i = 0; i < queue.slotCount; i++) index.forgetSlot(queue.slots[i]);
     },
+    partitionDeleted: ({ pid }) => index.forgetSlot(state.partitions.findPid(pid)),
     partitionsDeleted: ({ pids }) => {
       for (const pid of pids) index.forgetSlot(state.partitions.findPid(pid));
     },

@@ -30,8 +30,11 @@ const migratedFormat = 4;
 const extendedFormat = 5;
 /** Format 5 with a route that has a bracket path. */
 const bracketFormat = 6;
+/** Format 6 with the section `rates`. */
+const ratesFormat = 7;
 
 function formatOf({ identity, links, queueByNumber, tenants }: BrokerState): number {
+  for (const { rateOverrides } of queueByNumber.values()) if (rateOverrides.size > 0) return ratesFormat;
   for (const { route } of queueByNumber.values()) if (route && hasBracketPath(route.record)) return bracketFormat;
   if (tenants.lastEpoch > 0 || links.isUsed) return extendedFormat;
   return identity.legacyIdsBeforeUs === undefined ? stateFormat : migratedFormat;
@@ -39,7 +42,7 @@ function formatOf({ identity, links, queueByNumber, tenants }: BrokerState): num
 
 /** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
 export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
-  if (![stateFormat, migratedFormat, extendedFormat, bracketFormat].includes(meta.format)) {
+  if (![stateFormat, migratedFormat, extendedFormat, bracketFormat, ratesFormat].includes(meta.format)) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);

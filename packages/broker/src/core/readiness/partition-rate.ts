@@ -1,0 +1,40 @@
+/**
+ * Rate limits per partition. After a delivery of n messages, the group gets nothing from that partition for n / rate
+ * seconds. The cursor already records its last delivery, so the limit takes no memory and survives a restart.
+ */
+import type { BrokerState } from '../state/broker-state.ts';
+import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
+
+/** One delivery has at most the messages of this many seconds. */
+const burstSeconds = 0.1;
+
+/** The limit that was set for this partition alone. */
+export function ownRate({ partitions }: BrokerState, { base }: Queue, slot: number): number | undefined {
+  if (base.rateOverrides.size === 0) return undefined;
+  const found = base.rateOverrides.get(partitions.nameHash(slot));
+  return found?.find(({ partition }) => partition === partitions.nameText(slot))?.perSecond ?? undefined;
+}
+
+/** Messages per second for each group; 0 = no limit. */
+export function partitionRate(state: BrokerState, queue: Queue, slot: number): number {
+  return ownRate(state, queue, slot) ?? queue.partitionRate;
+}
+
+/** Most messages in one delivery. */
+export function burstOf(rate: number): number {
+  return rate === 0 ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(rate * burstSeconds));
+}
+
+/** Stamp before which the rate allows the cursor no delivery; 0 = there is no limit. */
+export function throttledUntilUs(state: BrokerState, subscription: Subscription, row: number): number {
+  const { cursors } = state;
+  const rate = partitionRate(state, subscription.queue, cursors.slot[row]);
+  if (rate === 0) return 0;
+  const claim = cursors.claim[row];
+  // The memo has the last lease that got an ack.
+  const isUnacked = claim >= 0 && cursors.leaseStamp[claim] > cursors.memoStamp[row];
+  const stampUs = isUnacked ? cursors.leaseStamp[claim] : cursors.memoStamp[row];
+  const span = isUnacked ? cursors.leaseEnd[claim] - cursors.attemptOffset[claim] + 1 : cursors.memoCount[row];
+  const count = Math.min(span, subscription.conflation ? 1 : burstOf(rate));
+  return stampUs === 0 ? 0 : stampUs + Math.ceil((count * usPerSecond) / rate);
+}

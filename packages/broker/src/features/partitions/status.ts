@@ -1,0 +1,182 @@
+/** The state of one message in one group, and the wait for a final state. */
+import type { MessageState } from '@lanemq/protocol';
+import {
+  type DeadLetterRecord,
+  findQueue,
+  isGone,
+  nextRecord,
+  type OriginPlace,
+  type Queue,
+  type Refusal,
+} from '../../core/mod.ts';
+import type { Caller, Reply } from '../../engine/mod.ts';
+import { slotOfName } from '../../runtime/changes/names.ts';
+import { Wait } from '../../runtime/loop/parked.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { utf8 } from '../../runtime/loop/text.ts';
+import { standingOf } from '../../runtime/reads/group-standing.ts';
+import { stampsOf } from '../../runtime/reads/sight.ts';
+import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
+import { FetchedFacts } from '../../runtime/store/store-access.ts';
+import { type Located, linkIn, originOf } from './located-message.ts';
+import type { StatusRequest, StatusView } from './views.ts';
+
+/** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
+const backfillPollUs = 200_000;
+
+const unknown: StatusView = { state: 'unknown', offset: null, attempts: null, lastError: null, nextDeliveryUs: 0 };
+
+export function isFinal(state: MessageState): boolean {
+  return state === 'completed' || state === 'dead' || state === 'cancelled' || state === 'unknown';
+}
+
+export class StatusRead implements WaitingStatus {
+  readonly caller: Caller;
+  facts = new FetchedFacts();
+  slot = -1;
+  readonly #session: Session;
+  readonly #request: StatusRequest;
+  readonly #reply: Reply<StatusView>;
+  readonly #wait: Wait<WaitingStatus>;
+  #message: Located | null = null;
+  #origin: OriginPlace | undefined;
+  /** The message as the group reads it: its link, for a filtered group. */
+  #copy: Located | null | undefined;
+  /** The message was seen ahead of the cursor, so the group gets it, wherever the group began. */
+  #wasAhead = false;
+
+  constructor(session: Session, request: StatusRequest, reply: Reply<StatusView>) {
+    this.#session = session;
+    this.#request = request;
+    this.#reply = reply;
+    this.caller = reply.caller;
+    this.#wait = new Wait(session, session.parkedStatuses, this, request.waitMs);
+  }
+
+  start(message: Located | null): void {
+    this.#message = message;
+    this.#session.submit(this);
+  }
+
+  /** The client has gone. */
+  cancel(): void {
+    this.#wait.cancel();
+  }
+
+  release(failure: Refusal | null): void {
+    this.#reply.send(failure ?? this.facts.refusal);
+  }
+
+  decide(): 'done' | 'parked' | 'needs-load' {
+    const { context, access } = this.#session;
+    if (this.facts.refusal !== null) return 'done';
+    const view = this.#view();
+    if (view === undefined) return 'needs-load';
+    const untilUs = this.#copy ? undefined : context.nowUs + backfillPollUs;
+    if (isFinal(view.state) || !this.#wait.park(untilUs)) {
+      this.#reply.encode(view);
+      return 'done';
+    }
+    access.end(this.facts);
+    return 'parked';
+  }
+
+  mayBeFinal(): boolean {
+    const { cursors, partitions, due } = this.#session.state;
+    const copy = this.#copy;
+    if (!copy || copy.offset < partitions.logStart[this.slot] || due.isCancelledAt(copy.pid, copy.offset)) return true;
+    for (let row = partitions.firstCursor[this.slot]; row >= 0; row = cursors.nextOfSlot[row]) {
+      if (this.#session.state.subscriptionOf(row)?.group === this.#request.group) {
+        return cursors.committed[row] >= copy.offset;
+      }
+    }
+    return false;
+  }
+
+  /** Undefined = something must be loaded. */
+  #view(): StatusView | undefined {
+    const { context, state } = this.#session;
+    const message = this.#message;
+    const queue = findQueue(context, this.#request.queue)?.forGroup(this.#request.group);
+    if (queue === undefined) return unknown;
+    if (message === null) return this.#expiredLetter(queue);
+    const slot = state.slotOf(message.pid);
+    if (slot < 0) return unknown;
+    // A message that expired during the wait may have been completed just before.
+    if (!this.#copy && !state.isKept(slot, message.pid, message.offset)) return this.#expiredLetter(queue);
+    this.#origin ??= originOf(context, message);
+    const origin = this.#origin;
+    if (origin === undefined) return undefined;
+    const { offset } = message;
+    if (
+      state.due.isCancelledAt(message.pid, offset) ||
+      state.due.isCancelledAt(origin.originPid, origin.originOffset)
+    ) {
+      return { ...unknown, state: 'cancelled', offset };
+    }
+    this.#copy ??= queue.group === null ? message : linkIn(context, queue, message, origin);
+    const copy = this.#copy;
+    if (copy === undefined) return undefined;
+    if (copy === null) {
+      const isToCome = queue.backfill !== null && queue.backfill.nextUs <= message.stampUs;
+      return isToCome ? { ...unknown, state: 'pending', offset } : unknown;
+    }
+    this.slot = state.slotOf(copy.pid);
+    const view = this.slot < 0 ? unknown : this.#viewOf(copy, origin);
+    return view === unknown ? view : { ...view, offset };
+  }
+
+  #viewOf({ pid, offset, stampUs }: Located, origin: OriginPlace): StatusView {
+    const { state, schedule, context } = this.#session;
+    const { cursors, partitions, due } = state;
+    const { nowUs } = context;
+    const { slot } = this;
+    const queue = state.queueOfSlot(slot);
+    const subscription = queue.subscription(this.#request.group);
+    const row = subscription === undefined ? -1 : cursors.find(partitions.firstCursor[slot], subscription.number);
+    const standing = standingOf(state, nowUs, stampsOf(this.#session), queue, subscription, slot);
+    const { lease } = standing;
+    const isHead = row >= 0 && subscription !== undefined && nextRecord(state, subscription, row, nowUs) === offset;
+    const lastError = isHead ? schedule.notes.errorOf(row) : null;
+    if (lease !== null && offset >= lease.from && offset <= lease.end) {
+      return { ...unknown, state: 'leased', attempts: Math.max(1, standing.attemptCount), lastError };
+    }
+    const position = row < 0 ? -1 : cursors.committed[row];
+    const isPassed = offset <= Math.max(position, partitions.logStart[slot] - 1);
+    if (!standing.comesAgain(offset)) {
+      const letter = state.deadLetters.rowsAt(pid, offset).find(({ group }) => group === this.#request.group);
+      if (letter !== undefined && isPassed) return deadView(letter);
+      const isBeforeStart = subscription?.registered === true && stampUs < subscription.sinceUs;
+      if (isBeforeStart && !this.#wasAhead && (isPassed || row < 0)) return unknown;
+      if (offset <= position) return { ...unknown, state: 'completed' };
+      if (isPassed || (origin.originPid !== pid && isGone(state, origin))) return unknown;
+    }
+    this.#wasAhead = row >= 0;
+    const dueRow = due.find(pid, offset);
+    const ownUs = Math.max(stampUs + queue.delayUs, dueRow < 0 ? 0 : due.dueUsOf(dueRow));
+    const blockerUs = standing.waitsFrom < offset ? due.dueUsOf(due.find(pid, standing.waitsFrom)) : 0;
+    const atUs = Math.max(ownUs, blockerUs, standing.heldUntilUs, standing.delayedUntilUs, standing.throttledUntilUs);
+    const attempts = isHead ? standing.attemptCount : 0;
+    const isDelayed = ownUs > nowUs || standing.delayedUntilUs > nowUs;
+    const waiting = attempts > 0 ? 'retrying' : isDelayed ? 'delayed' : 'pending';
+    return { state: waiting, offset, attempts, lastError, nextDeliveryUs: atUs > nowUs ? atUs : 0 };
+  }
+
+  /** A dead letter outlives the retention of its message. */
+  #expiredLetter(queue: Queue): StatusView {
+    const { state, hasher } = this.#session;
+    const slot = slotOfName(this.#session, queue, this.#request.partition);
+    if (slot < 0) return unknown;
+    const id = utf8(this.#request.id);
+    hasher.hash(id, 0, id.length);
+    const letters = state.deadLetters.rowsWithId(state.partitions.pid[slot], hasher.high, hasher.low);
+    const letter = letters.findLast(({ group, idHigh }) => group === this.#request.group && idHigh !== undefined);
+    return letter === undefined ? unknown : deadView(letter);
+  }
+}
+
+function deadView({ offset, error, retryCount }: DeadLetterRecord): StatusView {
+  // The broker's text for lost leases has the number of deliveries, which the dead letter does not.
+  const attempts = error.startsWith('delivered ') ? null : retryCount + 1;
+  return { state: 'dead', offset, attempts, lastError: error, nextDeliveryUs: 0 };
+}

@@ -1,0 +1,36 @@
+/** Ends timed pauses when their time has come. */
+import { decideEndedPauses } from '../../core/mod.ts';
+import { defaultCaller } from '../../engine/mod.ts';
+import type { Session } from '../loop/session.ts';
+import { FetchedFacts } from '../store/store-access.ts';
+
+export class PauseEnds {
+  readonly #session: Session;
+  #isSubmitted = false;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Stamp at which to look again. */
+  get nextUs(): number {
+    const { timedPauses, timeline } = this.#session.state;
+    return this.#isSubmitted ? Number.POSITIVE_INFINITY : timedPauses.nextTimeUs + timeline.aheadUs;
+  }
+
+  look(nowUs: number): void {
+    if (this.nextUs > nowUs) return;
+    this.#isSubmitted = true;
+    this.#session.submit({
+      caller: defaultCaller,
+      facts: new FetchedFacts(),
+      decide: () => {
+        this.#isSubmitted = false;
+        decideEndedPauses(this.#session.context);
+        return 'done';
+      },
+      // Only a session that is ending refuses it, and the next one looks again.
+      release: () => undefined,
+    });
+  }
+}
