@@ -35,6 +35,7 @@ const extended = [
   'packages/broker/tests/runtime/long-partition',
   'packages/broker/tests/simulation/twins',
   'packages/broker/tests/simulation/links/links.',
+  'packages/broker/tests/simulation/partitions/partitions.',
   'packages/broker/tests/simulation/planted-bugs',
   'packages/broker/tests/simulation/cluster/cluster-bugs',
   'packages/broker/tests/simulation/shards/shards-bugs',

@@ -38,6 +38,8 @@ export interface ClusterOptions {
   readonly largeBytes: number;
   /** Brokers reach each other, and tell who decides. */
   readonly talks: boolean;
+  /** If present, partition-client.ts runs too. */
+  readonly partitionRoundEnded?: () => void;
   /** Bytes that stay in the shared log when it is trimmed; null = it never is. */
   readonly keepBytes: number | null;
   readonly faults: ClusterFaults;

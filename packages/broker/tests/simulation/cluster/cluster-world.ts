@@ -24,6 +24,7 @@ import { SimulatedSharedLog } from '../host/simulated-shared-log.ts';
 import { Trace } from '../trace.ts';
 import { ClusterAudit, type Sent } from './cluster-audit.ts';
 import type { ClusterFaults, ClusterOptions } from './cluster-options.ts';
+import { type Call, runPartitionRounds } from './partition-client.ts';
 
 export interface ClusterReport {
   /** Null = all promises were kept. */
@@ -123,6 +124,7 @@ class ClusterWorld {
       for (let i = 0; i < this.#options.workers; i++) this.#work();
       this.#write(1);
       for (let i = 0; i < readers; i++) this.#read();
+      this.#controlPartitions();
       this.#faultLater();
       if (this.#options.talks) this.#tellOwners();
       if (this.#options.keepBytes !== null) this.#trimLater(this.#options.keepBytes);
@@ -480,6 +482,18 @@ class ClusterWorld {
       },
       (answer) => done(answer !== null && 'outcome' in answer ? answer.outcome : null),
     );
+  }
+
+  #controlPartitions(): void {
+    const { partitionRoundEnded } = this.#options;
+    if (partitionRoundEnded === undefined) return;
+    const call: Call = (send, take) =>
+      new Promise((resolve) =>
+        this.#next(() =>
+          this.#call(send, take, (answer) => resolve(answer && 'outcome' in answer ? answer.outcome : undefined)),
+        ),
+      );
+    runPartitionRounds(call, popOf(group), partitionRoundEnded).catch((error: Error) => this.#fail(error));
   }
 
   /** The only writer of the newest key. */

@@ -1,6 +1,6 @@
 /**
  * Acks under the retry policy `backoff`: each record has its own counts, a failed record waits longer each time, and records
- * that were acknowledged together with a failure come again one by one.
+ * that were acknowledged together with a failure, or before messages that were not begun, come again one by one.
  */
 import { ackStatus } from '../../../src/core/mod.ts';
 import type { FiledByAck, Named, Settled } from './expected-ack.ts';
@@ -88,7 +88,9 @@ export function settleWithBackoff(
   }
   const hasFailure = offsets.some((each) => statusOf(each) === ackStatus.failed);
   const begun = offsets.filter((each) => statusOf(each) !== ackStatus.unhandled);
-  const apart = hasFailure && !lease.conflated ? Math.max(cursor.aloneThrough, ...begun) : cursor.aloneThrough;
+  const isSplit = Math.max(...begun) > prefix && Math.max(...begun) < lease.end;
+  const apart =
+    (hasFailure || isSplit) && !lease.conflated ? Math.max(cursor.aloneThrough, ...begun) : cursor.aloneThrough;
   const after = movedTo({ ...cursor, aloneThrough: apart, lease: null }, committed);
   return { next: { ...after, ...counts }, filed, ...(lastDelivered === undefined ? {} : { lastDelivered }) };
 }

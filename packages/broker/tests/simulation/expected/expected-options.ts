@@ -1,5 +1,5 @@
 /** Options of a queue, and the names of those that a client set. */
-import { type QueueOptions, queueOptionTable } from '@lanemq/protocol';
+import { type QueueOptions, queueOptionTable, sparseQueueOptions } from '@lanemq/protocol';
 
 export interface ExpectedOptions extends QueueOptions {
   /** Names of options that a client set, even to their default. */
@@ -26,6 +26,7 @@ export function implicitOptions(): ExpectedOptions {
 export function configuredOptions(): ExpectedOptions {
   const options = {} as Record<string, number | boolean | string>;
   for (const [name, facts] of Object.entries(queueOptionTable)) options[name] = facts.default;
+  for (const name of sparseQueueOptions) delete options[name];
   return { ...(options as unknown as QueueOptions), asked: new Set() };
 }
 
