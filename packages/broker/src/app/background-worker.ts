@@ -1,10 +1,13 @@
 /**
- * The worker thread that builds sidecars and snapshots, one at a time. It reads and writes only files of the data folder
+ * The worker thread that builds sidecars and snapshots, one at a time, and packs beside them. It reads and writes only files of the data folder
  * that the serving thread never writes. WorkerBackground ends it.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../codec/hasher.ts';
 import { NodeDisk } from '../platform/system/node-disk.ts';
+import { zlibCompression as compression } from '../platform/system/zlib-compression.ts';
+import { writePack } from '../storage/packs/write-pack.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { readSegment } from '../storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../storage/sidecars/sidecar-build.ts';
@@ -15,12 +18,35 @@ if (port === null) throw new Error('background-worker runs as a worker thread on
 const { location, root } = workerData as { location: string; root: string };
 const disk = new ReservedDisk(new NodeDisk(location, root), false);
 
+/** Packing rests after this much work. */
+const workMs = 20;
+/** Longer work is a snapshot that ran in between, or a wait for the disk. */
+const workMsMax = 250;
+
+/** Rests so long that all pack jobs of the process together use at most half a core. Rejects when the job is to end. */
+function pacing({ stop, running }: Job & { kind: 'pack' }): () => Promise<void> {
+  let sinceMs = performance.now();
+  return async () => {
+    const workedMs = Math.min(performance.now() - sinceMs, workMsMax);
+    const untilMs = workedMs < workMs ? 0 : performance.now() + workedMs * (2 * Atomics.load(running, 0) - 1);
+    while (Atomics.load(stop, 0) === 0 && performance.now() < untilMs) {
+      await sleep(Math.min(workMs, untilMs - performance.now()));
+      sinceMs = performance.now();
+    }
+    if (Atomics.load(stop, 0) !== 0) throw new Error('packing was stopped');
+  };
+}
+
 async function work(job: Job): Promise<JobAnswer> {
   try {
+    if (job.kind === 'pack') {
+      await writePack(disk, compression, job.pack, pacing(job));
+      return { number: job.number, built: null };
+    }
     if (job.kind === 'index') {
       const hasher = await createHasher(0, 0);
       if (job.rows === null) {
-        const visitSegment: VisitSegment = (base, visit) => readSegment(disk, hasher, base, visit);
+        const visitSegment: VisitSegment = (base, visit) => readSegment(disk, hasher, base, visit, { compression });
         await buildSidecar(disk, hasher, visitSegment, job.base, job.end);
       } else await buildSidecarOf(disk, hasher, job.rows);
       return { number: job.number, built: null };
@@ -44,5 +70,7 @@ async function work(job: Job): Promise<JobAnswer> {
 
 let last: Promise<void> = Promise.resolve();
 port.on('message', (job: Job) => {
-  last = last.then(async () => port.postMessage(await work(job)));
+  const run = async (): Promise<void> => port.postMessage(await work(job));
+  if (job.kind === 'pack') void run();
+  else last = last.then(run);
 });

@@ -170,6 +170,7 @@ export async function startBroker(
       reopen: () => (cluster === null ? folder.open() : cluster.member.open()),
       replica: () => cluster?.member.store?.state,
       servingChanged: () => cluster?.servingChanged(),
+      hasFollowers: cluster !== null,
       allMembersHave: (feature) => allMembersHave(cluster, feature),
       isDiskFull: () => folder.isDiskFull(),
       diskUsedShare: () => folder.diskUsedShare(),

@@ -3,9 +3,9 @@
  * 80 MB, and after a snapshot the memory of a whole state. Starting it costs as much as a whole index, because V8 compiles
  * all its code anew. The idle time is therefore long enough for load that comes in bursts.
  */
-import type { Worker } from 'node:worker_threads';
+import { getEnvironmentData, setEnvironmentData, type Worker } from 'node:worker_threads';
 import { startThread } from '../cluster/transport/thread/start-thread.ts';
-import type { Background, BuiltSnapshot, LogAddress, SegmentRows } from '../platform/ports/mod.ts';
+import type { Background, BuiltSnapshot, LogAddress, PackJob, SegmentRows } from '../platform/ports/mod.ts';
 
 export type Job =
   | {
@@ -15,7 +15,16 @@ export type Job =
       readonly end: LogAddress;
       readonly rows: SegmentRows | null;
     }
-  | { readonly number: number; readonly kind: 'snapshot'; readonly throughSequence: number };
+  | { readonly number: number; readonly kind: 'snapshot'; readonly throughSequence: number }
+  | {
+      readonly number: number;
+      readonly kind: 'pack';
+      readonly pack: PackJob;
+      /** Set to 1 to end the job. */
+      readonly stop: Int32Array;
+      /** Pack jobs that run in this process. */
+      readonly running: Int32Array;
+    };
 
 export interface JobAnswer {
   readonly number: number;
@@ -32,6 +41,12 @@ interface Waiting {
 /** Idle time after which the thread ends; the shorter one once it has built a snapshot of more than `largeBytes`. */
 const idleMs = { small: 60_000, large: 4000 } as const;
 const largeBytes = 16 * 1024 * 1024;
+
+const stopPollMs = 10;
+
+/** The threads of the other shards inherit this counter from the main thread. */
+const runningPacks = (getEnvironmentData('lanemq.packs') ?? new Int32Array(new SharedArrayBuffer(4))) as Int32Array;
+setEnvironmentData('lanemq.packs', runningPacks);
 
 export class WorkerBackground implements Background {
   readonly #disk: { readonly location: string; readonly root: string };
@@ -58,6 +73,18 @@ export class WorkerBackground implements Background {
     for (const text of answer.warnings ?? []) this.#warn(text);
     if (answer.built === undefined || answer.built === null) throw new Error('the worker built no snapshot');
     return answer.built;
+  }
+
+  async writePack(pack: PackJob, isStopped: () => boolean): Promise<void> {
+    const stop = new Int32Array(new SharedArrayBuffer(4));
+    const poll = setInterval(() => Atomics.store(stop, 0, Number(isStopped())), stopPollMs);
+    Atomics.add(runningPacks, 0, 1);
+    try {
+      await this.#run({ number: this.#nextNumber++, kind: 'pack', pack, stop, running: runningPacks });
+    } finally {
+      Atomics.sub(runningPacks, 0, 1);
+      clearInterval(poll);
+    }
   }
 
   async cancel(): Promise<void> {

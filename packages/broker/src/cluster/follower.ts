@@ -9,7 +9,7 @@
  */
 
 import { entryHeader, readU64 } from '../codec/format.ts';
-import { FolderUpkeep } from '../runtime/mod.ts';
+import { FolderUpkeep, type HousekeepingOptions } from '../runtime/mod.ts';
 import type { Membership, Owner, ReadMark } from '../storage/folder/membership.ts';
 import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { indexChanges } from '../storage/folder/recovery.ts';
@@ -56,7 +56,10 @@ export interface FollowerParts {
   /** End of the log when this broker opened its folder, and when that was, by `Clock.elapsedUs`. */
   readonly opened: { readonly place: number; readonly atUs: number };
   readonly snapshotLogBytes: number;
+  readonly housekeeping: Partial<HousekeepingOptions>;
   readonly counts: MemberCounts;
+  /** False while a member could not read sorted packs. */
+  maySort(): boolean;
   isDiskFull(): boolean;
   /** See `ShardHost.roomToCopy`. */
   roomToCopy(): Promise<number>;
@@ -123,11 +126,14 @@ export class Follower {
       store,
       {
         scheduler: host.scheduler,
+        clock: host.clock,
+        maySort: () => parts.maySort(),
         roomToCopy: () => parts.roomToCopy(),
         log: (level, text) => host.log(level, text),
         fatal: (error) => parts.fatal(error),
       },
       parts.snapshotLogBytes,
+      parts.housekeeping,
     );
     // The records of an entry lie in the draft while it is applied.
     this.#changes = indexChanges(state, index, (at) => log.draft.base + at);

@@ -10,7 +10,7 @@
 
 import type { BrokerIdentity } from '../core/mod.ts';
 import { type Disk, OwnerMoved, type SharedLogEnds } from '../platform/ports/mod.ts';
-import type { Store } from '../runtime/mod.ts';
+import type { HousekeepingOptions, Store } from '../runtime/mod.ts';
 import type { KeptFolder } from '../storage/folder/kept-folder.ts';
 import type { Owner } from '../storage/folder/membership.ts';
 import { drawName, type Membership, readMembership, writeMembership } from '../storage/folder/membership.ts';
@@ -41,6 +41,7 @@ export interface MemberOptions {
   /** Fingerprint of the key for encrypted queues; '' = there is none. */
   readonly key: string;
   readonly snapshotLogBytes: number;
+  readonly housekeeping: Partial<HousekeepingOptions>;
 }
 
 export interface MemberParts extends ClusterHost {
@@ -57,6 +58,8 @@ export interface MemberParts extends ClusterHost {
   copyFolder(url: string, member: string): Promise<Membership>;
   /** False while this broker must not become the owner. */
   mayClaim(): boolean;
+  /** False while a member could not read sorted packs. */
+  maySort(): boolean;
   /** The state contradicts itself, and the process must end. */
   fatal(error: Error): void;
 }
@@ -151,6 +154,8 @@ export class ClusterMember {
         membership,
         opened: this.#opened,
         snapshotLogBytes: options.snapshotLogBytes,
+        housekeeping: options.housekeeping,
+        maySort: () => this.#parts.maySort(),
         counts: this.counts,
         isDiskFull: () => folder.isDiskFull(),
         roomToCopy: () => folder.roomToCopy(),

@@ -207,7 +207,7 @@ export {
   type TimerOutcome,
   type TimerSchedule,
 } from './decisions/timers.ts';
-export { decideTrace, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
+export { decideTrace, decideTraceErasure, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
 export type { EdgeContext } from './edges/edge-context.ts';
 export {
   type CreateTableCommand,

@@ -193,6 +193,11 @@ export interface TraceRecord {
   readonly messageId: string | null;
 }
 
+/** Removes the traces that have expired by this stamp, or whose partition was deleted. */
+export interface TracesErasedRecord {
+  readonly stampUs: number;
+}
+
 /**
  * The whole state of one cursor after a change. Values are absolute, so that applying a record needs no history.
  * One mutable object is reused for all cursor records: read it during the call that hands it over.
@@ -390,6 +395,7 @@ export const recordType = {
   clock: json<ClockRecord>(19),
   revisit: json<RevisitRecord>(20),
   kvExpired: json<KvExpiredRecord>(22),
+  tracesErased: json<TracesErasedRecord>(70),
   kvWritten: 23,
   positionNoted: json<PositionNotedRecord>(24),
   timerScheduled: 26,

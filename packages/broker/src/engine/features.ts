@@ -22,6 +22,8 @@ export const features = [
   'bracket-paths',
   // Reads the records `partitionDeleted`, `partitionRate` and `messageCancelled`, and applies the sparse queue options.
   'partition-controls',
+  // Reads version 2 packs in the files that members copy from each other, and the record `tracesErased`.
+  'sorted-packs',
 ] as const;
 
 export type Feature = (typeof features)[number];

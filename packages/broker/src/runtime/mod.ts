@@ -4,7 +4,7 @@ export { Shard } from './loop/shard.ts';
 export type { ShardHost, ShardOptions } from './loop/shard-host.ts';
 export { queueId } from './reads/sight.ts';
 export { encryptedPayloads } from './store/encrypted-payloads.ts';
-export type { LiveData, Store, StoredSegment } from './store/store.ts';
+export type { ErasureNote, PackPlan, PackWatcher, Store, StoredSegment } from './store/store.ts';
 export { StoreDamage } from './store/store-access.ts';
 export { callerFor } from './tenants/tenant-operations.ts';
 export { FolderUpkeep } from './upkeep/folder-upkeep.ts';

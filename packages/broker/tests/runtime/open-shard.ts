@@ -5,6 +5,7 @@ import { NodeDisk } from '../../src/platform/system/node-disk.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
 import { SystemRandom } from '../../src/platform/system/system-random.ts';
 import { SystemScheduler } from '../../src/platform/system/system-scheduler.ts';
+import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
 import { Shard, type Store } from '../../src/runtime/mod.ts';
 import { openDataFolder } from '../../src/storage/folder/open-folder.ts';
 import type { LogOptions } from '../../src/storage/segments/log-options.ts';
@@ -28,9 +29,11 @@ export async function openShard(
         scheduler,
         clock,
         random: new SystemRandom(),
+        compression: zlibCompression,
         background: {
           buildSegmentIndex: refuse,
           buildSnapshot: refuse,
+          writePack: refuse,
           cancel: async () => undefined,
           close: async () => undefined,
         },

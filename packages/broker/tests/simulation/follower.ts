@@ -6,11 +6,13 @@ import assert from 'node:assert/strict';
 import { createHasher, readRecords } from '../../src/codec/mod.ts';
 import type { Background, LogAddress } from '../../src/platform/ports/mod.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
+import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
 import type { Store } from '../../src/runtime/mod.ts';
 import { StoreAccess } from '../../src/runtime/store/store-access.ts';
 import { Reclaimer } from '../../src/runtime/upkeep/reclaimer.ts';
 import { openDataFolder } from '../../src/storage/folder/open-folder.ts';
 import { buildSnapshot } from '../../src/storage/folder/snapshots.ts';
+import { writePack } from '../../src/storage/packs/write-pack.ts';
 import { readSegment } from '../../src/storage/segments/log-reader.ts';
 import { buildSidecar } from '../../src/storage/sidecars/sidecar-build.ts';
 import type { SimulatedDisk } from './host/simulated-disk.ts';
@@ -66,6 +68,7 @@ export class Follower {
       }),
       random: new SimulatedRandom(2),
       background: this.#background(),
+      compression: zlibCompression,
       logOptions: { segmentBytes: this.#segmentBytes, slabBytes: 4096, tailBytes: 4096, coldBytes: 0 },
       rowsAtFirst,
       log: (level, text) => assert.notEqual(level, 'error', text),
@@ -122,11 +125,17 @@ export class Follower {
       access: new StoreAccess(store, this.#scheduler),
       requestSnapshot: () => undefined,
       roomToCopy: async () => Number.POSITIVE_INFINITY,
-      isBusy: () => false,
+      clock: { nowUs: () => store.state.lastStampUs },
+      maySort: () => true,
       noteDamage: (error: Error) => assert.fail(error),
       log: () => undefined,
     };
-    const reclaimer = new Reclaimer(host, { decide: async (work) => work(), pause: soon, wait: soon }, 1e9);
+    const reclaimer = new Reclaimer(
+      host,
+      { decide: async (work) => work(), pause: soon, wait: soon, isStopped: () => false },
+      { packAfterUs: 0, eraseWithinUs: 0 },
+      null,
+    );
     await this.#scheduler.runUntil(reclaimer.pass());
     return reclaimer.counts.reclaimedSegments;
   }
@@ -139,6 +148,7 @@ export class Follower {
         await buildSidecar(disk, hasher, (from, visit) => readSegment(disk, hasher, from, visit), base, end);
       },
       buildSnapshot: (through) => buildSnapshot(disk, through, () => undefined, rowsAtFirst),
+      writePack: (job) => writePack(disk, zlibCompression, job, async () => undefined),
       cancel: async () => undefined,
       close: async () => undefined,
     };

@@ -7,6 +7,7 @@ export interface RetentionWorld {
   /** Clients set retention options. */
   readonly isOn: boolean;
   readonly housekeeping: HousekeepingOptions;
+  readonly packPauseMs: number;
 }
 
 /** Draws from a stream of its own: the other draws of a seed stay as they are. */
@@ -18,8 +19,10 @@ export function drawRetention(seed: number): RetentionWorld {
     housekeeping: {
       intervalMs: one(50, 300, 1000, 5000),
       cleanupUs: one(0, 0, 500_000, 2_000_000),
-      packedBytesPerSecond: one(10_000, 1_000_000, 100_000_000),
+      packAfterUs: one(0, 1_000_000, 300_000_000),
+      eraseWithinUs: one(0, 10_000_000, 100_000_000),
     },
+    packPauseMs: one(0, 10, 300),
   };
 }
 

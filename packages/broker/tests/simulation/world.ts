@@ -301,6 +301,7 @@ class World {
       ...(this.#options.identity === null ? {} : { identity: this.#options.identity }),
       snapshotLogBytes: this.#options.snapshotLogBytes,
       housekeeping: this.#options.retention.housekeeping,
+      packPauseMs: this.#options.retention.packPauseMs,
       turnDelayMsMax: this.#options.turnDelayMsMax,
       hooks: this.#hooks,
       wallUs: () => this.#wallUs(),

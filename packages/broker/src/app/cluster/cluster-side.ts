@@ -5,7 +5,7 @@
 
 import { hostname } from 'node:os';
 import { ClusterMember, type MemberParts } from '../../cluster/member.ts';
-import { type TrimRule, trimBefore } from '../../cluster/trimming.ts';
+import { FrameAges, type TrimRule, trimBefore } from '../../cluster/trimming.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type {
   Caller,
@@ -17,7 +17,7 @@ import type {
   KnownNode,
   NodeFacts,
 } from '../../engine/mod.ts';
-import { features } from '../../engine/mod.ts';
+import { allMembersHave, features } from '../../engine/mod.ts';
 import type { Peers } from '../../http/mod.ts';
 import type { TokenReplication } from '../../http/tokens/mod.ts';
 import type { BrokerConfig } from '../../platform/config/mod.ts';
@@ -61,7 +61,7 @@ export function nodeName({ node }: BrokerConfig): string {
   return node || hostname();
 }
 
-export interface ClusterParts extends Omit<MemberParts, 'options' | 'mayClaim' | 'copyFolder'> {
+export interface ClusterParts extends Omit<MemberParts, 'options' | 'mayClaim' | 'maySort' | 'copyFolder'> {
   /** Number of the shard. */
   readonly shard: number;
   /** The data folder, with its place on this machine. */
@@ -87,6 +87,7 @@ export class ClusterSide implements ClusterView {
   readonly #leaving = new AbortController();
   readonly #trimTimer: NodeJS.Timeout;
   readonly #measureTimer: NodeJS.Timeout;
+  readonly #ages: FrameAges;
   #syncReport: Promise<void> | null = null;
   #loggedRefusal = '';
   /** When this broker first led, or first got a leader's report, on the monotonic clock. */
@@ -102,6 +103,8 @@ export class ClusterSide implements ClusterView {
     this.#parts = parts;
     this.peers = openPeers(config, parts.log);
     this.folder = new FolderLender(parts.disk);
+    // Half of the period, since a restart of all members starts the count anew.
+    this.#ages = new FrameAges(config.eraseWithinMs / 2);
     const rule = { copies: config.clusterCopies, keepBytes: config.clusterKeepBytes };
     // A log that does not answer is trimmed later.
     this.#trimTimer = setInterval(() => void this.#trim(rule).catch(() => undefined), trimMs);
@@ -115,6 +118,7 @@ export class ClusterSide implements ClusterView {
         leaseMs: config.clusterLeaseMs,
         key: fingerprintOf(config.encryptionKey),
         snapshotLogBytes: config.snapshotLogBytes,
+        housekeeping: { eraseWithinUs: config.eraseWithinMs * 1000 },
       },
       copyFolder: (url, member) =>
         copyFromCluster(url, {
@@ -126,6 +130,7 @@ export class ClusterSide implements ClusterView {
           signal: this.#leaving.signal,
           log: parts.log,
         }),
+      maySort: () => allMembersHave(this, 'sorted-packs'),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
     });
     this.member.onOwnership = () => this.#changed();
@@ -141,7 +146,7 @@ export class ClusterSide implements ClusterView {
     const ends = await shared.ends();
     const readers = this.nodes().map(({ place, heardMs }) => ({ place, isLive: heardMs <= liveMs }));
     const keepBytes = Math.min(rule.keepBytes, (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2);
-    const before = trimBefore(ends, readers, { ...rule, keepBytes });
+    const before = trimBefore(ends, readers, { ...rule, keepBytes }, this.#ages.expiredPlace);
     if (before !== null) {
       if (before > ends.first) await shared.trim(before);
       this.#isTrimmed = true;
@@ -161,7 +166,10 @@ export class ClusterSide implements ClusterView {
     if (isFollowing && refusal !== '' && refusal !== this.#loggedRefusal) this.#parts.log('error', refusal);
     this.#loggedRefusal = refusal;
     this.#logBytes = await this.#parts.shared.ends().then(
-      ({ bytes }) => bytes,
+      ({ bytes, last }) => {
+        this.#ages.note(performance.now(), last);
+        return bytes;
+      },
       () => null,
     );
     // A small stream can fill up between two regular trims.

@@ -13,6 +13,7 @@ import {
 import { AesCipher } from '../../platform/system/aes-cipher.ts';
 import { connectionsThatFit } from '../../platform/system/open-files.ts';
 import { SystemMemory } from '../../platform/system/system-memory.ts';
+import { zlibCompression } from '../../platform/system/zlib-compression.ts';
 import type { ShardOptions } from '../../runtime/mod.ts';
 import type { KeptFolderParts } from '../../storage/folder/kept-folder.ts';
 import { routes } from '../routes.ts';
@@ -29,11 +30,12 @@ const sharedLogGatherMs = 1000;
 export function folderOptions(
   config: BrokerConfig,
   isClustered: boolean,
-): Pick<KeptFolderParts, 'diskFullShare' | 'diskFreeShare' | 'logOptions' | 'rowsAtFirst'> {
+): Pick<KeptFolderParts, 'compression' | 'diskFullShare' | 'diskFreeShare' | 'logOptions' | 'rowsAtFirst'> {
   const { segmentBytes, tailBytes, coldBytes, diskFullShare, diskFreeShare } = config;
   const gatherMs = isClustered ? sharedLogGatherMs : 0;
   return {
     ...tableCapacity(),
+    compression: zlibCompression,
     diskFullShare,
     diskFreeShare,
     logOptions: { segmentBytes, tailBytes, coldBytes, gatherMs },
@@ -74,7 +76,10 @@ export function shardOptions(config: BrokerConfig, shards: () => number): ShardO
       queueLength: config.ephemeralQueueLength,
       idleSeconds: config.ephemeralIdleSeconds,
     },
-    housekeeping: { cleanupUs: config.partitionCleanupDays * 86_400_000_000 },
+    housekeeping: {
+      cleanupUs: config.partitionCleanupDays * 86_400_000_000,
+      eraseWithinUs: config.eraseWithinMs * 1000,
+    },
   };
 }
 

@@ -139,6 +139,7 @@ async function serve(): Promise<void> {
       reopen: () => (member === null ? folder.open() : member.side.member.open()),
       waitsGoOn: member !== null,
       servingChanged: () => member?.side.servingChanged(),
+      hasFollowers: member !== null,
       allMembersHave: (feature) => allMembersHave(member?.side ?? null, feature),
       isDiskFull: () => folder.isDiskFull(),
       diskUsedShare: () => folder.diskUsedShare(),

@@ -31,6 +31,7 @@ import { hasLimits, hasRoom, RateWaits } from './group-limits.ts';
 import { throttledUntilUs } from './partition-rate.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
 import { Suspects } from './suspects.ts';
+import { Sweep } from './sweep.ts';
 
 /** Values of `CursorTable.readiness`. */
 export const readiness = { idle: 0, ready: 1, leased: 2, held: 3, loading: 4, paused: 5, damaged: 6 } as const;
@@ -206,7 +207,24 @@ export class Schedule implements StateObserver {
       const row = this.#backfill(subscription, line);
       if (row !== taken.none) return row;
     }
+    if (line.sweep !== null) {
+      const row = line.sweep.next(
+        (each) =>
+          this.isReady(each) && (this.#isPlaced(each) || this.#hasBegun(subscription, this.#cursors.slot[each])),
+      );
+      if (row >= 0) this.takeOut(row);
+      if (row !== taken.none) return row;
+      line.sweep = null;
+    }
     return this.#takeFiled(subscription, line);
+  }
+
+  /** Notes that the next block of a row is in a sorted pack. If many rows of its group are ready, they are swept. */
+  sweep(row: number): void {
+    const subscription = this.#state.subscriptionOf(row);
+    if (subscription === undefined) return;
+    const line = this.#line(subscription.number);
+    line.sweep ??= Sweep.begin(this.#state, subscription, line.count);
   }
 
   #takeFiled(subscription: Subscription, line: ReadyRows): number {

@@ -45,6 +45,7 @@ import type {
   TenantDeletedRecord,
   TenantRecord,
   TraceRecord,
+  TracesErasedRecord,
 } from '../record-kinds.ts';
 import type { StoredTimer, SwitchesRecord, TimersEndedRecord, TimerWaitsRecord } from '../timer-records.ts';
 import { AuditLog } from './audit-log.ts';
@@ -819,6 +820,16 @@ export class BrokerState implements RecordHandlers {
     this.#seen(record.stampUs);
     this.#mix(record.stampUs);
     this.#mix(this.traces.count);
+  }
+
+  tracesErased({ stampUs }: TracesErasedRecord): void {
+    this.traces.remove((trace) => this.isErasable(trace, stampUs));
+    this.#seen(stampUs);
+    this.#mix(this.traces.count);
+  }
+
+  isErasable({ stampUs, pid }: TraceRecord, nowUs: number): boolean {
+    return stampUs < Traces.expiredBefore(nowUs) || (pid !== 0 && this.slotOf(pid) < 0);
   }
 
   kvWritten({ tenant, namespace, key, version, stampUs, value, expiresUs }: KvWrittenRecord): void {

@@ -2,7 +2,7 @@
  * Traces: notes of consumers about messages. They are kept for seven days, within limits on their number and bytes, which all tenants share
  * as in `TenantRows`.
  *
- * Expired traces are removed only when their tenant records others, by their stamps, or when there is no room, so every replay of the log
+ * Expired traces are removed only when their tenant records others, by their stamps, when there is no room, or by erasure, so every replay of the log
  * removes the same. Until then readers leave them out (`expiredBefore`).
  */
 import { limits } from '@lanemq/protocol';
@@ -57,6 +57,11 @@ export class Traces {
   /** Adds a trace from a snapshot. */
   restore(record: TraceRecord): void {
     this.#rows.add(record);
+  }
+
+  remove(isMeant: (record: TraceRecord) => boolean): void {
+    const tenants = new Set(Array.from(this.all(), ({ tenant }) => tenant));
+    for (const tenant of tenants) this.#rows.remove(tenant, Number.POSITIVE_INFINITY, isMeant);
   }
 
   /** Removes the traces of a tenant. */

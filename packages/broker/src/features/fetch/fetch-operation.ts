@@ -303,7 +303,10 @@ export class FetchOperation implements Operation, FetchWaiter {
   async #readWave(waves: BlockWaves, index: number, targets: readonly Target[]): Promise<boolean> {
     const wanted = Math.min(this.#request.maxBytes - this.#weight, limits.fetchAnswerBytesMax - this.#reply.bytes);
     try {
-      await waves.read(targets, targets.length === 1 ? 0 : index, Math.max(wanted, 1), this.#reads.payloadShare);
+      const { payloadShare, session } = this.#reads;
+      await session.access.tracked(
+        waves.read(targets, targets.length === 1 ? 0 : index, Math.max(wanted, 1), payloadShare),
+      );
     } catch (error) {
       // Records removed during the read are no damage.
       if (!this.#moveBounds()) throw error;

@@ -162,7 +162,11 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   reclaimedBytes: { kind: 'counter', meaning: 'Disk bytes reclaimed by compaction.' },
   packedBytes: {
     kind: 'counter',
-    meaning: 'Bytes of messages copied out of sparse segments.',
+    meaning: 'Bytes of live data written to packs, before compression.',
+  },
+  erasureAgeSeconds: {
+    kind: 'gauge',
+    meaning: 'Data removed longer ago than this is erased from the disk; 0 = erasure is off.',
   },
   bytesSinceSnapshot: { kind: 'gauge', meaning: 'Log bytes since the newest snapshot.' },
   fsyncs: { kind: 'counter', meaning: 'Times the log was made durable.' },
@@ -194,6 +198,7 @@ export const notSummed: ReadonlySet<string> = new Set([
   'diskFull',
   'memoryUsedRatio',
   'timersLateSeconds',
+  'erasureAgeSeconds',
   'logEpoch',
 ]);
 

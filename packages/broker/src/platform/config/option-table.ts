@@ -992,6 +992,17 @@ export const optionTable = {
     max: 1024 * giB,
     meaning: 'Log written since the last snapshot that triggers the next one. A restart reads at least this much.',
   },
+  eraseWithinMs: {
+    kind: 'integer',
+    flag: '--erase-within-ms',
+    variable: 'LANEMQ_ERASE_WITHIN_MS',
+    unit: 'ms',
+    default: 86_400_000,
+    min: 0,
+    max: 365 * 86_400_000,
+    meaning:
+      'Time within which deleted and expired data is erased from the data directory; 0 = only when it frees space.',
+  },
   partitionCleanupDays: {
     kind: 'integer',
     flag: '--partition-cleanup-days',

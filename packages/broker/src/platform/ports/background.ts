@@ -30,6 +30,45 @@ export interface SegmentRows {
   readonly idCount: number;
 }
 
+/** Columns of a block's row, in a pack job and in the index of a sorted pack. */
+export const packRow = {
+  queue: 0,
+  pid: 1,
+  firstOffset: 2,
+  count: 3,
+  stampUs: 4,
+  position: 5,
+  length: 6,
+  columns: 7,
+} as const;
+
+interface PackRange {
+  readonly base: LogAddress;
+  readonly end: LogAddress;
+  readonly judgedAfter: number;
+}
+
+/** A segment or pack, and which of its blocks are live. */
+export interface PackInput {
+  readonly base: LogAddress;
+  /** Null for a segment. */
+  readonly pack: PackRange | null;
+  /**
+   * Of a sorted pack: the queue number of each block, or −1 if it is dead. Else the rows of the live blocks in the order of
+   * (pid, offset), with log addresses as positions.
+   */
+  readonly blocks: Int32Array | Float64Array;
+}
+
+export interface PackJob {
+  /** For the header of the new pack. */
+  readonly facts: PackRange & { readonly firstSequence: number; readonly epoch: number; readonly idsStampUs: number };
+  /** Neighbours, in order of address. */
+  readonly inputs: readonly PackInput[];
+  /** Address, length and checksum of each live value, in order of address. */
+  readonly values: Float64Array;
+}
+
 /** Heavy work beside the serving thread: in a worker thread on a real host, as a plain call in the simulation. */
 export interface Background {
   /**
@@ -38,6 +77,11 @@ export interface Background {
   buildSegmentIndex(base: LogAddress, end: LogAddress, rows: SegmentRows | null): Promise<void>;
   /** Loads the newest snapshot, applies the log up to `sequence`, writes the next snapshot. */
   buildSnapshot(throughSequence: number): Promise<BuiltSnapshot>;
+  /**
+   * Writes the temporary pack, syncs it and reads it back. Other work goes on meanwhile. Rejects with code `ELOGDAMAGE` when
+   * live data is damaged, and soon after `isStopped` turns true.
+   */
+  writePack(job: PackJob, isStopped: () => boolean): Promise<void>;
   /** Cancels running work: its promises reject. Resolves when nothing is running any more. New work may follow. */
   cancel(): Promise<void>;
   /** Cancels running work and refuses new work. */

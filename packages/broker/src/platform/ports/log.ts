@@ -5,6 +5,12 @@
 export type LogAddress = number;
 
 /**
+ * Blocks in sorted packs have addresses from here on. Each open pack has a range of its own, which is never stored or
+ * reused. After a pack is replaced, its addresses can be read until the reads that were running then have ended.
+ */
+export const sortedAddressMin = 2 ** 52;
+
+/**
  * The entry being filled. The writer puts bytes at `position`, then moves `position`.
  * `require(n)` guarantees n free bytes at `position`; it may move the draft to other memory, so `bytes`, `view`
  * and `position` must be read again after it. Addresses do not change: byte `bytes[i]` has address `base + i`.

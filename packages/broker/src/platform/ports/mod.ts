@@ -2,11 +2,27 @@
  * Interfaces to the host, used by the runtime and the storage. Adapters: `system/` (real host), `storage/` and `log/`
  * (our segments), `tests/simulation` (virtual host).
  */
-export type { Background, BuiltSnapshot, SegmentRows } from './background.ts';
+export {
+  type Background,
+  type BuiltSnapshot,
+  type PackInput,
+  type PackJob,
+  packRow,
+  type SegmentRows,
+} from './background.ts';
 export type { PayloadCipher } from './cipher.ts';
+export type { Compression } from './compression.ts';
 export type { Disk, DiskFile, DiskSpace, FolderLock, ReadableDisk, ReadableFile, WriteMode } from './disk.ts';
 export type { Calendar, Clock, ClockFacts, Random, Scheduler } from './host.ts';
-export { type EntryDraft, type EntryHeader, type Log, type LogAddress, OwnerMoved, type ResidentBytes } from './log.ts';
+export {
+  type EntryDraft,
+  type EntryHeader,
+  type Log,
+  type LogAddress,
+  OwnerMoved,
+  type ResidentBytes,
+  sortedAddressMin,
+} from './log.ts';
 export type { Memory } from './memory.ts';
 export type { BlockLocation, FoundId, FoundRecord, RecordIndex } from './record-index.ts';
 export type { SeriesFile } from './series-file.ts';

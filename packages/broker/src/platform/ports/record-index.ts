@@ -69,8 +69,8 @@ export interface RecordIndex {
    */
   peekId(pid: number, hashHigh: number, hashLow: number, sinceUs: number): FoundRecord | undefined | 'unread';
   /**
-   * Rises whenever the index of a segment moves from memory to its sidecar. Earlier negative answers of `mayHoldId` are
-   * then void.
+   * Rises whenever the index of a segment moves from memory to its sidecar, or blocks move to a pack. Earlier negative
+   * answers of `mayHoldId`, and addresses that no running read holds, are then void.
    */
   readonly generation: number;
 }

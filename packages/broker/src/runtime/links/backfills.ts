@@ -29,10 +29,10 @@ class Attempt {
   #reading: Promise<unknown> | null = null;
   #work = 0;
 
-  constructor(session: Session, queue: Queue) {
+  constructor(session: Session, queue: Queue, upkeep: UpkeepSteps) {
     this.#session = session;
     this.#queue = queue;
-    this.scan = new SourceScan(session);
+    this.scan = new SourceScan(session, () => !upkeep.isStopped && queue.backfill !== null);
     this.#steps = this.scan.steps(queue.route?.sources.map((each) => each.queue) ?? [], queue.backfill?.nextUs ?? 0);
   }
 
@@ -134,7 +134,7 @@ export class Backfills {
     while (queue.backfill !== null && !upkeep.isStopped) {
       try {
         await (job.error === undefined ? upkeep.pause() : upkeep.wait(retryMs));
-        if (job.attempt === null || route !== queue.route) job.attempt = new Attempt(this.#session, queue);
+        if (job.attempt === null || route !== queue.route) job.attempt = new Attempt(this.#session, queue, upkeep);
         ({ route } = queue);
         const { attempt } = job;
         await attempt.read(upkeep);

@@ -1,6 +1,8 @@
 /** Reads the retained messages of some queues in commit order, by merging their partitions on the stamp. */
 import { type BlockView, Deadlines, type Queue, type Run } from '../../core/mod.ts';
+import { sortedAddressMin } from '../../platform/ports/mod.ts';
 import type { Session } from '../loop/session.ts';
+import { ScanSlice } from './scan-slice.ts';
 import { copyMessage, type StoredMessage } from './stored-messages.ts';
 
 /** The messages of one stamp. `runs` index into `messages`. */
@@ -32,12 +34,20 @@ export class SourceScan {
   readonly #rowOf = new Map<number, number>();
   readonly #pids: number[] = [];
   readonly #offsets: number[] = [];
+  /** Of rows in the heap: the stamp of the next message. */
+  readonly #stamps: number[] = [];
   readonly #freeRows: number[] = [];
   /** Rows that are not in the heap, because their next stamp has to be looked up. */
   readonly #unplaced: number[] = [];
+  #slice: ScanSlice | null = null;
+  /** True when a block had to be read from a sorted pack. */
+  #wantsSlice = false;
+  readonly #isWanted: () => boolean;
 
-  constructor(session: Session) {
+  /** @param isWanted false ends a long read early */
+  constructor(session: Session, isWanted: () => boolean) {
     this.#session = session;
+    this.#isWanted = isWanted;
   }
 
   /** Notes that a partition has unread messages from `offset` on. */
@@ -67,6 +77,8 @@ export class SourceScan {
         yield batch;
         batch = null;
       } else if (this.#heap.count === 0) yield 'end';
+      else if (batch === null && this.#slice !== null && this.#heap.nextUs >= this.#slice.untilUs) this.#slice = null;
+      else if (batch === null && this.#slice === null && this.#wantsSlice) yield* this.#readSlice();
       else {
         batch ??= { stampUs: this.#heap.nextUs, runs: [], messages: [] };
         const rows: number[] = [];
@@ -74,6 +86,16 @@ export class SourceScan {
         for (const row of rows.sort((a, b) => this.#pids[a] - this.#pids[b])) yield* this.#read(row, batch);
       }
     }
+  }
+
+  *#readSlice(): Generator<ScanStep, void> {
+    const positions = Array.from(this.#rowOf, ([pid, row]) => ({
+      pid,
+      offset: this.#offsets[row],
+      stampUs: this.#stamps[row],
+    }));
+    this.#wantsSlice = false;
+    this.#slice = yield* awaited(ScanSlice.read(this.#session, positions, this.#isWanted));
   }
 
   *#addPartitions(queue: Queue, fromUs: number): Generator<ScanStep, void> {
@@ -106,7 +128,10 @@ export class SourceScan {
     const { access, state } = this.#session;
     for (let slot = this.#slotOf(row); slot >= 0; slot = this.#slotOf(row)) {
       const [pid, offset] = [this.#pids[row], this.#offsets[row]];
-      const stampUs = access.stampOf(slot, pid, offset) || (yield* awaited(access.loadStamp(slot, pid, offset)));
+      const stampUs =
+        this.#slice?.find(pid, offset)?.stampUs ||
+        access.stampOf(slot, pid, offset) ||
+        (yield* awaited(access.loadStamp(slot, pid, offset)));
       if (!state.isKept(slot, pid, offset)) continue;
       if (stampUs === 0) throw new Error(`no block of pid ${pid} holds offset ${offset}`);
       return stampUs;
@@ -116,6 +141,7 @@ export class SourceScan {
 
   *#place(row: number): Generator<ScanStep, void> {
     const stampUs = yield* this.#nextStamp(row);
+    this.#stamps[row] = stampUs;
     if (stampUs > 0) this.#heap.set(row, stampUs);
     else {
       this.#rowOf.delete(this.#pids[row]);
@@ -125,7 +151,7 @@ export class SourceScan {
   }
 
   *#read(row: number, { stampUs, runs, messages }: Batch): Generator<ScanStep, void> {
-    const { access, state } = this.#session;
+    const { access, state, store } = this.#session;
     const { partitions } = state;
     const pid = this.#pids[row];
     let items: number[] | undefined;
@@ -137,8 +163,12 @@ export class SourceScan {
         const name = partitions.nameBytes(slot).slice();
         runs.push({ queue: state.queueOfSlot(slot), name, hash: partitions.nameHash(slot), items });
       }
-      const block: BlockView | null =
-        access.openRecent(slot, pid, from) ?? (yield* awaited(access.readBlockIfKept(state, slot, pid, from)));
+      let block: BlockView | null | undefined = this.#slice?.find(pid, from) ?? access.openRecent(slot, pid, from);
+      if (block === undefined) {
+        block = yield* awaited(access.readBlockIfKept(state, slot, pid, from));
+        const address = store.index.find(slot, pid, from)?.address ?? 0;
+        this.#wantsSlice ||= address >= sortedAddressMin && block?.hasLinks === false;
+      }
       if (block === null) continue;
       const end = block.firstOffset + block.count;
       for (let offset = from; offset < end; offset++) {

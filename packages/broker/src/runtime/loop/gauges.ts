@@ -27,6 +27,7 @@ export function gaugesOf(session: Session): Readonly<Record<string, number>> {
     queuedOperations: turns.queued,
     bytesSinceSnapshot: store.bytesSinceSnapshot(),
     missedRecords: missedRecords(state),
+    erasureAgeSeconds: housekeeping.reclaimer.eraser.ageSeconds,
     ...housekeeping.counts,
     ...housekeeping.reclaimer.counts,
     ...store.stats(),

@@ -10,6 +10,7 @@
 import type { DamagedRecords, MissingRow, PopOutcome, Refusal } from '../../core/mod.ts';
 import type { ReadReply } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
+import { sortedAddressMin } from '../../platform/ports/mod.ts';
 import { asError } from '../reads/failed-read.ts';
 import { NoRoomForLookups } from '../store/id-finder.ts';
 import { LoadPace } from '../store/load-pace.ts';
@@ -169,15 +170,15 @@ export class Loader {
     facts: FetchedFacts,
     reply: ReadReply<PopOutcome> | null,
   ): Promise<Loaded | null> {
-    const { access, store } = this.#session;
-    const { index } = store;
+    const { access, schedule } = this.#session;
     const placed = rows.filter(({ seekUs }) => seekUs === 0);
     const gathered = await access.gather(placed, facts);
     if (this.#hasEnded) return null;
     const others = rows.filter((row) => !gathered.has(row));
     const lengths = await Promise.all(
-      others.map(async ({ slot, pid, offset, seekUs }) => {
-        const place = seekUs > 0 ? undefined : (index.find(slot, pid, offset) ?? (await index.load(slot, pid, offset)));
+      others.map(async ({ row, slot, pid, offset, seekUs }) => {
+        const place = seekUs > 0 ? undefined : await access.placeOf(slot, pid, offset);
+        if (place !== undefined && place.address >= sortedAddressMin) schedule.sweep(row);
         return place?.length ?? 0;
       }),
     );

@@ -203,7 +203,9 @@ export class Session {
           this.turns.request();
         },
         roomToCopy: () => host.roomToCopy(),
-        isBusy: () => this.turns.isBusy,
+        clock: host.clock,
+        maySort: () => host.allMembersHave?.('sorted-packs') !== false,
+        hasFollowers: host.hasFollowers === true,
         noteDamage: (error) => this.tally.noteDamage(error),
         log: (level, text) => host.log(level, text),
       },

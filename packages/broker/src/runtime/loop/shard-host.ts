@@ -56,6 +56,8 @@ export interface ShardHost {
    * again. Else they get an answer without messages.
    */
   readonly waitsGoOn?: boolean;
+  /** True for a member of a cluster. */
+  readonly hasFollowers?: boolean;
   /** The state that this broker follows while another one leads. */
   replica?(): BrokerState | undefined;
   /** Called whenever `Shard.isServing` has changed. */

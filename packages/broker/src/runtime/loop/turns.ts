@@ -101,12 +101,6 @@ export class Turns {
     return this.#queue.size;
   }
 
-  /** True when operations wait for their turn, or entries for the disk. */
-  get isBusy(): boolean {
-    const { log } = this.#session.store;
-    return this.#queue.size > 0 || log.nextSequence - 1 - log.durableSequence > 1;
-  }
-
   /** Why operations are refused since the session ended; null = it has not. */
   get ended(): Refusal | null {
     return this.#hasEnded ? this.#refusal : null;

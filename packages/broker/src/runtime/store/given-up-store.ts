@@ -26,6 +26,11 @@ const noSegments: Segments = {
   visitBlocks: closed,
   usesIds: closed,
   pack: closed,
+  freeBytes: closed,
+  sealSoon: closed,
+  removeRemains: closed,
+  readErasureNote: closed,
+  writeErasureNote: closed,
   expireIds: closed,
   snapshots: closed,
 };

@@ -86,6 +86,9 @@ export class IdFinder {
     if (ids.postponedBytes > 0) await this.#takeShare(ids);
     const { generation } = this.#store.index;
     const open = ids.takeOpen();
+    // Blocks may have moved to a pack since the decision.
+    if (ids.placedIn < generation) for (const row of open) ids.cells[row * lookupCell.stride + lookupCell.address] = 0;
+    ids.placedIn = Number.POSITIVE_INFINITY;
     for (let from = 0; from < open.length; from += finderLimits.ids) {
       // Operations alternate by groups: an operation with few ids does not wait for all groups of one with a million.
       await this.#groups.take(1);

@@ -64,6 +64,8 @@ export class IdLookups {
   sinceUs = Number.POSITIVE_INFINITY;
   /** Generation of the index before the last lookup. */
   generation = -1;
+  /** Generation of the index in which the oldest open row got the address of its block. */
+  placedIn = Number.POSITIVE_INFINITY;
   /** Memory of the ids that wait until the operation has a share. */
   postponedBytes = 0;
   /** Bytes of the operation's share of the memory. */

@@ -20,7 +20,15 @@ import {
   type SpanSearch,
 } from '../../core/mod.ts';
 import { Room } from '../../platform/base/room.ts';
-import type { BlockLocation, FoundId, Log, RecordIndex, ResidentBytes, Scheduler } from '../../platform/ports/mod.ts';
+import {
+  type BlockLocation,
+  type FoundId,
+  type Log,
+  type RecordIndex,
+  type ResidentBytes,
+  type Scheduler,
+  sortedAddressMin,
+} from '../../platform/ports/mod.ts';
 import type { RemotePush } from '../changes/replay.ts';
 import { forEachAtOnce } from '../loop/at-once.ts';
 import type { ReadingPlace } from '../loop/loader.ts';
@@ -219,8 +227,8 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
   found: FoundId = { offset: 0, stampUs: 0, index: 0 };
   foundMessageId: Uint8Array | null = null;
   /**
-   * Running reads, each of which looks up a place and reads there: packing a segment waits until earlier ones have
-   * ended.
+   * Running reads, each of which looks up a place and reads there: files that a pack replaces stay until earlier ones
+   * have ended.
    */
   readonly #reads = new Set<Promise<unknown>>();
   /** Needs of the current decision. */
@@ -332,7 +340,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
    * blocks; the others must be read one by one. Rejects with errors of the disk.
    */
   gather<Span extends RecordSpan>(spans: readonly Span[], facts: FetchedFacts): Promise<ReadonlyMap<Span, number>> {
-    return this.#tracked(this.#gather(spans, facts));
+    return this.tracked(this.#gather(spans, facts));
   }
 
   async #gather<Span extends RecordSpan>(
@@ -367,8 +375,8 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     for (let blocks = 0; next < end; blocks++) {
       if (blocks === storeLimits.gatheredBlocksMax) return false;
       if (this.#pieces.find(pid, next) === undefined) {
-        const place = this.#index.find(slot, pid, next) ?? (await this.#index.load(slot, pid, next));
-        if (place === undefined) return false;
+        const place = await this.placeOf(slot, pid, next);
+        if (place === undefined || place.address >= sortedAddressMin) return false;
         await this.#pieces.reach(place.address);
       }
       const found = this.#pieces.find(pid, next);
@@ -376,6 +384,16 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
       next += blockCount(found.view, found.at);
     }
     return true;
+  }
+
+  /** A hint for planning reads. Undefined when the index has no such block, or is damaged: reading the block reports that. */
+  async placeOf(slot: number, pid: number, offset: number): Promise<BlockLocation | undefined> {
+    const known = this.#index.find(slot, pid, offset);
+    if (known !== undefined) return { ...known };
+    return this.#index.load(slot, pid, offset).catch((error: unknown) => {
+      if (error instanceof StoreDamage) return undefined;
+      throw error;
+    });
   }
 
   /** The block, when this process wrote it recently. Blocks read from disk are checked and staged instead. */
@@ -436,6 +454,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     this.#facts.ids ??= new IdLookups();
     const lookups = this.#facts.ids;
     if (sinceUs < lookups.sinceUs) lookups.sinceUs = sinceUs;
+    lookups.placedIn = Math.min(lookups.placedIn, this.#index.generation);
     const open = row < 0 ? lookups.add(slot, pid, hashHigh, hashLow, bytes, start, end) : row;
     if (open >= 0) lookups.open(open, known, place);
     return idLookup.missing;
@@ -508,7 +527,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
    * Rejects with StoreDamage, NoRoomForLookups or an error of the disk.
    */
   async fetch(needs: readonly Need[], facts: FetchedFacts): Promise<void> {
-    if (facts.ids?.hasOpen === true) await this.#tracked(this.#finder.answer(facts.ids));
+    if (facts.ids?.hasOpen === true) await this.tracked(this.#finder.answer(facts.ids));
     let blocks = needs.filter(({ kind }) => kind === 'block');
     const others = blocks.length === 0 ? needs : needs.filter(({ kind }) => kind !== 'block');
     if (blocks.length > 0) {
@@ -524,12 +543,12 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
       const bytesEach = Math.ceil(bytesLeft / blocks.length);
       const round: ReadingRound = { bytesLeft, hasBegun: false };
       await forEachAtOnce(this.#scheduler, blocks, storeLimits.needsAtOnce, ({ slot, pid, at, count = 1 }) =>
-        this.#tracked(this.#stage(slot, pid, at, count, bytesEach, facts, round)),
+        this.tracked(this.#stage(slot, pid, at, count, bytesEach, facts, round)),
       );
     }
     if (others.length === 0) return;
     await forEachAtOnce(this.#scheduler, others, storeLimits.needsAtOnce, (need) =>
-      need.kind === 'time' ? this.#fetchTime(need, facts) : this.#fetchOne(need, facts),
+      need.kind === 'time' ? this.#fetchTime(need, facts) : this.tracked(this.#fetchOne(need, facts)),
     );
   }
 
@@ -552,7 +571,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     }
     if (place === undefined) throw noBlock(pid, at);
     const found = { ...place };
-    facts.records.set(`${pid}:${at}`, await this.#tracked(this.#readFacts(pid, found, at - found.firstOffset)));
+    facts.records.set(`${pid}:${at}`, await this.#readFacts(pid, found, at - found.firstOffset));
   }
 
   /**
@@ -582,7 +601,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     facts: FetchedFacts,
   ): Promise<void> {
     const round: ReadingRound = { bytesLeft: Number.POSITIVE_INFINITY, hasBegun: false };
-    return this.#tracked(this.#stage(slot, pid, offset, recordsMax, bytesMax, facts, round));
+    return this.tracked(this.#stage(slot, pid, offset, recordsMax, bytesMax, facts, round));
   }
 
   async #stage(
@@ -715,7 +734,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     reader = new BlockReader(),
   ): Promise<BlockReader | null> {
     try {
-      return await this.#tracked(this.#readBlock(slot, pid, offset, reader));
+      return await this.tracked(this.#readBlock(slot, pid, offset, reader));
     } catch (error) {
       if (error instanceof StoreDamage && !state.isKept(slot, pid, offset)) return null;
       throw error;
@@ -724,7 +743,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
 
   /** Reads a checked copy of the block that holds an offset, from memory or disk. */
   readBlock(slot: number, pid: number, offset: number): Promise<BlockReader> {
-    return this.#tracked(this.#readBlock(slot, pid, offset, new BlockReader()));
+    return this.tracked(this.#readBlock(slot, pid, offset, new BlockReader()));
   }
 
   /** Resolves when all reads that run now have ended: after that, no read uses a place that was looked up before. */
@@ -732,7 +751,8 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     await Promise.allSettled([...this.#reads]);
   }
 
-  #tracked<Result>(read: Promise<Result>): Promise<Result> {
+  /** Notes a read that looks up places and uses them. */
+  tracked<Result>(read: Promise<Result>): Promise<Result> {
     this.#reads.add(read);
     const forget = (): void => void this.#reads.delete(read);
     read.then(forget, forget);
@@ -744,7 +764,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
    * value is damaged.
    */
   readValues(values: readonly PlacedValue[], target: Uint8Array): Promise<void> {
-    return this.#tracked(this.#readValues(values, target));
+    return this.tracked(this.#readValues(values, target));
   }
 
   async #readValues(values: readonly PlacedValue[], target: Uint8Array): Promise<void> {

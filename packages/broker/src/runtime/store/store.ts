@@ -1,6 +1,15 @@
 import type { Hasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
-import type { Background, BlockLocation, BuiltSnapshot, Log, Random, RecordIndex } from '../../platform/ports/mod.ts';
+import type {
+  Background,
+  BlockLocation,
+  BuiltSnapshot,
+  Log,
+  PackInput,
+  PackJob,
+  Random,
+  RecordIndex,
+} from '../../platform/ports/mod.ts';
 
 /** A sealed segment of the log. */
 export interface StoredSegment {
@@ -11,22 +20,34 @@ export interface StoredSegment {
   readonly storedBytes: number;
   /** Stored bytes of blocks. */
   readonly blockBytes: number;
+  /** Number of blocks in a sorted pack; else 0. */
+  readonly sortedBlocks: number;
+  /** Stamp of the newest block of a segment; 0 until it is indexed. */
+  readonly newestUs: number;
   readonly isPacked: boolean;
-  /** False while the index of a packed segment lists blocks that were removed from it. */
-  readonly isSettled: boolean;
+  /** True when the whole segment fits into the tail memory, with all that follows it. */
+  readonly isRecent: boolean;
 }
 
-/** A block that a partition or a dead letter needs, or a value that a row of an edge table refers to. */
-export type LiveData =
-  | {
-      readonly kind: 'block';
-      readonly address: number;
-      readonly length: number;
-      readonly pid: number;
-      readonly firstOffset: number;
-      readonly stampUs: number;
-    }
-  | { readonly kind: 'value'; readonly address: number; readonly length: number; readonly checksum: number };
+/** The live data of neighbouring segments. It must be complete for every state after the durable entry `judgedAfter`. */
+export interface PackPlan extends Pick<PackJob, 'values'> {
+  readonly inputs: readonly (Pick<PackInput, 'base' | 'blocks'> & { readonly end: number })[];
+  readonly judgedAfter: number;
+}
+
+export interface PackWatcher {
+  /** Ends the writing of the pack. */
+  readonly isStopped: () => boolean;
+  /** Resolves when no read holds an address that was looked up before the call. Rejects when the store is about to close. */
+  readsEnded(): Promise<void>;
+}
+
+/** The last complete erasure pass. */
+export interface ErasureNote {
+  readonly beganUs: number;
+  /** Changes with each deletion of a partition, queue or tenant. */
+  readonly deletions: number;
+}
 
 /** A block listed in the index of its segment. The object is reused for the next block. */
 export interface StoredBlock extends BlockLocation {
@@ -47,17 +68,17 @@ export interface Segments {
   /** True while ids of removed records in the segment may still be asked for. */
   usesIds(base: number): boolean;
   /**
-   * Replaces neighbouring segments by packed ones that hold only `live`. `live` must come in order of address, and be
-   * complete for every state after the entry `judgedAfter`, which must be durable. Both snapshots must lie behind the
-   * segments. Segments whose ids are in use are packed one by one. `pause` is awaited after each copy, with its bytes.
-   * Rejects with StoreDamage when live data is damaged: the segments then stay as they are.
+   * Replaces neighbouring segments by one pack. Both snapshots must cover them. Segments whose ids are in use are packed
+   * one by one. Rejects with StoreDamage when live data is damaged: the segments then stay as they are.
    */
-  pack(
-    segments: readonly StoredSegment[],
-    live: Iterable<readonly LiveData[]>,
-    judgedAfter: number,
-    pause: (bytes: number) => Promise<void>,
-  ): Promise<void>;
+  pack(plan: PackPlan, watcher: PackWatcher): Promise<void>;
+  freeBytes(): Promise<number>;
+  /** Has the segment with the bytes before `address` sealed, full or not. That takes three more entries. */
+  sealSoon(address: number): void;
+  /** Removes saved torn writes, and files that a pack has replaced. Must not run beside `pack`. */
+  removeRemains(): Promise<void>;
+  readErasureNote(): Promise<ErasureNote | null>;
+  writeErasureNote(note: ErasureNote): Promise<void>;
   /** Forgets ids that are no longer asked for. */
   expireIds(): Promise<void>;
   /**

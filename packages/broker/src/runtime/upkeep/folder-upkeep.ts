@@ -4,12 +4,12 @@
  */
 import type { Scheduler } from '../../platform/ports/mod.ts';
 import type { Store } from '../store/store.ts';
-import { housekeepingDefaults } from './housekeeping.ts';
+import { type HousekeepingOptions, housekeepingDefaults } from './housekeeping.ts';
 import { Reclaimer, type ReclaimerHost } from './reclaimer.ts';
 import { SnapshotKeeper } from './snapshot-keeper.ts';
 import { Interrupted, UpkeepSteps } from './upkeep-steps.ts';
 
-export interface FolderUpkeepHost extends Pick<ReclaimerHost, 'roomToCopy' | 'log'> {
+export interface FolderUpkeepHost extends Pick<ReclaimerHost, 'clock' | 'roomToCopy' | 'maySort' | 'log'> {
   readonly scheduler: Scheduler;
   /** Called when a snapshot and the live state disagree. */
   fatal(error: Error): void;
@@ -23,24 +23,28 @@ export class FolderUpkeep {
   readonly #snapshots: SnapshotKeeper;
   readonly #steps: UpkeepSteps;
   readonly #reclaimer: Reclaimer;
+  readonly #intervalMs: number;
   readonly #running: Promise<void>;
 
   /** @param snapshotLogBytes log bytes after which a snapshot is taken. */
-  constructor(store: Store, host: FolderUpkeepHost, snapshotLogBytes: number) {
+  constructor(store: Store, host: FolderUpkeepHost, snapshotLogBytes: number, given: Partial<HousekeepingOptions>) {
+    const options = { ...housekeepingDefaults, ...given };
+    this.#intervalMs = options.intervalMs;
     this.#host = host;
     this.#snapshots = new SnapshotKeeper(store, host, snapshotLogBytes);
     this.#steps = new UpkeepSteps(host.scheduler);
     this.#reclaimer = new Reclaimer(
       {
         store,
+        clock: host.clock,
         // Nobody reads from a folder that is only followed.
-        access: { readsEnded: async () => undefined },
+        access: null,
         requestSnapshot: () => {
           this.#snapshots.request();
           this.#snapshots.consider();
         },
         roomToCopy: () => host.roomToCopy(),
-        isBusy: () => false,
+        maySort: () => host.maySort(),
         noteDamage: (error) => host.log('error', error.message),
         log: (level, text) => host.log(level, text),
       },
@@ -52,8 +56,10 @@ export class FolderUpkeep {
         },
         pause: () => this.#steps.pause(),
         wait: (ms) => this.#steps.wait(ms),
+        isStopped: () => this.#steps.isStopped,
       },
-      housekeepingDefaults.packedBytesPerSecond,
+      options,
+      null,
     );
     this.#running = this.#run();
   }
@@ -78,10 +84,10 @@ export class FolderUpkeep {
   async #run(): Promise<void> {
     while (!this.#steps.isStopped) {
       try {
-        await this.#steps.wait(housekeepingDefaults.intervalMs);
+        await this.#steps.wait(this.#intervalMs);
         await this.#reclaimer.pass();
       } catch (error) {
-        if (error instanceof Interrupted) return;
+        if (error instanceof Interrupted || this.#steps.isStopped) return;
         this.#host.log('error', `log compaction was interrupted: ${(error as Error).message}`);
       }
     }

@@ -5,13 +5,15 @@
  * The first pass begins soon after the start, so that a broker that never lives long makes progress too; each further
  * pass begins a few seconds after the end of the one before. A pass consists of small steps. A step that decides
  * something is an operation of the shard: it waits its turn behind earlier requests, and is durable before the next
- * step. The next pass continues the work of a pass that was interrupted.
+ * step. The next pass continues the work of a pass that was interrupted. The reclaimer can take minutes, so passes start it
+ * and do not wait for it.
  */
 import {
   type BrokerState,
   type DecisionContext,
   decideCleanup,
   decideKvExpiry,
+  decideTraceErasure,
   decideTrim,
   decideTrimWhole,
   type ExpiryRule,
@@ -29,22 +31,21 @@ import { measureHolders } from '../links/oldest-unacked.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { Store } from '../store/store.ts';
 import { FetchedFacts, StoreDamage } from '../store/store-access.ts';
-import { Reclaimer, type ReclaimerHost } from './reclaimer.ts';
+import { Reclaimer, type ReclaimerHost, type ReclaimerOptions } from './reclaimer.ts';
 import { Interrupted, UpkeepSteps } from './upkeep-steps.ts';
 
-export interface HousekeepingOptions {
+export interface HousekeepingOptions extends ReclaimerOptions {
   /** Time from the end of a pass to the next one. */
   readonly intervalMs: number;
   /** Time after its last append at which an empty partition is deleted; 0 = never. */
   readonly cleanupUs: number;
-  /** Bytes of live data per second that are copied out of sparse segments. */
-  readonly packedBytesPerSecond: number;
 }
 
 export const housekeepingDefaults: HousekeepingOptions = {
   intervalMs: 5000,
   cleanupUs: 30 * 86_400 * 1_000_000,
-  packedBytesPerSecond: 16 * 1024 * 1024,
+  packAfterUs: 300 * 1_000_000,
+  eraseWithinUs: 0,
 };
 
 /** The parts of a session that housekeeping uses. */
@@ -53,6 +54,7 @@ export interface HousekeepingHost extends ReclaimerHost {
   readonly schedule: Schedule;
   readonly scheduler: Scheduler;
   readonly backfills: { start(): void; stop(): Promise<void> };
+  readonly hasFollowers: boolean;
   submit(operation: Operation): void;
 }
 
@@ -98,6 +100,7 @@ export class Housekeeping {
   readonly #steps: UpkeepSteps;
   #cancel: (() => void) | null = null;
   #running: Promise<void> = Promise.resolve();
+  #reclaiming: Promise<void> | null = null;
 
   constructor(host: HousekeepingHost, options: HousekeepingOptions) {
     this.#host = host;
@@ -110,8 +113,14 @@ export class Housekeeping {
         decide: (work) => this.#decide(work),
         pause: () => this.#steps.pause(),
         wait: (ms) => this.#steps.wait(ms),
+        isStopped: () => this.#steps.isStopped,
       },
-      options.packedBytesPerSecond,
+      options,
+      {
+        hasFollowers: host.hasFollowers,
+        tick: () => this.#decide(() => host.context.journal.kvExpired({ stampUs: host.context.nowUs })),
+        eraseTraces: () => this.#decide(() => decideTraceErasure(host.context)),
+      },
     );
     this.#later(Math.min(firstPassMs, options.intervalMs));
   }
@@ -121,7 +130,7 @@ export class Housekeeping {
     this.#steps.stop();
     this.#cancel?.();
     this.#cancel = null;
-    await Promise.all([this.#running, this.#host.backfills.stop()]);
+    await Promise.all([this.#running, this.#reclaiming, this.#host.backfills.stop()]);
   }
 
   #later(ms: number): void {
@@ -145,7 +154,8 @@ export class Housekeeping {
         );
       }
       await this.#removeExpired();
-      await this.reclaimer.pass();
+      this.#steps.goOn();
+      this.#reclaiming ??= this.#reclaim();
     } catch (error) {
       // The shard reports failures of the log by itself; after other errors of the disk, the next pass tries again.
       if (!(error instanceof Interrupted) && !this.#steps.isStopped) {
@@ -153,6 +163,14 @@ export class Housekeeping {
       }
     }
     this.#later(this.#options.intervalMs);
+  }
+
+  async #reclaim(): Promise<void> {
+    await this.reclaimer.pass().catch((error: Error) => {
+      if (error instanceof Interrupted || this.#steps.isStopped) return;
+      this.#host.log('error', `log compaction was interrupted: ${error.message}`);
+    });
+    this.#reclaiming = null;
   }
 
   /** Runs until no partition is left that was due at the beginning. */

@@ -1,58 +1,45 @@
 /**
- * Reclaims the disk space of removed data. A sealed segment with little live data is packed: a new file with the live
- * data replaces it. Addresses in the log stay valid, and nothing is written to the log.
+ * Decides when sealed segments are rewritten as packs. Nothing is written to the log for that.
  *
- *   scanned ──little is alive──▶ waits until both snapshots lie behind it ──▶ packed ──▶ merged with its neighbours
+ *   sparse, a backlog, or five minutes old ──▶ waits until both snapshots cover it ──▶ packed ──▶ merged with its neighbours
  *
- * Live data are the blocks that partitions and dead letters need, and the values that rows of edge tables refer to. The
- * reclaimer asks for a snapshot only when the reclaimed space is worth its size. Ids of removed records stay findable
- * in the sidecar of the segment until they are no longer asked for. Then packed neighbours are merged, so that the
- * number of files stays small however old the log is.
+ * Live data are the blocks that partitions and dead letters need, and the values that rows of edge tables and timers refer to.
+ * The reclaimer asks for a snapshot only when the waiting segments are worth its size. Ids stay findable in the sidecar of
+ * a segment until they are no longer asked for; only then is its pack merged.
  *
- * The live blocks of a segment are found by reading its sidecar, which lists its blocks. This is done for segments that
- * consist mostly of other data, such as positions of groups, and when stored blocks exceed the blocks of all partitions
- * by enough; then the oldest segments come first, because most garbage is there. Live values are counted by a walk over
- * the rows of edge tables, for all segments at once: when another segment was sealed, or when values of half a
- * segment's size were removed.
+ * The live blocks of a segment are found by reading its index. This is done for segments that consist mostly of other
+ * data, such as positions of groups, and when stored blocks exceed the blocks of all partitions by enough; then the oldest
+ * segments come first, because most garbage is there. Live values are counted by a walk over the rows of edge tables, for
+ * all segments at once: when another segment was sealed, or when values of half a segment's size were removed.
  */
 import { counted } from '@lanemq/protocol';
-import { isLive } from '../../core/mod.ts';
-import type { Store, StoredBlock, StoredSegment } from '../store/store.ts';
-import { type StoreAccess, StoreDamage } from '../store/store-access.ts';
-import { LiveParts } from './live-parts.ts';
+import type { StoredSegment } from '../store/store.ts';
+import { Eraser, type ErasureRecords } from './eraser.ts';
+import { mergeGroups } from './merge-groups.ts';
+import { type ReclaimCounts, Rewriter, type RewriterHost, type Steps, valueRowsPerStep } from './rewriter.ts';
 
-/** The folder that the reclaimer works on, and its broker. */
-export interface ReclaimerHost {
-  readonly store: Store;
-  /** Reads that may still need places that they have looked up. */
-  readonly access: Pick<StoreAccess, 'readsEnded'>;
+export interface ReclaimerHost extends RewriterHost {
   /** Takes a snapshot soon, however little log was written since the last one. */
   requestSnapshot(): void;
-  /**
-   * Bytes of live data that may be copied now, in order to reclaim the segments around it; Infinity = the disk is not
-   * full.
-   */
-  roomToCopy(): Promise<number>;
-  /** True while requests wait for their turn, or for the disk. */
-  isBusy(): boolean;
-  noteDamage(error: StoreDamage): void;
-  log(level: 'info' | 'warn' | 'error', text: string): void;
 }
 
-/** Runs the reclaimer's work in steps; each method rejects when the broker stops. */
-export interface Steps {
-  /** Runs `work` as one operation; resolves when everything that it saw and wrote is durable. */
-  decide(work: () => void): Promise<void>;
-  pause(): Promise<void>;
-  wait(ms: number): Promise<void>;
+export interface ReclaimerOptions {
+  /** Age of its newest message from which a segment is packed even without a backlog. */
+  readonly packAfterUs: number;
+  /** Time within which removed data is erased from the disk; 0 = no such promise. */
+  readonly eraseWithinUs: number;
 }
 
-/** A segment is packed when at most this share of its bytes is live. */
-const sparseShare = 0.3;
+/** A segment or pack is rewritten when at most this share of its bytes is live. */
+const sparseShare = { segment: 0.3, pack: 0.5 } as const;
+/** A segment is packed at once when this share of its blocks is unconsumed. */
+const backlogShare = 0.25;
+/** Bytes after which a pass stops sorting, merging or erasing, so that sparse segments do not wait for hours. */
+const bytesPerPass = 512 * 1024 * 1024;
+/** A busy broker takes a snapshot for sorting alone when this multiple of its size waits. */
+const sortingSnapshotShare = 4;
 /** A search begins when this share of the log, and at least half a segment, may be garbage that no search has found. */
 const searchShare = 1 / 32;
-/** Rows of edge tables walked without a pause. */
-const rowsPerStep = 4096;
 /** A snapshot is requested when this share of its size can be reclaimed. */
 const snapshotShare = 0.25;
 /** A snapshot from this size on costs seconds of processor time, so more must be gained by it, unless the disk is full. */
@@ -61,32 +48,19 @@ const largeSnapshot = { bytes: 32 * 1024 * 1024, share: 2 } as const;
 const quietBytesMax = 1024 * 1024;
 /** So much log is read again in a second or less, so it needs no snapshot. */
 const longLogBytes = 256 * 1024 * 1024;
-/** Packing gives way to waiting requests for up to `yieldsMax` pauses of `yieldMs`. */
-const yieldMs = 10;
-const yieldsMax = 20;
-/**
- * Packed neighbours are merged when the smaller ones have this share of the largest, or when there are so many; up to
- * `bytesMax`.
- */
-const merging = { share: 0.25, count: 16, bytesMax: 64 * 1024 * 1024 } as const;
-
-export interface ReclaimCounts {
-  reclaimedSegments: number;
-  reclaimedBytes: number;
-  packedBytes: number;
-}
 
 export class Reclaimer {
-  readonly counts: ReclaimCounts = { reclaimedSegments: 0, reclaimedBytes: 0, packedBytes: 0 };
+  readonly eraser: Eraser;
   readonly #host: ReclaimerHost;
   readonly #steps: Steps;
-  readonly #bytesPerSecond: number;
+  readonly #rewriter: Rewriter;
+  readonly #packAfterUs: number;
+  /** Whether a segment was a backlog when it was first scanned, by base. */
+  readonly #isBacklog = new Map<number, boolean>();
   /** Bytes of live blocks by segment base, for segments that were searched. */
   readonly #scanned = new Map<number, number>();
   /** Segments that a search has met before their indexes were complete, as soon after a start. */
   readonly #unindexed = new Set<number>();
-  /** Segments with damaged data: they are never packed, so that nothing more is lost. */
-  readonly #damaged = new Set<number>();
   /** Bytes of live values by segment base at the last count, and the tables' total of dropped bytes at that time. */
   #valueBytes = new Map<number, number>();
   #droppedBytesCounted = 0;
@@ -97,34 +71,41 @@ export class Reclaimer {
   /** End of the log at the last pass. */
   #tailBefore = 0;
 
-  constructor(host: ReclaimerHost, steps: Steps, bytesPerSecond: number) {
+  /** @param records null for a follower */
+  constructor(host: ReclaimerHost, steps: Steps, options: ReclaimerOptions, records: ErasureRecords | null) {
     this.#host = host;
     this.#steps = steps;
-    this.#bytesPerSecond = bytesPerSecond;
+    this.#packAfterUs = options.packAfterUs;
+    this.#rewriter = new Rewriter(host, steps);
+    this.eraser = new Eraser(host, options.eraseWithinUs, records);
+  }
+
+  get counts(): ReclaimCounts {
+    return this.#rewriter.counts;
   }
 
   async pass(): Promise<void> {
-    const { segments } = this.#host.store;
-    await segments.expireIds();
+    const { store } = this.#host;
+    await store.segments.expireIds();
     this.#waitingBytes = 0;
     const packedBefore = this.counts.reclaimedSegments;
     await this.#search();
+    await this.eraser.step((segments) => this.#purge(segments));
+    const unsortedBytes = await this.#sort();
     await this.#merge();
     const packed = this.counts.reclaimedSegments - packedBefore;
     if (packed > 0) this.#host.log('info', `compacted ${counted(packed, 'log segment')}`);
-    if (this.#isQuietAndLong() || (await this.#isWorthSnapshot())) this.#host.requestSnapshot();
-  }
-
-  /**
-   * True when little was written since the last pass, and a start would read much log. A busy broker puts large snapshots off; now one costs
-   * nobody anything.
-   */
-  #isQuietAndLong(): boolean {
-    const { store } = this.#host;
-    const { tail } = store.log;
-    const isQuiet = tail - this.#tailBefore < quietBytesMax;
-    this.#tailBefore = tail;
-    return isQuiet && store.bytesSinceSnapshot() > Math.max(longLogBytes, store.segments.snapshots().newestBytes);
+    // A busy broker puts large snapshots off. In a quiet moment one costs nobody anything, and shortens the next start.
+    const isQuiet = store.log.tail - this.#tailBefore < quietBytesMax;
+    this.#tailBefore = store.log.tail;
+    const { newestBytes } = store.segments.snapshots();
+    if (
+      (isQuiet && store.bytesSinceSnapshot() > Math.max(longLogBytes, newestBytes)) ||
+      unsortedBytes > newestBytes * (isQuiet ? snapshotShare : sortingSnapshotShare) ||
+      (await this.#isWorthSnapshot())
+    ) {
+      this.#host.requestSnapshot();
+    }
   }
 
   /** True when a snapshot would allow to give back enough of the disk. */
@@ -153,7 +134,13 @@ export class Reclaimer {
   #isSparse(segment: StoredSegment): boolean {
     const { base, storedBytes } = segment;
     const bytes = this.#blockBytesOf(segment) + this.#valueBytesOf(base);
-    return !this.#damaged.has(base) && bytes <= storedBytes * sparseShare;
+    return (
+      !this.#isDamaged(segment) && bytes <= storedBytes * (segment.isPacked ? sparseShare.pack : sparseShare.segment)
+    );
+  }
+
+  #isDamaged({ base }: StoredSegment): boolean {
+    return this.#rewriter.damaged.has(base);
   }
 
   /** Most bytes of live blocks that the segment can have. */
@@ -182,7 +169,7 @@ export class Reclaimer {
     this.#unexplainedBytes = Math.min(this.#unexplainedBytes, unfoundBytes);
     if (unfoundBytes - this.#unexplainedBytes < threshold) return;
     for (const segment of candidates) {
-      if (this.#damaged.has(segment.base)) continue;
+      if (this.#isDamaged(segment)) continue;
       unfoundBytes -= await this.#look(segment);
       if (unfoundBytes - this.#unexplainedBytes < threshold / 2) return;
     }
@@ -198,21 +185,21 @@ export class Reclaimer {
    * Counts live values by segment. Sealed segments get no new values; values removed during the count stay in it until
    * the next.
    */
-  async #countValueBytes(candidates: readonly StoredSegment[]): Promise<void> {
+  async #countValueBytes(candidates: readonly StoredSegment[], isExact = false): Promise<void> {
     if (candidates.length === 0) return;
     const { state } = this.#host.store;
     const { droppedBytes } = state;
     const storedBytes = candidates.reduce((sum, segment) => sum + segment.storedBytes, 0);
     const enoughBytes = storedBytes / candidates.length / 2;
     const isKnown = candidates.every(({ base }) => this.#valueBytes.has(base));
-    if (isKnown && droppedBytes - this.#droppedBytesCounted < enoughBytes) return;
+    if (isKnown && !isExact && droppedBytes - this.#droppedBytesCounted < enoughBytes) return;
     const found = new Map(candidates.map(({ base }) => [base, 0]));
     const count = (address: number, length: number): boolean => {
       const segment = segmentOf(candidates, address);
       if (segment !== undefined) found.set(segment.base, (found.get(segment.base) ?? 0) + length);
       return false;
     };
-    for (const _ of state.walkValues(rowsPerStep, count, () => undefined)) await this.#steps.pause();
+    for (const _ of state.walkValues(valueRowsPerStep, count, () => undefined)) await this.#steps.pause();
     this.#valueBytes = found;
     this.#droppedBytesCounted = droppedBytes;
   }
@@ -223,138 +210,97 @@ export class Reclaimer {
   async #look(segment: StoredSegment): Promise<number> {
     const { base, storedBytes } = segment;
     const bytesBefore = this.#blockBytesOf(segment);
-    const roomBytes = storedBytes * sparseShare - this.#valueBytesOf(base);
-    const live = new LiveParts();
-    const blockBytes = await this.#collectBlocks(segment, live, roomBytes);
+    const blockBytes = await this.#scan(segment);
     if (blockBytes === null) {
-      if (!this.#damaged.has(base)) this.#unindexed.add(base);
+      if (!this.#isDamaged(segment)) this.#unindexed.add(base);
       return 0;
     }
     this.#unindexed.delete(base);
-    this.#scanned.set(base, blockBytes);
-    if (blockBytes > roomBytes) return bytesBefore - blockBytes;
-    if (!this.#isCovered(segment)) this.#waitingBytes += storedBytes;
-    else if (await this.#pack([segment], live)) {
-      this.counts.reclaimedSegments += segment.isPacked ? 0 : 1;
-    }
+    if (!this.#isSparse(segment) || (blockBytes > 0 && !this.#host.maySort())) return bytesBefore - blockBytes;
+    if (this.#isCovered(segment)) await this.#rewrite([segment]);
+    else this.#waitingBytes += storedBytes;
     return bytesBefore - blockBytes;
   }
 
-  /**
-   * Adds the live blocks of a segment to `live`, up to `bytesMax` bytes. Returns the bytes of all live blocks; null
-   * while the index of the segment is incomplete, or when it is damaged.
-   */
-  async #collectBlocks(segment: StoredSegment, live: LiveParts, bytesMax: number): Promise<number | null> {
-    const { segments, state } = this.#host.store;
-    const { base, blockBytes, isPacked } = segment;
-    if (isPacked && blockBytes === 0) return 0;
-    let bytes = 0;
-    const note = ({ pid, firstOffset, count, stampUs, address, length }: StoredBlock): void => {
-      if (!isLive(state, pid, firstOffset, count)) return;
-      bytes += length;
-      if (bytes <= bytesMax) live.add({ kind: 'block', address, length, pid, firstOffset, stampUs });
-      else live.clear();
-    };
-    const isShown = await this.#heedingDamage([base], () =>
-      segments.visitBlocks(base, note, () => this.#steps.pause()),
-    );
-    return isShown === true ? bytes : null;
+  /** Resolves with the bytes of the live blocks; null while the index of the segment is incomplete, or when it is damaged. */
+  async #scan(segment: StoredSegment): Promise<number | null> {
+    const tally = await this.#rewriter.tally(segment);
+    if (tally === null) return null;
+    this.#scanned.set(segment.base, tally.liveBytes);
+    this.#isBacklog.set(segment.base, tally.backlogBytes >= segment.blockBytes * backlogShare);
+    return tally.liveBytes;
   }
 
-  /** Packs neighbouring segments into one, given their live blocks. False when that is not possible now. */
-  async #pack(group: readonly StoredSegment[], live: LiveParts): Promise<boolean> {
-    const { access, store } = this.#host;
-    const { base } = group[0];
-    const { end } = group[group.length - 1];
-    let valueBytes = 0;
-    if (group.some((segment) => this.#valueBytesOf(segment.base) > 0)) {
-      const isInside = (address: number): boolean => address >= base && address < end;
-      const steps = store.state.walkValues(rowsPerStep, isInside, ({ address, length, checksum }) => {
-        live.add({ kind: 'value', address, length, checksum });
-        valueBytes += length;
-      });
-      for (const _ of steps) await this.#steps.pause();
+  /** False when that is not possible now. */
+  async #rewrite(group: readonly StoredSegment[]): Promise<boolean> {
+    const hasValues = group.some(({ base }) => this.#valueBytesOf(base) > 0);
+    let valueBytes: number | null | undefined;
+    try {
+      valueBytes = await this.#rewriter.rewrite(group, hasValues);
+    } finally {
+      // After an error the new pack may be in use: what was counted for its base would then be too low.
+      for (const { base } of valueBytes === null ? [] : group) {
+        for (const known of [this.#valueBytes, this.#scanned, this.#isBacklog]) known.delete(base);
+      }
     }
-    const { bytes } = live;
-    if (bytes > (await this.#host.roomToCopy())) return false;
-    // Removals that this decision relies on must survive a crash.
-    await this.#steps.decide(() => undefined);
-    const judgedAfter = store.log.durableSequence;
-    // A broker that shares its log has entries in its folder a little later.
-    while (store.log.storedSequence < judgedAfter) await this.#steps.wait(yieldMs);
-    // Reads that looked up places in these segments earlier may still be running.
-    await access.readsEnded();
-    // When packing fails, the new segment may be in use: what was counted for its base may then be too low.
-    for (const segment of group) this.#valueBytes.delete(segment.base);
-    const isPacked = await this.#heedingDamage(
-      group.map((segment) => segment.base),
-      async () => {
-        await store.segments.pack(group, live.take(), judgedAfter, (copied) => this.#pace(copied));
-        return true;
-      },
-    );
-    if (isPacked !== true) return false;
-    for (const segment of group) {
-      this.#scanned.delete(segment.base);
-      this.counts.reclaimedBytes += segment.storedBytes;
+    if (valueBytes !== null) this.#valueBytes.set(group[0].base, valueBytes);
+    return valueBytes !== null;
+  }
+
+  /** Packs the segments that are due, and version 1 packs, newest first. Resolves with the bytes that wait for snapshots. */
+  async #sort(): Promise<number> {
+    if (!this.#host.maySort()) return 0;
+    const bytesEnd = this.counts.packedBytes + bytesPerPass;
+    let waitingBytes = 0;
+    for (const segment of this.#candidates().reverse()) {
+      if (this.counts.packedBytes >= bytesEnd) break;
+      if (segment.sortedBlocks > 0 || segment.blockBytes === 0 || this.#isDamaged(segment)) continue;
+      if (!(await this.#isDue(segment)) || !(await this.#rewriter.hasRoomFor(this.#blockBytesOf(segment)))) continue;
+      if (this.#isCovered(segment)) await this.#rewrite([segment]);
+      else waitingBytes += segment.storedBytes;
     }
-    this.#valueBytes.set(base, valueBytes);
-    this.counts.reclaimedBytes -= bytes;
-    this.counts.packedBytes += bytes;
-    return true;
+    return waitingBytes;
   }
 
-  /** Gives way to requests for a while, and keeps to `bytesPerSecond`. */
-  async #pace(bytes: number): Promise<void> {
-    for (let waited = 0; waited < yieldsMax && this.#host.isBusy(); waited++) await this.#steps.wait(yieldMs);
-    await this.#steps.wait((bytes / this.#bytesPerSecond) * 1000);
+  async #isDue(segment: StoredSegment): Promise<boolean> {
+    const { base, isPacked, isRecent, newestUs } = segment;
+    if (isPacked) return true;
+    if (newestUs === 0) return false;
+    if (this.#host.clock.nowUs() - newestUs >= this.#packAfterUs) return true;
+    // Reading it from memory is faster than from any file.
+    if (isRecent) return false;
+    if (!this.#isBacklog.has(base)) await this.#scan(segment);
+    return this.#isBacklog.get(base) === true;
   }
 
-  /** Merges packed neighbours, and clears the indexes of removed blocks. */
   async #merge(): Promise<void> {
     const { segments } = this.#host.store;
-    let group: StoredSegment[] = [];
-    let bytes = 0;
-    const groups: StoredSegment[][] = [];
-    for (const segment of segments.sealed()) {
-      const isFree = segment.isPacked && !segments.usesIds(segment.base) && !this.#damaged.has(segment.base);
-      if (!isFree || bytes + segment.storedBytes > merging.bytesMax) {
-        group = [];
-        bytes = 0;
-      }
-      if (!isFree) continue;
-      if (group.length === 0) groups.push(group);
-      group.push(segment);
-      bytes += segment.storedBytes;
-    }
-    for (const neighbours of groups) await this.#mergeGroup(neighbours);
-  }
-
-  async #mergeGroup(group: readonly StoredSegment[]): Promise<void> {
-    const largest = Math.max(...group.map(({ storedBytes }) => storedBytes));
-    const others = group.reduce((sum, { storedBytes }) => sum + storedBytes, 0) - largest;
-    const isWorthIt = group.length > 1 && (others >= largest * merging.share || group.length >= merging.count);
-    const parts = isWorthIt ? [group] : group.filter(({ isSettled }) => !isSettled).map((segment) => [segment]);
-    for (const part of parts) {
-      const live = new LiveParts();
-      let isKnown = true;
-      for (const segment of part) {
-        if ((await this.#collectBlocks(segment, live, Number.POSITIVE_INFINITY)) === null) isKnown = false;
-      }
-      if (isKnown) await this.#pack(part, live);
+    const maySort = this.#host.maySort();
+    const isFree = (pack: StoredSegment): boolean =>
+      !segments.usesIds(pack.base) && !this.#isDamaged(pack) && (maySort || pack.blockBytes === 0);
+    const bytesEnd = this.counts.packedBytes + bytesPerPass;
+    for (const group of mergeGroups(segments.sealed(), isFree)) {
+      if (this.counts.packedBytes >= bytesEnd) return;
+      const bytes = group.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
+      if (await this.#rewriter.hasRoomFor(bytes)) await this.#rewrite(group);
     }
   }
 
-  /** Runs `work`. On damage it reports the segments and excludes them from packing, so that nothing more is lost. */
-  async #heedingDamage<Result>(bases: readonly number[], work: () => Promise<Result>): Promise<Result | undefined> {
-    try {
-      return await work();
-    } catch (error) {
-      if (!(error instanceof StoreDamage)) throw error;
-      for (const base of bases) this.#damaged.add(base);
-      this.#host.noteDamage(error);
-      return undefined;
+  /** See `Purge`. A segment always has dead data: the records that are not blocks. */
+  async #purge(segments: readonly StoredSegment[]): Promise<StoredSegment[]> {
+    const left = segments.filter((segment) => !this.#isDamaged(segment));
+    if (left.length > 0) await this.#countValueBytes(this.#candidates(), true);
+    const bytesEnd = this.counts.packedBytes + bytesPerPass;
+    const clean: StoredSegment[] = [];
+    for (const segment of left) {
+      if (this.counts.packedBytes >= bytesEnd) break;
+      const { base, isPacked, storedBytes } = segment;
+      const isClean =
+        isPacked &&
+        (storedBytes === 0 || ((await this.#scan(segment)) ?? 0) + this.#valueBytesOf(base) === storedBytes);
+      if (isClean || (await this.#rewrite([segment]))) clean.push(segment);
     }
+    return clean;
   }
 }
 

@@ -4,8 +4,17 @@
  */
 import { createHasher, type Hasher } from '../../codec/mod.ts';
 import type { BrokerIdentity, BrokerState } from '../../core/mod.ts';
-import type { Background, Clock, ClockFacts, Disk, LogAddress, Random, Scheduler } from '../../platform/ports/mod.ts';
-import { DraftJournal, type Store, type StoredSegment } from '../../runtime/mod.ts';
+import type {
+  Background,
+  Clock,
+  ClockFacts,
+  Compression,
+  Disk,
+  LogAddress,
+  Random,
+  Scheduler,
+} from '../../platform/ports/mod.ts';
+import { DraftJournal, type Store, StoreDamage, type StoredSegment } from '../../runtime/mod.ts';
 import { type IndexOptions, SegmentedIndex } from '../index/index-segmented.ts';
 import { SoloLog } from '../log/solo-log.ts';
 import { LogDamage } from '../segments/log-damage.ts';
@@ -18,6 +27,7 @@ import { removeUnfinishedSidecars } from '../sidecars/sidecar-build.ts';
 import { copySidecar, restoreSidecar } from '../sidecars/sidecar-copy.ts';
 import type { SidecarDamage } from '../sidecars/sidecar-format.ts';
 import { listSnapshotMetas } from '../snapshot-file.ts';
+import { readErasureNote, writeErasureNote } from './erasure-note.ts';
 import { SegmentPacker } from './packing.ts';
 import { type Replayed, replayLog } from './recovery.ts';
 import { adoptPacked, IndexQueue, longestWindowUs } from './segment-indexes.ts';
@@ -36,6 +46,7 @@ export interface DataFolderParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly background: Background;
+  readonly compression: Compression;
   readonly logOptions: Partial<LogOptions>;
   readonly indexOptions?: IndexOptions;
   /** Initial room of the state, in partitions and cursors. */
@@ -78,7 +89,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<OpenedFold
 }
 
 async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog): Promise<OpenedFolder> {
-  const { disk, scheduler, background, clock, log } = parts;
+  const { disk, scheduler, background, clock, compression, log } = parts;
   if (soloLog.recovery.manifestIsDamaged) {
     log(
       'warn',
@@ -104,7 +115,11 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     );
   }
   const repair = (damage: SidecarDamage): Promise<void> => indexQueue.repair(damage);
-  const index: SegmentedIndex = new SegmentedIndex({ disk, checksum: plain, scheduler, repair }, parts.indexOptions);
+  const asError = ({ message }: LogDamage): Error => new StoreDamage(message);
+  const index: SegmentedIndex = new SegmentedIndex(
+    { disk, checksum: plain, scheduler, repair, asError },
+    parts.indexOptions,
+  );
   const idsNeededSinceUs = (): number => clock.nowUs() - longestWindowUs(state);
   const segmentAt = (base: LogAddress): SegmentRange | undefined =>
     soloLog.segments().find((segment) => segment.base === base);
@@ -112,21 +127,32 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     make: (base) => copySidecar(disk, plain, base),
     restore: (base) => restoreSidecar(disk, plain, base),
   });
+  const packer = new SegmentPacker({
+    disk,
+    checksum: plain,
+    compression,
+    log: soloLog,
+    state,
+    index,
+    indexQueue,
+    background,
+  });
+  packer.openPacks();
   let replayed: Replayed;
   try {
     replayed = await replayLog(disk, plain, soloLog, index, start);
     await removeUnfinishedSidecars(disk);
     await finishRecovery(soloLog, log);
-    await adoptPacked(disk, plain, soloLog, index, state, log);
+    // Legacy ids have no room for a shard, so a new shard starts behind them even when the clock was set back.
+    const earliestUs = parts.identity?.legacyIdsBeforeUs ?? 0;
+    clock.startAt(Math.max(state.lastStampUs, soloLog.recovery.lastStampUs, earliestUs), state.clockFacts);
+    await adoptPacked(disk, plain, compression, soloLog, index, idsNeededSinceUs(), log);
   } catch (error) {
     await index.close();
     throw error;
   }
   state.collectGarbage(Number.POSITIVE_INFINITY);
 
-  // Legacy ids have no room for a shard, so a new shard starts behind them even when the clock was set back.
-  const earliestUs = parts.identity?.legacyIdsBeforeUs ?? 0;
-  clock.startAt(Math.max(state.lastStampUs, soloLog.recovery.lastStampUs, earliestUs), state.clockFacts);
   if (!state.exists) await beginState(parts.genesis ?? newGenesis(parts), plain, soloLog, state);
   else if (parts.identity !== undefined) checkIdentity(state.identity, parts.identity);
   const hasher = await createHasher(state.identity.seedHigh, state.identity.seedLow);
@@ -137,8 +163,7 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
   const found = await listSnapshotMetas(disk, plain, start.sequence);
   let snapshots: { sequence: number; address: LogAddress }[] = found;
   let snapshotBytes = found[0]?.bytes ?? 0;
-  const { segmentBytes } = logOptions(parts.logOptions);
-  const packer = new SegmentPacker({ disk, checksum: plain, log: soloLog, index, indexQueue, background });
+  const { segmentBytes, tailBytes } = logOptions(parts.logOptions);
   return {
     log: soloLog,
     index,
@@ -151,12 +176,17 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
         soloLog
           .segments()
           .filter(({ sealed }) => sealed)
-          .map((segment) => storedSegment(segment, index)),
+          .map((segment) => storedSegment(segment, index, soloLog.tail - tailBytes)),
       unsealedBlockBytes: () =>
         soloLog.segments().reduce((sum, { base, sealed }) => (sealed ? sum : sum + index.blockBytes(base)), 0),
       visitBlocks: (base, visit, pause) => index.visitBlocks(base, visit, pause),
       usesIds: (base) => index.usesIds(base),
-      pack: (segments, live, judgedAfter, pause) => packer.pack(segments, live, judgedAfter, pause),
+      pack: (plan, watcher) => packer.pack(plan, watcher),
+      freeBytes: async () => (await disk.space()).freeBytes,
+      sealSoon: (address) => soloLog.sealSoon(address),
+      removeRemains: () => packer.removeRemains(),
+      readErasureNote: () => readErasureNote(disk),
+      writeErasureNote: (note) => writeErasureNote(disk, note),
       expireIds: () => index.expireIds(idsNeededSinceUs()),
       snapshots: () => ({
         newestBytes: snapshotBytes,
@@ -208,13 +238,21 @@ async function finishRecovery(soloLog: SoloLog, log: Say): Promise<void> {
   log('warn', `${dropped}; ${saved === null ? 'the disk has no space for a copy' : `a copy is in ${saved}`}`);
 }
 
-function storedSegment({ base, end, pack }: SegmentRange, index: SegmentedIndex): StoredSegment {
-  if (pack === null) {
-    const blockBytes = index.blockBytes(base);
-    return { base, end, storedBytes: end - base, blockBytes, isPacked: false, isSettled: true };
-  }
-  const { liveBytes, blockBytes, idsStampUs } = pack;
-  return { base, end, storedBytes: liveBytes, blockBytes, isPacked: true, isSettled: idsStampUs === 0 };
+function storedSegment(
+  { base, end, pack }: SegmentRange,
+  index: SegmentedIndex,
+  recentFrom: LogAddress,
+): StoredSegment {
+  return {
+    base,
+    end,
+    storedBytes: pack?.liveBytes ?? end - base,
+    blockBytes: pack?.blockBytes ?? index.blockBytes(base),
+    sortedBlocks: pack?.sorted?.blocks ?? 0,
+    newestUs: index.newestStampUs(base),
+    isPacked: pack !== null,
+    isRecent: base >= recentFrom,
+  };
 }
 
 /** Throws when the log belongs to another shard, or to another broker. */

@@ -1,29 +1,33 @@
 /**
- * Packs sealed segments: writes the live data of one segment, or of several neighbours, into a new file that replaces
- * them. Addresses do not change and no record is written, so references to the log stay valid.
+ * Replaces neighbouring segments and packs by one pack with their live data. No record is written.
  *
- *   sidecar copied   while ids of removed records may be asked for: the packed segment does not hold them
- *   packed segment   written to a temporary file, synced, named: from then on a start uses it instead of the old files
- *   sidecar built    for the live blocks, when the other ids are no longer asked for
- *   files removed
+ *   sidecar copied   while its IDs may be asked for: it can no longer be rebuilt in full
+ *   pack written     to a temporary file, synced and read back, by the worker
+ *   pack named       from then on a start uses it instead of the old files
+ *   index switched   lookups give addresses in the new pack; those given before can still be read
+ *   files removed    when the reads that may hold such addresses have ended
  *
- * A crash between any two steps leaves a folder that opens with all kept data.
+ * A crash between any two steps leaves a directory that opens with all live data.
  */
-import { type Hasher, isWholeBlock } from '../../codec/mod.ts';
-import type { Background, Disk, LogAddress } from '../../platform/ports/mod.ts';
-import { type LiveData, StoreDamage, type StoredSegment } from '../../runtime/mod.ts';
+import type { Hasher } from '../../codec/mod.ts';
+import type { BrokerState } from '../../core/mod.ts';
+import type { Background, Compression, Disk } from '../../platform/ports/mod.ts';
+import { type PackPlan, type PackWatcher, StoreDamage } from '../../runtime/mod.ts';
 import type { SegmentedIndex } from '../index/index-segmented.ts';
 import type { SoloLog } from '../log/solo-log.ts';
-import { type PackFacts, PackWriter, packPath } from '../segments/pack-format.ts';
+import { chunkBytes } from '../packs/frames.ts';
+import { SortedPack } from '../packs/sorted-pack.ts';
+import { type PackFacts, packPath, packTemporaryPath, readPackFacts } from '../segments/pack-format.ts';
+import { segmentFolder } from '../segments/segment-format.ts';
+import { segmentsAmong } from '../segments/segment-list.ts';
 import type { IndexQueue } from './segment-indexes.ts';
-
-/** Most bytes of the log, live or not, that are read at once; a larger block is read alone. */
-const readBytesMax = 256 * 1024;
 
 export interface PackerParts {
   readonly disk: Disk;
   readonly checksum: Hasher;
+  readonly compression: Compression;
   readonly log: SoloLog;
+  readonly state: BrokerState;
   readonly index: SegmentedIndex;
   readonly indexQueue: IndexQueue;
   readonly background: Background;
@@ -31,104 +35,97 @@ export interface PackerParts {
 
 export class SegmentPacker {
   readonly #parts: PackerParts;
+  /** Path of a pack that is not in use, but that the next start might prefer to its inputs. */
+  #stray: string | null = null;
 
   constructor(parts: PackerParts) {
     this.#parts = parts;
   }
 
+  /** Makes the index find the blocks of the packs that the log was opened with. */
+  openPacks(): void {
+    const { log, index } = this.#parts;
+    for (const { pack } of log.segments()) {
+      const sorted = pack && this.#mount(pack);
+      if (sorted !== null) index.addPack(sorted);
+    }
+  }
+
   /** See `Segments.pack`. */
-  async pack(
-    segments: readonly StoredSegment[],
-    live: Iterable<readonly LiveData[]>,
-    judgedAfter: number,
-    pause: (bytes: number) => Promise<void>,
-  ): Promise<void> {
-    const { disk, log, index, indexQueue, background } = this.#parts;
-    const { base } = segments[0];
-    const { end } = segments[segments.length - 1];
-    const idsStampUs = Math.max(...segments.map((segment) => index.idsStampUs(segment.base)));
+  async pack({ inputs, values, judgedAfter }: PackPlan, watcher: PackWatcher): Promise<void> {
+    const { disk, checksum, log, index, indexQueue, background } = this.#parts;
+    await this.#removeStray();
+    const { base } = inputs[0];
+    const { end } = inputs[inputs.length - 1];
+    const idsStampUs = Math.max(...inputs.map((input) => index.idsStampUs(input.base)));
     if (idsStampUs > 0) {
-      if (segments.length > 1) throw new Error('segments whose ids are in use are packed one by one');
+      if (inputs.length > 1) throw new Error('segments whose IDs are in use are packed one by one');
       await indexQueue.copy(base);
     }
-    const pack = await this.#write(live, { idsStampUs, ...log.packedFacts(base, end, judgedAfter) }, pause);
-    const hasBlocks = pack.blockBytes > 0;
-    let removeReplaced: (() => Promise<void>) | null = null;
+    const facts = { idsStampUs, ...log.packedFacts(base, end, judgedAfter) };
+    const packs = new Map(log.segments().map((segment) => [segment.base, segment.pack]));
+    const job = { facts, values, inputs: inputs.map((input) => ({ ...input, pack: packs.get(input.base) ?? null })) };
+    await background.writePack(job, watcher.isStopped).catch((error: Error & { code?: unknown }) => {
+      throw error.code === 'ELOGDAMAGE' ? new StoreDamage(error.message) : error;
+    });
+    let pack: PackFacts;
+    let replace: () => Promise<void>;
     try {
-      const replace = await log.openPacked(pack);
-      const use = (): void => {
-        removeReplaced = replace();
-      };
-      if (idsStampUs === 0) {
-        const bases = segments.map((segment) => segment.base);
-        const build = hasBlocks ? () => background.buildSegmentIndex(base, end, null) : null;
-        await index.replace(bases, end, build, use);
-      } else {
-        if (!hasBlocks) await index.drop(base);
-        use();
-      }
+      this.#stray = packPath(facts);
+      await disk.rename(packTemporaryPath, packPath(facts));
+      await disk.syncFolder(segmentFolder);
+      const file = await disk.open(packPath(facts), 'read');
+      pack = await readPackFacts(file, facts, checksum).finally(() => file.close());
+      replace = await log.openPacked(pack);
+      this.#stray = null;
     } catch (error) {
-      // While the new pack is not in use, the files that it would have replaced are complete.
-      if (removeReplaced === null) await disk.remove(packPath(pack)).catch(() => undefined);
+      await this.#removeStray().catch(() => undefined);
       throw error;
     }
-    await (removeReplaced as (() => Promise<void>) | null)?.();
-  }
-
-  async #write(
-    live: Iterable<readonly LiveData[]>,
-    facts: Omit<PackFacts, 'blockBytes' | 'liveBytes'>,
-    pause: (bytes: number) => Promise<void>,
-  ): Promise<PackFacts> {
-    const { disk, checksum } = this.#parts;
-    const writer = await PackWriter.begin(disk, checksum);
     try {
-      for (const part of live) {
-        for (let i = 0; i < part.length; ) i = await this.#copy(writer, part, i, pause);
-      }
-      return await writer.finish(facts);
-    } catch (error) {
-      await writer.abandon();
-      throw error;
+      await index.usePack(base, end, this.#mount(pack));
+    } finally {
+      // The index has switched, even if it could not remove a sidecar.
+      await watcher.readsEnded();
+      await replace();
     }
   }
 
-  /** Copies neighbouring live data, from index `from` on. Returns the index of the next data. */
-  async #copy(
-    writer: PackWriter,
-    live: readonly LiveData[],
-    from: number,
-    pause: (bytes: number) => Promise<void>,
-  ): Promise<number> {
-    const start = live[from].address;
-    let end: LogAddress = start + live[from].length;
-    let to = from + 1;
-    const limit = Math.min(start + readBytesMax, this.#parts.log.segmentEnd(start) ?? start);
-    for (; to < live.length && live[to].address + live[to].length <= limit; to++) {
-      end = live[to].address + live[to].length;
-    }
-    const bytes = new Uint8Array(end - start);
-    const view = new DataView(bytes.buffer);
-    await this.#parts.log.readInto(start, bytes);
-    let copied = 0;
-    for (const data of live.slice(from, to)) {
-      const at = data.address - start;
-      this.#requireWhole(data, bytes, view, at);
-      await writer.add(data.address, bytes.subarray(at, at + data.length), data.kind === 'block' ? 'blocks' : 'value');
-      copied += data.length;
-    }
-    await pause(copied);
-    return to;
+  /** See `Segments.removeRemains`. */
+  async removeRemains(): Promise<void> {
+    const { disk } = this.#parts;
+    await this.#removeStray();
+    const names = await disk.list(segmentFolder);
+    const remains = names.map((name) => `${segmentFolder}/${name}`).filter((path) => /(\.cut|\/pack\.tmp)$/.test(path));
+    for (const path of [...remains, ...segmentsAmong(names).leftovers]) await disk.remove(path);
+    await disk.syncFolder(segmentFolder);
   }
 
-  #requireWhole(data: LiveData, bytes: Uint8Array, view: DataView, at: number): void {
-    const { checksum } = this.#parts;
-    if (data.kind === 'block') {
-      const { pid, firstOffset, stampUs, address, length } = data;
-      if (isWholeBlock(bytes, view, at, length, pid, firstOffset, stampUs, checksum)) return;
-      throw new StoreDamage(`the block of pid ${pid} at offset ${firstOffset} (log address ${address}) is damaged`);
-    }
-    checksum.checksum(bytes, at, at + data.length);
-    if (checksum.low !== data.checksum) throw new StoreDamage(`the value at log address ${data.address} is damaged`);
+  async #removeStray(): Promise<void> {
+    const { disk } = this.#parts;
+    if (this.#stray === null) return;
+    await disk.remove(this.#stray).catch((error: { code?: unknown }) => {
+      if (error.code !== 'ENOENT') throw error;
+    });
+    await disk.syncFolder(segmentFolder);
+    this.#stray = null;
+  }
+
+  #mount(pack: PackFacts): SortedPack | null {
+    const { checksum, compression, log, index, state } = this.#parts;
+    if (pack.sorted === null) return null;
+    const path = packPath(pack);
+    const address = log.mount(path, pack.sorted.chunks * chunkBytes, {
+      pageBytes: chunkBytes,
+      read: (target, position) => sorted.read(target, position),
+    });
+    const sorted: SortedPack = new SortedPack(pack, pack.sorted, address, {
+      checksum,
+      compression,
+      cache: index.packTables,
+      read: (target, position) => log.readMounted(address, target, position),
+      queueOf: (pid) => state.partitions.queueNumber[state.slotOf(pid)] ?? -1,
+    });
+    return sorted;
   }
 }

@@ -1,7 +1,7 @@
 /** Sidecars of sealed segments: built one after the other, repaired when damaged, and kept for their ids. */
 import type { Hasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
-import type { Background, Disk, LogAddress } from '../../platform/ports/mod.ts';
+import type { Background, Compression, Disk, LogAddress } from '../../platform/ports/mod.ts';
 import { StoreDamage } from '../../runtime/mod.ts';
 import type { SegmentedIndex } from '../index/index-segmented.ts';
 import type { SoloLog } from '../log/solo-log.ts';
@@ -15,31 +15,32 @@ import type { Say } from './snapshots.ts';
 /**
  * Adopts the sidecars of packed segments, and removes sidecars without a segment. While ids of removed records may
  * still be asked for, the sidecar lists more than the packed segment holds: a damaged one can only be replaced by its
- * copy.
+ * copy. Expired ids are not loaded, and a sorted pack needs no sidecar without them.
  */
 export async function adoptPacked(
   disk: Disk,
   plain: Hasher,
+  compression: Compression,
   soloLog: SoloLog,
   index: SegmentedIndex,
-  state: BrokerState,
+  idsNeededSinceUs: number,
   log: Say,
 ): Promise<void> {
   const segments = soloLog.segments();
   const bases = new Set(segments.map(({ base }) => base));
-  for (const base of new Set([...(await listSidecars(disk)), ...(await listSidecarCopies(disk))])) {
-    if (!bases.has(base)) await removeSidecar(disk, base);
-  }
-  const idsNeededSinceUs = state.lastStampUs - longestWindowUs(state);
+  const listed = new Set([...(await listSidecars(disk)), ...(await listSidecarCopies(disk))]);
+  for (const base of listed) if (!bases.has(base)) await removeSidecar(disk, base);
   for (const { base, end, pack } of segments) {
     if (pack === null) continue;
-    const needsIds = pack.idsStampUs > 0 && pack.idsStampUs >= idsNeededSinceUs;
     const hasBlocks = pack.blockBytes > 0;
-    if (!needsIds && !hasBlocks) {
+    const part = hasBlocks && pack.sorted === null ? 'all' : 'ids';
+    // Both files were removed when the ids expired; a window may have grown since.
+    if (part === 'ids' && !listed.has(base)) continue;
+    const needsIds = pack.idsStampUs > 0 && pack.idsStampUs >= idsNeededSinceUs;
+    if (!needsIds && part === 'ids') {
       await index.discard(base);
       continue;
     }
-    const part = hasBlocks ? 'all' : 'ids';
     const adoption = await index.adopt(base, part, end);
     if (adoption.ok) continue;
     const damage = adoption.reason === 'missing' ? `${sidecarPath(base)} is missing` : adoption.damage.message;
@@ -50,7 +51,7 @@ export async function adoptPacked(
     if (needsIds) log('error', `${damage}: ${forgottenIds}`);
     await index.discard(base);
     if (!hasBlocks) continue;
-    await buildSidecar(disk, plain, (from, visit) => readSegment(disk, plain, from, visit), base, end);
+    await buildSidecar(disk, plain, (from, visit) => readSegment(disk, plain, from, visit, { compression }), base, end);
     if (!(await index.adopt(base, part, end)).ok)
       throw new Error(`the index of ${base} is damaged right after it was built`);
   }
@@ -135,6 +136,8 @@ export class IndexQueue {
     // The repeated read finds the sidecar of the merged segment.
     if (segment === undefined) return;
     const { end, pack } = segment;
+    // The ids have expired meanwhile.
+    if (pack?.sorted && !this.#index.usesIds(base)) return;
     const isPackedWithIds = pack !== null && this.#index.usesIds(base);
     if (isPackedWithIds && (await this.#copies.restore(base)) && (await this.#index.adopt(base, 'all', end)).ok) {
       this.#log('warn', `${damage.message}; ${takenFromCopy}`);

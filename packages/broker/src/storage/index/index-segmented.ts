@@ -8,6 +8,8 @@
  * rule out reads a page or two. Rows stay while there is room for them (`keptRowBytes`), so consumers that keep up, and
  * acks of messages delivered a moment ago, never wait for a page.
  *
+ * The blocks of a sorted pack are found by the pack's own index; its sidecar, if it still has one, only finds ids.
+ *
  * Order of calls: `beginSegment` before the first block of a segment; `addBlock` in log order; `adopt` for sealed
  * segments, if possible in log order, because rows are removed in log order. Look-ups may run at any time. The index
  * writes nothing to disk, it only removes sidecar files; all of it can be built again from the segments.
@@ -27,8 +29,11 @@ import type {
   Scheduler,
   SegmentRows,
 } from '../../platform/ports/mod.ts';
+import type { SortedPack } from '../packs/sorted-pack.ts';
+import { TableCache } from '../packs/table-cache.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
-import { removeSidecar, removeSidecarCopy } from '../sidecars/sidecar-copy.ts';
+import { LogDamage } from '../segments/log-damage.ts';
+import { removeSidecar } from '../sidecars/sidecar-copy.ts';
 import { SidecarDamage } from '../sidecars/sidecar-format.ts';
 import { SidecarPages } from '../sidecars/sidecar-pages.ts';
 import { type BlockSink, type ListedBlock, Sidecar } from '../sidecars/sidecar-reader.ts';
@@ -49,7 +54,12 @@ export interface IndexHost {
    * error.
    */
   readonly repair?: (damage: SidecarDamage) => Promise<void>;
+  /** The error with which a look-up rejects when the index of a pack is damaged. */
+  readonly asError?: (damage: LogDamage) => Error;
 }
+
+/** Finds the blocks of a range of the log. */
+type BlockSource = Sidecar | SortedPack;
 
 /** Most repairs during one look-up. A sidecar that is damaged again right away is on a disk that cannot store it. */
 const repairsPerQuestion = 3;
@@ -58,7 +68,7 @@ const repairsPerQuestion = 3;
 export interface IndexOptions {
   /** Memory for rows of sealed segments whose sidecars are in use, in bytes. Default 16 MiB. */
   readonly keptRowBytes?: number;
-  /** Memory for pages of sidecars, in bytes. Default 16 MiB, at least 4 KiB. */
+  /** Memory for pages of sidecars, and as much for those of packs, in bytes. Default 16 MiB, at least 4 KiB. */
   readonly indexCacheBytes?: number;
   /** Places of blocks remembered after a load. Default 131,072, at least 128; 40 bytes each, and some per partition. */
   readonly rememberedBlocksMax?: number;
@@ -175,6 +185,10 @@ interface AdoptedSidecar {
 
 export class SegmentedIndex implements RecordIndex {
   generation = 0;
+  readonly packTables: TableCache;
+  /** In order of address. */
+  private packs: SortedPack[] = [];
+  private readonly asError: (damage: LogDamage) => Error;
   private readonly disk: Disk;
   private readonly scheduler: Scheduler;
   private readonly repair: IndexHost['repair'];
@@ -191,8 +205,8 @@ export class SegmentedIndex implements RecordIndex {
   private readonly pidDirectory: FilterDirectory<Sidecar>;
   private readonly idDirectory: FilterDirectory<Sidecar>;
   private readonly remembered: Remembered;
-  /** The sidecar in which a block of the partition was found last. A retired sidecar finds nothing. */
-  private readonly hints = new Map<number, Sidecar>();
+  /** Where a block of the partition was found last. A retired source finds nothing. */
+  private readonly hints = new Map<number, BlockSource>();
   private readonly found = emptyPlace();
   private readonly foundId: FoundId = { offset: 0, stampUs: 0, index: 0 };
   private readonly foundRecord: FoundRecord = { offset: 0, stampUs: 0, index: 0, address: 0, length: 0, count: 0 };
@@ -206,6 +220,8 @@ export class SegmentedIndex implements RecordIndex {
     this.disk = host.disk;
     this.scheduler = host.scheduler;
     this.repair = host.repair;
+    this.asError = host.asError ?? ((damage) => damage);
+    this.packTables = new TableCache(limits.indexCacheBytes);
     this.keptRowBytes = limits.keptRowBytes;
     this.pages = new SidecarPages(host.disk, host.checksum, {
       cacheBytes: limits.indexCacheBytes,
@@ -302,9 +318,9 @@ export class SegmentedIndex implements RecordIndex {
       const known = this.find(slot, pid, offset);
       if (known !== undefined) return placeOf(known);
       const { generation } = this;
-      const location = await this.repaired(() => this.searchSidecars(pid, offset));
-      // A sidecar that was replaced during the search answers like an empty one: search again.
-      if (location !== undefined || generation === this.generation) return location;
+      const location = await this.repaired(() => this.searchSources(pid, offset));
+      // A source that was replaced during the search answers like an empty one: search again.
+      if (generation === this.generation) return location;
     }
   }
 
@@ -314,7 +330,7 @@ export class SegmentedIndex implements RecordIndex {
       const index = this.rows.findByTime(slot, pid, stampUs);
       const inMemory = index < 0 ? undefined : placeOf(this.fillFound(index));
       const { generation } = this;
-      const inSidecars = await this.repaired(() => this.searchSidecarsByTime(pid, stampUs));
+      const inSidecars = await this.repaired(() => this.searchSourcesByTime(pid, stampUs));
       if (generation !== this.generation) continue;
       return firstOf(inSidecars, inMemory);
     }
@@ -323,8 +339,8 @@ export class SegmentedIndex implements RecordIndex {
   peekByTime(slot: number, pid: number, stampUs: number): BlockLocation | undefined | 'unread' {
     const { rows, found } = this;
     const index = rows.findByTime(slot, pid, stampUs);
-    for (const sidecar of this.sidecarsFrom(pid, stampUs)) {
-      const place = sidecar.peekByTime(pid, stampUs, found);
+    for (const source of this.sourcesFrom(pid, stampUs)) {
+      const place = source.peekByTime(pid, stampUs, found);
       if (place === 'absent') continue;
       if (place !== 'here') return 'unread';
       return index >= 0 && rows.firstOffsetAt(index) < found.firstOffset ? this.fillFound(index) : found;
@@ -423,7 +439,7 @@ export class SegmentedIndex implements RecordIndex {
       let sidecar: Sidecar | undefined;
       let pidKeys = new Uint32Array(0);
       let idKeys: Uint32Array;
-      const hasBlocks = part === 'all' && this.sidecars.get(base)?.blocks !== false;
+      const hasBlocks = part === 'all' && this.sidecars.get(base)?.blocks !== false && this.packAt(base) === undefined;
       try {
         sidecar = await Sidecar.open(this.pages, base);
         if (end !== undefined && sidecar.facts.end !== end) {
@@ -442,7 +458,7 @@ export class SegmentedIndex implements RecordIndex {
       await this.pidDirectory.add(sidecar, pidKeys);
       await this.idDirectory.add(sidecar, idKeys);
       const replaced = this.sidecars.get(base);
-      if (!hasBlocks) sidecar.showBlocks(false);
+      if (!hasBlocks) sidecar.hideBlocks();
       this.sidecars.set(base, { sidecar, blocks: hasBlocks, ids: true });
       this.markAdopted(base);
       if (!this.isInMemory(base)) this.newestWithoutRows = Math.max(this.newestWithoutRows, base);
@@ -454,85 +470,56 @@ export class SegmentedIndex implements RecordIndex {
     });
   }
 
+  /** Adds a pack of a log that is being opened. Packs come in order of address. */
+  addPack(pack: SortedPack): void {
+    this.packs.push(pack);
+  }
+
   /**
-   * Makes one segment of those that begin at `bases`, for segments that are packed together and whose ids nobody asks for.
-   * `build` writes the sidecar of the new segment, which ends at `end`; null = the segment has no blocks and needs no sidecar.
-   * The old sidecars answer until the new one is read. `use` is called at that moment: log and index must know the same
-   * segments, also when removing the old sidecars fails.
+   * Finds the blocks from `base` to `end` in a new pack from now on; null = none of them is live. Ids are still found until
+   * `expireIds`, which removes their sidecar. Only for segments whose blocks `visitBlocks` can visit. If removing a sidecar
+   * fails, the call rejects, but the pack is in use.
    */
-  replace(
-    bases: readonly LogAddress[],
-    end: LogAddress,
-    build: (() => Promise<void>) | null,
-    use: () => void,
-  ): Promise<void> {
-    const [base] = bases;
-    for (const each of bases) {
-      assertStorage(this.isKnownBySidecar(each), 'the rows of a segment that is replaced may leave memory');
-      while (this.isInMemory(each)) this.releaseOldest();
+  usePack(base: LogAddress, end: LogAddress, pack: SortedPack | null): Promise<void> {
+    const isInside = (source: { readonly base: LogAddress }): boolean => source.base >= base && source.base < end;
+    while (this.memory.some(isInside)) {
+      assertStorage(this.memory[0].adopted, 'the rows of a segment that is packed may leave memory');
+      this.releaseOldest();
     }
     return this.change(async () => {
-      const replaced = bases.map((each) => this.sidecars.get(each)).filter((adopted) => adopted !== undefined);
-      let sidecar: Sidecar | undefined;
-      if (build !== null) {
-        await this.sidecars.get(base)?.sidecar.hold();
-        await build();
-        sidecar = await Sidecar.open(this.pages, base);
-        assertStorage(sidecar.facts.end === end, 'a sidecar is built for the segment that it belongs to');
-        sidecar.showBlocks(false);
-        await this.pidDirectory.add(sidecar, await sidecar.readPidKeys());
+      // Without a pause in between: no look-up may find a block twice, or not at all.
+      const replaced = [...this.sidecars.values()].filter(({ sidecar, blocks }) => blocks && isInside(sidecar));
+      for (const adopted of replaced) {
+        adopted.blocks = false;
+        adopted.sidecar.hideBlocks();
       }
-      // Without a pause in between: no question may find a block in both sidecars, or in neither.
-      use();
-      for (const { sidecar: old } of replaced) old.showBlocks(false);
-      for (const each of bases) this.sidecars.delete(each);
-      sidecar?.showBlocks(true);
-      if (sidecar !== undefined) this.sidecars.set(base, { sidecar, blocks: true, ids: false });
-      this.newestWithoutRows = Math.max(this.newestWithoutRows, bases[bases.length - 1]);
-      this.generation++;
-      for (const { sidecar: old } of replaced) {
-        await this.pidDirectory.remove(old);
-        await this.idDirectory.remove(old);
-        await old.retire();
-      }
-      for (const each of bases) {
-        if (each === base && sidecar !== undefined) await removeSidecarCopy(this.disk, each);
-        else await removeSidecar(this.disk, each);
-      }
-      await this.pidDirectory.merge();
-    });
-  }
-
-  /**
-   * Removes the blocks of a segment of which none is alive. Its ids are still found until `expireIds`, which removes the
-   * sidecar file. Only for segments whose blocks `visitBlocks` can visit.
-   */
-  drop(base: LogAddress): Promise<void> {
-    assertStorage(this.isKnownBySidecar(base), 'the rows of a segment that is dropped may leave memory');
-    while (this.isInMemory(base)) this.releaseOldest();
-    return this.change(async () => {
-      const adopted = this.sidecars.get(base);
-      if (adopted === undefined || !adopted.blocks) return;
-      adopted.blocks = false;
-      adopted.sidecar.showBlocks(false);
+      for (const old of this.packs.filter(isInside)) old.retire();
+      this.packs = [...this.packs.filter((old) => !isInside(old)), ...(pack === null ? [] : [pack])];
+      this.packs.sort((a, b) => a.base - b.base);
       this.remembered.clear();
+      this.hints.clear();
       this.generation++;
-      await this.pidDirectory.remove(adopted.sidecar);
-      await this.removeUnused(base, adopted);
+      for (const { sidecar } of replaced) await this.pidDirectory.remove(sidecar);
+      for (const adopted of replaced) await this.removeUnused(adopted.sidecar.base, adopted);
     });
   }
 
   /**
-   * Visits all blocks in the sidecar of a segment, page by page; the visited object is reused. Returns false, without a
+   * Visits all blocks of a segment or pack, page by page; the visited object is reused. Returns false, without a
    * visit, when the segment is unknown or dropped, or its rows in memory are still needed.
    */
   visitBlocks(base: LogAddress, visit: (listed: ListedBlock) => void, pause: () => Promise<void>): Promise<boolean> {
     return this.repaired(async () => {
       const adopted = this.sidecars.get(base);
-      if (adopted === undefined || !adopted.blocks || !this.isKnownBySidecar(base)) return false;
-      await adopted.sidecar.visitBlocks(visit, pause);
-      return true;
-    });
+      const source = adopted?.blocks && this.isKnownBySidecar(base) ? adopted.sidecar : this.packAt(base);
+      await source?.visitBlocks(visit, pause);
+      return source !== undefined;
+    }, false);
+  }
+
+  /** Stamp of the newest block in the sidecar of a segment; 0 without one. */
+  newestStampUs(base: LogAddress): number {
+    return this.sidecars.get(base)?.sidecar.maxStampUs ?? 0;
   }
 
   /** Stamp of the newest append in the segment at `base` while its ids are in use; else 0. */
@@ -558,7 +545,7 @@ export class SegmentedIndex implements RecordIndex {
       if (adopted !== undefined) {
         adopted.blocks = false;
         adopted.ids = false;
-        adopted.sidecar.showBlocks(false);
+        adopted.sidecar.hideBlocks();
         await this.pidDirectory.remove(adopted.sidecar);
         await this.idDirectory.remove(adopted.sidecar);
         await this.removeUnused(base, adopted);
@@ -597,7 +584,7 @@ export class SegmentedIndex implements RecordIndex {
       slotBytes: this.rows.slotBytes,
       sidecars: this.sidecars.size,
       sidecarBytes,
-      cachedBytes: this.pages.cachedBytes,
+      cachedBytes: this.pages.cachedBytes + this.packTables.bytes,
       openFiles: this.pages.openFiles,
       rememberedBlocks: this.remembered.count,
     };
@@ -622,22 +609,32 @@ export class SegmentedIndex implements RecordIndex {
     return found;
   }
 
+  private packAt(base: LogAddress): SortedPack | undefined {
+    return this.packs.find((pack) => pack.base === base);
+  }
+
   /**
-   * Binary search over the sidecars that may hold the partition. Each tells whether the offset is in it, before it or
-   * behind it.
+   * Binary search over the sources that may hold the partition. Each tells whether the offset is in it, before it or
+   * behind it. A damaged pack matters only if no other source has the block.
    */
-  private async searchSidecars(pid: number, offset: number): Promise<BlockLocation | undefined> {
+  private async searchSources(pid: number, offset: number): Promise<BlockLocation | undefined> {
     const first = new FirstBlock(this.remembered);
-    // A consumer that reads upwards stays in one segment for a while, so the last sidecar is tried first.
+    let damage: LogDamage | undefined;
+    const skipDamage = (error: unknown): 'absent' => {
+      if (!(error instanceof LogDamage)) throw error;
+      damage = error;
+      return 'absent';
+    };
+    // A consumer that reads upwards stays in one source for a while, and then goes on in the next.
     const hint = this.hints.get(pid);
-    if (hint !== undefined && (await hint.findBlock(pid, offset, first)) === 'here') return first.location;
-    const candidates = this.pidDirectory.candidates(pidKey(pid) >>> 0, Number.NEGATIVE_INFINITY);
-    candidates.sort((a, b) => a.base - b.base);
-    let low = 0;
+    const hinted = await hint?.findBlock(pid, offset, first).catch(skipDamage);
+    if (hinted === 'here') return first.location;
+    const candidates = this.sourcesFrom(pid, Number.NEGATIVE_INFINITY);
+    let low = hinted === 'behind' ? candidates.indexOf(hint as BlockSource) + 1 : 0;
     let high = candidates.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const place = await candidates[middle].findBlock(pid, offset, first);
+    for (let isNext = low > 0; low < high; isNext = false) {
+      const middle = isNext ? low : (low + high) >>> 1;
+      const place = await candidates[middle].findBlock(pid, offset, first).catch(skipDamage);
       if (place === 'here') {
         if (this.hints.size === hintsMax) this.hints.clear();
         this.hints.set(pid, candidates[middle]);
@@ -646,11 +643,12 @@ export class SegmentedIndex implements RecordIndex {
       if (place === 'behind') low = middle + 1;
       else if (place === 'before') high = middle;
       else {
-        // The filter was wrong about this sidecar, or the sidecar was just retired.
+        // The filter was wrong about this source, or the source was just retired.
         candidates.splice(middle, 1);
         high--;
       }
     }
+    if (damage !== undefined) throw damage;
     return undefined;
   }
 
@@ -670,32 +668,38 @@ export class SegmentedIndex implements RecordIndex {
     return undefined;
   }
 
-  /** Runs a look-up, and runs it again after damage that it found was repaired. */
-  private async repaired<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
-    for (let repairs = 0; ; repairs++) {
+  /**
+   * Runs a look-up, and runs it again after damage that it found was repaired.
+   * @param followsPacks also when it failed while a file that it may have read was replaced
+   */
+  private async repaired<Answer>(ask: () => Promise<Answer>, followsPacks = true): Promise<Answer> {
+    for (let repairs = 0; ; ) {
+      const { packs } = this;
       try {
         return await ask();
       } catch (error) {
-        if (!(error instanceof SidecarDamage) || this.repair === undefined || repairs === repairsPerQuestion)
+        if (followsPacks && packs !== this.packs) continue;
+        if (error instanceof LogDamage) throw this.asError(error);
+        if (!(error instanceof SidecarDamage) || this.repair === undefined || repairs++ === repairsPerQuestion)
           throw error;
         await this.repair(error);
       }
     }
   }
 
-  private async searchSidecarsByTime(pid: number, stampUs: number): Promise<BlockLocation | undefined> {
+  private async searchSourcesByTime(pid: number, stampUs: number): Promise<BlockLocation | undefined> {
     const place = emptyPlace();
-    for (const sidecar of this.sidecarsFrom(pid, stampUs)) {
-      if (await sidecar.findByTime(pid, stampUs, place)) return place;
+    for (const source of this.sourcesFrom(pid, stampUs)) {
+      if (await source.findByTime(pid, stampUs, place)) return place;
     }
     return undefined;
   }
 
-  /** Sidecars that may hold blocks of the partition with a stamp ≥ stampUs, oldest first. */
-  private sidecarsFrom(pid: number, stampUs: number): Sidecar[] {
-    const candidates = this.pidDirectory.candidates(pidKey(pid) >>> 0, stampUs);
-    if (candidates.length > 1) candidates.sort((a, b) => a.base - b.base);
-    return candidates;
+  /** Sources that may hold blocks of the partition with a stamp ≥ stampUs, oldest first. */
+  private sourcesFrom(pid: number, stampUs: number): BlockSource[] {
+    const candidates: BlockSource[] = this.packs.filter((pack) => pack.maxStampUs >= stampUs && pack.mayHold(pid));
+    const sidecars = this.pidDirectory.candidates(pidKey(pid) >>> 0, stampUs);
+    return sidecars.length === 0 ? candidates : candidates.concat(sidecars).sort((a, b) => a.base - b.base);
   }
 
   private markAdopted(base: LogAddress): void {

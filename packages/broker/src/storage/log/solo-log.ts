@@ -20,8 +20,16 @@
  */
 
 import { folderWatchMs } from '../../platform/ports/folder-lost.ts';
-import type { Disk, EntryDraft, Log, LogAddress, ResidentBytes, Scheduler } from '../../platform/ports/mod.ts';
-import { ColdReads } from '../segments/cold-reads.ts';
+import {
+  type Disk,
+  type EntryDraft,
+  type Log,
+  type LogAddress,
+  type ResidentBytes,
+  type Scheduler,
+  sortedAddressMin,
+} from '../../platform/ports/mod.ts';
+import { ColdReads, type RangeSource, type ReadableSegment } from '../segments/cold-reads.ts';
 import type { EntryVisitor } from '../segments/entry-scanner.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { LogDamage } from '../segments/log-damage.ts';
@@ -31,7 +39,13 @@ import type { LogMark } from '../segments/log-mark.ts';
 import { type LogOptions, logOptions } from '../segments/log-options.ts';
 import { readLog } from '../segments/log-reader.ts';
 import { type LogRecovery, type RecoveredLog, recoverLog } from '../segments/log-recovery.ts';
-import { type PackDirectory, type PackFacts, packPath, readPackDirectory } from '../segments/pack-format.ts';
+import {
+  type GivenPackFacts,
+  type PackDirectory,
+  type PackFacts,
+  packPath,
+  readPackDirectory,
+} from '../segments/pack-format.ts';
 import {
   newSegmentHeader,
   positionInSegment,
@@ -116,6 +130,11 @@ export class SoloLog implements Log {
   readonly #writer: SegmentWriter;
   /** In order of address. The last segment takes the draft; its `end` is its durable end. */
   readonly #segments: Segment[];
+  /** The address ranges of sorted packs, in order. */
+  #mounted: ReadableSegment[] = [];
+  #nextMounted: LogAddress = sortedAddressMin;
+  /** Segments that begin below this address are sealed without being full. */
+  #sealBelow: LogAddress = 0;
   /** Index in #segments of the segment that is written to. */
   #writing: number;
   readonly #entry: EntryFacts = emptyEntryFacts();
@@ -345,7 +364,7 @@ export class SoloLog implements Log {
   }
 
   /** Reads from the segment that holds the bytes; reads again when the segment was packed meanwhile. */
-  async #read(address: LogAddress, length: number, read: (segment: Segment) => Promise<void>): Promise<void> {
+  async #read(address: LogAddress, length: number, read: (segment: ReadableSegment) => Promise<void>): Promise<void> {
     for (;;) {
       const segment = this.#segmentAt(address);
       if (segment === undefined || address + length > segment.end) {
@@ -385,11 +404,7 @@ export class SoloLog implements Log {
    * Header facts for a packed segment that replaces the sealed ones from `base` to `end`, judged after an entry. A segment
    * that is packed again when nothing was written since counts as judged later, because its file must not be overwritten.
    */
-  packedFacts(
-    base: LogAddress,
-    end: LogAddress,
-    judgedAfter: number,
-  ): Omit<PackFacts, 'blockBytes' | 'liveBytes' | 'idsStampUs'> {
+  packedFacts(base: LogAddress, end: LogAddress, judgedAfter: number): Omit<GivenPackFacts, 'idsStampUs'> {
     const replaced = this.#segmentsIn(base, end);
     const [{ firstSequence, pack }] = replaced;
     const isSameRange = replaced.length === 1 && pack !== null;
@@ -402,11 +417,31 @@ export class SoloLog implements Log {
     };
   }
 
+  /** Has the segment with the bytes before `address` sealed, full or not. That takes three more entries. */
+  sealSoon(address: LogAddress): void {
+    this.#sealBelow = address;
+  }
+
+  /** Gives the sorted blocks of a pack an address range of `length` bytes, until the pack is replaced. Returns its start. */
+  mount(path: string, length: number, source: RangeSource): LogAddress {
+    const base = this.#nextMounted;
+    this.#nextMounted += length;
+    this.#mounted.push({ base, end: base + length, path, pack: null, directory: null, source });
+    return base;
+  }
+
+  /** Reads from the file of the pack that was mounted at `address`. Rejects when the pack was replaced. */
+  async readMounted(address: LogAddress, target: Uint8Array, position: number): Promise<number> {
+    const range = this.#segmentAt(address);
+    if (range?.base !== address) throw new Error('the pack was replaced');
+    return this.#cold.readFile(range.path, target, position);
+  }
+
   /**
    * Reads what is needed to use a packed segment, whose file must be on disk. The result puts it in the place of the
-   * segments in its range, at once, and returns how to remove their files. Reads that have begun are still answered.
+   * segments in its range, at once, and then removes their files. Their blocks cannot be read from then on.
    */
-  async openPacked(pack: PackFacts): Promise<() => () => Promise<void>> {
+  async openPacked(pack: PackFacts): Promise<() => Promise<void>> {
     const directory = await readDirectory({ disk: this.#disk, checksum: this.#checksum }, pack);
     const { base, end, firstSequence, epoch } = pack;
     const packed = { base, end, sealed: true, firstSequence, epoch, pack, path: packPath(pack), directory, stampUs: 0 };
@@ -414,11 +449,15 @@ export class SoloLog implements Log {
       const replaced = this.#segmentsIn(base, end);
       this.#segments.splice(this.#segments.indexOf(replaced[0]), replaced.length, packed);
       this.#writing -= replaced.length - 1;
-      return () => this.#removeReplaced(replaced);
+      return this.#removeReplaced(replaced);
     };
   }
 
   async #removeReplaced(replaced: readonly Segment[]): Promise<void> {
+    const paths = new Set(replaced.map(({ path }) => path));
+    const unmounted = this.#mounted.filter(({ path }) => paths.has(path));
+    this.#mounted = this.#mounted.filter(({ path }) => !paths.has(path));
+    for (const range of unmounted) await this.#cold.forget(range);
     for (const segment of replaced) {
       await this.#cold.forget(segment);
       await this.#disk.remove(segment.path);
@@ -535,7 +574,8 @@ export class SoloLog implements Log {
   #beginEntry(): void {
     const memory = this.#memory;
     const segment = this.#segments[this.#segments.length - 1];
-    if (positionInSegment(segment.base, this.#sealed) >= this.#options.segmentBytes) {
+    const endsEarly = segment.base < this.#sealBelow && this.#writer.isPrepared;
+    if (endsEarly || positionInSegment(segment.base, this.#sealed) >= this.#options.segmentBytes) {
       const base = this.#sealed;
       this.#newSegment(base);
       this.onSegmentBegun(base);
@@ -637,7 +677,7 @@ export class SoloLog implements Log {
       segment.sealed = true;
       this.#unreported = segment;
       this.#writing++;
-    } else if (limit - segment.base >= this.#options.segmentBytes / 2) {
+    } else if (limit - segment.base >= this.#options.segmentBytes / 2 || segment.base < this.#sealBelow) {
       this.#writer.prepare();
     }
     this.onDurable(through);
@@ -664,8 +704,8 @@ export class SoloLog implements Log {
   }
 
   /** The segment that holds the address, by binary search. */
-  #segmentAt(address: LogAddress): Segment | undefined {
-    const segments = this.#segments;
+  #segmentAt(address: LogAddress): ReadableSegment | undefined {
+    const segments = address < sortedAddressMin ? this.#segments : this.#mounted;
     let low = 0;
     let high = segments.length;
     while (low < high) {
@@ -697,6 +737,10 @@ async function readDirectory(
   { disk, checksum }: Pick<SoloLogParts, 'disk' | 'checksum'>,
   pack: PackFacts,
 ): Promise<PackDirectory> {
+  // Without values there is nothing to read, so a start does not open most packs twice.
+  if (pack.sorted !== null && pack.liveBytes === pack.blockBytes) {
+    return { addresses: new Float64Array(0), positions: new Float64Array(1) };
+  }
   const file = await disk.open(packPath(pack), 'read');
   try {
     return await readPackDirectory(file, pack, checksum);

@@ -23,6 +23,14 @@ export interface ReadableSegment {
   readonly pack: PackName | null;
   /** Directory of a packed segment; null for others. */
   readonly directory: PackDirectory | null;
+  /** Present for the address range of a sorted pack. */
+  readonly source?: RangeSource;
+}
+
+/** Decodes the bytes of an address range, which is read in whole pages of its own size. */
+export interface RangeSource {
+  readonly pageBytes: number;
+  read(target: Uint8Array, position: number): Promise<void>;
 }
 
 interface Extent {
@@ -33,6 +41,7 @@ interface Extent {
   /** Address of the first page, and of the page behind the last one. */
   readonly firstPage: LogAddress;
   readonly pagesEnd: LogAddress;
+  readonly pageBytes: number;
   usedInTurn: number;
 }
 
@@ -120,8 +129,8 @@ export class ColdReads {
         if (address + length <= pending.end && this.resident(segment, address, length) !== undefined) return;
         continue;
       }
-      const pages = Math.ceil((address + length - page) / this.#pageBytes);
-      const pagesEnd = page + pages * this.#pageBytes;
+      const pageBytes = this.#pageBytesOf(segment);
+      const pagesEnd = page + Math.ceil((address + length - page) / pageBytes) * pageBytes;
       const end = Math.min(pagesEnd, segment.end);
       const done = this.#read(segment, page, pagesEnd, end);
       this.#pending.set(page, { end, done });
@@ -165,7 +174,11 @@ export class ColdReads {
   }
 
   #pageOf(segment: ReadableSegment, address: LogAddress): LogAddress {
-    return address - ((address - segment.base) % this.#pageBytes);
+    return address - ((address - segment.base) % this.#pageBytesOf(segment));
+  }
+
+  #pageBytesOf({ source }: ReadableSegment): number {
+    return source?.pageBytes ?? this.#pageBytes;
   }
 
   #use(extent: Extent): void {
@@ -177,9 +190,8 @@ export class ColdReads {
 
   /** Fills `target` with the bytes at `address`, which must lie in the segment; keeps nothing in memory. */
   async readInto(segment: ReadableSegment, address: LogAddress, target: Uint8Array): Promise<void> {
-    const count = await this.#files.read(segment, target, address);
-    this.reads++;
-    this.bytesRead += count;
+    if (segment.source !== undefined) return segment.source.read(target, address - segment.base);
+    const count = this.#counted(await this.#files.read(segment, target, address));
     if (count < target.length) {
       throw new LogDamage(
         segment.path,
@@ -189,10 +201,22 @@ export class ColdReads {
     }
   }
 
+  /** Reads stored bytes by their position in a file. */
+  async readFile(path: string, target: Uint8Array, position: number): Promise<number> {
+    return this.#counted(await this.#files.use(path, (file) => file.read(target, position)));
+  }
+
+  #counted(bytes: number): number {
+    this.reads++;
+    this.bytesRead += bytes;
+    return bytes;
+  }
+
   async #read(segment: ReadableSegment, firstPage: LogAddress, pagesEnd: LogAddress, end: LogAddress): Promise<void> {
     const { bytes, view } = this.#memoryFor(end - firstPage);
     await this.readInto(segment, firstPage, bytes);
-    this.#add({ start: firstPage, end, bytes, view, firstPage, pagesEnd, usedInTurn: this.#turn });
+    const pageBytes = this.#pageBytesOf(segment);
+    this.#add({ start: firstPage, end, bytes, view, firstPage, pagesEnd, pageBytes, usedInTurn: this.#turn });
   }
 
   #memoryFor(length: number): Spare {
@@ -208,7 +232,7 @@ export class ColdReads {
   #add(extent: Extent): void {
     this.#extents.add(extent);
     this.#heldBytes += extent.bytes.length;
-    for (let page = extent.firstPage; page < extent.pagesEnd; page += this.#pageBytes) {
+    for (let page = extent.firstPage; page < extent.pagesEnd; page += extent.pageBytes) {
       const other = this.#pages.get(page);
       if (other === undefined || other.end < extent.end) this.#pages.set(page, extent);
     }
@@ -217,7 +241,7 @@ export class ColdReads {
   #drop(extent: Extent): void {
     this.#extents.delete(extent);
     this.#heldBytes -= extent.bytes.length;
-    for (let page = extent.firstPage; page < extent.pagesEnd; page += this.#pageBytes) {
+    for (let page = extent.firstPage; page < extent.pagesEnd; page += extent.pageBytes) {
       if (this.#pages.get(page) === extent) this.#pages.delete(page);
     }
   }
@@ -245,18 +269,22 @@ class OpenSegments {
   }
 
   /** Reads from `address` on. Resolves with the number of bytes read, which is lower only at the end of the file. */
-  async read(segment: ReadableSegment, target: Uint8Array, address: LogAddress): Promise<number> {
-    const { base, path, pack, directory } = segment;
+  read({ base, path, pack, directory }: ReadableSegment, target: Uint8Array, address: LogAddress): Promise<number> {
+    return this.use(path, async (file, held) => {
+      if (pack === null || directory === null) return file.read(target, positionInSegment(base, address));
+      held.reader ??= new PackReader(file, pack, directory, this.#checksum);
+      await held.reader.read(target, address);
+      return target.length;
+    });
+  }
+
+  async use(path: string, read: (file: DiskFile, held: OpenSegment) => Promise<number>): Promise<number> {
     const held = this.#open.get(path) ?? { file: this.#disk.open(path, 'read'), reader: null, readers: 0 };
     this.#open.delete(path);
     this.#open.set(path, held);
     held.readers++;
     try {
-      const file = await held.file;
-      if (pack === null || directory === null) return await file.read(target, positionInSegment(base, address));
-      held.reader ??= new PackReader(file, pack, directory, this.#checksum);
-      await held.reader.read(target, address);
-      return target.length;
+      return await read(await held.file, held);
     } catch (error) {
       // The next read opens the file again.
       if (this.#open.get(path) === held) this.#open.delete(path);

@@ -3,13 +3,14 @@
  *
  * Never writes. A log that a broker is appending to may be read up to a durable sequence.
  */
-import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
+import type { Compression, Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
+import { contentOf, frameHead, frameKind, viewOf } from '../packs/frames.ts';
 import { EntryScanner, type EntryVisitor } from './entry-scanner.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { emptyEntryFacts, entryHeaderBytes } from './log-entry.ts';
 import { type LogOptions, logOptions } from './log-options.ts';
-import { type PackName, PackReader, readPackDirectory } from './pack-format.ts';
+import { checkPackFile, type PackFacts, PackReader, packPath, readPackDirectory } from './pack-format.ts';
 import { segmentFolder, segmentPath } from './segment-format.ts';
 import { listSegmentAndNext, listSegments, type SegmentFile } from './segment-list.ts';
 
@@ -40,14 +41,15 @@ export async function readLog(
 
 /**
  * Visits the entries of the sealed segment that begins at `base`. In a packed segment, each remaining run of blocks is
- * passed as if it were an entry. Rejects as `readLog` does.
+ * passed as if it were an entry. Sorted blocks need `options.compression`, and get addresses that mean nothing. Rejects as
+ * `readLog` does.
  */
 export async function readSegment(
   disk: Disk,
   checksum: Checksum,
   base: LogAddress,
   visit: EntryVisitor,
-  options: ReadOptions = {},
+  options: ReadOptions & { readonly compression?: Compression } = {},
 ): Promise<void> {
   const [segment, next] = await listSegmentAndNext(disk, checksum, base, refuse);
   if (segment?.base !== base || next === undefined)
@@ -58,7 +60,9 @@ export async function readSegment(
   if (file === undefined) return readSegment(disk, checksum, base, visit, options);
   try {
     if (segment.pack === null) await readEntries(file, checksum, segment, next.base, visit, options);
-    else await readPack(file, checksum, segment.pack, visit);
+    else if (segment.pack.sorted === null) await readPack(file, checksum, segment.pack, visit);
+    else if (options.compression === undefined) throw new Error(`${path} is compressed`);
+    else await readSorted(file, checksum, options.compression, segment.pack, visit);
   } finally {
     await file.close();
   }
@@ -91,7 +95,7 @@ async function readEntries(
   }
 }
 
-async function readPack(file: DiskFile, checksum: Checksum, pack: PackName, visit: EntryVisitor): Promise<void> {
+async function readPack(file: DiskFile, checksum: Checksum, pack: PackFacts, visit: EntryVisitor): Promise<void> {
   const entry = emptyEntryFacts();
   const reader = new PackReader(file, pack, await readPackDirectory(file, pack, checksum), checksum);
   await reader.visit((address, bytes, kind) => {
@@ -99,6 +103,38 @@ async function readPack(file: DiskFile, checksum: Checksum, pack: PackName, visi
     entry.address = address - entryHeaderBytes;
     entry.length = entryHeaderBytes + bytes.length;
     visit(entry, bytes, new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength), 0, bytes.length);
+  });
+}
+
+async function readSorted(
+  file: DiskFile,
+  checksum: Checksum,
+  compression: Compression,
+  pack: PackFacts,
+  visit: EntryVisitor,
+): Promise<void> {
+  const entry = { ...emptyEntryFacts(), address: pack.base - entryHeaderBytes };
+  // Starts with a block, which may go on in the next chunks.
+  let bytes = new Uint8Array(0);
+  let filled = 0;
+  await checkPackFile(file, pack, checksum, (frame) => {
+    if (frame[frameHead.kindAt] !== frameKind.chunk) return;
+    const content = contentOf(frame, compression);
+    if (content === null) throw new LogDamage(packPath(pack), pack.base, 'a chunk cannot be inflated');
+    if (filled + content.length > bytes.length) {
+      const grown = new Uint8Array(2 * (filled + content.length));
+      grown.set(bytes.subarray(0, filled));
+      bytes = grown;
+    }
+    bytes.set(content, filled);
+    filled += content.length;
+    const view = viewOf(bytes);
+    let end = 0;
+    while (end < filled && end + view.getUint32(end, true) <= filled) end += view.getUint32(end, true);
+    if (end === 0) return;
+    visit(entry, bytes, view, 0, end);
+    bytes.copyWithin(0, end, filled);
+    filled -= end;
   });
 }
 

@@ -1,8 +1,9 @@
 /**
  * Packed segments: files that hold only the live data of a range of the log. docs/internals/formats.md shows the layout.
  *
- * All bytes keep their addresses. A directory in memory, with one row per chunk of at most 64 KiB, tells which chunk
- * holds an address; the chunk lists its runs of bytes. Bytes that were not live read as zeros.
+ * Values keep their addresses, as do the blocks in version 1. A directory in memory, with one row per chunk of at most 64 KiB,
+ * tells which chunk holds an address; the chunk lists its runs of bytes. Bytes that were not live read as zeros. Version 2
+ * adds a part with sorted, compressed blocks: see storage/packs.
  *
  * A file is never changed. Its name contains its range, and the entry after which its data was live. Of two files with
  * the same range the one with the later entry counts. Every file whose range lies inside that of a packed segment is a
@@ -10,6 +11,7 @@
  */
 import { readU64, writeU64 } from '../../codec/format.ts';
 import type { Disk, DiskFile, LogAddress } from '../../platform/ports/mod.ts';
+import { scanFrames } from '../packs/frames.ts';
 import type { Checksum } from './log-checksum.ts';
 import { LogDamage } from './log-damage.ts';
 import { segmentFolder } from './segment-format.ts';
@@ -34,7 +36,23 @@ export interface PackFacts extends PackName {
   /** Bytes of blocks in the file, and of all live data. */
   readonly blockBytes: number;
   readonly liveBytes: number;
+  /** Null in version 1. */
+  readonly sorted: SortedFacts | null;
 }
+
+/** The sorted part of a pack. It ends with the frames of its directory and its pids. */
+export interface SortedFacts {
+  readonly directoryAt: number;
+  readonly directoryBytes: number;
+  readonly pidsBytes: number;
+  /** Stamp of the newest block. */
+  readonly newestUs: number;
+  readonly blocks: number;
+  readonly chunks: number;
+}
+
+/** What the writer of a pack is told about it. */
+export type GivenPackFacts = Omit<PackFacts, 'blockBytes' | 'liveBytes' | 'sorted'>;
 
 /** Kind of a run of consecutive bytes: whole block records, or a value of an edge table. */
 export type RunKind = 'blocks' | 'value';
@@ -42,7 +60,8 @@ export type RunKind = 'blocks' | 'value';
 export const packHeader = {
   bytes: 128,
   magic: 0x50514d4c, // "LMQP"
-  version: 1,
+  /** The newest. A pack without sorted blocks has version 1. */
+  version: 2,
   /** u32 */ magicAt: 0,
   /** u32 */ versionAt: 4,
   /** u64 as two u32: xxh64, seed 0, of bytes 16..128 */ checksumAt: 8,
@@ -57,6 +76,12 @@ export const packHeader = {
   /** u64 as two u32: xxh64, seed 0, of the directory */ directoryChecksumAt: 80,
   /** u32 */ chunksAt: 88,
   /** u32 */ epochAt: 92,
+  /** u64; this and the following are 0 in version 1 */ sortedDirectoryAt: 96,
+  /** u32 */ sortedDirectoryBytesAt: 104,
+  /** u32 */ pidsBytesAt: 108,
+  /** u64 */ newestStampAt: 112,
+  /** u32 */ sortedBlocksAt: 120,
+  /** u32 */ sortedChunksAt: 124,
 } as const;
 
 /** Rows of the directory: u64 address of the chunk's first byte | u64 position of the chunk in the file. */
@@ -72,6 +97,9 @@ export const packChunk = {
   /** A run that does not fit is continued in the next chunk. */
   dataBytesMax: 64 * 1024,
 } as const;
+
+/** One large sync at the end would delay those of the log. */
+const bytesPerSync = 8 * 1024 * 1024;
 
 const kindNumber = { blocks: 1, value: 2 } as const;
 
@@ -104,9 +132,20 @@ export function readPackHeader(bytes: Uint8Array, name: PackName, checksum: Chec
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (view.getUint32(h.magicAt, true) !== h.magic) return 'the file is not a packed segment (bad magic)';
   const version = view.getUint32(h.versionAt, true);
-  if (version !== h.version) return `format version ${version} of packed segments is not known to this broker`;
+  if (version < 1 || version > h.version)
+    return `format version ${version} of packed segments is not known to this broker`;
   if (!holds(bytes, view, h.checksumAt, 16, h.bytes, checksum)) return 'the header fails its checksum';
+  const sorted = {
+    directoryAt: readU64(view, h.sortedDirectoryAt),
+    directoryBytes: view.getUint32(h.sortedDirectoryBytesAt, true),
+    pidsBytes: view.getUint32(h.pidsBytesAt, true),
+    newestUs: readU64(view, h.newestStampAt),
+    blocks: view.getUint32(h.sortedBlocksAt, true),
+    chunks: view.getUint32(h.sortedChunksAt, true),
+  };
+  if (version !== (sorted.blocks > 0 ? 2 : 1)) return 'the header does not match its version';
   const facts = {
+    sorted: sorted.blocks > 0 ? sorted : null,
     base: readU64(view, h.baseAt),
     end: readU64(view, h.endAt),
     judgedAfter: readU64(view, h.judgedAfterAt),
@@ -127,14 +166,24 @@ export interface PackDirectory {
   readonly positions: Float64Array;
 }
 
+/** Rejects with LogDamage when the header is damaged. */
+export async function readPackFacts(
+  file: DiskFile,
+  name: PackName,
+  checksum: Checksum,
+  header: Uint8Array = new Uint8Array(packHeader.bytes),
+): Promise<PackFacts> {
+  const facts = readPackHeader(header.subarray(0, await file.read(header, 0)), name, checksum);
+  if (typeof facts === 'string') throw new LogDamage(packPath(name), name.base, facts);
+  return facts;
+}
+
 /** Rejects with LogDamage when the header or the directory is damaged. */
 export async function readPackDirectory(file: DiskFile, name: PackName, checksum: Checksum): Promise<PackDirectory> {
   const h = packHeader;
   const damage = (reason: string): LogDamage => new LogDamage(packPath(name), name.base, reason);
   const header = new Uint8Array(h.bytes);
-  const count = await file.read(header, 0);
-  const facts = readPackHeader(header.subarray(0, count), name, checksum);
-  if (typeof facts === 'string') throw damage(facts);
+  await readPackFacts(file, name, checksum, header);
   const view = new DataView(header.buffer);
   const chunks = view.getUint32(h.chunksAt, true);
   const directoryAt = readU64(view, h.directoryAt);
@@ -276,12 +325,32 @@ export class PackReader {
 /** Reads and checks all of a packed segment. Rejects with LogDamage when a part is damaged. */
 export async function checkPack(disk: Disk, checksum: Checksum, name: PackName): Promise<void> {
   const file = await disk.open(packPath(name), 'read');
-  try {
-    const directory = await readPackDirectory(file, name, checksum);
-    await new PackReader(file, name, directory, checksum).visit(() => undefined);
-  } finally {
-    await file.close();
-  }
+  await checkPackFile(file, name, checksum, () => undefined).finally(() => file.close());
+}
+
+/** As `checkPack`, and passes on the frames of the sorted part. */
+export async function checkPackFile(
+  file: DiskFile,
+  name: PackName,
+  checksum: Checksum,
+  visit: (frame: Uint8Array) => Promise<void> | void,
+): Promise<void> {
+  const directory = await readPackDirectory(file, name, checksum);
+  const reader = new PackReader(file, name, directory, checksum);
+  const chunks = directory.addresses.length;
+  for (let chunk = 0; chunk < chunks; chunk++) await reader.chunk(chunk);
+  const { sorted } = await readPackFacts(file, name, checksum);
+  if (sorted === null) return;
+  const end = sorted.directoryAt + sorted.directoryBytes + sorted.pidsBytes;
+  const reached = await scanFrames(
+    file,
+    directory.positions[chunks] + chunks * directoryRowBytes,
+    end,
+    checksum,
+    visit,
+  );
+  if (reached < end)
+    throw new LogDamage(packPath(name), name.base, `the frame at byte ${reached} of the file is damaged`);
 }
 
 function joined(pieces: readonly Uint8Array[], length: number): Uint8Array {
@@ -296,8 +365,8 @@ function joined(pieces: readonly Uint8Array[], length: number): Uint8Array {
 }
 
 /**
- * Writes a packed segment to a temporary file: runs are added in order of address, then `finish` gives the file its
- * name.
+ * Writes a packed segment to a temporary file: runs are added in order of address, a `SortedWriter` may follow, then
+ * `finish` gives the file its name.
  */
 export class PackWriter {
   readonly #disk: Disk;
@@ -310,6 +379,9 @@ export class PackWriter {
   #position: number = packHeader.bytes;
   #blockBytes = 0;
   #liveBytes = 0;
+  #syncedPosition = 0;
+  /** The directory, once the runs have ended. */
+  #written: { readonly bytes: Uint8Array; readonly position: number } | null = null;
 
   private constructor(disk: Disk, file: DiskFile, checksum: Checksum) {
     this.#disk = disk;
@@ -337,20 +409,51 @@ export class PackWriter {
     }
   }
 
-  /** Resolves when the file is on disk under its name. */
-  async finish(facts: Omit<PackFacts, 'blockBytes' | 'liveBytes'>): Promise<PackFacts> {
+  /** Writes the directory. Resolves with the position after it. */
+  async endRuns(): Promise<number> {
     if (this.#filled > 0) await this.#writeChunk();
-    const directory = new Uint8Array(this.#directory.length * directoryRowBytes);
-    const rows = new DataView(directory.buffer);
+    const bytes = new Uint8Array(this.#directory.length * directoryRowBytes);
+    const rows = new DataView(bytes.buffer);
     this.#directory.forEach(({ address, position }, i) => {
       writeU64(rows, i * directoryRowBytes, address);
       writeU64(rows, i * directoryRowBytes + 8, position);
     });
-    if (directory.length > 0) await this.#file.write(directory, this.#position);
-    const written = { ...facts, blockBytes: this.#blockBytes, liveBytes: this.#liveBytes };
-    await this.#file.write(this.#header(written, directory), 0);
+    this.#written = { bytes, position: this.#position };
+    await this.append([bytes]);
+    return this.#position;
+  }
+
+  async append(pieces: readonly Uint8Array[]): Promise<void> {
+    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+    if (length > 0) await this.#file.write(joined(pieces, length), this.#position);
+    this.#position += length;
+    if (this.#position - this.#syncedPosition < bytesPerSync) return;
+    await this.#file.sync();
+    this.#syncedPosition = this.#position;
+  }
+
+  /** Resolves when the temporary file is complete and on disk. */
+  async seal(
+    facts: GivenPackFacts,
+    sorted: (SortedFacts & { readonly blockBytes: number }) | null,
+  ): Promise<PackFacts> {
+    if (this.#written === null) await this.endRuns();
+    const sortedBytes = sorted?.blockBytes ?? 0;
+    const written = {
+      ...facts,
+      sorted,
+      blockBytes: this.#blockBytes + sortedBytes,
+      liveBytes: this.#liveBytes + sortedBytes,
+    };
+    await this.#file.write(this.#header(written), 0);
     await this.#file.sync();
     await this.#file.close();
+    return written;
+  }
+
+  /** Resolves when the file is on disk under its name. */
+  async finish(facts: GivenPackFacts, sorted: Parameters<PackWriter['seal']>[1] = null): Promise<PackFacts> {
+    const written = await this.seal(facts, sorted);
     await this.#disk.rename(packTemporaryPath, packPath(facts));
     await this.#disk.syncFolder(segmentFolder);
     return written;
@@ -362,12 +465,14 @@ export class PackWriter {
     await this.#disk.remove(packTemporaryPath).catch(() => undefined);
   }
 
-  #header(facts: PackFacts, directory: Uint8Array): Uint8Array {
+  #header(facts: PackFacts): Uint8Array {
     const h = packHeader;
+    const { sorted } = facts;
+    const { bytes: directory, position } = this.#written as { bytes: Uint8Array; position: number };
     const bytes = new Uint8Array(h.bytes);
     const view = new DataView(bytes.buffer);
     view.setUint32(h.magicAt, h.magic, true);
-    view.setUint32(h.versionAt, h.version, true);
+    view.setUint32(h.versionAt, sorted === null ? 1 : 2, true);
     writeU64(view, h.baseAt, facts.base);
     writeU64(view, h.endAt, facts.end);
     writeU64(view, h.judgedAfterAt, facts.judgedAfter);
@@ -375,7 +480,15 @@ export class PackWriter {
     writeU64(view, h.idsStampAt, facts.idsStampUs);
     writeU64(view, h.blockBytesAt, facts.blockBytes);
     writeU64(view, h.liveBytesAt, facts.liveBytes);
-    writeU64(view, h.directoryAt, this.#position);
+    writeU64(view, h.directoryAt, position);
+    if (sorted !== null) {
+      writeU64(view, h.sortedDirectoryAt, sorted.directoryAt);
+      view.setUint32(h.sortedDirectoryBytesAt, sorted.directoryBytes, true);
+      view.setUint32(h.pidsBytesAt, sorted.pidsBytes, true);
+      writeU64(view, h.newestStampAt, sorted.newestUs);
+      view.setUint32(h.sortedBlocksAt, sorted.blocks, true);
+      view.setUint32(h.sortedChunksAt, sorted.chunks, true);
+    }
     view.setUint32(h.chunksAt, this.#directory.length, true);
     view.setUint32(h.epochAt, facts.epoch, true);
     seal(view, h.directoryChecksumAt, directory, 0, directory.length, this.#checksum);

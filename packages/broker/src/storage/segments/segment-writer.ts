@@ -45,6 +45,7 @@ export class SegmentWriter {
   /** The next file, or the error of its making. */
   #spare: Promise<Spare | Error> | null = null;
   #stopping = false;
+  #isPrepared = false;
 
   constructor(disk: Disk, options: WriterOptions) {
     this.#disk = disk;
@@ -60,7 +61,16 @@ export class SegmentWriter {
 
   /** Starts making the next file, unless that was done. An error is reported by `begin`. */
   prepare(): void {
-    this.#spare ??= this.#makeSpare().catch((error: Error) => error);
+    this.#spare ??= this.#makeSpare()
+      .catch((error: Error) => error)
+      .finally(() => {
+        this.#isPrepared = true;
+      });
+  }
+
+  /** True when `begin` would not have to wait for `prepare`. */
+  get isPrepared(): boolean {
+    return this.#isPrepared;
   }
 
   /** Base of the segment that is being written; null before the first one. */
@@ -76,6 +86,7 @@ export class SegmentWriter {
     let spare = this.#spare === null ? null : await this.#spare;
     if (spare === null || spare instanceof Error) spare = await this.#makeSpare();
     this.#spare = null;
+    this.#isPrepared = false;
     this.#file = spare.file;
     this.#fileBytes = spare.bytes;
     this.#base = base;

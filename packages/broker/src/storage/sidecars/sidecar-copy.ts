@@ -30,11 +30,6 @@ export function removeSidecar(disk: Disk, base: LogAddress): Promise<void> {
   return removeFiles(disk, [sidecarCopyPath(base), sidecarPath(base)]);
 }
 
-/** Removes the copy of a sidecar that can be built again, if there is one. */
-export function removeSidecarCopy(disk: Disk, base: LogAddress): Promise<void> {
-  return removeFiles(disk, [sidecarCopyPath(base)]);
-}
-
 async function removeFiles(disk: Disk, paths: readonly string[]): Promise<void> {
   for (const path of paths) {
     await disk.remove(path).catch((error: unknown) => {

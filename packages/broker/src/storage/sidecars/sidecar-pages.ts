@@ -35,8 +35,6 @@ interface KnownFile extends SidecarFile {
   /** Number of running reads. */
   readers: number;
   retired: boolean;
-  /** It stays open until it is retired. */
-  held: boolean;
 }
 
 interface CachedPage extends SidecarPage {
@@ -88,7 +86,6 @@ export class SidecarPages {
       opening: undefined,
       readers: 0,
       retired: false,
-      held: false,
     };
     return file;
   }
@@ -144,14 +141,6 @@ export class SidecarPages {
           visit(view, i * page.bytes, number);
         }
       }
-    });
-  }
-
-  /** Keeps the file open until it is retired: another one may get its name. */
-  async hold(file: SidecarFile): Promise<void> {
-    const holding = known(file);
-    await this.withHandle(holding, async () => {
-      holding.held = true;
     });
   }
 
@@ -223,7 +212,7 @@ export class SidecarPages {
     try {
       for (const idle of this.open) {
         if (this.open.size < this.openFilesMax) break;
-        if (idle.readers === 0 && !idle.held) await this.closeFile(idle);
+        if (idle.readers === 0) await this.closeFile(idle);
       }
       const handle = await this.disk.open(sidecarPath(file.base), 'read');
       file.handle = handle;

@@ -40,7 +40,7 @@ export interface ListedBlock extends BlockLocation {
 const pagesPerVisit = 32;
 
 /** Most following blocks passed on with a found one, because a consumer requests them next. */
-const followersMax = 30;
+export const followersMax = 30;
 
 export class Sidecar {
   readonly facts: SidecarFacts;
@@ -300,14 +300,9 @@ export class Sidecar {
     }
   }
 
-  /** With `false` no block is found from now on, also not by running look-ups. Ids are still found. */
-  showBlocks(areShown: boolean): void {
-    this.blocksAreGone = !areShown;
-  }
-
-  /** Reads this very file also when another one gets its name, until it is retired. */
-  hold(): Promise<void> {
-    return this.pages.hold(this.file);
+  /** No block is found from now on, also not by running look-ups. Ids are still found. */
+  hideBlocks(): void {
+    this.blocksAreGone = true;
   }
 
   /** Ends the use of the file. Running look-ups find nothing. */

@@ -388,20 +388,15 @@ describe('reclaiming', () => {
     }
   });
 
-  it('reads no sidecar again and again while nothing is removed', async () => {
+  it('reads no index again and again while nothing is removed', async () => {
     const machine = new Machine();
     await machine.start();
-    let visits = 0;
-    const { segments } = machine.store;
-    const visit = segments.visitBlocks;
-    segments.visitBlocks = (...given) => {
-      visits++;
-      return visit(...given);
-    };
     await pushEach(machine, records(0, 400));
+    await machine.pass(20);
+    assert.ok(machine.packFiles().length > 10);
+    machine.store.segments.visitBlocks = () => assert.fail('an index is read');
     await machine.pass(60);
-    assert.ok(machine.sidecarFiles().length > 10);
-    assert.equal(visits, 0);
+    await machine.check();
   });
 
   it('is verified from where the log is complete, also when a power cut brings an older snapshot back', async () => {
@@ -573,67 +568,6 @@ describe('when the disk fails while segments are emptied and given back', () => 
       }
     });
   }
-
-  it('and a segment is packed again when its ids are forgotten, though nothing was written since: it stays whole', async () => {
-    /** Runs until the segment was packed a second time, or until shortly after operation number `failAt`, which fails. */
-    const packTwice = async (failAt: number): Promise<Machine> => {
-      const machine = new Machine(0, 4096);
-      if (failAt > 0) machine.disk.failOperation(failAt);
-      await machine.start();
-      await machine.configure({ dedupWindowSeconds: 900 });
-      await machine.configure({ retentionEnabled: true, retentionSeconds: 5, dedupWindowSeconds: 900 }, 'noise');
-      await machine.push([{ id: 'kept', partition: 'kept' }]);
-      for (const item of records(0, 24, 'noise')) await machine.push([{ ...item, queue: 'noise' }]);
-      await pushEach(machine, records(0, 60));
-      for (let step = 0; step < 9100 && (failAt === 0 || machine.disk.failureIsPending); step++)
-        await machine.pass(0.1);
-      await machine.pass(0.1);
-      return machine;
-    };
-    const { disk } = await packTwice(0);
-    const packed = disk.trace.flatMap((name, i) => (name.startsWith('rename segments/pack.tmp') ? [i + 1] : []));
-    assert.equal(packed.length, 2);
-    const files = disk.trace.map((name) => name.split(' ')[2]);
-    assert.notEqual(files[packed[0] - 1], files[packed[1] - 1], 'a file never changes');
-    for (let number = packed[1] + 2; number < packed[1] + 30; number += 4) {
-      const machine = await packTwice(number);
-      machine.complaints.length = 0;
-      machine.kill('kill');
-      await machine.start();
-      await machine.check();
-      const { records: got } = await machine.pop('h', 100, 10);
-      assert.equal(got.filter(({ id }) => id === 'kept').length, 1, disk.trace[number - 1]);
-    }
-  });
-
-  it('while the sidecars of merged segments are removed: what is kept is found, also without a restart', async () => {
-    const run = async (failAt: number): Promise<Machine> => {
-      const machine = new Machine(0, 4096);
-      if (failAt > 0) machine.disk.failOperation(failAt);
-      await machine.start();
-      await machine.configure({ dedupWindowSeconds: 900 });
-      await machine.configure({ retentionEnabled: true, retentionSeconds: 5, dedupWindowSeconds: 900 }, 'noise');
-      // The first segment holds nothing that is kept, and the last one much more than the others.
-      for (let i = 0; i < 7; i++) {
-        if (i === 5) await machine.pass(905);
-        const payload = i < 5 ? `${i}` : 'z'.repeat(1800);
-        if (i !== 0 && i !== 5) await machine.push([{ id: `kept-${i}`, partition: 'kept', payload }]);
-        for (const item of records(i * 40, 40, 'noise')) await machine.push([{ ...item, queue: 'noise' }]);
-      }
-      if (failAt > 0) await machine.pass(920);
-      return machine;
-    };
-    const { trace } = (await run(0)).disk;
-    const merged = trace.findLastIndex((name) => name.startsWith('rename segments/pack.tmp'));
-    const removed = trace.findIndex((name, i) => i > merged && /^remove .*\.idx$/.test(name));
-    assert.ok(merged > 0 && removed > 0);
-    const machine = await run(removed + 1);
-    const { records: got } = await machine.pop('g', 100);
-    assert.equal(got[0]?.id, 'kept-1');
-    machine.complaints.length = 0;
-    await machine.restart();
-    await machine.check();
-  });
 });
 
 describe('cleanup of partitions', () => {

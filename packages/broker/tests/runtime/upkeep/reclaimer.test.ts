@@ -24,12 +24,19 @@ async function askedFor(tails: readonly number[], logBytes: number, snapshotByte
         isAsked = true;
       },
       roomToCopy: async () => Number.POSITIVE_INFINITY,
-      isBusy: () => false,
+      clock: { nowUs: () => 0 },
+      maySort: () => true,
       noteDamage: () => undefined,
       log: () => undefined,
     },
-    { decide: async (work) => work(), pause: async () => undefined, wait: async () => undefined },
-    1e9,
+    {
+      decide: async (work) => work(),
+      pause: async () => undefined,
+      wait: async () => undefined,
+      isStopped: () => false,
+    },
+    { packAfterUs: 0, eraseWithinUs: 0 },
+    null,
   );
   const asked: boolean[] = [];
   for (const tail of tails) {

@@ -15,6 +15,7 @@ import type {
   DiskSpace,
   FolderLock,
   LogAddress,
+  PackJob,
   PayloadCipher,
   ReadableDisk,
   Scheduler,
@@ -25,10 +26,12 @@ import type {
 } from '../../../src/platform/ports/mod.ts';
 import { CronCalendar } from '../../../src/platform/system/cron-calendar.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
+import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import { type HousekeepingOptions, Shard, type Store } from '../../../src/runtime/mod.ts';
 import { KeptFolder } from '../../../src/storage/folder/kept-folder.ts';
 import { buildSnapshot } from '../../../src/storage/folder/snapshots.ts';
 import type { IndexOptions } from '../../../src/storage/index/index-segmented.ts';
+import { writePack } from '../../../src/storage/packs/write-pack.ts';
 import { ReservedDisk } from '../../../src/storage/reserve.ts';
 import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
 import { readSegment } from '../../../src/storage/segments/log-reader.ts';
@@ -57,6 +60,10 @@ export interface ProcessHost {
   readonly identity?: BrokerIdentity;
   readonly snapshotLogBytes: number;
   readonly housekeeping?: Partial<HousekeepingOptions>;
+  /** Time for which a pack job rests between two steps. */
+  readonly packPauseMs?: number;
+  /** False while a cluster member lacks a feature. */
+  allMembersHave?(): boolean;
   /** Shards among which the tenants of the broker are distributed; missing = this one has them all. */
   readonly shards?: number;
   readonly series?: SeriesFile;
@@ -118,7 +125,7 @@ export class SimulatedProcess {
     const ownDisk = new ProcessDisk(host.disk, this);
     const disk = new ReservedDisk(host.hooks.disk?.(ownDisk) ?? ownDisk);
     this.#scheduler = new ProcessScheduler(host, this);
-    this.#background = new InlineBackground(disk, host);
+    this.#background = new InlineBackground(disk, host, this.#scheduler);
     this.#folder = new KeptFolder({
       disk,
       diskFullShare: 0.85,
@@ -127,6 +134,7 @@ export class SimulatedProcess {
       clock: this.clock,
       random: host.random,
       background: this.#background,
+      compression: zlibCompression,
       logOptions: host.logOptions,
       indexOptions: host.indexOptions,
       rowsAtFirst,
@@ -155,10 +163,18 @@ export class SimulatedProcess {
       clock: this.clock,
       scheduler: this.#scheduler,
       random: host.random,
-      options: { node, url: `http://${node}`, leaseMs: 2500, key: '', snapshotLogBytes: host.snapshotLogBytes },
+      options: {
+        node,
+        url: `http://${node}`,
+        leaseMs: 2500,
+        key: '',
+        snapshotLogBytes: host.snapshotLogBytes,
+        housekeeping: host.housekeeping ?? {},
+      },
       beginsAs: null,
       copyFolder: async (url, member) => copySimulatedFolder(disk, diskOf(url), member),
       mayClaim: () => true,
+      maySort: () => true,
       fatal: (error) => this.#fatal(error),
       log: (level, text) => {
         if (this.isAlive) host.log(level, `${node}: ${text}`);
@@ -200,6 +216,8 @@ export class SimulatedProcess {
           cipher: host.cipher,
           ...(host.series === undefined ? {} : { series: host.series }),
           reopen: () => this.#open(),
+          hasFollowers: this.member !== null,
+          allMembersHave: () => host.allMembersHave?.() ?? true,
           isDiskFull: () => this.#folder.isDiskFull(),
           diskUsedShare: () => this.#folder.diskUsedShare(),
           roomToCopy: () => this.#folder.roomToCopy(),
@@ -392,15 +410,18 @@ class ProcessDisk implements Disk {
   }
 }
 
-/** Jobs of the worker thread, one after the other, on the same disk. */
+/** Jobs of the worker thread, on the same disk: packs beside the others, which run one after the other. */
 class InlineBackground implements Background {
   readonly #disk: Disk;
   readonly #host: ProcessHost;
   #last: Promise<unknown> = Promise.resolve();
+  #packing: Promise<unknown> = Promise.resolve();
+  readonly #scheduler: Scheduler;
   #closed = false;
   #generation = 0;
 
-  constructor(disk: Disk, host: ProcessHost) {
+  constructor(disk: Disk, host: ProcessHost, scheduler: Scheduler) {
+    this.#scheduler = scheduler;
     this.#disk = disk;
     this.#host = host;
   }
@@ -413,7 +434,8 @@ class InlineBackground implements Background {
         await buildSidecarOf(this.#disk, hasher, rows);
         return;
       }
-      const visit: VisitSegment = (segment, visitor) => readSegment(this.#disk, hasher, segment, visitor);
+      const visit: VisitSegment = (segment, visitor) =>
+        readSegment(this.#disk, hasher, segment, visitor, { compression: zlibCompression });
       await buildSidecar(this.#disk, hasher, segmentVisitor?.(visit) ?? visit, base, end);
     });
   }
@@ -423,10 +445,20 @@ class InlineBackground implements Background {
     return this.#run(() => buildSnapshot(this.#disk, throughSequence, (level, text) => log(level, text), rowsAtFirst));
   }
 
+  writePack(job: PackJob, isStopped: () => boolean): Promise<void> {
+    const written = writePack(this.#disk, zlibCompression, job, async () => {
+      await new Promise<void>((resolve) => this.#scheduler.after(this.#host.packPauseMs ?? 0, resolve));
+      if (isStopped()) throw new Error('packing was stopped');
+    });
+    this.#packing = written.catch(() => undefined);
+    return written;
+  }
+
   /** A job that has begun cannot be interrupted here: `cancel` waits for it. */
   async cancel(): Promise<void> {
     this.#generation++;
     await this.#last;
+    await this.#packing;
   }
 
   async close(): Promise<void> {

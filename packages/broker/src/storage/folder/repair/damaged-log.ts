@@ -1,6 +1,6 @@
 /** Reads whatever is left of a log, one whole file at a time. Never writes. */
 import { entryHeader, type Hasher } from '../../../codec/mod.ts';
-import type { Disk, LogAddress } from '../../../platform/ports/mod.ts';
+import type { Compression, Disk, LogAddress } from '../../../platform/ports/mod.ts';
 import { emptyEntryFacts, entryChecksumHolds, readEntryHeader, unknownEntryVersion } from '../../segments/log-entry.ts';
 import { packHeader } from '../../segments/pack-format.ts';
 import { segmentFolder, segmentHeader, segmentPath } from '../../segments/segment-format.ts';
@@ -9,6 +9,7 @@ import { type Correction, findCorrection } from './byte-correction.ts';
 import { packPieces } from './pack-pieces.ts';
 import { type Piece, viewOf } from './pieces.ts';
 import { RepairError } from './repair-error.ts';
+import { framesOf, sortedPieces } from './sorted-pieces.ts';
 
 export interface LogFile extends NamedSegment {
   /** Base of the next file; Infinity for the last one. */
@@ -24,6 +25,7 @@ const searchesMax = 64;
 export class DamagedLog {
   readonly disk: Disk;
   readonly hasher: Hasher;
+  readonly compression: Compression;
   /** They cover all addresses: the range of a missing file belongs to the file before it. */
   readonly files: readonly LogFile[];
   /** Highest epoch of the entries read so far. */
@@ -31,14 +33,23 @@ export class DamagedLog {
   /** Results of the search for a wrong byte, by the address of the entry. */
   readonly #corrections = new Map<LogAddress, Correction | null>();
 
-  private constructor(disk: Disk, hasher: Hasher, files: readonly LogFile[]) {
+  /** Of the sorted packs read so far: the length of the part with the values, by base. */
+  readonly #valueParts = new Map<LogAddress, number>();
+
+  private constructor(disk: Disk, hasher: Hasher, compression: Compression, files: readonly LogFile[]) {
     this.disk = disk;
     this.hasher = hasher;
+    this.compression = compression;
     this.files = files;
   }
 
   /** @param damagedPaths the files in which `verifyLog` found damage */
-  static async open(disk: Disk, hasher: Hasher, damagedPaths: readonly string[]): Promise<DamagedLog> {
+  static async open(
+    disk: Disk,
+    hasher: Hasher,
+    compression: Compression,
+    damagedPaths: readonly string[],
+  ): Promise<DamagedLog> {
     const { segments } = segmentsAmong(await disk.list(segmentFolder));
     if (segments[0]?.base !== 0) segments.unshift({ path: segmentPath(0), base: 0, pack: null });
     const headers = new Map((await listSegments(disk, hasher, () => undefined)).map((file) => [file.base, file]));
@@ -48,7 +59,7 @@ export class DamagedLog {
       const isDamaged = header === undefined || header.roomEnd < (next ?? 0) || damagedPaths.includes(segment.path);
       return { ...segment, header, isDamaged, end: next ?? Number.POSITIVE_INFINITY };
     });
-    return new DamagedLog(disk, hasher, files);
+    return new DamagedLog(disk, hasher, compression, files);
   }
 
   /** Addresses of the bytes that were corrected in the files read so far. */
@@ -56,9 +67,27 @@ export class DamagedLog {
     return [...this.#corrections].flatMap(([address, found]) => (found === null ? [] : [address + found.at]));
   }
 
+  /** Known once `pieces` has read the file. */
+  isSorted({ base }: LogFile): boolean {
+    return this.#valueParts.has(base);
+  }
+
+  /** The pieces that hold the values of a file, given its `pieces`. */
+  async valuePieces({ base, pack, path, isDamaged }: LogFile, pieces: Piece[]): Promise<Piece[]> {
+    const length = this.#valueParts.get(base);
+    if (length === undefined || pack === null) return pieces;
+    return packPieces((await this.#read(path)).subarray(0, length), pack, isDamaged, this.hasher);
+  }
+
   async pieces(file: LogFile): Promise<Piece[]> {
-    const { base, end, pack, path } = file;
+    const { base, end, pack, path, header } = file;
     const bytes = await this.#read(path);
+    const codec = { checksum: this.hasher, compression: this.compression };
+    const frames = pack === null || header?.pack?.sorted === null ? [] : framesOf(bytes, codec);
+    if (frames.length > 0) {
+      this.#valueParts.set(base, frames[0].byteOffset);
+      return sortedPieces(frames, base, file.isDamaged, codec);
+    }
     const pieces =
       pack === null
         ? this.#entries(bytes.subarray(segmentHeader.bytes, segmentHeader.bytes + end - base), base)

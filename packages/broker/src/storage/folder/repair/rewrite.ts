@@ -1,10 +1,11 @@
 /**
  * Plans and writes a repaired log. Damaged files and the last one become packed segments, which keep all addresses and need
- * no entries. A snapshot of the salvaged state and an empty segment follow them. Other files are used as they are.
+ * no entries; a sorted pack stays one. A snapshot of the salvaged state and an empty segment follow them. Other files are used as they are.
  */
 import { block } from '../../../codec/mod.ts';
 import type { BrokerState, StoredValue } from '../../../core/mod.ts';
 import type { Disk } from '../../../platform/ports/mod.ts';
+import { SortedWriter } from '../../packs/sorted-writer.ts';
 import { replaceFile } from '../../replace-file.ts';
 import { readSegment } from '../../segments/log-reader.ts';
 import { PackWriter } from '../../segments/pack-format.ts';
@@ -17,8 +18,9 @@ import type { DamagedLog, LogFile } from './damaged-log.ts';
 import type { Losses, LostMessages } from './losses.ts';
 import { LostLinks, withoutKeys } from './lost-links.ts';
 import { removeLostValues } from './lost-values.ts';
-import { blocksOf, bytesAt, type Extent, endOf, type FoundBlock, type Piece } from './pieces.ts';
+import { blocksOf, bytesAt, type Extent, endOf, type FoundBlock, type Piece, viewOf } from './pieces.ts';
 import { fillGaps, neededRuns, placeholderBytes } from './placeholders.ts';
+import { RepairError } from './repair-error.ts';
 import type { SalvagedState } from './salvage-state.ts';
 
 type Content = (FoundBlock & { readonly isPlaceholder?: true }) | StoredValue;
@@ -50,11 +52,12 @@ function isIntact({ hasher }: DamagedLog, pieces: readonly Piece[], value: Store
   return hasher.low === value.checksum;
 }
 
-function freeRanges({ base, end, contents }: PlannedFile): Extent[] {
+function freeRanges({ base, end, contents }: PlannedFile, isSorted: boolean): Extent[] {
   if (contents === null) return [];
+  const taken = isSorted ? contents.filter((content) => 'pid' in content) : contents;
   const free: Extent[] = [];
   let address = base;
-  for (const used of [...contents.sort(byAddress), { address: end, length: 0 }]) {
+  for (const used of [...taken.sort(byAddress), { address: end, length: 0 }]) {
     if (used.address - address > block.headerBytes) free.push({ address, length: used.address - address });
     address = endOf(used);
   }
@@ -76,9 +79,13 @@ export async function planFiles(
     const file: PlannedFile = { ...found, end: Math.min(found.end, address), contents: isKept ? null : [] };
     files.push(file);
     const pieces = await log.pieces(file);
+    if (log.isSorted(file) && (file.pack?.end ?? 0) > address) {
+      throw new RepairError(`no intact snapshot covers ${file.path}: restore a backup`);
+    }
     for (const piece of pieces) coverBlocks(coverage, piece, file, log);
+    const valuePieces = isKept ? [] : await log.valuePieces(file, pieces);
     for (const value of isKept ? [] : valuesIn(state, file)) {
-      if (isIntact(log, pieces, value)) file.contents?.push(value);
+      if (isIntact(log, valuePieces, value)) file.contents?.push(value);
       else lostValues.add(value.address);
     }
   }
@@ -87,7 +94,12 @@ export async function planFiles(
   const rewritten = files.filter(({ contents }) => contents !== null);
   const place = (content: Content) => rewritten.find(({ end }) => content.address < end)?.contents?.push(content);
   rescued.forEach(place);
-  for (const placeholder of fillGaps(state, gaps, files.flatMap(freeRanges), losses)) {
+  for (const placeholder of fillGaps(
+    state,
+    gaps,
+    files.flatMap((file) => freeRanges(file, log.isSorted(file))),
+    losses,
+  )) {
     coverage.count(placeholder);
     place({ ...placeholder, isPlaceholder: true });
   }
@@ -145,8 +157,8 @@ export async function writeFiles(
   files: readonly PlannedFile[],
   target: Disk,
 ): Promise<void> {
-  const { hasher } = log;
-  const { sequence, address } = salvaged;
+  const { hasher, compression } = log;
+  const { state, sequence, address } = salvaged;
   const toIndex: PlannedFile[] = [];
   let firstSequence = 0;
   let epoch = 0;
@@ -156,17 +168,34 @@ export async function writeFiles(
     epoch = file.header?.epoch ?? epoch;
     if (file.contents === null) continue;
     const pieces = await log.pieces(file);
+    const valuePieces = await log.valuePieces(file, pieces);
+    const bytesOf = (content: Content): Uint8Array => {
+      if (!('pid' in content)) return bytesAt(valuePieces, content) as Uint8Array;
+      if (content.isPlaceholder) return placeholderBytes(content, hasher);
+      const lostLinks = file.lostLinks?.get(content.address);
+      const bytes = bytesAt(pieces, content) as Uint8Array;
+      return lostLinks ? withoutKeys(bytes, lostLinks, hasher) : bytes;
+    };
     const writer = await PackWriter.begin(target, hasher);
+    const toSort: (FoundBlock & { readonly queue: number })[] = [];
     let idsStampUs = 0;
     for (const content of file.contents.sort(byAddress)) {
       const isBlock = 'pid' in content;
-      let bytes = isBlock && content.isPlaceholder ? placeholderBytes(content, hasher) : bytesAt(pieces, content);
-      const lostLinks = isBlock && !content.isPlaceholder && file.lostLinks?.get(content.address);
-      if (lostLinks) bytes = withoutKeys(bytes as Uint8Array, lostLinks, hasher);
-      await writer.add(content.address, bytes as Uint8Array, isBlock ? 'blocks' : 'value');
+      if (!isBlock || !log.isSorted(file))
+        await writer.add(content.address, bytesOf(content), isBlock ? 'blocks' : 'value');
+      else if (state.slotOf(content.pid) < 0) continue;
+      else toSort.push({ ...content, queue: state.queueOfSlot(state.slotOf(content.pid)).number });
       if (isBlock) idsStampUs = Math.max(idsStampUs, content.stampUs);
     }
-    await writer.finish({ base: file.base, end: file.end, judgedAfter: sequence, firstSequence, epoch, idsStampUs });
+    const sorted = await SortedWriter.begin(writer, { checksum: hasher, compression });
+    toSort.sort((a, b) => a.queue - b.queue || a.pid - b.pid || a.firstOffset - b.firstOffset);
+    for (const content of toSort) {
+      const bytes = bytesOf(content);
+      sorted.add(content.queue, bytes, viewOf(bytes), 0);
+      await sorted.flush();
+    }
+    const facts = { base: file.base, end: file.end, judgedAfter: sequence, firstSequence, epoch, idsStampUs };
+    await writer.finish(facts, await sorted.end());
     if (idsStampUs > 0) toIndex.push(file);
   }
   const header = newSegmentHeader(
@@ -175,7 +204,13 @@ export async function writeFiles(
   );
   await replaceFile(target, segmentFolder, segmentPath(address).slice(segmentFolder.length + 1), header);
   for (const { base, end } of toIndex) {
-    await buildSidecar(target, hasher, (from, visit) => readSegment(target, hasher, from, visit), base, end);
+    await buildSidecar(
+      target,
+      hasher,
+      (from, visit) => readSegment(target, hasher, from, visit, { compression }),
+      base,
+      end,
+    );
     await copySidecar(target, hasher, base);
   }
   await saveSnapshot(target, hasher, salvaged, 0);
