@@ -1,4 +1,5 @@
 /** All cases by name. The `id` of a case is an alias. */
+import { backlog } from './cases/backlog.ts';
 import { baseline } from './cases/baseline.ts';
 import { batchedPushes } from './cases/batched-pushes.ts';
 import type { BenchCase } from './cases/case.ts';
@@ -11,6 +12,7 @@ import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { interference } from './cases/interference.ts';
+import { longHistory } from './cases/long-history.ts';
 import { longOperations } from './cases/long-operations.ts';
 import { longPartition } from './cases/long-partition.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
@@ -46,6 +48,8 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...interference, name: 'interference', summary: 'cost of a message beside long polls, lag and expired data' },
   { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
+  { ...backlog, name: 'backlog', summary: 'writing and draining 400,000 and 4,000,000 messages, beside BullMQ' },
+  { ...longHistory, name: 'history', summary: 'start-up time and idle memory at ten times the retained messages' },
   { ...coldReplay, name: 'replay', summary: 'reading all messages from disk' },
   { ...expiringBacklog, name: 'retention', summary: 'freeing 2 GB of expired messages, and latency meanwhile' },
   {

@@ -43,7 +43,7 @@ options
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
   --payload N        bytes of each payload (256)
-  --only WORD        case sdk: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases sdk, backlog: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)

@@ -27,6 +27,8 @@ const extended = [
   'tests/client/processes',
   'tests/releases/migration',
   'packages/broker/tests/storage/backup/repair',
+  'packages/broker/tests/storage/backup/sorted-packs',
+  'packages/broker/tests/runtime/upkeep/packs',
   'packages/broker/tests/app/routes',
   'packages/broker/tests/http/access/tenancy',
   'packages/broker/tests/runtime/upkeep/housekeeping',

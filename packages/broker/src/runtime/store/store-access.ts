@@ -637,7 +637,10 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     let bytes = 0;
     let next = offset;
     while (blocks.length < storeLimits.readAheadBlocks && bytes < bytesMax && next < offset + recordsMax) {
-      const place = this.#index.find(slot, pid, next) ?? (await this.#index.load(slot, pid, next));
+      // A damaged index is reported once the blocks before it have been served.
+      const place =
+        this.#index.find(slot, pid, next) ??
+        (await (blocks.length === 0 ? this.#index.load(slot, pid, next) : this.placeOf(slot, pid, next)));
       if (place === undefined) {
         if (blocks.length === 0) throw noBlock(pid, next);
         break;

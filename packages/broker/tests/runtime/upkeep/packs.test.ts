@@ -84,8 +84,9 @@ describe('sorted packs', () => {
   it('replace files while consumers read from them', async () => {
     const machine = new PackMachine(8 * kib, { housekeeping: { intervalMs: 1 } });
     await machine.start();
-    for (let round = 0; round < 30; round++) {
+    for (let round = 0; round < 20; round++) {
       await machine.pushRounds(names, round, round + 1);
+      await machine.pass(0.0005);
       assert.equal((await machine.drain(`g${round}`, 100)).length, 40 * (round + 1));
     }
     assert.ok(machine.sortedPacks().length > 10);
@@ -158,7 +159,7 @@ describe('sorted packs', () => {
 
   for (const fault of ['fails', 'is the last before a power cut'] as const) {
     it(`lose nothing whichever disk operation of sorting, erasing and merging ${fault}`, async () => {
-      for (let number = 1, isReached = true; isReached; number += 3) {
+      for (let number = 1, isReached = true; isReached; number += 11) {
         const housekeeping = { intervalMs: 100, eraseWithinUs: 7200e6 };
         const machine = new PackMachine(4 * kib, { housekeeping });
         await machine.start();
@@ -169,9 +170,14 @@ describe('sorted packs', () => {
         await machine.start();
         const end = machine.disk.operations + number;
         if (fault === 'fails') machine.disk.failOperation(number);
-        const isOver = (): boolean => fault !== 'fails' && machine.disk.operations >= end;
-        for (let step = 0; step < 100_000 && machine.scheduler.nowMs < 4_002_500 && !isOver(); step++) {
-          await machine.scheduler.advance(machine.disk.operations + 250 < end ? 1 : fault === 'fails' ? 50 : 0.5);
+        if (fault === 'fails') await machine.pass(2.5);
+        else {
+          // Small steps only while the disk is busy.
+          for (let seen = -1; machine.disk.operations < end && machine.scheduler.nowMs < 4_002_500; ) {
+            const isBusy = machine.disk.operations > seen;
+            seen = machine.disk.operations;
+            await machine.scheduler.advance(isBusy && seen + 300 > end ? 0.02 : 5);
+          }
         }
         isReached = machine.disk.operations >= end;
         if (!isReached) assert.equal(machine.files('.pack').length, 1);

@@ -188,6 +188,8 @@ class ClusterWorld {
       },
       indexOptions: {},
       snapshotLogBytes,
+      housekeeping: seed % 2 === 0 ? { intervalMs: 1000, packAfterUs: 2_000_000, eraseWithinUs: 20_000_000 } : {},
+      packPauseMs: 100,
       turnDelayMsMax: 0,
       hooks: {},
       cluster: { log: this.#log, node: `node-${i}`, plain: this.#plain, diskOf: (url) => this.#diskOf(url) },

@@ -46,7 +46,7 @@ export class LinksWorld {
     this.#machine = new MessageMachine(0, {
       logOptions: { segmentBytes: 32_768, slabBytes: 4096, tailBytes, coldBytes: 32_768, coldPageBytes: 4096 },
       snapshotLogBytes: 65_536,
-      housekeeping: { intervalMs: 300 },
+      housekeeping: { intervalMs: 300, packAfterUs: 500_000, eraseWithinUs: seed % 2 === 0 ? 30_000_000 : 0 },
     });
   }
 

@@ -410,7 +410,7 @@ test('a dropped segment keeps its ids until they expire, then its sidecar is rem
   await world.adopt(world.log.bases[1]);
 
   const underWay = world.index.load(0, 1, 0);
-  await world.index.drop(base);
+  await world.index.usePack(base, base + 1, null);
   const early = await underWay;
   assert.ok(early === undefined || early.address === placed.address);
   assert.equal(world.index.find(0, 1, 0), undefined);
@@ -507,7 +507,7 @@ test('rows that are kept are no obstacle to dropping their segment; rows that ar
   await adoptAt(world, first);
   assert.equal(await isShown(second), true);
   assert.ok(world.index.isInMemory(first) && world.index.isInMemory(second));
-  await world.index.drop(second);
+  await world.index.usePack(second, second + 1, null);
   assert.equal(world.index.isInMemory(second), false);
   assert.equal(await world.index.load(0, 1, 1), undefined);
   assert.deepEqual(await world.index.loadId(1, 1, 2, 0), { offset: 1, stampUs: placed[1].stampUs, index: 0 });
