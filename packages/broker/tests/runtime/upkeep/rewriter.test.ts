@@ -139,7 +139,7 @@ describe('sorted packs', () => {
   });
 
   for (const kind of ['chunk', 'directory', 'pids'] as const) {
-    it(`with a damaged ${kind} stop only the partitions that need it, and are not rewritten`, async () => {
+    it(`with a damaged ${kind} stop only the partitions that need it, and lose nothing`, async () => {
       const machine = await packedBacklog();
       await machine.pushRounds(['new'], 0, 3);
       const [, path] = machine.sortedPacks();
@@ -150,8 +150,9 @@ describe('sorted packs', () => {
       assert.ok(before.includes('new:2') && before.includes('p0:0') && !before.includes('p0:29'));
       assert.equal(before.includes('p39:29'), kind === 'chunk');
       await machine.pass(4000);
-      assert.ok(machine.sortedPacks().includes(path));
-      machine.disk.corrupt(path, position, 0);
+      // A merge needs no list of pids, and writes a new one.
+      assert.equal(machine.sortedPacks().includes(path), kind !== 'pids');
+      if (kind !== 'pids') machine.disk.corrupt(path, position, 0);
       await machine.restart();
       assert.equal(before.length + (await machine.drain('g')).length, 1203);
     });
