@@ -130,7 +130,8 @@ describe('backups that are not whole', () => {
   let broker: BrokerProcess;
   let backup = '';
   before(async () => {
-    broker = await BrokerProcess.start({ args: ['--segment-bytes', '4MiB'] });
+    // Segments within the tail memory are not packed at once, so the directory keeps its size.
+    broker = await BrokerProcess.start({ args: ['--segment-bytes', '4MiB', '--tail-bytes', '128MiB'] });
     const payload = 'x'.repeat(100_000);
     for (let i = 0; i < 40; i++) {
       await broker.client.push(Array.from({ length: 10 }, (_, n) => ({ queue: 'q', partition: `${n}`, payload })));

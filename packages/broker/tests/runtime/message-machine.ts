@@ -47,7 +47,14 @@ export class MessageMachine extends VirtualMachine {
     );
   }
 
-  pop(group: string, batch = 10, partitions = 1, queue = 'q', backoff = false): Promise<Delivered> {
+  pop(
+    group: string,
+    batch = 10,
+    partitions = 1,
+    queue = 'q',
+    backoff = false,
+    where: PopRequest['where'] = null,
+  ): Promise<Delivered> {
     const request: PopRequest = {
       target: { kind: 'queue', queue },
       group,
@@ -62,6 +69,7 @@ export class MessageMachine extends VirtualMachine {
       conflation: false,
       backoff,
       autopilot: false,
+      where,
     };
     return this.call<PopOutcome, Delivered>(
       (reply) => this.shard.pop(request, reply),

@@ -1,6 +1,7 @@
 /** Sorted packs: when they are written, how they are read, and what faults do to them. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { parseFilter } from '@lanemq/protocol';
 import { itemStatus } from '../../../src/core/mod.ts';
 import type { StoredSegment } from '../../../src/runtime/mod.ts';
 import { mergeGroups } from '../../../src/runtime/upkeep/merge-groups.ts';
@@ -79,6 +80,29 @@ describe('sorted packs', () => {
     await machine.restart();
     assert.equal((await machine.drain('late')).length, 480);
     await machine.check();
+  });
+
+  it('are read partition by partition for a backfill, not a chunk for each message', async () => {
+    const machine = await packedBacklog();
+    await machine.restart();
+    const reads = (): number => machine.store.stats()['coldReads'];
+    const { session } = machine.shard;
+    const wait = session.backfills.wait.bind(session.backfills);
+    let backfillReads = 0;
+    session.backfills.wait = (queue, then, ms) =>
+      wait(
+        queue,
+        () => {
+          backfillReads = reads();
+          then();
+        },
+        ms,
+      );
+    const { leaseStamp, records } = await machine.pop('g', 1, 1, 'q', false, parseFilter("data != 'none'"));
+    await machine.ack('g', leaseStamp, records);
+    // About 300 of the 1,200 messages are in the active segment, and nothing is cached.
+    assert.ok(backfillReads > 0 && backfillReads < 400, `${backfillReads} reads`);
+    assert.equal(records.length + (await machine.drain('g')).length, 1200);
   });
 
   it('replace files while consumers read from them', async () => {
