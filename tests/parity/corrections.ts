@@ -18,6 +18,11 @@ export const corrections: readonly Correction[] = [
     accepts: /^\/headers\/lanemq-warning: was absent/,
   },
   {
+    reason: 'The age of the last erasure pass is a new metric',
+    request: /^GET \/metrics/,
+    accepts: /erasure\w+: was absent/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

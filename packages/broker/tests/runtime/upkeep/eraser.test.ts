@@ -5,6 +5,7 @@ import { FrameAges, trimBefore } from '../../../src/cluster/trimming.ts';
 import { scanPushBody } from '../../../src/codec/mod.ts';
 import { decideTrace, type PushOutcome } from '../../../src/core/mod.ts';
 import type { Reply } from '../../../src/engine/mod.ts';
+import { deletePartition } from '../../../src/features/partitions/operations.ts';
 import { forceDelete } from '../../../src/features/queues/operations.ts';
 import { PackMachine, partitionNames } from './pack-machine.ts';
 
@@ -62,6 +63,22 @@ it('erases all of a deleted queue within about an hour, also across restarts, an
     await machine.start();
   }
   assert.deepEqual(machine.filesWith('secret-'), []);
+  assert.equal((await machine.drain('g')).length, 160);
+  await machine.check();
+});
+
+it('erases a deleted partition within about an hour', async () => {
+  const machine = new PackMachine(16_384, { housekeeping: options });
+  await withMarkers(machine);
+  const request = { queue: 'secret-queue', partition: 'secret-partition', dryRun: false, force: true };
+  await machine.call(
+    (reply: Reply<object>) => machine.shard.run(deletePartition, request, reply),
+    () => undefined,
+  );
+  await machine.pass(hour + 600);
+  for (const part of ['partition', 'id', 'payload', 'header', 'trace']) {
+    assert.deepEqual(machine.filesWith(`secret-${part}`), [], part);
+  }
   assert.equal((await machine.drain('g')).length, 160);
   await machine.check();
 });
