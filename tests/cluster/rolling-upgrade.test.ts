@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
+import type { Message } from '../e2e/broker-client.ts';
 import type { BrokerProcess } from '../e2e/broker-process.ts';
 
 // The harness reads this when it is loaded. The load then belongs to a tenant of shard 2.
 Object.assign(process.env, { LANEMQ_TEST_SHARDS: '3' });
 const { chooseSeed } = await import('../crash/seeded-random.ts');
+const { ackOf } = await import('../e2e/broker-client.ts');
 const { brokerMain } = await import('../e2e/broker-process.ts');
 const { eventually } = await import('../e2e/clock.ts');
 const { buildRelease, latestRelease, mainOf } = await import('../install/release-build.ts');
@@ -56,6 +58,76 @@ async function usePeerProtocol({ client, operator, url }: BrokerProcess): Promis
   assert.doesNotMatch(await send(operator, 'GET', '/api/v1/resources/tenants'), /"maxQueues":77/);
 }
 
+const partitions = '/api/v1/resources/queues/controls/partitions';
+const newOptions = {
+  retrySchedule: [1000],
+  retryPolicy: 'backoff',
+  maxPerSecondPerPartition: 1000,
+  partitionIdleSeconds: 3600,
+};
+/** Requests that release 1a8a4eaa could not read from the log, or would not enforce. */
+const partitionControls: readonly (readonly [method: string, path: string, json?: object])[] = [
+  ['DELETE', `${partitions}/deleted`],
+  ['DELETE', `${partitions}/cancelled/messages/first`],
+  ['POST', `${partitions}/throttled/rate`, { maxPerSecond: 0.001 }],
+  ...Object.entries(newOptions).map(
+    ([name, value]) => ['POST', '/api/v1/configure', { queue: 'controls', options: { [name]: value } }] as const,
+  ),
+];
+
+/** All that a group gets from the queue `controls` without acks. One pop may leave out what it must read from disk. */
+async function popControls(broker: BrokerProcess, group: string): Promise<Message[]> {
+  const query = `consumerGroup=${group}&subscriptionMode=all&partitions=10&batch=20&leaseSeconds=600&wait=true&timeout=500`;
+  const text = await send(broker.client, 'GET', `/api/v1/pop/queue/controls?${query}`);
+  const messages: Message[] = JSON.parse(text ?? 'null')?.messages ?? [];
+  return messages.length === 0 ? [] : [...messages, ...(await popControls(broker, group))];
+}
+
+const namesOf = (messages: readonly Message[]): string[] =>
+  messages.map(({ partition, transactionId }) => `${partition} ${transactionId}`).sort();
+
+/** @param lead makes `upgraded` the leader again, since the brokers also hand shards over by themselves */
+async function assertControlsRefused(upgraded: BrokerProcess, lead: () => Promise<boolean>): Promise<void> {
+  const { client } = upgraded;
+  const items = ['deleted', 'cancelled', 'throttled', 'deferred'].flatMap((partition) =>
+    ['first', 'second'].map((transactionId) => ({ queue: 'controls', partition, transactionId, payload: 1 })),
+  );
+  await send(client, 'POST', '/api/v1/push', { json: { items } });
+  for (const [method, path, json] of partitionControls) {
+    const isRefused = async (): Promise<boolean> => {
+      if (!(await lead())) return false;
+      const { status, body } = await client.request(method, path, { json });
+      return status === 503 && body.code === 'retry' && /to be upgraded/.test(body.error);
+    };
+    await eventually(isRefused, patienceMs, `${method} ${path} ${JSON.stringify(json)} is refused`);
+  }
+  const configured = await send(client, 'POST', '/api/v1/configure', { json: { queue: 'controls', options: {} } });
+  assert.doesNotMatch(configured, new RegExp(Object.keys(newOptions).join('|')));
+  assert.equal((await popControls(upgraded, 'before')).length, items.length);
+}
+
+async function assertControlsSurviveFailover(cluster: InstanceType<typeof BrokerCluster>): Promise<void> {
+  const [first] = cluster.brokers;
+  for (const [method, path, json] of partitionControls) await send(first.client, method, path, { json });
+  const delivered = await popControls(first, 'after');
+  assert.deepEqual(namesOf(delivered), ['cancelled second', 'deferred first', 'deferred second', 'throttled first']);
+  const acknowledgments = delivered.map((message) =>
+    message.partition === 'deferred' ? { ...ackOf(message, 'retry'), delayMs: 3_600_000 } : ackOf(message),
+  );
+  await send(first.client, 'POST', '/api/v1/ack/batch', { json: { acknowledgments, consumerGroup: 'after' } });
+
+  const leader = await cluster.owner();
+  await leader.kill();
+  const successor = await cluster.successorOf(leader);
+  assert.deepEqual(await popControls(successor, 'after'), []);
+  const status = await send(successor.client, 'GET', `${partitions}/deferred/messages/first/status?group=after`);
+  assert.match(status, /"state":"retrying"/);
+  assert.deepEqual(namesOf(await popControls(successor, 'later')), namesOf(delivered));
+  const json = { queue: 'controls', options: {} };
+  const { options } = JSON.parse(await send(successor.client, 'POST', '/api/v1/configure', { json }));
+  assert.deepEqual(options, { ...options, ...newOptions });
+}
+
 /** Starts a cluster of the release under load. */
 async function begin(t: TestContext, release: string) {
   const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
@@ -73,12 +145,13 @@ async function begin(t: TestContext, release: string) {
     await load.goesOn();
   };
   const [first, second] = cluster.brokers;
+  const handOver = async (shard: number, to: string): Promise<boolean> =>
+    JSON.parse(await send(second.operator, 'POST', '/api/v1/raft/hand-over', { json: { shard, to } })).to === to;
   const lead = async (shard: number, to: string): Promise<void> => {
-    const handOver = () => send(second.operator, 'POST', '/api/v1/raft/hand-over', { json: { shard, to } });
-    await eventually(async () => JSON.parse(await handOver()).to === to, patienceMs, `${to} leads shard ${shard}`);
+    await eventually(() => handOver(shard, to), patienceMs, `${to} leads shard ${shard}`);
     await Promise.all([load.goesOn(), usePeerProtocol(first).then(() => usePeerProtocol(second))]);
   };
-  return { brokers: cluster.brokers, load, upgrade, lead };
+  return { cluster, brokers: cluster.brokers, load, upgrade, handOver, lead };
 }
 
 /** Shard 0 and the load's shard each go to the new build (b1) and back, so either build calls the other. */
@@ -92,12 +165,15 @@ const handOvers = [
 test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders nothing`, {
   skip: withoutNats,
 }, async (t) => {
-  const { brokers, load, upgrade, lead } = await begin(t, latestRelease);
+  const { cluster, brokers, load, upgrade, handOver, lead } = await begin(t, latestRelease);
   await upgrade(brokers[0]);
+  await assertControlsRefused(brokers[0], () => handOver(2, 'b1'));
+  // The old build can lead afterwards only if nothing that it cannot read was written.
   for (const [shard, to] of handOvers) await lead(shard, to);
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await load.audit();
+  await assertControlsSurviveFailover(cluster);
 });
 
 test('a rolling upgrade from 63253c20 also holds back what that release cannot read', {
