@@ -49,6 +49,19 @@ groups:
           summary: Broker {{ $labels.instance }} is near its memory budget
           description: At the limit, growth is refused with memory_pressure.
           dashboard: http://127.0.0.1:6632/#/broker
+      - alert: LaneMQEmptyPartitions
+        expr: >-
+          sum without (shard) (lanemq_queue_empty_partitions) > 10000
+            > ignoring (queue) group_left sum without (shard) (lanemq_partitions) / 4
+          and on (job, instance) lanemq_memory_used_ratio > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanize }} empty partitions of {{ $labels.queue }} take memory on {{ $labels.instance }}"
+          description: >-
+            Set or lower the queue's partitionIdleSeconds, together with retention and a short dedupWindowSeconds. If the queue is
+            _other, lanemq_tenant_empty_partitions names the tenant.
+          dashboard: "http://127.0.0.1:6632/#/queues/{{ $labels.queue | urlquery | reReplaceAll `[+]` `%20` }}"
       - alert: LaneMQCertificate
         expr: lanemq_certificate_days_left < 14 or lanemq_certificate_stale == 1
         for: 10m

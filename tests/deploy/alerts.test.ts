@@ -11,7 +11,13 @@ import { without } from './programs.ts';
 const rules = join(repositoryRoot, 'deploy/alerts.yml');
 const dead = 'lanemq_group_settled_total{result="dead",queue="eu/new orders",group="billing"}';
 
-/** An alert and a series, with samples per minute that fire it at minute 20, and samples that do not. */
+const constants: Readonly<Record<string, object>> = {
+  used: { series: 'lanemq_memory_used_ratio{shard="0"}', values: '0.6x20' },
+  empty: { series: 'lanemq_queue_empty_partitions{queue="jobs",shard="1"}', values: '90000x20' },
+  all: { series: 'lanemq_partitions{shard="1"}', values: '100000x20' },
+};
+
+/** An alert and a series, with samples per minute that fire it at minute 20, samples that do not, and other `constants`. */
 const cases = [
   ['NotHealthy', 'lanemq_healthy', '1x15 0x5', '1x19 0'],
   ['NotHealthy', 'up{job="lanemq"}', '0x20', '1x20'],
@@ -20,6 +26,8 @@ const cases = [
   ['UnderReplicated', 'lanemq_cluster_copies', '1x20', '2x20'],
   ['DataCorrupt', 'lanemq_damaged_reads', '0x19 1', '0x20'],
   ['MemoryFills', 'lanemq_memory_used_ratio', '0.95x20', '0.8x20'],
+  ['EmptyPartitions', 'lanemq_memory_used_ratio{shard="0"}', '0.6x20', '0.4x20', 'empty', 'all'],
+  ['EmptyPartitions', 'lanemq_queue_empty_partitions{queue="jobs",shard="0"}', '90000x20', '20000x20', 'used', 'all'],
   ['Certificate', 'lanemq_certificate_days_left', '13x20', '30x20'],
   ['Certificate', 'lanemq_certificate_stale', '1x20', '0x20'],
   ['DiskFills', 'lanemq_disk_used_ratio', '0.8x20', '0.7x20'],
@@ -34,12 +42,12 @@ const cases = [
   ['TimersFail', 'lanemq_failed_timers_total', '0x15 1x5', '1x20'],
 ];
 
-function ruleTest(alert: string, series: string, values: string, firing: number): object {
+function ruleTest(alert: string, series: string, values: string, firing: number, others: readonly string[]): object {
   const expr = `count(ALERTS{alertname="LaneMQ${alert}",alertstate="firing"}) or vector(0)`;
   return {
     name: `${series} ${values}`,
     interval: '1m',
-    input_series: [{ series, values }],
+    input_series: [{ series, values }, ...others.map((name) => constants[name])],
     promql_expr_test: [{ expr, eval_time: '20m', exp_samples: [{ labels: '{}', value: firing }] }],
   };
 }
@@ -70,9 +78,9 @@ it('fires every alert on its condition, and not otherwise', { skip: without('pro
   assert.deepEqual(new Set(cases.map(([alert]) => alert)), new Set(defined));
   const directory = mkdtempSync(join(tmpdir(), 'lanemq-alerts-'));
   t.after(() => rmSync(directory, { recursive: true }));
-  const tests = cases.flatMap(([alert, series, firing, quiet]) => [
-    ruleTest(alert, series, firing, 1),
-    ruleTest(alert, series, quiet, 0),
+  const tests = cases.flatMap(([alert, series, firing, quiet, ...others]) => [
+    ruleTest(alert, series, firing, 1, others),
+    ruleTest(alert, series, quiet, 0, others),
   ]);
   const file = join(directory, 'tests.yml');
   writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [...tests, encodedLink] }));

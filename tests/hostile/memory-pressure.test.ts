@@ -1,9 +1,11 @@
 /** A broker that runs out of memory refuses growth, keeps serving consumers, and restarts under the same limit. */
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import type { Answer, ErrorBody } from '../e2e/broker-client.ts';
 import { BrokerProcess, type BrokerSettings } from '../e2e/broker-process.ts';
+import { eventually } from '../e2e/clock.ts';
 
 type Grow = (broker: BrokerProcess, round: number) => Promise<Answer<ErrorBody>>;
 
@@ -129,4 +131,33 @@ it('does not count garbage: keys of the size of the heap come and go without a r
     const { status, body } = await broker.client.request('POST', '/api/v1/kv', { json: { operations } });
     assert.equal(status, 200, body.error);
   }
+});
+
+it('names the queue with empty partitions to its tenant only, and recovers with the advised options', async (t) => {
+  const broker = await BrokerProcess.start({
+    args: ['--shards', '1', '--memory-limit-bytes', '240MiB'],
+    env: { LANEMQ_TRUST_TENANT_HEADER: 'true' },
+  });
+  t.after(() => broker.dispose());
+  const { client, operator } = broker;
+  await client.configure('wide', { maxWaitTimeSeconds: 1 });
+  await client.request('GET', '/api/v1/pop/queue/wide?consumerGroup=filtered&where=data=1');
+  let round = 0;
+  while ((await addPartitions(broker, round)).status < 300) round++;
+  const count = round * 2000;
+  const isCounted = async () =>
+    (await metricLines(broker, 'queue_empty_partitions')).some((line) => line.endsWith(` ${count}`));
+  await eventually(isCounted, 120_000, 'all partitions are empty, also those of the filtered group');
+  const advice = new RegExp(`queue wide.* has ${count} empty .*set its partitionIdleSeconds.*dedupWindowSeconds`);
+  const isAdvised = async () => advice.test((await addPartitions(broker, round)).body.error);
+  await eventually(isAdvised, 120_000, 'the refusal names the queue');
+
+  const items = many(10_000, (i) => ({ queue: 'other', partition: `${i}`, payload: 1 }));
+  const headers = { 'x-queen-tenant': randomUUID() };
+  const { body } = await client.request('POST', '/api/v1/push', { json: { items }, headers });
+  assert.equal(body.code, 'memory_pressure');
+  assert.doesNotMatch(`${body.error} ${(await operator.request('GET', '/health')).bytes}`, /wide/);
+
+  await client.configure('wide', { partitionIdleSeconds: 1, dedupWindowSeconds: 1 });
+  await eventually(async () => (await addPartitions(broker, round)).status < 300, 120_000, 'pushes are accepted');
 });

@@ -23,6 +23,11 @@ export const corrections: readonly Correction[] = [
     accepts: /erasure\w+: was absent/,
   },
   {
+    reason: 'New metrics',
+    request: /^GET \/metrics\/prometheus/,
+    accepts: /^\/body\/lanemq_(queue|tenant)_empty_partitions: was absent/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

@@ -35,6 +35,7 @@ export interface QueueMeasures extends Pick<GroupMeasures, 'dead' | 'pending' | 
   readonly refused: number;
   readonly deadLetters: number;
   readonly bytes: number;
+  readonly emptyPartitions: number;
 }
 
 /** Queues and groups with figures of their own, and the sums of all others. */

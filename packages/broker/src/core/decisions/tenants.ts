@@ -40,7 +40,8 @@ export function ensureTenant(
     };
   }
   const pressure = tenants.memory.admit(2048, 0);
-  if (pressure !== null) return pressure;
+  // This runs as the default tenant, whose queues the new one must not learn.
+  if (pressure !== null) return { ...pressure, message: tenants.memory.detail };
   const begun = { number: tenants.nextNumber, name, createdAtUs: nowUs, exceptions: {}, isClosing: false };
   const shard = home ?? (tenants.nextShard(room.shards()) || undefined);
   journal.tenant(shard === undefined ? begun : { ...begun, shard });

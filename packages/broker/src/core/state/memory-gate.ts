@@ -10,6 +10,8 @@ export interface MemoryGate {
   admit(heapBytes: number, tableBytes: number, isForConsumer?: boolean): Refusal | null;
   /** Set once the reserve is used up too, by index entries or dead letters: no more messages are stored. */
   readonly exhausted: Refusal | null;
+  /** The message of the last refusal, without the name of any queue. */
+  readonly detail: string;
 }
 
-export const unlimitedMemory: MemoryGate = { admit: () => null, exhausted: null };
+export const unlimitedMemory: MemoryGate = { admit: () => null, exhausted: null, detail: '' };

@@ -89,6 +89,7 @@ export function measuredText(services: Services, others: readonly NumberedReport
   const pushed = new Family('queuePushed', queueMetrics.queuePushed);
   const refused = new Family('queueRefused', queueMetrics.queueRefused);
   const dead = new Family('queueDeadLetters', queueMetrics.queueDeadLetters);
+  const empty = new Family('queueEmptyPartitions', queueMetrics.queueEmptyPartitions);
   const ofGroups = Object.entries(groupMetrics).map(([name, facts]) => ({ family: new Family(name, facts), facts }));
   const ofTenants = Object.entries(tenantMetrics).map(([name, facts]) => ({ family: new Family(name, facts), facts }));
   const requests = new Family('requestSeconds', durationMetrics.requestSeconds);
@@ -100,6 +101,7 @@ export function measuredText(services: Services, others: readonly NumberedReport
       pushed.add({ queue, ...of }, row.pushed);
       refused.add({ queue, ...of, reason: 'queue_full' }, row.refused);
       dead.add({ queue, ...of }, row.deadLetters);
+      empty.add({ queue, ...of }, row.emptyPartitions);
     }
     for (const { family, facts } of ofGroups) {
       for (const row of measurements.groups) {
@@ -120,6 +122,7 @@ export function measuredText(services: Services, others: readonly NumberedReport
     pushed,
     refused,
     dead,
+    empty,
     ...[...ofGroups, ...ofTenants].map(({ family }) => family),
     requests,
     commit,

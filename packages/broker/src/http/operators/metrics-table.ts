@@ -210,6 +210,11 @@ export const queueMetrics = {
   queuePushed: { kind: 'counter', meaning: 'Messages stored.' },
   queueRefused: { kind: 'counter', meaning: 'Pushes refused, by reason.' },
   queueDeadLetters: { kind: 'gauge', meaning: 'Dead letters that are kept.' },
+  queueEmptyPartitions: {
+    kind: 'gauge',
+    meaning:
+      'Partitions without messages, including those of filtered groups. partitionIdleSeconds frees their memory.',
+  },
 } as const satisfies Record<string, MetricFacts>;
 
 /** Metrics of the queues of a named tenant, with the label `tenant`. `_other` sums those beyond a shard's first 100. */
@@ -218,6 +223,7 @@ export const tenantMetrics: Readonly<Record<string, MetricFacts & { readonly mea
   tenantDeadLettered: { kind: 'counter', meaning: 'Messages dead-lettered.', measure: 'dead' },
   tenantDeadLetters: { kind: 'gauge', meaning: 'Dead letters that are kept.', measure: 'deadLetters' },
   tenantRetainedBytes: { kind: 'gauge', meaning: 'Size of retained messages.', measure: 'bytes' },
+  tenantEmptyPartitions: { kind: 'gauge', meaning: 'Partitions without messages.', measure: 'emptyPartitions' },
   tenantPending: { kind: 'gauge', meaning: 'Consumer lag, summed over groups.', measure: 'pending' },
   tenantWaitSeconds: { kind: 'gauge', meaning: 'Longest wait of a lane for a consumer.', measure: 'waitSeconds' },
   tenantRetryingSeconds: {

@@ -44,6 +44,7 @@ import { SharedLimits } from '../tenants/shared-limits.ts';
 import { TenantOperations } from '../tenants/tenant-operations.ts';
 import { TenantPace } from '../tenants/tenant-pace.ts';
 import { ClaimSums } from '../upkeep/claim-sums.ts';
+import { queuesWithEmptyPartitions } from '../upkeep/empty-partitions.ts';
 import { Housekeeping, housekeepingDefaults } from '../upkeep/housekeeping.ts';
 import { MemoryGuard } from '../upkeep/memory-guard.ts';
 import type { SeriesKeeper } from '../upkeep/series-keeper.ts';
@@ -227,6 +228,8 @@ export class Session {
     if (memory === undefined) return null;
     const guard = new MemoryGuard(memory, {
       size: () => stateSize(store),
+      emptyPartitions: (tableBytes) => queuesWithEmptyPartitions(store.state, tableBytes),
+      tenant: () => this.context.tenant,
       elapsedUs: () => host.clock.elapsedUs(),
       log: (level, text) => host.log(level, text),
     });

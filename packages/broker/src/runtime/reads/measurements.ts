@@ -2,6 +2,7 @@
 import { defaultTenant, type Queue, type Subscription } from '../../core/mod.ts';
 import type { GroupMeasures, Measurements } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
+import { emptyPartitionsOf } from '../upkeep/empty-partitions.ts';
 import { LabelledRows } from './labelled-rows.ts';
 
 /** Label of everything beyond the limits below, and of the queues of named tenants, whose names are private. */
@@ -63,6 +64,7 @@ function queueGauges(queue: Queue, groups: readonly GroupGauges[]) {
   return {
     deadLetters: queue.deadLetterCount,
     bytes: queue.retainedBytes,
+    emptyPartitions: emptyPartitionsOf(queue),
     pending: groups.reduce((sum, { pending }) => sum + pending, 0),
     waitSeconds: groups.reduce((longest, { waitSeconds }) => Math.max(longest, waitSeconds), 0),
     retryingSeconds: groups.reduce((longest, { retryingSeconds }) => Math.max(longest, retryingSeconds), 0),

@@ -6,6 +6,7 @@
  */
 import type { MemoryGate, Refusal } from '../../core/mod.ts';
 import type { Memory } from '../../platform/ports/mod.ts';
+import type { EmptyPartitions } from './empty-partitions.ts';
 import type { StateSize } from './state-size.ts';
 
 const miB = 1024 * 1024;
@@ -21,16 +22,21 @@ const levels = { relieved: 0.9, full: 1, consumerReserve: 1.1, exhausted: 1.15 }
 const collectionStep = 0.05;
 /** Otherwise the time between forced collections is this multiple of the duration of the last one. */
 const collectionSpacing = { afterDeletion: 10, otherwise: 200 } as const;
+/** A queue is named when its empty partitions take this share of its shard's state. */
+const namedShare = 0.05;
 
 export interface GuardedShard {
   size(): StateSize;
+  /** Queues whose empty partitions take at least this much, largest first. */
+  emptyPartitions(tableBytes: number): readonly EmptyPartitions[];
+  /** The tenant whose request is being decided. */
+  tenant(): number;
   elapsedUs(): number;
   log(level: 'info' | 'warn', text: string): void;
 }
 
 export class MemoryGuard implements MemoryGate {
-  exhausted: Refusal | null = null;
-  /** Why growth is refused; '' = it is not. */
+  /** Why growth is refused; '' = it is not. Public, so it names no queue. */
   detail = '';
   readonly #memory: Memory;
   readonly #shard: GuardedShard;
@@ -39,6 +45,11 @@ export class MemoryGuard implements MemoryGate {
   #liveHeap = Number.POSITIVE_INFINITY;
   /** What all shards need of `stateLimitBytes`. */
   #stateBytes = 0;
+  /** This shard's part of that. */
+  #ownBytes = 0;
+  #isExhausted = false;
+  /** Searched at most once between two checks. */
+  #emptyPartitions: readonly EmptyPartitions[] | null = null;
   #allowance = 0;
   #collected = { atUs: 0, tookUs: 0, heapBytes: 0, heapItems: 0 };
 
@@ -51,6 +62,10 @@ export class MemoryGuard implements MemoryGate {
   /** Used share of the tighter budget, at the last measurement. */
   get usedRatio(): number {
     return Number.isFinite(this.#liveHeap) ? this.#ratio(0, 0) : 0;
+  }
+
+  get exhausted(): Refusal | null {
+    return this.#isExhausted ? this.#refuse(0) : null;
   }
 
   admit(heapBytes: number, tableBytes: number, isForConsumer = false): Refusal | null {
@@ -68,8 +83,9 @@ export class MemoryGuard implements MemoryGate {
   /** Notices deletions, and growth that nobody asked for. */
   check(): void {
     this.#measure(0, 0);
-    const refusal = this.usedRatio > levels.full ? this.#refuse(0) : null;
-    this.exhausted = this.#stateBytes > this.#memory.stateLimitBytes * levels.exhausted ? refusal : null;
+    this.#emptyPartitions = null;
+    if (this.usedRatio > levels.full) this.#refuse(0);
+    this.#isExhausted = this.#stateBytes > this.#memory.stateLimitBytes * levels.exhausted;
     if (this.detail === '' || this.usedRatio > levels.relieved) return;
     this.detail = '';
     this.#shard.log('info', 'memory pressure has ended');
@@ -108,24 +124,28 @@ export class MemoryGuard implements MemoryGate {
 
   #report(liveHeap: number, { tableBytes, indexBytes }: StateSize): void {
     this.#liveHeap = liveHeap;
-    this.#stateBytes = this.#memory.report(
-      copies.heap * Math.max(0, liveHeap - idleHeapBytes) + copies.table * tableBytes + indexBytes,
-    );
+    this.#ownBytes = copies.heap * Math.max(0, liveHeap - idleHeapBytes) + copies.table * tableBytes + indexBytes;
+    this.#stateBytes = this.#memory.report(this.#ownBytes);
   }
 
   #refuse(heapBytes: number): Refusal {
-    const [what, used, budget, remedy] =
-      this.#liveHeap + heapBytes > this.#heapBudget
-        ? ['the JavaScript heap', this.#liveHeap, this.#heapBudget, "raise Node's --max-old-space-size"]
-        : [
-            "the broker's state",
-            this.#stateBytes,
-            this.#memory.stateLimitBytes,
-            'raise the memory limit (see --memory-limit-bytes)',
-          ];
+    const isHeap = this.#liveHeap + heapBytes > this.#heapBudget;
+    const [what, used, budget, remedy] = isHeap
+      ? ['the JavaScript heap', this.#liveHeap, this.#heapBudget, "raise Node's --max-old-space-size"]
+      : [
+          "the broker's state",
+          this.#stateBytes,
+          this.#memory.stateLimitBytes,
+          'raise the memory limit (see --memory-limit-bytes)',
+        ];
     const message = `memory pressure: ${what} needs ${Math.round(used / miB)} MiB of a budget of ${Math.round(budget / miB)} MiB, and requests that would exceed it are refused; delete unused queues, groups, keys or dead letters, or ${remedy}`;
-    if (this.detail === '') this.#shard.log('warn', message);
+    this.#emptyPartitions ??= this.#shard.emptyPartitions((this.#ownBytes * namedShare) / copies.table);
+    // Partitions are not in the heap.
+    const queues = isHeap ? [] : this.#emptyPartitions;
+    const naming = (queue?: EmptyPartitions): string => (queue === undefined ? message : `${message}; ${queue.advice}`);
+    if (this.detail === '') this.#shard.log('warn', naming(queues[0]));
     this.detail = message;
-    return { ok: false, code: 'memory_pressure', message };
+    const own = queues.find(({ tenant }) => tenant === this.#shard.tenant());
+    return { ok: false, code: 'memory_pressure', message: naming(own) };
   }
 }

@@ -11,7 +11,7 @@ export interface StateSize {
 }
 
 /** Bytes per row, without names and error messages. */
-const rowBytes = { partition: 100, position: 74, deadLetter: 100, delayed: 64, edge: 64 } as const;
+export const rowBytes = { partition: 100, position: 74, deadLetter: 100, delayed: 64, edge: 64 } as const;
 
 export function stateSize(store: Store): StateSize {
   const { partitions, deadLetters, due, timers, edges, tenants, queues, subscriptions, kv } = store.state;

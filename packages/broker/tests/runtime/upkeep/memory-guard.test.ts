@@ -6,7 +6,16 @@ const miB = 1024 * 1024;
 
 /** A guard with budgets of 650 MiB for the heap and 4,000 MiB for the state. Sizes of the host are in MiB. */
 function guarded() {
-  const host = { live: 24, garbage: 0, tables: 0, otherShards: 0, nowUs: 0, measurements: 0, collections: 0 };
+  const host = {
+    live: 24,
+    garbage: 0,
+    tables: 0,
+    otherShards: 0,
+    nowUs: 0,
+    measurements: 0,
+    collections: 0,
+    tenant: 0,
+  };
   const memory = {
     heapLimitBytes: 1000 * miB,
     stateLimitBytes: 4000 * miB,
@@ -19,11 +28,19 @@ function guarded() {
     report: (bytes: number) => bytes + host.otherShards * miB,
     poll: () => undefined,
   };
+  const empty = [1, 2].map((tenant) => ({ tenant, count: 1, advice: `queue of ${tenant}` }));
   const size = () => {
     host.measurements++;
     return { tableBytes: host.tables * miB, indexBytes: 0, heapItems: host.live };
   };
-  return { host, guard: new MemoryGuard(memory, { size, elapsedUs: () => host.nowUs, log: () => undefined }) };
+  const shard = {
+    size,
+    emptyPartitions: () => empty,
+    tenant: () => host.tenant,
+    elapsedUs: () => host.nowUs,
+    log: () => undefined,
+  };
+  return { host, guard: new MemoryGuard(memory, shard) };
 }
 
 it('measures once for 50,000 new partitions while there is room', () => {
@@ -59,4 +76,16 @@ it('counts other shards, and stops all pushes only beyond the reserve', () => {
     return guard.exhausted?.code;
   };
   assert.deepEqual([1000, 1500, 0].map(exhaustedAt), [undefined, 'memory_pressure', undefined]);
+});
+
+it('names only a queue of the tenant that is refused, also beyond the reserve', () => {
+  const { host, guard } = guarded();
+  host.tables = 3000;
+  guard.check();
+  const named = (message = '') => message.match(/queue of \d/g)?.join();
+  for (const [tenant, expected] of [undefined, 'queue of 1', 'queue of 2'].entries()) {
+    host.tenant = tenant;
+    const messages = [guard.admit(0, 1)?.message, guard.exhausted?.message, guard.detail];
+    assert.deepEqual(messages.map(named), [expected, expected, undefined]);
+  }
 });
