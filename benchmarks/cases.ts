@@ -25,6 +25,7 @@ import { sdkComparison } from './cases/sdk-comparison.ts';
 import { sdkOverhead } from './cases/sdk-overhead.ts';
 import { severalShards } from './cases/several-shards.ts';
 import { singlePushes } from './cases/single-pushes.ts';
+import { soak } from './cases/soak.ts';
 import { spreadCluster } from './cases/spread-cluster.ts';
 import { streams } from './cases/streams.ts';
 import { syncedBatches, syncedScatter } from './cases/synced-streams.ts';
@@ -46,6 +47,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
   { ...interference, name: 'interference', summary: 'cost of a message beside long polls, lag and expired data' },
+  { ...soak, name: 'soak', summary: 'a partition per job for 30 minutes under a 512 MiB limit' },
   { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
   { ...backlog, name: 'backlog', summary: 'writing and draining 400,000 and 4,000,000 messages, beside BullMQ' },

@@ -11,10 +11,13 @@ export interface BenchOptions {
   readonly only: readonly string[];
   /** Length of each phase that runs for a fixed time. */
   readonly seconds: number;
+  /** Length of the case `soak`. */
+  readonly minutes: number;
   /** Overrides for the values that a case chooses; null = the case's own value. */
   readonly connections: number | null;
   readonly partitions: number | null;
   readonly messages: number | null;
+  readonly rate: number | null;
   readonly payloadBytes: number;
   /** True: messages carry transactionIds, like those of the official clients. */
   readonly withIds: boolean;
@@ -42,6 +45,8 @@ options
   --connections N    instead of the case's own number of connections
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
+  --rate N           cases isolation and soak: messages per second
+  --minutes N        length of the case soak (30)
   --payload N        bytes of each payload (256)
   --only WORD        cases sdk, backlog: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
@@ -64,6 +69,8 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
       connections: { type: 'string' },
       partitions: { type: 'string' },
       messages: { type: 'string' },
+      rate: { type: 'string' },
+      minutes: { type: 'string', default: '30' },
       payload: { type: 'string', default: '256' },
       only: { type: 'string', multiple: true, default: [] },
       'no-ids': { type: 'boolean', default: false },
@@ -89,6 +96,8 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
     connections: optionalIn('connections', values.connections, 1, 4096),
     partitions: optionalIn('partitions', values.partitions, 1, 20_000_000),
     messages: optionalIn('messages', values.messages, 1, 100_000_000),
+    rate: optionalIn('rate', values.rate, 1, 1_000_000),
+    minutes: numberIn('minutes', values.minutes, 0.5, 10_080),
     payloadBytes: numberIn('payload', values.payload, payloadBytesMin, 1_000_000),
     withIds: !values['no-ids'],
     withJson: values['json-forms'],

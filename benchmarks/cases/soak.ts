@@ -1,0 +1,157 @@
+/**
+ * A job queue with a partition per job, at a fixed rate under a memory limit, through the SDK. Resources are level if
+ * the last quarter of the run needs no more of them than the third.
+ */
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { LaneClient } from '@lanemq/client';
+import { BenchBroker } from '../support/bench-broker.ts';
+import { atFixedRate } from '../support/fixed-rate.ts';
+import { Latency } from '../support/latency.ts';
+import type { BenchCase } from './case.ts';
+
+type Sample = Readonly<Record<string, number>>;
+
+const miB = 1024 ** 2;
+const limitMiB = 512;
+const concurrency = 64;
+const sampleMs = 5000;
+const samplesPerLine = 6;
+/** The run fails when the workers lag by this many seconds of jobs. */
+const lagSecondsMax = 60;
+/** The options of docs/guides/work-queue.md, with periods whose jobs fit into the limit. */
+const queueOptions = {
+  retentionEnabled: true,
+  completedRetentionSeconds: 30,
+  partitionIdleSeconds: 30,
+  dedupWindowSeconds: 60,
+};
+/** The largest ratio of the last quarter to the third that counts as level. */
+const tolerances: Sample = { 'RSS MiB': 1.1, 'disk MiB': 1.25, descriptors: 1.25, 'p99 ms': 1.5 };
+/** Gauges of the broker that show what grows. */
+const gauges = [
+  'memoryUsedRatio',
+  'heapUsedBytes',
+  'externalBytes',
+  'partitions',
+  'cursors',
+  'blockBytes',
+  'idBytes',
+  'sidecars',
+  'sidecarBytes',
+  'cachedBytes',
+  'tailBytesHeld',
+];
+
+/** Allocated bytes. The broker may remove files meanwhile. */
+function diskBytes(path: string): number {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (!stats?.isDirectory()) return (stats?.blocks ?? 0) * 512;
+  return readdirSync(path).reduce((sum, name) => sum + diskBytes(join(path, name)), 0);
+}
+
+async function sampleOf(broker: BenchBroker, latency: Latency): Promise<Sample> {
+  const metrics = await broker.metrics();
+  return {
+    'RSS MiB': broker.rssBytes() / miB,
+    'disk MiB': diskBytes(broker.dataFolder) / miB,
+    descriptors: readdirSync(`/proc/${broker.pid}/fd`).length,
+    'p99 ms': latency.figures()?.p99Ms ?? sampleMs,
+    ...Object.fromEntries(gauges.map((name) => [name, metrics.get(name) ?? Number.NaN])),
+  };
+}
+
+/** Resources rise and fall with snapshots, so their peak counts. Of latency the median sample does. */
+function byQuarter(samples: readonly Sample[], name: string): number[] {
+  return [0, 1, 2, 3].map((quarter) => {
+    const [from, to] = [quarter, quarter + 1].map((each) => Math.floor((each * samples.length) / 4));
+    const values = samples
+      .slice(from, to)
+      .map((sample) => sample[name])
+      .sort((a, b) => a - b);
+    return values[name === 'p99 ms' ? values.length >> 1 : values.length - 1] ?? Number.NaN;
+  });
+}
+
+function rowOf(samples: readonly Sample[], name: string): Record<string, string | number> {
+  const [first, second, third, fourth] = byQuarter(samples, name);
+  const ratio = fourth === third ? 1 : fourth / third;
+  const verdict = ratio <= tolerances[name] ? 'yes' : 'NO';
+  return {
+    'by quarter': name,
+    first,
+    second,
+    third,
+    fourth,
+    'fourth to third': ratio,
+    level: name in tolerances ? verdict : '',
+  };
+}
+
+export const soak: BenchCase = {
+  id: 'soak',
+  async run(options) {
+    const { minutes } = options;
+    const perSecond = options.rate ?? 3000;
+    const text = 'x'.repeat(options.payloadBytes);
+    const brokerArgs = ['--memory-limit-bytes', `${limitMiB}MiB`, ...options.brokerArgs];
+    const broker = await BenchBroker.start({ ...options, brokerArgs });
+    const client = new LaneClient({ url: broker.url, handleSignals: false });
+    const jobs = client.queue<{ dueMs: number; text: string }>('jobs');
+    await jobs.configure(queueOptions);
+
+    const overall = new Latency();
+    let recent = new Latency();
+    let pushed = 0;
+    let done = 0;
+    const stop = new AbortController();
+    const workers = jobs.group('workers').subscriptionMode('all').concurrency(concurrency).each();
+    const consuming = Promise.resolve(
+      workers.consume(
+        ({ data }) => {
+          done++;
+          const us = (performance.now() - data.dueMs) * 1000;
+          overall.record(us);
+          recent.record(us);
+        },
+        { signal: stop.signal },
+      ),
+    );
+
+    const samples: Sample[] = [];
+    const takeSamples = async (): Promise<void> => {
+      const startMs = performance.now();
+      for (let atMs = sampleMs; atMs <= minutes * 60_000; atMs += sampleMs) {
+        await delay(Math.max(0, startMs + atMs - performance.now()));
+        const latency = recent;
+        recent = new Latency();
+        const sample = await sampleOf(broker, latency);
+        if (pushed - done > lagSecondsMax * perSecond) throw new Error(`${pushed - done} jobs wait: lower --rate`);
+        if (samples.push(sample) % samplesPerLine !== 0) continue;
+        const values = [...Object.keys(tolerances), 'partitions'].map((name) => `${name} ${Math.round(sample[name])}`);
+        process.stderr.write(`${atMs / 1000} s: jobs ${done}, ${values.join(', ')}\n`);
+      }
+    };
+    const phase = await broker.phase('jobs', async () => {
+      const pushing = atFixedRate(perSecond, minutes * 60, (_, dueMs) =>
+        jobs.partition(`job-${String(pushed++).padStart(8, '0')}`).push({ dueMs, text }),
+      );
+      await Promise.all([pushing, takeSamples()]);
+      while (done < pushed) await Promise.race([delay(5), consuming]);
+      return { messages: done, requests: pushed, latency: overall };
+    });
+    stop.abort();
+    await consuming;
+    await client.close();
+    await broker.end();
+    return {
+      name: 'soak',
+      question: 'whether a partition per job can run for ever',
+      shape: { minutes, perSecond, concurrency, limitMiB, ...queueOptions },
+      phases: [phase],
+      table: [...Object.keys(tolerances), ...gauges].map((name) => rowOf(samples, name)),
+      facts: { 'peak RSS to the limit': phase.rssPeakMb / limitMiB },
+    };
+  },
+};
