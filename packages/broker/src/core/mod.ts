@@ -365,7 +365,7 @@ export type { KvHistory } from './state/kv-history.ts';
 export { kvPlace, namesOfPlace } from './state/kv-table.ts';
 export { type LimitGate, type SharedLimit, totalDepth } from './state/limit-gate.ts';
 export type { MemoryGate } from './state/memory-gate.ts';
-export { forEachKeyIn, type KeyPrefix, scopedKeys, streamState } from './state/partition-keys.ts';
+export { forEachKeyIn, type KeyPrefix, scopedKeys, sdkStreamState, streamState } from './state/partition-keys.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
 export { QueueCounters } from './state/queue-counters.ts';
 export { type PartitionScope, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';

@@ -5,15 +5,18 @@
 import type { PartitionDeletion } from '@lanemq/protocol';
 import {
   controlsRefusal,
+  type DecisionContext,
   dependentsOf,
   findQueue,
   forEachKeyIn,
   hasReadersRefusal,
   type KeyPrefix,
+  listStreams,
   namesOfPlace,
   type Queue,
   type Refusal,
   scopedKeys,
+  sdkStreamState,
   streamState,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
@@ -49,7 +52,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
     const override = queue && overrideOf(session, queue, partition);
     const hasOverride = override !== undefined && override.perSecond !== null;
     const messages = slot < 0 ? 0 : state.partitions.nextOffset[slot] - state.partitions.logStart[slot];
-    const prefixes = queue === undefined ? [] : keyPrefixes(queue, partition, pids);
+    const prefixes = queue === undefined ? [] : keyPrefixes(context, queue, partition, pids);
     if (dryRun) this.#count(pids, prefixes);
     else {
       // Once rows are gone, a refusal would be untrue.
@@ -61,6 +64,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
       }
       if (hasOverride) context.journal.partitionRate({ ...override, perSecond: null });
       for (const pid of pids) context.journal.partitionDeleted({ pid });
+      if (queue !== undefined && slot >= 0) session.parkedFetches.partitionRemoved(queue, partition);
     }
     const counts = this.#counts;
     const existed = pids.length > 0 || hasOverride || counts.timers + counts.keys > 0;
@@ -99,6 +103,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
   }
 }
 
-function keyPrefixes(queue: Queue, partition: string, pids: readonly number[]): KeyPrefix[] {
-  return [scopedKeys(queue, partition), ...pids.map((pid) => streamState(queue, pid))];
+function keyPrefixes(context: DecisionContext, queue: Queue, partition: string, pids: readonly number[]): KeyPrefix[] {
+  const ofSdk = sdkStreamState(queue, partition, listStreams(context, '', Number.POSITIVE_INFINITY));
+  return [scopedKeys(queue, partition), ...pids.map((pid) => streamState(queue, pid)), ...ofSdk];
 }

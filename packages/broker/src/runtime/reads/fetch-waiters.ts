@@ -12,7 +12,7 @@ export interface FetchWaiter {
   readonly watched: readonly { readonly queue: string; readonly partition: string }[];
   /** A watched partition has grown by `bytes`. */
   appended(bytes: number): void;
-  /** The queue of a watched partition was deleted. */
+  /** A watched partition, or its queue, was deleted. */
   removed(): void;
   /** Answers the fetch now, with the available records. */
   end(): void;
@@ -98,6 +98,10 @@ export class FetchWaiters {
     const newest = this.#index.find(slot, partitions.pid[slot], partitions.nextOffset[slot] - 1);
     const bytes = newest?.length ?? 1;
     for (const waiter of waiters) waiter.appended(bytes);
+  }
+
+  partitionRemoved(queue: Queue, partition: string): void {
+    for (const waiter of this.#byQueue.get(queue.tenant, queue.name)?.get(partition) ?? []) waiter.removed();
   }
 
   queueRemoved(queue: Queue): void {
