@@ -30,21 +30,26 @@ export function emptyScope(name: string): string {
 }
 
 /** Checks the body of a deletion that takes none, and resolves like `ignoredScope`. Null if there is nothing to check. */
-export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<string | null> | null {
-  const { incoming } = request;
-  if (route.method !== 'DELETE' || route.takesBody || incoming === null || incoming.awaitsContinue) return null;
+export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<string | null> | string | null {
+  const { incoming, wholeBody, url = '' } = request;
+  if (route.method !== 'DELETE' || route.takesBody || request.awaitsContinue) return null;
   const bytes = announcedBytes(request);
   if (bytes === 0 || bytes > unwantedBytesMax) return null;
+  if (incoming === null) return wholeBody === null ? null : bodyRefusal([wholeBody], url);
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     const timer = setTimeout(resolve, bodyWaitMs, null).unref();
     incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
     incoming.once('end', () => {
       clearTimeout(timer);
-      const name = scopeField(Buffer.concat(chunks).toString(), incoming.url ?? '');
-      resolve(name === undefined ? null : `nothing was changed: this route reads no body, so it would ignore ${name}`);
+      resolve(bodyRefusal(chunks, url));
     });
   });
+}
+
+function bodyRefusal(chunks: readonly Uint8Array[], url: string): string | null {
+  const name = scopeField(Buffer.concat(chunks).toString(), url);
+  return name === undefined ? null : `nothing was changed: this route reads no body, so it would ignore ${name}`;
 }
 
 /** A field that only repeats a name in the URL narrows nothing. */
