@@ -89,6 +89,10 @@ const calls = {
   due: [(q) => q.due(), [...but(notScope, 'limit'), 'group']],
   moveDue: [(q) => q.moveDue('id', { delayMs: 1 }), [...notScope, 'where']],
   cancelDue: [(q) => q.cancelDue('id'), notScope],
+  'partition delete': [(q) => placed(q).delete(), notScope],
+  cancel: [(q) => placed(q).cancel('id'), notScope],
+  rateLimit: [(q) => placed(q).rateLimit(1), notScope],
+  status: [(q) => placed(q).status('id'), notScope],
   'transaction push': [(q, client) => client.transaction().push(q, 1, id).commit(), producing],
   'transaction link': [(q, client) => client.transaction().link(q, delivered).commit(), producing],
   'transaction seek': [

@@ -73,6 +73,7 @@ const destructive = {
   seek: (q) => q.seek({ toEnd: true }),
   purge: (q) => q.dlq().purge(),
   cancelDue: (q) => q.cancelDue('delayed'),
+  cancel: (q) => q.cancel('delayed'),
 };
 
 for (const [name, call] of Object.entries(destructive)) {
@@ -127,6 +128,19 @@ test('options and missing values that would widen a call are refused', async () 
   const calls = [
     () => queue.delete({ dryRun: true }),
     () => queue.delete({ partition: 'alice' }),
+    () => queue.group('g').delete({ dryRun: true }),
+    () => queue.partition('alice').delete({ dryRun: 'true' }),
+    () => queue.partition('alice').delete({ dry_run: true }),
+    () => queue.partition('').delete(),
+    () => queue.partition('..').delete(),
+    () => queue.partition('').cancel('delayed'),
+    () => queue.partition('alice').cancel(''),
+    () => queue.partition('alice').cancel('delayed', { dryRun: true }),
+    () => queue.rateLimit(1),
+    () => queue.partition('alice').group('g').rateLimit(1),
+    () => queue.partition('alice').rateLimit(Number.NaN),
+    () => queue.partition('alice').rateLimit(undefined),
+    () => queue.status('delayed'),
     () => queue.dlq().purge({ dryRun: true }),
     () => queue.dlq().limit(1).purge(),
     () => queue.dlq().offset(1).purge(),

@@ -102,6 +102,19 @@ async function assertFiltersRefused(client: LaneClient): Promise<void> {
   await assert.rejects(client.transaction().link(client.queue('target'), message).commit(), /link/);
 }
 
+/** A release without partition controls must say so, and delete nothing. */
+async function assertControlsRefused(client: LaneClient, warnings: readonly string[]): Promise<void> {
+  const lane = client.queue('controlled').partition('p');
+  await lane.push(1, { transactionId: 't' });
+  for (const call of [() => lane.delete(), () => lane.cancel('t'), () => lane.rateLimit(1), () => lane.status('t')]) {
+    await assert.rejects(call, { code: 'no_such_route', message: /does not support .*: upgrade it/ });
+  }
+  await client.ack(await lane.pop(), 'retry', { delayMs: 1000 });
+  assert.match(warnings.at(-1), /ignores delayMs and RetryLater/);
+  await client.queue('controlled').configure({ retrySchedule: [1000] });
+  assert.match(warnings.at(-1), /ignores retrySchedule: upgrade it/);
+}
+
 for (const [name, sdkRoot, brokerRoot] of [
   ['this SDK works with the broker of 63253c20', checkout, withoutFilters],
   ['the SDK of 63253c20 works with this broker', withoutFilters, checkout],
@@ -124,8 +137,11 @@ for (const [name, sdkRoot, brokerRoot] of [
     await until(async () => url() !== undefined || broker.exitCode !== null, 'the broker listens');
     assert.ok(url(), output);
     const sdk = await import(pathToFileURL(join(sdkRoot, 'packages/client/dist/mod.js')).href);
-    await using client: LaneClient = new sdk.LaneClient({ url: url(), logger: null });
+    const warnings: string[] = [];
+    const logger = { info() {}, error() {}, warn: (line) => warnings.push(line) };
+    await using client: LaneClient = new sdk.LaneClient({ url: url(), logger });
     await exercise(client);
+    if (sdkRoot === checkout) await assertControlsRefused(client, warnings);
     if (brokerRoot === withoutFilters) await assertFiltersRefused(client);
     else if (sdkRoot !== withoutFilters) await exerciseFilters(client);
   });

@@ -26,6 +26,7 @@ import { Locks } from './keys/locks.ts';
 import { logOf } from './log.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { BufferManager, type BufferStats } from './producer/buffer.ts';
+import { PartitionOrder } from './producer/partition-order.ts';
 import { Producer } from './producer/producer.ts';
 import { NamespaceV1 } from './queue-v1/queue-v1.ts';
 import { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
@@ -100,6 +101,7 @@ export abstract class BrokerClient {
       conventions,
       tracing,
       producer,
+      order: new PartitionOrder(),
       acks: new AckSender(transport, conventions.usesBinaryForms),
       keys: new KvSender(transport),
       enqueuer: new Enqueuer(transport, track),
@@ -155,8 +157,8 @@ export abstract class BrokerClient {
 
   /**
    * Settles messages. `completed` (or true) settles a message and everything before it in its partition; `failed` (or
-   * false) returns it and charges a retry; `retry` returns it free of charge; `dlq` files it as a dead letter. A
-   * refusal of single messages is in the outcome, not thrown. Safe to repeat, and repeated like a push.
+   * false) returns it and charges a retry; `retry` returns it free of charge; `dlq` files it as a dead letter. With
+   * `delayMs`, a returned message and its partition wait that long. A refusal of single messages is in the outcome, not thrown. Safe to repeat, and repeated like a push.
    *
    * @throws LaneError `bad_argument` when a message has no partitionId or transactionId, or the messages are of two
    * groups.

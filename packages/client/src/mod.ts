@@ -16,6 +16,7 @@ export type {
   DeadLetterCauses,
   DeadLetterPage,
   DeletedDeadLetters,
+  DeliveryStatus,
   DueChange,
   DueMessage,
   DuePage,
@@ -69,15 +70,19 @@ export type {
   LockReleaseResult,
   LockRenewResult,
   LockResult,
+  MessageCancellation,
   MessageDetail,
   MessageHeaders,
   MessageList,
   MessageRow,
+  MessageState,
   NamespaceList,
   Overview,
   ParkedPops,
   PartitionBacklogPage,
+  PartitionDeletion,
   PartitionLiveness,
+  PartitionRate,
   PauseResult,
   Peek,
   PushResult,
@@ -156,6 +161,7 @@ export type { HandlerContext } from './consumer/lease.ts';
 export { Message, type TraceNote } from './consumer/message.ts';
 export { HeldMessage } from './consumer/message-stream.ts';
 export type { AutopilotChoice } from './consumer/pop.ts';
+export { RetryLater } from './consumer/retry-later.ts';
 export type { RetryPolicy } from './conventions.ts';
 export { BUFFER_DEFAULTS, CLIENT_DEFAULTS, CONSUME_DEFAULTS, POP_DEFAULTS, QUEUE_DEFAULTS } from './defaults.ts';
 export {
@@ -228,6 +234,7 @@ export type {
   SourcePayload,
 } from './queues/filter-types.ts';
 export { CallbackOperation, ConsumeOperation } from './queues/operations.ts';
+export type { PartitionDeleteOptions, StatusOptions } from './queues/partition-calls.ts';
 export { type PushEntry, type PushOptions, QueueBuilder } from './queues/queue-builder.ts';
 export {
   type BufferedPush,

@@ -36,7 +36,8 @@ const optionNames = {
   buffer: ['messageCount', 'timeMillis', 'maxSize', 'retryDelayMillis'],
   pop: ['signal'],
   consume: ['signal', 'onTrouble'],
-  ack: ['group', 'error'],
+  ack: ['group', 'error', 'delayMs'],
+  status: ['wait', 'signal'],
   commit: ['signal', 'onDuplicate'],
   fetch: ['offsets', 'after', 'maxBytes', 'waitMillis', 'once', 'signal'],
   follow: ['from', 'onMissed', 'signal'],
@@ -108,6 +109,7 @@ export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: obj
 /** Calls that would destroy more without an option such as `dryRun` or `partition`. */
 const destructiveOptionNames = {
   delete: ['force'],
+  'partition().delete': ['dryRun', 'force'],
   purge: [],
   reset: [],
   cancel: [],

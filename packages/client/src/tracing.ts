@@ -3,6 +3,7 @@
  * Message headers carry the context of the push. Consumer spans link to it, since a batch can come from many pushes.
  */
 import type { MessageHeaders } from '@lanemq/protocol';
+import { isRetryLater } from './consumer/retry-later.ts';
 import { LaneError } from './errors.ts';
 
 /** Any context object of the API. */
@@ -188,6 +189,7 @@ export class Tracing {
     try {
       return await this.#api.context.with(context, () => run(span, context));
     } catch (error) {
+      if (isRetryLater(error)) throw error;
       const fault = error instanceof Error ? error : new Error(String(error));
       span.recordException(fault);
       fail(span, fault instanceof LaneError ? fault.code : fault.name, fault.message);

@@ -1,9 +1,10 @@
 /** Acks and lease renewals. */
 import type { AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
-import { errorText } from '../log.ts';
+import { errorText, type Log } from '../log.ts';
 import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
 import type { Call, Transport } from '../transport/transport.ts';
+import { checkDelaySupport, wholeDelay } from './ack-delays.ts';
 
 /** Fields by which an ack names its message; every delivered message has them. */
 export interface Ackable {
@@ -31,6 +32,8 @@ export interface AckContext {
   readonly group?: string | null;
   /** Kept with the message if it becomes a dead letter. */
   readonly error?: string;
+  /** With `failed` or `retry`: the partition waits this long for its next delivery, instead of the queue's backoff. */
+  readonly delayMs?: number;
 }
 
 /** Result of the ack of one message. */
@@ -72,9 +75,7 @@ export async function ackMessages(
   context: AckContext,
 ): Promise<AckOutcome> {
   if (messages.length === 0) return { success: true, processed: 0, results: [] };
-  const items = messages.map((message) =>
-    ackItem(message, statusWord(message._status ?? status), message._error ?? context.error),
-  );
+  const items = ackItems(client.log, messages, status, context);
   const group = context.group === undefined ? commonGroup(messages) : context.group;
   const send = () => sendAcks(client, group, items, { messages });
   const answered = ownAcks(client, items)?.then(send) ?? send();
@@ -142,7 +143,9 @@ export async function sendAcks(
   try {
     const offsets = messages.map(({ offset }) => offset);
     const send = () => client.acks.send(group, items, offsets, callerRepeats);
+    const checked = checkDelaySupport(client.transport, items);
     results = await (client.tracing?.settle(operationOf(items), { group }, messages, send) ?? send());
+    if (checked !== undefined) await checked;
   } finally {
     for (const [index, lease] of leases.entries()) {
       lease?.ackAnswered(items[index].partitionId, results[index]?.leaseReleased === true);
@@ -151,6 +154,27 @@ export async function sendAcks(
   const refusal = results.find((result) => !result.success);
   const outcome = { success: refusal === undefined, processed: items.length, results };
   return refusal?.error == null ? outcome : { ...outcome, error: refusal.error };
+}
+
+/** The items of an ack that the application makes. */
+export function ackItems(
+  log: Log,
+  messages: readonly Ackable[],
+  status: AckStatus | boolean,
+  { error, delayMs }: AckContext,
+): AckItem[] {
+  const items = messages.map((message) =>
+    ackItem(message, statusWord(message._status ?? status), message._error ?? error),
+  );
+  if (delayMs === undefined) return items;
+  const delay = { delayMs: wholeDelay(delayMs) };
+  const isReturned = (item: AckItem): boolean => item.status === 'failed' || item.status === 'retry';
+  if (status !== true && !items.some(isReturned)) {
+    log.warnOnce('option.ignored', "ack ignores delayMs unless the status is 'failed' or 'retry'", {
+      option: 'delayMs',
+    });
+  }
+  return items.map((item) => (isReturned(item) ? { ...item, ...delay } : item));
 }
 
 /** @throws LaneError `bad_argument` when the message lacks its partitionId, or both transactionId and id. */
@@ -192,7 +216,7 @@ export async function renewLease(transport: Transport, leaseId: string, seconds:
   }
 }
 
-export function statusWord(status: AckStatus | boolean): AckStatus {
+function statusWord(status: AckStatus | boolean): AckStatus {
   return typeof status === 'string' ? status : status ? 'completed' : 'failed';
 }
 

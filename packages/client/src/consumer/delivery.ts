@@ -9,6 +9,7 @@ import type { HandlerWatch } from './handler-watch.ts';
 import { type HandlerContext, Lease } from './lease.ts';
 import { Message } from './message.ts';
 import { readMessage, readValid } from './pop.ts';
+import { isRetryLater } from './retry-later.ts';
 import { Settler } from './settler.ts';
 
 /** Thrown by the client's own handlers: the message is returned, neither completed nor failed. */
@@ -145,7 +146,7 @@ export class Delivery<T> {
         if (programAck !== null && programAck !== 'completed') break;
       } catch (error) {
         await this.#failed(error, [wire], read);
-        const isLeftToProgram = this.#hasCallbacks() && !acksItself;
+        const isLeftToProgram = this.#hasCallbacks() && !acksItself && !isRetryLater(error);
         if (isLeftToProgram || (await lease.programAck(wire)) !== null) break;
         // The ack of the failure returns the rest.
         return begun;
@@ -157,6 +158,11 @@ export class Delivery<T> {
 
   async #failed(error: unknown, wire: readonly WireMessage[], messages: readonly Message<T>[]): Promise<void> {
     const { lease, settler } = this;
+    if (isRetryLater(error)) {
+      const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
+      for (const message of await leftToConsumer(held, lease)) settler.defer(message, error);
+      return;
+    }
     const isClosing = this.#state.isHurried || (this.#state.isStopped && isLaneError(error, 'closed'));
     if (error instanceof GiveBack || isClosing) {
       if (!(error instanceof GiveBack) || error.isBegun) settler.giveBack(wire);

@@ -11,6 +11,7 @@ import { pause } from '../transport/transport.ts';
 import { ackItem, sendAcks } from './ack.ts';
 import { cutError } from './ack-errors.ts';
 import type { Lease } from './lease.ts';
+import type { RetryLater } from './retry-later.ts';
 
 export interface SettlerEvents {
   /** Called with messages that failed, and the broker's answers. */
@@ -68,6 +69,10 @@ export class Settler {
 
   fail(message: WireMessage, error: string): void {
     this.#add(message, ackItem(message, 'failed', cutError(error)));
+  }
+
+  defer(message: WireMessage, { delayMs, message: reason }: RetryLater): void {
+    this.#add(message, { ...ackItem(message, 'retry', cutError(reason)), delayMs });
   }
 
   /** Returns messages with which no handler has begun: their delivery does not count. */

@@ -203,7 +203,7 @@ export class KeyValue {
 
   /**
    * The keys of one partition. They are separate from tenant-wide keys, can join transactions on a spread queue, and are
-   * deleted with the queue, which must exist.
+   * deleted with the partition or its queue, which must exist.
    *
    * @example
    * const { value } = await client.kv.of(message).get<number>('totals', 'orders');

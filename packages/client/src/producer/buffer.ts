@@ -131,6 +131,11 @@ export class BufferManager {
     await this.#buffers.get(queue)?.flush();
   }
 
+  /** Resolves when the messages of this partition that are now in the buffer are stored or refused. */
+  async flushPartition(queue: string, partition: string): Promise<void> {
+    await this.#buffers.get(queue)?.flushPartition(partition);
+  }
+
   async flushAll(): Promise<void> {
     await Promise.all(this.#coming);
     await Promise.all([...this.#buffers.values()].map((buffer) => buffer.flush()));
@@ -187,7 +192,8 @@ class MessageBuffer {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #draining: Promise<void> | null = null;
   #sending: Promise<void> | null = null;
-  #isInCallback = false;
+  /** Set while a callback runs: lets the buffer go on without waiting for it. */
+  #leaveCallback: (() => void) | null = null;
   /** Most messages of the next request; fewer than `messageCount` while a refused message is searched for. */
   #batchMax: number;
   #saidWaitingAtMs = Number.NEGATIVE_INFINITY;
@@ -240,10 +246,20 @@ class MessageBuffer {
     while (this.#draining !== null && this.#sent < this.#flushTo) await this.#draining;
   }
 
+  async flushPartition(partition: string): Promise<void> {
+    const target =
+      this.#sent + this.#entries.findLastIndex(({ outgoing }) => outgoing.item.partition === partition) + 1;
+    this.#flushTo = Math.max(this.#flushTo, target);
+    this.#wake();
+    // The caller may be that callback.
+    if (this.#sent < target) this.#leaveCallback?.();
+    while (this.#sent < target && !this.#end.signal.aborted) await this.#sending;
+  }
+
   /** Resolves when the messages added so far are sent. False: that took too long, and the buffer is closed. */
   async sendNow(deadlineMillis: number): Promise<boolean> {
     // The next batch waits for the running callback, which may be the caller.
-    const mayWait = !this.#isInCallback;
+    const mayWait = this.#leaveCallback === null;
     let closed: Promise<number> | undefined;
     const timer = startTimer(() => {
       closed = this.close(0);
@@ -396,8 +412,15 @@ class MessageBuffer {
    * Runs the callbacks of a buffered push. Nobody awaits that push any more, so errors without a callback are logged.
    */
   async #told(context: AsyncContext, tell: () => Promise<void>): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#leaveCallback = resolve;
+      void this.#runCallback(context, tell).then(resolve);
+    });
+    this.#leaveCallback = null;
+  }
+
+  async #runCallback(context: AsyncContext, tell: () => Promise<void>): Promise<void> {
     try {
-      this.#isInCallback = true;
       await context.runInAsyncScope(tell);
     } catch (error) {
       const queue = this.#queue;
@@ -405,8 +428,6 @@ class MessageBuffer {
       if (isLaneError(error, 'closed')) return;
       const text = `buffered messages of ${queue} were refused and are not stored: ${errorText(error)}`;
       this.#log.error('buffer.refused', text, { queue, error: errorText(error) });
-    } finally {
-      this.#isInCallback = false;
     }
   }
 }

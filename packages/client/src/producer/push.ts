@@ -6,6 +6,7 @@ import { type StandardSchema, validated } from '../queues/schema.ts';
 import { badArgument, checkName } from '../transport/answers.ts';
 import { jsonOf, snapshot } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
+import type { OpenPush } from './partition-order.ts';
 import { newTransactionId } from './transaction-id.ts';
 
 /** Options of a message beside its value. */
@@ -193,18 +194,20 @@ export function itemText({ item, payloadText }: OutgoingItem, traceHeaders: Mess
   return `${text.slice(0, -1)},"payload":${payloadText}}`;
 }
 
-/** Sends a push and tells its callbacks. */
+/** Sends a push and tells its callbacks, which may make calls that wait for `open` to end. */
 export async function runPush(
   context: ClientContext,
-  outgoing: readonly OutgoingItem[],
+  open: OpenPush,
   callbacks: PushCallbacks,
   signal: AbortSignal | undefined,
 ): Promise<PushResult[] | null> {
-  const items = outgoing.map(({ item }) => item);
+  const items = open.items.map(({ item }) => item);
   let results: PushResult[];
   try {
-    results = await context.producer.send(outgoing, signal);
+    results = await context.producer.send(open.items, signal);
+    context.order.endPush(open);
   } catch (error) {
+    context.order.endPush(open);
     if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
     await callbacks.onError(items, error);
     return null;

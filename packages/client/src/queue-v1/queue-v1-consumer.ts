@@ -12,6 +12,7 @@
 import type * as Json from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import { atLeast } from '../client-options.ts';
+import { isRetryLater } from '../consumer/retry-later.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, reasonText } from '../log.ts';
@@ -161,7 +162,7 @@ class ConsumerV1<T> {
 
   async #handle(partition: number, { messages, watermark }: PageV1<T>): Promise<void> {
     let handled: MessageV1<T> | null = null;
-    let hasFailed = false;
+    let pauseMillis: number | null = null;
     for (const message of messages) {
       if (this.#isStopped) break;
       this.#open.add(message);
@@ -169,8 +170,8 @@ class ConsumerV1<T> {
         await this.#handler(message);
         handled = message;
       } catch (error) {
-        this.#trouble(error, message);
-        hasFailed = true;
+        if (!isRetryLater(error)) this.#trouble(error, message);
+        pauseMillis = isRetryLater(error) ? error.delayMs : this.#options.retryDelayMillis;
         break;
       } finally {
         this.#open.delete(message);
@@ -181,7 +182,7 @@ class ConsumerV1<T> {
       // Repeated until committed: otherwise the next poll would return the handled messages once more.
       await this.#untilAnswered(() => this.#queue.commit(partition, { offset, id, watermark }));
     }
-    if (hasFailed) await this.#pause(this.#options.retryDelayMillis);
+    if (pauseMillis !== null) await this.#pause(pauseMillis);
   }
 
   /** Repeats a request while the broker is unreachable; null once the consumer was stopped. */

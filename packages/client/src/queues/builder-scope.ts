@@ -83,6 +83,7 @@ const expiringOptions = [
   'retentionEnabled',
   'retentionSeconds',
   'completedRetentionSeconds',
+  'partitionIdleSeconds',
 ] as const;
 const deadLetterOptions = ['deadLetterQueue', 'dlqAfterMaxRetries'] as const;
 

@@ -4,12 +4,16 @@
  */
 import type {
   ConfigureBody,
+  DeliveryStatus,
   DueChange,
   DuePage,
   FetchedRecord,
   Filter,
   FoundOffset,
   GroupFilterSet,
+  MessageCancellation,
+  PartitionDeletion,
+  PartitionRate,
   PauseResult,
   PushResult,
   QueueConfiguration,
@@ -18,6 +22,7 @@ import type {
   ReadingOptions,
   SeekResult,
 } from '@lanemq/protocol';
+import { isDefaultOption, sparseQueueOptions } from '@lanemq/protocol';
 import { DeadLetterQueue } from '../admin/dead-letters.ts';
 import { changeDue, type DueFilter, type DueTime, listDue } from '../admin/due.ts';
 import { deleteGroup, type PauseTerms, type SeekTarget, seekGroup, setFilter, setPaused } from '../admin/groups.ts';
@@ -50,6 +55,7 @@ import { LaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
 import { refuseUnknownOptions, warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
+import type { OpenPush } from '../producer/partition-order.ts';
 import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../producer/push.ts';
 import { badArgument, checkName, objectIn, pathSegment, shown } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
@@ -57,6 +63,7 @@ import { checkGroupFilter, checkScope, deletingOptions, type ScopeRule } from '.
 import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
 import { filtersUnsupported, requireFilters, withConditions, withNormalPaths } from './filters.ts';
 import { CallbackOperation, ConsumeOperation } from './operations.ts';
+import { PartitionCalls, type PartitionDeleteOptions, type StatusOptions } from './partition-calls.ts';
 import {
   type ChangedPartitions,
   changedSince,
@@ -112,6 +119,8 @@ type HandledOf<T, Modes extends Mode> = 'each' extends Modes ? Message<T> : read
 
 export interface QueueSettings extends PopSettings, ConsumeSettings {
   readonly partition: string | null;
+  /** True: `partition` is `Default` only because the given name was empty. */
+  readonly isPartitionEmpty: boolean;
   readonly group: string | null;
   readonly namespace: string | null;
   readonly task: string | null;
@@ -130,6 +139,7 @@ function initialSettings({ autopilotDefault: autopilot, conventions }: ClientCon
     renewLease: conventions.renewsLeases,
     retryPolicy: conventions.retryPolicy,
     partition: null,
+    isPartitionEmpty: false,
     group: null,
     namespace: null,
     task: null,
@@ -217,7 +227,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    */
   partition(name: string): this {
     if (this.context.conventions.isOutspoken) checkName('the name of a partition', name);
-    return this.changed({ partition: name || 'Default' });
+    return this.changed({ partition: name || 'Default', isPartitionEmpty: !name });
   }
 
   /**
@@ -530,21 +540,35 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /**
    * Deletes the queue with its partitions, groups and dead letters. After `group()`, deletes only that group from the
-   * queue. Deleting what does not exist is no error. (`Queen`: always deletes the queue, and warns.)
+   * queue. After `partition()`, deletes only that partition, with its dead letters, timers, scoped keys and stream state,
+   * and counts them. Deleting what does not exist is no error. (`Queen`: always deletes the queue, and warns.)
    *
    * @throws LaneError `has_readers` if other queues read it or link to its messages. With `force`, they lose them.
-   * `bad_argument` after `partition()`, or after a `where()` that is not the group's filter.
+   * `bad_argument` after both `partition()` and `group()`, or after a `where()` that is not the group's filter.
    *
    * @example
    * await client.queue('scratch').create();
    * await client.queue('scratch').group('reports').delete();
+   * await client.queue('scratch').partition('customer-42').delete();
    * await client.queue('scratch').delete();
    */
-  delete(options?: { readonly force?: boolean }): CallbackOperation<QueueDeletion> {
+  delete(options?: { readonly force?: boolean }): CallbackOperation<QueueDeletion & Partial<PartitionDeletion>>;
+  /**
+   * Deletes the partition that `partition()` named or, with `dryRun`, counts what that would remove.
+   *
+   * @example
+   * const { messages, timers } = await client.queue('orders').partition('customer-42').delete({ dryRun: true });
+   */
+  delete(options: PartitionDeleteOptions): CallbackOperation<QueueDeletion & PartitionDeletion>;
+  delete(options?: PartitionDeleteOptions): Promise<QueueDeletion> {
     const { context, name: queue, settings } = this;
     const group = context.conventions.isOutspoken ? settings.group : null;
     const given = { ...options };
     return new CallbackOperation(async () => {
+      if (context.conventions.isOutspoken && settings.partition !== null) {
+        const deletion = await this.#partitionCalls('delete()', 'it deletes the whole partition').delete(given);
+        return { ...deletion, deleted: deletion.existed && !deletion.dryRun };
+      }
       refuseUnknownOptions('delete', given);
       const effect = group === null ? 'it deletes the whole queue' : 'it deletes the whole group';
       const rule = { call: 'delete()', effect, isDestructive: true };
@@ -553,7 +577,6 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
         const path = `/api/v1/resources/queues/${pathSegment(queue)}${given.force === true ? '?force=true' : ''}`;
         return objectIn(await context.transport.send({ method: 'DELETE', path }));
       }
-      this.checkScope({ ...rule, ignores: ['partition'] });
       await checkGroupFilter(context, queue, settings, rule);
       const existed = (await deleteGroup(context.transport, group, queue, true)).queues.length > 0;
       return { deleted: existed, existed, queue };
@@ -851,6 +874,73 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
+   * Cancels a message of the named partition, by its transactionId or message ID: no group receives it afterwards, even
+   * after a seek. The result names the groups that have already processed it or hold it now. Safe to repeat.
+   *
+   * @throws LaneError `not_found`; `reading_queue` (cancel it in the source); `bad_argument` without `partition()`, or
+   * after `group()` or `where()`.
+   *
+   * @example
+   * const customer = client.queue<Order>('orders').partition('customer-44');
+   * await customer.push({ orderId: 9137 }, { transactionId: 'order-9137' });
+   * const { processedBy, leasedBy } = await customer.cancel('order-9137');
+   */
+  cancel(id: string): CallbackOperation<MessageCancellation>;
+  cancel(id: string, options?: object): CallbackOperation<MessageCancellation> {
+    return new CallbackOperation(() => {
+      refuseUnknownOptions('cancel', options);
+      return this.#partitionCalls('cancel()', everyGroup).cancel(id);
+    });
+  }
+
+  /**
+   * Limits deliveries from the named partition, which need not exist yet, to so many messages per second for each group.
+   * Fractions are allowed. 0 means no limit, and null the queue's `maxPerSecondPerPartition`.
+   *
+   * @throws LaneError `not_found` without the queue; `bad_argument` without `partition()`, or after `group()` or `where()`.
+   *
+   * @example
+   * await client.queue('orders').partition('customer-44').rateLimit(0.5);
+   */
+  rateLimit(perSecond: number | null): CallbackOperation<PartitionRate> {
+    return new CallbackOperation(() =>
+      this.#partitionCalls('rateLimit()', 'it limits the partition for every group').rateLimit(perSecond),
+    );
+  }
+
+  /**
+   * What has happened to a message of the named partition in the named group, or else in queue mode. `id` is its
+   * transactionId or message ID. With `wait`, resolves once the state is `completed`, `dead`, `cancelled` or `unknown`; if
+   * the wait times out, `final` is false.
+   *
+   * @throws LaneError `bad_argument` without `partition()`.
+   *
+   * @example
+   * const billing = client.queue('orders').partition('customer-42').group('billing');
+   * const { state, attempts, lastError } = await billing.status('order-9137', { wait: 100 });
+   */
+  status(id: string, options: StatusOptions = {}): CallbackOperation<DeliveryStatus> {
+    const given = { ...options };
+    return new CallbackOperation(() => {
+      const { group } = this.settings;
+      if (group === null) this.checkScope({ call: 'status()', ignores: ['where'], effect: 'name the filtered group' });
+      return this.#partitionCalls('status()', null).status(id, group, given);
+    });
+  }
+
+  /** `effect`: why the call cannot honour a group or filter; null if it can. Unlike older calls, these refuse in `Queen` too. */
+  #partitionCalls(call: string, effect: string | null): PartitionCalls {
+    const { partition, isPartitionEmpty, group, where } = this.settings;
+    if (partition === null || isPartitionEmpty)
+      throw badArgument(`${call} needs partition() with a name that is not empty`);
+    const ignored = Object.entries({ group, where }).flatMap(([name, value]) => (value === null ? [] : `${name}()`));
+    if (effect !== null && ignored.length > 0) {
+      throw badArgument(`${call} cannot honour ${ignored.join(' and ')}: ${effect}. Nothing was changed`);
+    }
+    return new PartitionCalls(this.context, this.name, partition);
+  }
+
+  /**
    * @internal `make` runs at once and takes the JSON of the pushed values: the program may change its objects
    * afterwards.
    */
@@ -866,9 +956,12 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const came = buffer === null ? () => {} : context.buffers.expect();
     return new PushOperation<Result>(async (callbacks) => {
       let outgoing: readonly OutgoingItem[];
+      let open: OpenPush | undefined;
       let added: Promise<void>;
       try {
         outgoing = made();
+        open = context.order.beginPush(this.name, outgoing);
+        if (open.ready !== undefined) await open.ready;
         if (outgoing.some(({ item }) => item.traceId !== undefined)) {
           context.log.warnOnce('setting.ignored', 'a push stores its traceId only in a transaction: use headers');
         }
@@ -878,17 +971,22 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
         );
         if (turn !== undefined) await turn;
         if (buffer === null) {
-          const results = await runPush(context, outgoing, callbacks, signal);
+          const results = await runPush(context, open, callbacks, signal);
           return (results === null ? null : resultOf(results)) as Result;
         }
         added = context.buffers.add(this.name, context.producer.withTraceContext(outgoing), buffer, callbacks, signal);
+      } catch (error) {
+        if (open !== undefined) context.order.endPush(open);
+        throw error;
       } finally {
         came();
       }
       const sent = outgoing.map(({ item }) => item);
       try {
         await added;
+        context.order.endPush(open);
       } catch (error) {
+        context.order.endPush(open);
         if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
         await callbacks.onError(sent, error);
         return null as Result;
@@ -939,7 +1037,10 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const answer = await this.context.transport.send({ method: 'POST', path: '/api/v1/configure', body });
     const made: QueueConfiguration = objectIn(answer);
     if (options.from != null && made.route === undefined) throw filtersUnsupported(this.context);
-    for (const warning of made.warnings ?? []) {
+    const ignored = sparseQueueOptions
+      .filter((name) => !isDefaultOption(name, options[name] ?? undefined) && made.options?.[name] === undefined)
+      .map((name) => `the broker ignores ${name}: upgrade it`);
+    for (const warning of [...(made.warnings ?? []), ...ignored]) {
       const text = `the options of ${this.name} were applied, but: ${warning}`;
       this.context.log.warn('queue.options', text, { queue: this.name, warning });
     }

@@ -10,9 +10,11 @@
 
 import type { AckItem, StreamCycleReason, WireMessage } from '@lanemq/protocol';
 import { parseDate } from '@lanemq/protocol';
+import { checkDelaySupport } from '../consumer/ack-delays.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
 import { Message } from '../consumer/message.ts';
 import { readMessage } from '../consumer/pop.ts';
+import { isRetryLater } from '../consumer/retry-later.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
 import { warnOfSeconds } from '../option-warnings.ts';
@@ -147,6 +149,7 @@ export class Cycles {
       if (cycle === null) continue;
       const acks = withFittingErrors(acksOf(standings));
       const { pushed } = outputs;
+      void checkDelaySupport(this.#plan.branches[0].source.context.transport, acks);
       if (acks.length === 0) return 'done';
       const outcome = await this.#commit(cycle, pushed, acks);
       if (outcome === 'state_changed') {
@@ -252,7 +255,7 @@ export class Cycles {
     standing.done = index;
     standing.failure = { error };
     standing.againAtMs = null;
-    this.#host.report(error, 'function', lane.partition);
+    if (!isRetryLater(error)) this.#host.report(error, 'function', lane.partition);
   }
 
   /** Runs the steps that keep state, and those behind them. Null = a message failed, and what it began to change must be left out. */
@@ -263,7 +266,11 @@ export class Cycles {
     outputs: Outputs,
   ): Promise<CycleState | null> {
     const { operator, gate } = this.#plan;
-    const cycle = await this.#store.open(names);
+    const isPerPartition = this.#keepsState && !isShared(this.#plan);
+    const owners = isPerPartition
+      ? new Map([...standings.keys()].map((lane) => [lane.partition, lane.partitionId]))
+      : undefined;
+    const cycle = await this.#store.open(names, owners);
     for (const key of accidentalKeys) {
       if (!names.has(key)) continue;
       const text = `stream ${this.#host.metrics.queryId} groups events under the key "${key}": keyBy must return a string or a number`;
@@ -404,7 +411,10 @@ function acksOf(standings: ReadonlyMap<Lane, Standing>): AckItem[] {
   const ack = ({ transactionId, partitionId, leaseId }: WireMessage) => ({ transactionId, partitionId, leaseId });
   for (const [{ messages }, { done, failure }] of standings) {
     if (done > 0) items.push({ ...ack(messages[done - 1]), status: 'completed' });
-    if (failure !== null) items.push({ ...ack(messages[done]), status: 'failed', error: errorText(failure.error) });
+    if (failure === null) continue;
+    const { error } = failure;
+    if (!isRetryLater(error)) items.push({ ...ack(messages[done]), status: 'failed', error: errorText(error) });
+    else items.push({ ...ack(messages[done]), status: 'retry', error: error.message, delayMs: error.delayMs });
   }
   return items;
 }

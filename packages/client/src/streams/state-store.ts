@@ -23,6 +23,8 @@ interface Row {
   readonly version: number;
   /** JSON text; empty = none. */
   readonly text: string;
+  /** ID of the partition for which it was read, if state is kept per partition. */
+  readonly owner?: string | undefined;
 }
 
 /** A key in use by one cycle. */
@@ -70,6 +72,10 @@ export class CycleState {
     const state: KeyState = text === '' ? {} : (parseState(text) as KeyState);
     this.#opened.set(name, { version, text, state });
     return state;
+  }
+
+  ownerOf(name: string): string | undefined {
+    return this.#rows.get(name)?.owner;
   }
 
   /** All keys in use. */
@@ -138,17 +144,22 @@ export class StateStore {
     return objectIn<StreamState>(answer).rows;
   }
 
-  /** The present state of these keys, for one cycle. */
-  async open(names: ReadonlySet<string>): Promise<CycleState> {
+  /**
+   * The present state of these keys, for one cycle. `owners`: partition IDs by key. What is remembered of a deleted
+   * partition must not be used for the next of its name: a cycle that changes nothing has no version to check.
+   */
+  async open(names: ReadonlySet<string>, owners?: ReadonlyMap<string, string>): Promise<CycleState> {
     const rows = new Map<string, Row>();
     const missing: string[] = [];
     for (const name of names) {
       const row = this.#rows.get(name);
-      if (row === undefined) missing.push(name);
+      if (row === undefined || (owners !== undefined && row.owner !== owners.get(name))) missing.push(name);
       else rows.set(name, row);
     }
     for (let from = 0; from < missing.length; from += readMax)
       await this.#load(missing.slice(from, from + readMax), rows);
+    if (owners !== undefined)
+      for (const name of missing) rows.set(name, { ...(rows.get(name) as Row), owner: owners.get(name) });
     return new CycleState(rows);
   }
 
@@ -204,16 +215,16 @@ export class StateStore {
     const body = objectIn<StreamCycleDone | StreamCycleRefused>(answer);
     const changes = texts.length;
     if (!body.success) return { result: body.reason, changes };
-    if (body.alreadyDone !== true) this.#remember(rows, body.state_versions);
+    if (body.alreadyDone !== true) this.#remember(cycle, rows, body.state_versions);
     return { result: 'done', changes };
   }
 
-  #remember(rows: ReadonlyMap<string, string>, versions: readonly (number | null)[]): void {
+  #remember(cycle: CycleState, rows: ReadonlyMap<string, string>, versions: readonly (number | null)[]): void {
     let at = 0;
     for (const [name, text] of rows) {
       const version = versions[at++];
       if (version === undefined) return;
-      this.#rows.set(name, text === '' ? { version: 0, text } : { version: version ?? 0, text });
+      this.#rows.set(name, { version: text === '' ? 0 : (version ?? 0), text, owner: cycle.ownerOf(name) });
     }
     if (this.#rows.size <= rememberedMax) return;
     let left = this.#rows.size - rememberedMax / 2;

@@ -10,7 +10,8 @@ import type {
   TransactionPosition,
   TransactionRolledBack,
 } from '@lanemq/protocol';
-import { type Ackable, type AckContext, ackItem, commonGroup, ownAcks, statusWord } from '../consumer/ack.ts';
+import { type Ackable, type AckContext, ackItems, commonGroup, ownAcks } from '../consumer/ack.ts';
+import { checkDelaySupport } from '../consumer/ack-delays.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
 import type { ClientContext } from '../context.ts';
 import { LaneError } from '../errors.ts';
@@ -112,12 +113,11 @@ export class TransactionOperations {
     return settling;
   }
 
-  ack(messages: readonly Ackable[], status: AckStatus | boolean, { group, error }: AckContext): void {
+  ack(messages: readonly Ackable[], status: AckStatus | boolean, context: AckContext): void {
     if (messages.length === 0) return;
-    const named = group === undefined ? commonGroup(messages) : group;
-    for (const message of messages) {
-      const item = ackItem(message, statusWord(message._status ?? status), message._error ?? error);
-      this.#collected.push({ type: 'ack', group: named, item });
+    const group = context.group === undefined ? commonGroup(messages) : context.group;
+    for (const item of ackItems(this.#context.log, messages, status, context)) {
+      this.#collected.push({ type: 'ack', group, item });
     }
   }
 
@@ -205,6 +205,7 @@ export class TransactionOperations {
     try {
       const answer = await answered;
       if (answer.success) {
+        await checkDelaySupport(transport, acks);
         const results = answer.results.filter((result) => result.type === 'ack');
         released = results.map(({ leaseReleased }) => leaseReleased === true);
       }

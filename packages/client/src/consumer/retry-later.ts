@@ -1,0 +1,44 @@
+/** How a handler asks for a delay. */
+import { limits } from '@lanemq/protocol';
+import { badArgument, shown } from '../transport/answers.ts';
+
+/** Unlike `instanceof`, this also recognises the class of another copy of the SDK. */
+const brand = Symbol.for('lanemq.RetryLater');
+
+/**
+ * Thrown by a handler to get its message again after `delayMs`. It is no failure: it uses no retry, and reaches neither
+ * `onError` nor the log. The partition waits, and the worker is free for others. A batch handler delays every partition
+ * of its batch that it has not acked.
+ *
+ * @example
+ * await client
+ *   .queue<Order>('orders')
+ *   .group('billing')
+ *   .each()
+ *   .consume(({ deliveryAttempt }) => {
+ *     if (deliveryAttempt === 1) throw new RetryLater(30_000, 'the bank is busy');
+ *   }, { signal });
+ */
+export class RetryLater extends Error {
+  override readonly name = 'RetryLater';
+  /** Whole milliseconds, from 0 to 366 days. */
+  readonly delayMs: number;
+
+  /**
+   * @param delayMs rounded up, and clamped to its range, since it often comes from another service
+   * @param reason shown as the last error by `status()` and `why`
+   * @throws LaneError `bad_argument` when `delayMs` is not a number.
+   */
+  constructor(delayMs: number, reason = 'the handler asked for a delay') {
+    super(reason);
+    if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) {
+      throw badArgument(`RetryLater needs a number of milliseconds, got ${shown(delayMs)}`);
+    }
+    this.delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(delayMs)));
+    Object.defineProperty(this, brand, { value: true });
+  }
+}
+
+export function isRetryLater(error: unknown): error is RetryLater {
+  return typeof error === 'object' && error !== null && brand in error;
+}

@@ -1,0 +1,78 @@
+/**
+ * Orders calls on a partition, such as its deletion, with the pushes to it. A call waits for earlier pushes, and later
+ * pushes wait for it. Other partitions go on, unless one push has messages for both.
+ */
+import type { OutgoingItem } from './push.ts';
+
+/** A push from its call until it is stored, refused or in a buffer. */
+export interface OpenPush {
+  readonly queue: string;
+  readonly items: readonly OutgoingItem[];
+  /** Resolves when the push may go on, which it must do without another wait. Undefined: at once. */
+  readonly ready: Promise<void> | undefined;
+  waiters: (() => void)[] | null;
+}
+
+function keyOf(queue: string, partition: string): string {
+  return JSON.stringify([queue, partition]);
+}
+
+export class PartitionOrder {
+  readonly #pushes = new Set<OpenPush>();
+  /** By partition: what the next push or call waits for. These promises never reject. */
+  readonly #gates = new Map<string, Promise<void>>();
+
+  beginPush(queue: string, items: readonly OutgoingItem[]): OpenPush {
+    const push = {
+      queue,
+      items,
+      ready: this.#gates.size === 0 ? undefined : this.#turnOf(queue, items),
+      waiters: null,
+    };
+    this.#pushes.add(push);
+    return push;
+  }
+
+  endPush(push: OpenPush): void {
+    if (this.#pushes.delete(push) && push.waiters !== null) for (const wake of push.waiters) wake();
+  }
+
+  /** Resolves when the pushes and calls made so far on the partition have ended. */
+  earlier(queue: string, partition: string): Promise<unknown> {
+    const waits = [this.#gates.get(keyOf(queue, partition))];
+    for (const push of this.#pushes) {
+      if (push.queue !== queue || !push.items.some(({ item }) => item.partition === partition)) continue;
+      waits.push(
+        new Promise((resolve) => {
+          push.waiters ??= [];
+          push.waiters.push(resolve);
+        }),
+      );
+    }
+    return Promise.all(waits);
+  }
+
+  /** Runs `call` after the earlier pushes and calls on the partition, and before the later ones. */
+  run<Result>(queue: string, partition: string, call: () => Promise<Result>): Promise<Result> {
+    const result = this.earlier(queue, partition).then(call);
+    void this.#close([keyOf(queue, partition)], [result]);
+    return result;
+  }
+
+  /** A push that has to wait closes all its partitions, so that no later push overtakes it. */
+  #turnOf(queue: string, items: readonly OutgoingItem[]): Promise<void> | undefined {
+    const keys = [...new Set(items.map(({ item }) => keyOf(queue, item.partition)))];
+    const gates = keys.flatMap((key) => this.#gates.get(key) ?? []);
+    return gates.length === 0 ? undefined : this.#close(keys, gates);
+  }
+
+  #close(keys: readonly string[], until: readonly Promise<unknown>[]): Promise<void> {
+    const gate: Promise<void> = Promise.allSettled(until).then(() => {});
+    for (const key of keys) this.#gates.set(key, gate);
+    // A microtask after the push that awaits the gate has gone on.
+    void gate.then().then(() => {
+      for (const key of keys) if (this.#gates.get(key) === gate) this.#gates.delete(key);
+    });
+    return gate;
+  }
+}

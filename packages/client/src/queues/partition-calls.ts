@@ -1,0 +1,133 @@
+/** Requests about one partition: delete, rate limit, cancel and status. Each follows the client's earlier pushes to it. */
+import {
+  type DeliveryStatus,
+  limits,
+  type MessageCancellation,
+  type PartitionDeletion,
+  type PartitionRate,
+  type PartitionRateBody,
+} from '@lanemq/protocol';
+import type { ClientContext } from '../context.ts';
+import { isLaneError, LaneError } from '../errors.ts';
+import { refuseUnknownOptions, warnOfUnknownOptions } from '../option-warnings.ts';
+import { badArgument, checkName, objectIn, pathSegment, queryOf, shown } from '../transport/answers.ts';
+import { waitInQuery } from '../transport/long-poll.ts';
+import { abortedError, type Call, pause } from '../transport/transport.ts';
+
+/** Options of `partition(p).delete()`. */
+export interface PartitionDeleteOptions {
+  /** Counts what would be deleted, and changes nothing. */
+  readonly dryRun?: boolean;
+  /** Deletes even if other queues read this one or link to it. */
+  readonly force?: boolean;
+}
+
+/** Options of `status`. */
+export interface StatusOptions {
+  /** Waits for a final state: true without a limit, or at most so many milliseconds. Default false. */
+  readonly wait?: boolean | number;
+  /** Ends the call. */
+  readonly signal?: AbortSignal;
+}
+
+/** Time that a response may take beyond its wait. */
+const graceMillis = 10_000;
+/** Between polls that a broker ends early, as it does while it stops. */
+const pollPauseMillis = 100;
+
+export class PartitionCalls {
+  readonly #context: ClientContext;
+  readonly #queue: string;
+  readonly #partition: string;
+  readonly #path: string;
+
+  constructor(context: ClientContext, queue: string, partition: string) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#partition = partition;
+    this.#path = `/api/v1/resources/queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}`;
+  }
+
+  delete(options: PartitionDeleteOptions): Promise<PartitionDeletion> {
+    refuseUnknownOptions('partition().delete', options);
+    for (const [name, value] of Object.entries(options)) {
+      if (value === undefined || typeof value === 'boolean') continue;
+      throw badArgument(`${name} must be true or false, got ${shown(value)}. Nothing was changed`);
+    }
+    const query = queryOf({ dryRun: options.dryRun || null, force: options.force || null });
+    return this.#change('deleting a partition', { method: 'DELETE', path: this.#path + query });
+  }
+
+  cancel(id: string): Promise<MessageCancellation> {
+    return this.#change('cancelling a message', { method: 'DELETE', path: this.#messagePath(id) });
+  }
+
+  rateLimit(maxPerSecond: number | null): Promise<PartitionRate> {
+    // JSON would turn NaN and Infinity into null, which removes the limit.
+    if (maxPerSecond !== null && !Number.isFinite(maxPerSecond)) {
+      throw badArgument(`rateLimit() needs messages per second, 0 for no limit, or null, got ${shown(maxPerSecond)}`);
+    }
+    const body: PartitionRateBody = { maxPerSecond };
+    return this.#change('rate limits per partition', { method: 'POST', path: `${this.#path}/rate`, body });
+  }
+
+  async status(id: string, group: string | null, options: StatusOptions): Promise<DeliveryStatus> {
+    warnOfUnknownOptions(this.#context.log, 'status', options);
+    const { wait = false, signal } = options;
+    if (typeof wait !== 'boolean' && !(typeof wait === 'number' && wait >= 0)) {
+      throw badArgument(`wait must be true, false or milliseconds, got ${shown(wait)}`);
+    }
+    const place = `${this.#messagePath(id)}/status`;
+    const untilMs = performance.now() + (wait === true ? Number.POSITIVE_INFINITY : Number(wait));
+    const stored = this.#context.order.earlier(this.#queue, this.#partition).then(() => this.#flush());
+    await unlessAborted(stored, signal);
+    for (;;) {
+      const askedAtMs = performance.now();
+      const waitMillis = Math.min(limits.statusWaitMsMax, Math.max(0, Math.ceil(untilMs - askedAtMs)));
+      const path = place + queryOf({ group, waitMs: waitMillis || null });
+      const longPoll = { waitMillis, shortened: waitInQuery(path, 'waitMs') };
+      const waiting = waitMillis > 0 && { waiting: true, longPoll, timeoutMillis: waitMillis + graceMillis };
+      const status = await this.#send<DeliveryStatus>('message status', { method: 'GET', path, signal, ...waiting });
+      const nowMs = performance.now();
+      if (status.final || nowMs >= untilMs) return status;
+      if (nowMs - askedAtMs < pollPauseMillis) {
+        await pause(Math.min(pollPauseMillis, untilMs - nowMs), signal ?? new AbortController().signal);
+      }
+    }
+  }
+
+  #messagePath(id: string): string {
+    checkName('a transactionId or message ID', id);
+    return `${this.#path}/messages/${pathSegment(id)}`;
+  }
+
+  #flush(): Promise<void> {
+    return this.#context.buffers.flushPartition(this.#queue, this.#partition);
+  }
+
+  #change<Result>(feature: string, call: Call): Promise<Result> {
+    return this.#context.order.run(this.#queue, this.#partition, async () => {
+      await this.#flush();
+      return await this.#send<Result>(feature, call);
+    });
+  }
+
+  async #send<Result>(feature: string, call: Call): Promise<Result> {
+    try {
+      return objectIn(await this.#context.transport.send(call));
+    } catch (cause) {
+      if (!isLaneError(cause, 'no_such_route')) throw cause;
+      const message = `the broker does not support ${feature}: upgrade it`;
+      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
+    }
+  }
+}
+
+function unlessAborted(work: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(abortedError());
+    if (signal?.aborted) abort();
+    signal?.addEventListener('abort', abort, { once: true });
+    void work.then(resolve, reject).finally(() => signal?.removeEventListener('abort', abort));
+  });
+}
