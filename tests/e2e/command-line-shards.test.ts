@@ -68,6 +68,50 @@ describe('the command line with three shards', { skip: isOverTls }, () => {
     assert.equal(JSON.parse(await lanemq('timers timed')).partition, 'b');
   });
 
+  it('sets lists and fractions, and shows what a retry schedule implies', async () => {
+    const { effective } = JSON.parse(
+      await lanemq('configure hooks retrySchedule=500,1m,1h maxPerSecondPerPartition=0.5'),
+    );
+    const { retrySchedule, retryLimit, retryPolicy, maxPerSecondPerPartition, partitionIdleSeconds } = effective;
+    assert.deepEqual(
+      [retrySchedule, retryLimit, retryPolicy, maxPerSecondPerPartition, partitionIdleSeconds],
+      [[500, 60_000, 3_600_000], 3, 'backoff', 0.5, 0],
+    );
+    assert.match(await lanemq('configure hooks retrySchedule=1m,soon', 2), /list of durations/);
+    assert.match(await lanemq('configure hooks maxPerSecondPerPartition=1s', 2), /must be a number/);
+    const { options } = JSON.parse(await lanemq('configure hooks retrySchedule= partitionIdleSeconds=1h'));
+    assert.deepEqual([options.retrySchedule, options.partitionIdleSeconds], [undefined, 3600]);
+  });
+
+  it('limits, inspects, cancels in and deletes one lane', async () => {
+    await lanemq('configure lanes spread=true');
+    await using client = new LaneClient(broker.url);
+    const lane = client.queue('lanes').partition('a');
+    await lane.pushMany([1, 2].map((value) => ({ value, transactionId: `t${value}` })));
+    await lane.partition('b').push(1, { transactionId: 't1' });
+    await client.ack(await lane.batch(1).pop(), 'dlq', { error: 'declined' });
+    assert.match(await lanemq('peek lanes a -o table'), /: dead /);
+    assert.match(await lanemq('message lanes a t1 --wait 1m -o table', 1), /t1 is dead; .*last error: declined/);
+    await lanemq('message lanes a none', 5);
+
+    await lanemq('rate lanes a 0.5');
+    assert.match(await lanemq('why lanes a -o table'), /rate limit of 0.5 per second \(set for this lane/);
+    assert.equal(JSON.parse(await lanemq('rate lanes a default')).overridden, false);
+    await lanemq('rate lanes a fast', 2);
+
+    await lanemq('cancel lanes a t2', 2);
+    await lanemq('cancel lanes a t2 --yes');
+    assert.equal(JSON.parse(await lanemq('message lanes a t2')).state, 'cancelled');
+
+    for (const refused of ['a', ' --yes', 'a --group g --yes']) await lanemq(`delete lanes ${refused}`, 2);
+    assert.match(await lanemq('delete lanes a --dry-run -o table'), /removes 2 messages, 1 dead letter/);
+    await lanemq('configure lanes-reader from=lanes spread=true');
+    assert.match(await lanemq('delete lanes a --yes', 1), /--force/);
+    await lanemq('delete lanes a --yes --force');
+    await lanemq('delete lanes a --yes', 5);
+    assert.equal(JSON.parse(await lanemq('message lanes b t1')).state, 'pending');
+  });
+
   it('alerts once for each failing member that was not removed', async () => {
     assert.deepEqual(JSON.parse(await lanemq('status')).concerns, []);
     const sound = { nodeId: 'a', reachable: true, mayLead: true, error: null };

@@ -16,6 +16,7 @@ import { filter, link } from './commands/filters.ts';
 import { get, keys, set, watch } from './commands/keys.ts';
 import { locks } from './commands/locks.ts';
 import { ack, peek, pop } from './commands/messages.ts';
+import { cancel, messageStatus, rate } from './commands/partitions.ts';
 import { profile } from './commands/profile.ts';
 import { push } from './commands/push.ts';
 import { configure, groups, queues, remove } from './commands/queues.ts';
@@ -64,12 +65,15 @@ export const commands: readonly Command[] = [
   ack,
   link,
   peek,
+  messageStatus,
+  cancel,
   tail,
   queues,
   groups,
   configure,
   pause,
   resume,
+  rate,
   seek,
   filter,
   due,

@@ -1,6 +1,12 @@
 /** Queue options as they apply. The API lists Queen MQ's defaults, some of which have no effect until they are set. */
 
-import { limits, type QueueOptionName, type QueueOptions } from '@lanemq/protocol';
+import {
+  limits,
+  type QueueOptionName,
+  type QueueOptions,
+  queueOptionTable,
+  sparseQueueOptions,
+} from '@lanemq/protocol';
 
 export interface EffectiveOption {
   readonly option: string;
@@ -13,16 +19,26 @@ export interface EffectiveOption {
 type Effects = Partial<Record<QueueOptionName, readonly [value: unknown, note: string]>>;
 
 export function effectiveOptions(options: QueueOptions, setOptions: readonly string[]): EffectiveOption[] {
+  const { retrySchedule = [], retryPolicy } = options;
+  const isAlwaysBackoff = retryPolicy === 'backoff' || retrySchedule.length > 0;
   const byPolicy = (backoff: number, immediate: number) =>
-    [backoff, backoff === immediate ? '' : `${immediate} with retry policy immediate (HTTP, Queen clients)`] as const;
+    [
+      backoff,
+      backoff === immediate || isAlwaysBackoff ? '' : `${immediate} with retry policy immediate (HTTP, Queen clients)`,
+    ] as const;
   const unlessSet: Effects = {
     ttl: [0, 'no TTL'],
     leaseTime: byPolicy(limits.leaseSecondsDefault, options.leaseTime),
-    retryLimit: byPolicy(limits.backoffRetriesMax, options.retryLimit),
+    retryLimit:
+      retrySchedule.length > 0
+        ? [retrySchedule.length, 'the length of retrySchedule']
+        : byPolicy(limits.backoffRetriesMax, options.retryLimit),
     retryDelay: byPolicy(options.retryDelay, 0),
     maxDeliveries: [0, `at most ${limits.lostLeasesMax} expired leases with retry policy backoff`],
   };
   const overridden: Effects = {};
+  if (retrySchedule.length > 0 && retryPolicy !== 'backoff')
+    overridden.retryPolicy = ['backoff', 'implied by retrySchedule'];
   for (const name of ['retentionSeconds', 'completedRetentionSeconds'] as const) {
     if (options[name] > 0 && !options.retentionEnabled)
       overridden[name] = [0, `${options[name]} once retentionEnabled is true`];
@@ -34,9 +50,11 @@ export function effectiveOptions(options: QueueOptions, setOptions: readonly str
   const leaseTime = setOptions.includes('leaseTime') ? options.leaseTime : limits.leaseSecondsDefault;
   if (options.maxLeaseSeconds > 0 && leaseTime > options.maxLeaseSeconds)
     overridden.leaseTime = [options.maxLeaseSeconds, `${leaseTime}, capped by maxLeaseSeconds`];
-  return (Object.keys(options) as QueueOptionName[]).map((option) => {
+  const omitted = sparseQueueOptions.filter((name) => !(name in options));
+  return [...(Object.keys(options) as QueueOptionName[]), ...omitted].map((option) => {
     const set = setOptions.includes(option);
-    const [value, note] = overridden[option] ?? (set ? undefined : unlessSet[option]) ?? [options[option], ''];
+    const [value, note] = overridden[option] ??
+      (set ? undefined : unlessSet[option]) ?? [options[option] ?? queueOptionTable[option].default, ''];
     return { option, value, set, note };
   });
 }

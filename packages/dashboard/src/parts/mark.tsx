@@ -67,7 +67,7 @@ export function stateOfStanding({ verdict, reasons }: LaneStanding): State {
 
 export const byPeekState: Readonly<Record<PeekState, { readonly state: State; readonly word: string }>> = {
   consumed: { state: 'settled', word: 'acked' },
-  dead: { state: 'dead', word: 'dead' },
+  dead: { state: 'dead', word: 'dead-lettered' },
   leased: { state: 'leased', word: 'leased' },
   held: { state: 'retrying', word: 'retrying' },
   delayed: { state: 'due', word: 'delayed' },

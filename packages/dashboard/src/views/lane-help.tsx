@@ -78,7 +78,7 @@ function Buttons(facts: Facts) {
   const { queue, lane, standing } = facts;
   const { head, reasons, group, deadLetters } = standing;
   const first = reasons[0]?.kind;
-  const isHeld = reasons.some(({ kind }) => kind === 'leased' || kind === 'retrying');
+  const isHeld = reasons.some(({ kind }) => kind === 'leased' || kind === 'retrying' || kind === 'deferred');
   // A message that waits for its time is cancelled, not given up.
   const isDue = reasons.some(({ kind }) => kind === 'due');
   const damaged = reasons.find((reason) => reason.kind === 'damaged');

@@ -62,8 +62,16 @@ export function LaneView({ queue, lane, group, from, open }: Facts) {
         ]}
         title={lane}
         isName
-      />
+      >
+        {answer !== undefined && <Later show={({ LaneControls }) => <LaneControls why={answer.why} />} />}
+      </Heading>
       <Failure of={why} />
+      {answer?.why.rate && (
+        <p class="quiet">
+          Rate limit {answer.why.rate.overridden ? 'of this lane' : 'from the queue'}:{' '}
+          {answer.why.rate.maxPerSecond === 0 ? 'none' : `${answer.why.rate.maxPerSecond} per second`}
+        </p>
+      )}
       {answer !== undefined && <Answers queue={queue} lane={lane} group={group} why={answer.why} />}
       {answer?.why.unmatched && <Unmatched {...answer.why} />}
       {answer !== undefined && start !== null && (

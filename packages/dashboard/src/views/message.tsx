@@ -15,6 +15,7 @@ import { messageState } from '../parts/message-state.ts';
 import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { groupName } from '../parts/words.ts';
+import { askToCancel } from './lane-controls.tsx';
 
 /** What was removed does not change any more. */
 const removedMillis = 60_000;
@@ -69,12 +70,19 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
       {page !== undefined && record === undefined && <Removed {...{ queue, lane, offset, group }} />}
       {record !== undefined && page !== undefined && <Record record={record} groups={page.groups} />}
       {record?.deadLetter === true && <Reasons {...{ queue, lane, offset, group }} />}
-      {record?.deadLetter === true && page !== undefined && (
+      {record !== undefined && page !== undefined && (
         <Allowed right="read-write">
           <div class="buttons">
-            <button type="button" onClick={() => void replay(page.partitionId, record)}>
-              Replay
-            </button>
+            {record.deadLetter === true && (
+              <button type="button" onClick={() => void replay(page.partitionId, record)}>
+                Replay
+              </button>
+            )}
+            {!record.states.some(({ state }) => state === 'cancelled') && (
+              <button type="button" onClick={() => askToCancel(queue, lane, record)}>
+                Cancel message …
+              </button>
+            )}
           </div>
         </Allowed>
       )}
@@ -200,7 +208,7 @@ function Record({ record, groups }: { readonly record: PeekRecord; readonly grou
       {record.states.map(({ group, until }) => {
         const committed = groups.find((each) => each.group === group)?.committed;
         const head = committed === undefined ? null : committed + 1;
-        const { state, word } = messageState(record, { group, head, deadLetters: null });
+        const { state, word } = messageState(record, { group, head });
         return (
           <div key={group}>
             <dt>{groupName(group)}</dt>

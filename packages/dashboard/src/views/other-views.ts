@@ -6,6 +6,7 @@ export { DueView } from './due.tsx';
 export { EphemeralView } from './ephemeral.tsx';
 export { GroupView } from './group.tsx';
 export { GroupsView } from './groups.tsx';
+export { LaneControls } from './lane-controls.tsx';
 export { LaneHelp } from './lane-help.tsx';
 export { MessageDrawer } from './message.tsx';
 export { MoreView } from './more.tsx';

@@ -1,7 +1,13 @@
 /** The options of a queue that somebody set, and a form for all of them. */
 
 import type { QueueOptionChanges } from '@lanemq/client';
-import { type QueueDetail, type QueueOptionName, queueOptionTable } from '@lanemq/protocol';
+import {
+  parseDuration,
+  type QueueDetail,
+  type QueueOptionName,
+  type QueueOptionValue,
+  queueOptionTable,
+} from '@lanemq/protocol';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
 import { client } from '../live/client.ts';
@@ -10,13 +16,32 @@ import { Table } from '../parts/table.tsx';
 
 const names = Object.keys(queueOptionTable) as QueueOptionName[];
 
-function changesIn(fields: FormData, { options }: QueueDetail): QueueOptionChanges {
-  const changes: Record<string, number | boolean | string> = {};
+/** Responses omit some options while they have their default. */
+function optionOf({ options }: QueueDetail, name: QueueOptionName): QueueOptionValue {
+  return options[name] ?? queueOptionTable[name].default;
+}
+
+/** Milliseconds in `1m,10m,1h` or `60000, 600000`. */
+function durationsIn(name: string, text: string): number[] {
+  if (text.trim() === '') return [];
+  const list = text.split(',').map((each) => (/^\s*\d+\s*$/.test(each) ? Number(each) : parseDuration(each)));
+  if (list.every((each) => each !== undefined)) return list;
+  throw new Error(`${name} must be a list of durations, such as 1m,10m,1h`);
+}
+
+function fieldValue(fields: FormData, name: QueueOptionName): QueueOptionValue {
+  const { type } = queueOptionTable[name];
+  const text = String(fields.get(name) ?? '');
+  if (type === 'boolean') return fields.has(name);
+  if (type === 'list') return durationsIn(name, text);
+  return type === 'text' ? text : Number(text);
+}
+
+function changesIn(fields: FormData, detail: QueueDetail): QueueOptionChanges {
+  const changes: Record<string, QueueOptionValue> = {};
   for (const name of names) {
-    const { type } = queueOptionTable[name];
-    const field = fields.get(name);
-    const value = type === 'boolean' ? field !== null : type === 'integer' ? Number(field) : String(field ?? '');
-    if (value !== options[name]) changes[name] = value;
+    const value = fieldValue(fields, name);
+    if (String(value) !== String(optionOf(detail, name))) changes[name] = value;
   }
   return changes as QueueOptionChanges;
 }
@@ -30,7 +55,7 @@ function edit(detail: QueueDetail): void {
       <div class="options">
         {names.map((name) => {
           const facts = queueOptionTable[name];
-          const value = options[name];
+          const value = optionOf(detail, name);
           return (
             <div key={name}>
               <label for={`option-${name}`}>
@@ -38,18 +63,30 @@ function edit(detail: QueueDetail): void {
               </label>
               {facts.type === 'boolean' ? (
                 <input type="checkbox" id={`option-${name}`} name={name} checked={value === true} />
-              ) : facts.type === 'integer' ? (
+              ) : 'choices' in facts ? (
+                <select id={`option-${name}`} name={name} value={String(value)}>
+                  {facts.choices.map((choice) => (
+                    <option key={choice}>{choice}</option>
+                  ))}
+                </select>
+              ) : facts.type === 'integer' || facts.type === 'number' ? (
                 <input
                   type="number"
                   id={`option-${name}`}
                   name={name}
+                  step={facts.type === 'number' ? 'any' : 1}
                   min={facts.min}
                   max={facts.max}
                   value={Number(value)}
                   required
                 />
               ) : (
-                <input id={`option-${name}`} name={name} value={String(value)} />
+                <input
+                  id={`option-${name}`}
+                  name={name}
+                  value={String(value)}
+                  placeholder={facts.type === 'list' ? '1m,10m,1h' : ''}
+                />
               )}
               <span class="quiet">{facts.meaning}</span>
             </div>
@@ -59,7 +96,9 @@ function edit(detail: QueueDetail): void {
     ),
     run: async (fields) => {
       const changes = changesIn(fields, detail);
-      const before = Object.fromEntries(Object.keys(changes).map((name) => [name, options[name as QueueOptionName]]));
+      const before = Object.fromEntries(
+        Object.keys(changes).map((name) => [name, options[name as QueueOptionName] ?? null]),
+      );
       if (Object.keys(changes).length === 0) return true;
       return act(
         () => client.value.queue(queue).configure(changes),
@@ -71,7 +110,7 @@ function edit(detail: QueueDetail): void {
 }
 
 export function QueueOptions({ detail }: { readonly detail: QueueDetail }) {
-  const { setOptions = [], options } = detail;
+  const { setOptions = [] } = detail;
   return (
     <Table
       title="Configured options"
@@ -86,7 +125,7 @@ export function QueueOptions({ detail }: { readonly detail: QueueDetail }) {
       }
       columns={[
         { name: 'Option', cell: (name) => <code>{name}</code> },
-        { name: 'Value', cell: (name) => <code>{String(options[name])}</code> },
+        { name: 'Value', cell: (name) => <code>{String(optionOf(detail, name))}</code> },
         { name: 'Meaning', kind: 'text', cell: (name) => queueOptionTable[name].meaning },
       ]}
       empty="None: every option has its default."

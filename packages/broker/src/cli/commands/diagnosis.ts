@@ -5,6 +5,7 @@ import { callCommand, countText, groupFlag, laneOperand, limitFlag, queueOperand
 import { age, count } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
+import { rateText } from './partitions.ts';
 
 const backfilling = ' (still backfilling)';
 
@@ -21,6 +22,7 @@ export const why = callCommand({
       partition,
       groups,
       unmatched = [],
+      rate,
     } = await client.admin.why(given.required('queue'), given.required('lane'), given.text('--group'));
     if (groups.length + unmatched.length === 0) printer.say(`no group reads ${queue}`);
     if (printer.isForPeople) for (const standing of groups) sayStanding(standing, (text) => printer.say(text));
@@ -29,6 +31,7 @@ export const why = callCommand({
         [...groups, ...unmatched.map((row) => ({ ...row, unmatched: true }))].map((row) => ({
           queue,
           partition,
+          ...(rate && { rate }),
           ...row,
         })),
         {},
@@ -36,6 +39,7 @@ export const why = callCommand({
     for (const { group, where, catchingUp } of unmatched) {
       printer.say(`${group}: no message of this lane has matched ${where}${catchingUp ? backfilling : ''}`);
     }
+    if (rate !== undefined) printer.say(`the lane has ${rateText(rate)}`);
     return given.has('--check') && groups.some(({ verdict }) => verdict === 'stuck') ? exitCode.failed : exitCode.done;
   },
 });

@@ -84,14 +84,21 @@ export const ack = callCommand({
   flags: [
     { flag: '--status', value: 'status', meaning: `${ackStatuses.join(', ')}. Default completed.` },
     { flag: '--error', value: 'text', meaning: 'Error message, for any status other than completed.' },
+    { flag: '--delay', value: 'time', meaning: 'With failed or retry: time until the next delivery, such as 10m.' },
   ],
   run: async ({ client, given, printer, terminal }) => {
     const text = given.text('--status') ?? 'completed';
     const status = ackStatuses.find((each) => each === text);
     if (status === undefined) throw new UsageError(`--status is ${text}, but must be ${ackStatuses.join(', ')}`);
+    const delayMs = given.duration('--delay');
+    if (delayMs !== undefined && status !== 'failed' && status !== 'retry')
+      throw new UsageError('--delay needs --status failed or retry');
     const messages = await pipedMessages(terminal);
     const error = given.text('--error');
-    const { results, success } = await client.ack(messages, status, error === undefined ? {} : { error });
+    const { results, success } = await client.ack(messages, status, {
+      ...(error !== undefined && { error }),
+      ...(delayMs !== undefined && { delayMs }),
+    });
     const refused = results.filter((row) => !row.success);
     printer.say(`${count(results.length - refused.length, 'message')} ${status}`);
     if (!printer.isForPeople) printer.rows(results, {});

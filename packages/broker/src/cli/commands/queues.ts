@@ -1,13 +1,23 @@
 /** Queues and groups: list, configure, delete. */
 
 import { type ConsumerList, type GroupRow, LaneError, type QueueOptionChanges, type QueueRow } from '@lanemq/client';
-import { closestName, parseBoolean, queueOptionTable } from '@lanemq/protocol';
+import { closestName, parseBoolean, type QueueOptionValue, queueOptionTable } from '@lanemq/protocol';
 import { parseInUnit } from '../../platform/config/mod.ts';
-import { type Call, callCommand, destroyFlags, groupFlag, isWanted, limitFlag, queueOperand } from '../call.ts';
+import {
+  type Call,
+  callCommand,
+  destroyFlags,
+  groupFlag,
+  isWanted,
+  laneOperand,
+  limitFlag,
+  queueOperand,
+} from '../call.ts';
 import { effectiveOptions } from '../effective-options.ts';
 import { count, lengthText } from '../printer.ts';
 import { readingOptionNames, routeLines, sourcesIn } from '../queue-route.ts';
 import { UsageError } from '../values.ts';
+import { deleteLane } from './partitions.ts';
 
 /** A queue with the messages that the group furthest behind has not settled; null: no group reads the queue. */
 export type ReadQueue = QueueRow & { readonly behind: number | null };
@@ -105,8 +115,14 @@ function timeUnitOf(option: string): string {
     : '';
 }
 
+function durationList(name: string, text: string): number[] {
+  const list = text.split(',').map((each) => parseInUnit(each.trim(), 'ms'));
+  if (list.every((each) => each !== undefined)) return list;
+  throw new UsageError(`${name} is ${JSON.stringify(text)}, but must be a list of durations, such as 1m,10m,1h`);
+}
+
 /** Reads `leaseTime=60` or `leaseTime=1m`; `leaseTime=` resets the option. */
-function optionChange(text: string): [string, string | number | boolean | null] {
+function optionChange(text: string): [string, QueueOptionValue | null] {
   const equals = text.indexOf('=');
   const name = equals < 0 ? text : text.slice(0, equals);
   if (!Object.hasOwn(optionRows, name)) {
@@ -114,11 +130,13 @@ function optionChange(text: string): [string, string | number | boolean | null] 
     throw new UsageError(`there is no option ${name}${hint === undefined ? '' : `; did you mean ${hint}?`}`);
   }
   const value = equals < 0 ? undefined : text.slice(equals + 1);
-  if (value === undefined) throw new UsageError(`${name} has no value: write ${name}=${optionRows[name].default}`);
-  if (value === '') return [name, null];
   const { type } = optionRows[name];
+  const example = type === 'list' ? '1m,10m,1h' : optionRows[name].default;
+  if (value === undefined) throw new UsageError(`${name} has no value: write ${name}=${example}`);
+  if (value === '') return [name, null];
+  if (type === 'list') return [name, durationList(name, value)];
   if (type === 'text') return [name, value];
-  if (type === 'integer' && value.trim() !== '' && Number.isFinite(Number(value))) return [name, Number(value)];
+  if (type !== 'boolean' && value.trim() !== '' && Number.isFinite(Number(value))) return [name, Number(value)];
   const unit = timeUnitOf(name);
   const read = type === 'boolean' || name === 'spread' ? parseBoolean(value) : parseInUnit(value, unit);
   if (read !== undefined) return [name, read];
@@ -135,6 +153,7 @@ export const configure = callCommand({
   summary: 'Show or change queue options; a change creates the queue if needed.',
   details:
     'docs/reference/options.md describes the options. `NAME=` without a value resets one.\n' +
+    'A list is separated by commas: `retrySchedule=1m,10m,1h`.\n' +
     'A reading queue takes `from=QUEUE` (repeatable), `where=FILTER`, `partitionBy=FIELD` and `start=all`.\n' +
     'The table shows the values in effect; JSON output has them in `effective`.',
   operands: [queueOperand, { name: 'name=value', repeats: true, meaning: 'Options to change. Default: show them.' }],
@@ -200,16 +219,21 @@ async function deleteGroup(call: Call, queue: string, group: string): Promise<vo
 export const remove = callCommand({
   name: 'delete',
   topic: 'queues',
-  summary: 'Delete a queue and its messages, or one consumer group.',
-  operands: [queueOperand],
+  summary: 'Delete a queue and its messages, one lane, or one consumer group.',
+  details: 'A lane is deleted with its dead letters, timers, scoped keys and stream state.',
+  operands: [queueOperand, { ...laneOperand, meaning: 'Delete only this lane (partition).' }],
   flags: [
     { ...groupFlag, meaning: 'Delete only this group, and keep the messages.' },
-    { flag: '--force', meaning: 'Delete a queue even if other queues read it or link to its messages.' },
+    { flag: '--force', meaning: 'Delete even if other queues read the queue or link to its messages.' },
     ...destroyFlags,
   ],
   run: async (call) => {
     const group = call.given.text('--group');
     const queue = call.given.required('queue');
-    await (group === undefined ? deleteQueue(call, queue) : deleteGroup(call, queue, group));
+    const lane = call.given.text('lane');
+    if (lane === '') throw new UsageError('the lane is empty: nothing was changed');
+    if (lane !== undefined && group !== undefined) throw new UsageError('name a lane or a --group, not both');
+    if (lane !== undefined) await deleteLane(call, queue, lane);
+    else await (group === undefined ? deleteQueue(call, queue) : deleteGroup(call, queue, group));
   },
 });

@@ -1,0 +1,115 @@
+/** One lane and its messages: delete, rate limit, cancel and status. */
+
+import { type DeliveryStatus, LaneError, type QueueBuilder } from '@lanemq/client';
+import type { OperandFacts } from '../arguments.ts';
+import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
+import { count } from '../printer.ts';
+import { exitCode } from '../terminal.ts';
+import { UsageError } from '../values.ts';
+
+const requiredLane: OperandFacts = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
+const idOperand: OperandFacts = { name: 'id', required: true, meaning: 'transactionId or message ID.' };
+
+function laneOf({ client, given }: Call): QueueBuilder {
+  return client.queue(given.required('queue')).partition(given.required('lane'));
+}
+
+export async function deleteLane(call: Call, queue: string, lane: string): Promise<void> {
+  const force = call.given.has('--force');
+  const counts = await laneOf(call).delete({ dryRun: true });
+  if (!counts.existed) {
+    throw new LaneError({ code: 'not_found', status: 404, message: `there is no lane ${lane} in ${queue}` });
+  }
+  const { messages, deadLetters, timers, keys, readers } = counts;
+  const size = `${count(messages, 'message')}, ${count(deadLetters, 'dead letter')}, ${count(timers, 'timer')} and ${count(keys, 'key')}`;
+  const others = readers.map((reader) => reader.queue).join(', ');
+  const sentence = `deleting lane ${lane} of ${queue} removes ${size}${others && `; its messages also disappear from ${others}`}`;
+  if (!(await isWanted(call, { sentence, counts, name: queue, isGrave: others !== '' }))) return;
+  call.printer.result(await laneOf(call).delete({ force }), `lane ${lane} of ${queue} is deleted`);
+}
+
+export const cancel = callCommand({
+  name: 'cancel',
+  topic: 'messages',
+  summary: 'Cancel a message, so that no consumer group receives it.',
+  details: 'Names the groups that have already processed the message or hold it now.',
+  operands: [queueOperand, requiredLane, idOperand],
+  flags: destroyFlags,
+  run: async (call) => {
+    const [name, id] = [call.given.required('queue'), call.given.required('id')];
+    const sentence = `${id} is never delivered once it is cancelled`;
+    if (!(await isWanted(call, { sentence, counts: { dryRun: true, id }, name, isGrave: false }))) return;
+    const result = await laneOf(call).cancel(id);
+    const notes = [`${id} ${result.changed ? 'is' : 'was already'} cancelled`];
+    for (const { queue, processedBy, leasedBy } of [result, ...result.readers]) {
+      if (processedBy.length > 0) notes.push(`already processed in ${queue} by ${processedBy.join(', ')}`);
+      if (leasedBy.length > 0) notes.push(`still leased in ${queue} by ${leasedBy.join(', ')}`);
+    }
+    call.printer.result(result, notes.join('; '));
+  },
+});
+
+export function rateText({
+  maxPerSecond,
+  overridden,
+}: {
+  readonly maxPerSecond: number;
+  readonly overridden: boolean;
+}): string {
+  const limit = maxPerSecond === 0 ? 'no rate limit' : `a rate limit of ${maxPerSecond} per second`;
+  return `${limit} (${overridden ? 'set for this lane' : 'from the queue'})`;
+}
+
+export const rate = callCommand({
+  name: 'rate',
+  topic: 'queues',
+  summary: 'Set the rate limit of a lane.',
+  details: 'Overrides the queue option maxPerSecondPerPartition. `lanemq why` shows the limit in effect.',
+  operands: [
+    queueOperand,
+    requiredLane,
+    {
+      name: 'per-second',
+      required: true,
+      meaning: "Messages per second for each group, such as 0.5; 0 for no limit, or `default` for the queue's.",
+    },
+  ],
+  run: async (call) => {
+    const text = call.given.required('per-second');
+    if (text !== 'default' && !/^\d*\.?\d+$/.test(text)) {
+      throw new UsageError(`the rate is ${JSON.stringify(text)}, but must be a number such as 0.5, or default`);
+    }
+    const result = await laneOf(call).rateLimit(text === 'default' ? null : Number(text));
+    call.printer.result(result, `lane ${result.partition} of ${result.queue} has ${rateText(result)}`);
+  },
+});
+
+function statusText(id: string, { state, attempts, lastError, nextDeliveryAt }: DeliveryStatus): string {
+  return [
+    `${id} is ${state}`,
+    ...(attempts ? [count(attempts, 'attempt')] : []),
+    ...(nextDeliveryAt === null ? [] : [`next delivery at ${nextDeliveryAt}`]),
+    ...(lastError === null ? [] : [`last error: ${lastError}`]),
+  ].join('; ');
+}
+
+export const messageStatus = callCommand({
+  name: 'message',
+  topic: 'messages',
+  summary: 'Show the status of a message in a consumer group.',
+  details: 'Exits with 5 if the message is unknown. With --wait, exits with 1 unless it is completed.',
+  operands: [queueOperand, requiredLane, idOperand],
+  flags: [
+    { ...groupFlag, meaning: 'Consumer group. Default: the workers that name none.' },
+    { flag: '--wait', value: 'time', meaning: 'Wait this long for it to be completed, dead or cancelled.' },
+  ],
+  run: async (call) => {
+    const { given, printer } = call;
+    const [id, group, wait] = [given.required('id'), given.text('--group'), given.duration('--wait')];
+    const lane = laneOf(call);
+    const status = await (group === undefined ? lane : lane.group(group)).status(id, { wait: wait ?? false });
+    printer.result(status, statusText(id, status));
+    if (status.state === 'unknown') return exitCode.nothing;
+    return wait === undefined || status.state === 'completed' ? exitCode.done : exitCode.failed;
+  },
+});

@@ -1,0 +1,59 @@
+/** Rate limit, cancellation and deletion on the lane page, and the options that go with them. */
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { withoutBrowser } from '../e2e/chromium.ts';
+import { Stage } from './stage.ts';
+
+describe('lane controls in the dashboard', { skip: withoutBrowser }, () => {
+  let stage: Stage;
+  const lane = () => stage.client.queue('hooks').partition('anna');
+  before(async () => {
+    stage = await Stage.start();
+    await lane().pushMany([1, 2, 3].map((value) => ({ value, transactionId: `t${value}` })));
+    await stage.client.ack(await lane().batch(1).pop(), 'dlq');
+    await stage.client.ack(await lane().batch(1).pop(), 'retry', { delayMs: 3_600_000 });
+  });
+  // The view of a deleted lane may be refreshed once more.
+  after(() => stage?.close(/status of 404/));
+
+  it('edits lists, fractions and choices among the options', () =>
+    stage.show('#/queues/hooks', async (page) => {
+      await page.getByRole('button', { name: 'Edit …' }).click();
+      await page.getByLabel('retrySchedule').fill('1m, soon');
+      await page.getByRole('button', { name: 'Save' }).click();
+      await page.getByText('retrySchedule must be a list of durations').waitFor();
+      await page.getByLabel('retrySchedule').fill('500, 1m,1h');
+      await page.getByLabel('maxPerSecondPerPartition').fill('2.5');
+      await page.getByLabel('retryPolicy').selectOption('backoff');
+      await page.getByRole('button', { name: 'Save' }).click();
+      await page.getByRole('table', { name: 'Configured options' }).getByText('500,60000,3600000').waitFor();
+      const { options, setOptions } = await stage.client.admin.getQueue('hooks');
+      assert.deepEqual(setOptions.toSorted(), ['maxPerSecondPerPartition', 'retryPolicy', 'retrySchedule']);
+      assert.deepEqual([options.maxPerSecondPerPartition, options.retryPolicy], [2.5, 'backoff']);
+    }));
+
+  it('limits the rate, cancels a message and deletes the lane', () =>
+    stage.show('#/queues/hooks/lanes/anna', async (page) => {
+      const messages = page.getByRole('table', { name: 'Messages' });
+      await messages.getByText('dead-lettered').waitFor();
+      await page.getByRole('button', { name: 'Retry now' }).waitFor();
+      await page.getByRole('button', { name: 'Rate limit' }).click();
+      await page.getByLabel('Messages per second').fill('0.5');
+      await page.getByRole('button', { name: 'Save' }).click();
+      await page.getByText('Rate limit of this lane: 0.5 per second').waitFor();
+
+      await messages.getByRole('link', { name: '2', exact: true }).click();
+      await page.getByRole('button', { name: 'Cancel message' }).click();
+      await page.getByRole('button', { name: 'Cancel the message' }).click();
+      await messages.getByText('cancelled').waitFor();
+      assert.equal((await lane().status('t3')).state, 'cancelled');
+
+      await page.keyboard.press('Escape');
+      await page.getByRole('button', { name: 'Delete …' }).click();
+      await page.getByText('3 messages, 1 dead letter').waitFor();
+      await page.getByRole('dialog').getByRole('textbox').fill('anna');
+      await page.getByRole('button', { name: 'Delete the lane' }).click();
+      await page.getByText('The lane anna is deleted.').waitFor();
+      assert.equal((await lane().delete({ dryRun: true })).existed, false);
+    }));
+});
