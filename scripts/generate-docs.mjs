@@ -51,11 +51,14 @@ ${table(['Code', 'Status', 'Retry?', 'Meaning'], rows)}
 }
 
 function defaultOf({ type, default: value }) {
+  if (type === 'list') return `\`${JSON.stringify(value)}\``;
   return type === 'text' && value === '' ? '`""`' : `\`${value}\``;
 }
 
-function valuesOf({ type, min, max }) {
-  return type === 'integer' ? `${min} to ${max}` : type === 'boolean' ? 'true or false' : 'string';
+function valuesOf({ type, min, max, choices }) {
+  if (choices !== undefined) return choices.map((choice) => `\`${choice}\``).join(' or ');
+  if (min === undefined) return type === 'boolean' ? 'true or false' : 'string';
+  return `${type === 'list' ? 'list of ' : ''}${min} to ${max}`;
 }
 
 function optionsPage() {

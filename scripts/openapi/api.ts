@@ -20,6 +20,7 @@ export type * as edgeTables from './operations/edge-tables.ts';
 export type * as ephemeral from './operations/ephemeral.ts';
 export type * as kvAndLocks from './operations/kv-and-locks.ts';
 export type * as messages from './operations/messages.ts';
+export type * as partitions from './operations/partitions.ts';
 export type * as queueV1 from './operations/queue-v1.ts';
 export type * as queues from './operations/queues.ts';
 export type * as reading from './operations/reading.ts';

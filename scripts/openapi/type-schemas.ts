@@ -12,7 +12,10 @@ import { anyOf, reference, type Schema, type Schemas } from './schema.ts';
 
 /** Numbers are 64-bit integers, except in fields with these names. */
 const fractionalFields =
-  /^(avg.*|.*Avg|(?!max).+PerSecond|share|median|lag_hours|heartbeatAgeMs|push|pop|ack|delta|min|max|last|value|where|seconds|ripe_at_or_before)$/;
+  /^(avg.*|.*Avg|(?!max).+PerSecond|maxPerSecondPerPartition|share|median|lag_hours|heartbeatAgeMs|push|pop|ack|delta|min|max|last|value|where|seconds|ripe_at_or_before)$/;
+
+/** Rates whose names are those of integers elsewhere, by the name of their type or of its field. */
+const fractionalMembers = /^((PartitionRate(Body)?|rate)\.maxPerSecond|ThrottledReason\.limit)$/;
 
 class Converter {
   readonly named: Schemas = {};
@@ -55,7 +58,7 @@ class Converter {
       return { type: 'array', ...(items.length > 0 && { prefixItems: items }), items: {}, maxItems: items.length };
     }
     if (type.isObjectType() || type.isIntersectionType()) {
-      return this.#named(type, type.getAliasSymbol() ?? type.getSymbol(), () => this.#object(type));
+      return this.#named(type, type.getAliasSymbol() ?? type.getSymbol(), () => this.#object(type, field));
     }
     throw new Error(`${field} has the type ${this.#checker.typeToString(type)}, which is not JSON`);
   }
@@ -82,12 +85,17 @@ class Converter {
     return this.#owners.get(symbol.name) === type ? reference(symbol.name) : convert();
   }
 
-  #object(type: Type): Schema {
+  #object(type: Type, field = ''): Schema {
+    const typeName = type.getSymbol()?.name ?? '__type';
+    const owner = typeName === '__type' ? field : typeName;
     const fields = this.#checker.getPropertiesOfType(type);
     const types = fields.length === 0 ? [] : (this.#checker.getTypeOfSymbol(fields) as Type[]);
     const properties = fields.map((each, i) => [
       each.name,
-      { ...this.#convert(types[i], each.name), ...this.#described(each) },
+      {
+        ...this.#convert(types[i], fractionalMembers.test(`${owner}.${each.name}`) ? 'value' : each.name),
+        ...this.#described(each),
+      },
     ]);
     const required = fields.filter(({ flags }) => !(flags & SymbolFlags.Optional)).map(({ name }) => name);
     const [index] = this.#checker.getIndexInfosOfType(type);

@@ -150,6 +150,9 @@ const reads: Readonly<Record<string, readonly Request[]>> = {
     `${queue}/depth?group=audit&partitionsLimit=2`,
   ],
   'GET /api/v1/resources/queues/*/sizes': [`${queue}/sizes`, `${queue}/sizes?partitionsLimit=3`],
+  'GET /api/v1/resources/queues/*/partitions/*/messages/*/status': [0, 1, 3, 5, 7, 99].map(
+    (n) => `${queue}/partitions/lane-${n}/messages/lane-${n}-a/status?group=billing`,
+  ),
   'GET /api/v1/resources/queues/*/partitions/*/peek': [`${queue}/partitions/lane-3/peek`],
   'GET /api/v1/consumer-groups': ['', '?limit=2', '?limit=2&offset=2', '?offset=4'],
   'GET /api/v1/consumer-groups/lagging': ['?minLagSeconds=0', '?minLagSeconds=0&limit=5'],
@@ -276,6 +279,16 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
     ({ pids }) => ({ path: `/api/v1/due/${pids['lane-7']}/lane-7-later`, json: { delayMs: 3 * hours } }),
   ],
   'DELETE /api/v1/due/queues/*/partitions/*/*': ['/api/v1/due/queues/orders/partitions/lane-8/lane-8-later'],
+  'POST /api/v1/resources/queues/*/partitions/*/rate': ['lane-6', 'none'].map((name) => () => ({
+    path: `${queue}/partitions/${name}/rate`,
+    json: { maxPerSecond: 0.5 },
+  })),
+  'DELETE /api/v1/resources/queues/*/partitions/*/messages/*': ['lane-4-b', 'lane-4-b', 'none'].map(
+    (id) => `${queue}/partitions/lane-4/messages/${id}`,
+  ),
+  'DELETE /api/v1/resources/queues/*/partitions/*': ['lane-0?dryRun=true', 'lane-0', 'lane-0'].map(
+    (target) => `${queue}/partitions/${target}`,
+  ),
   'POST /api/v1/dlq/redrive': [
     () => ({ path: '', json: { queue: 'orders', dryRun: true } }),
     () => ({ path: '', json: { queue: 'orders', max: 1, perSecond: 1000 } }),

@@ -428,6 +428,17 @@ const edges = [
   ]),
 ];
 
+const controlled = 'resources/queues/$queue/partitions/controlled';
+
+/** Comparisons with the latest release skip the routes that it lacks, so no later step may depend on their effect. */
+const partitionControls = [
+  step('POST push', { items: [{ ...message, partition: 'controlled', transactionId: 't' }] }),
+  step(`POST ${controlled}/rate`, { maxPerSecond: 1000.5 }),
+  step(`GET ${controlled}/messages/t/status?group=$group&waitMs=1`),
+  step(`DELETE ${controlled}/messages/t`),
+  ...['dryRun=true', 'force=true'].map((query) => step(`DELETE ${controlled}?${query}`)),
+];
+
 const administration = [
   step('POST stats/refresh'),
   ...['maintenance', 'maintenance/pop'].map((path) => step(`POST system/${path}`, { enabled: false })),
@@ -455,5 +466,6 @@ export const scenario: readonly Step[] = [
   keysAndTimers,
   streams,
   edges,
+  partitionControls,
   administration,
 ].flat();

@@ -28,6 +28,15 @@ export const corrections: readonly Correction[] = [
     accepts: /^\/body\/lanemq_(queue|tenant)_empty_partitions: was absent/,
   },
   {
+    reason: 'Deleting a partition, its rate limit, and cancellation and status of a message are new',
+    request: /^\w+ \S+\/partitions\/controlled\b/,
+  },
+  {
+    reason: 'A message that every group has consumed is completed, not pending',
+    request: /^GET \S+\/messages\?\S*status=pending\S* \[unknown names]$/,
+    accepts: /^\/body\/(messages\/\d+: was .*"status":"pending"|total: )/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

@@ -34,7 +34,7 @@ export interface Events {
 
 export interface Search {
   /**
-   * Returns `records` from `offset`, and `next`. Each has a state per group: `consumed`, `leased`, `held`, `delayed`,
+   * Returns `records` from `offset`, and `next`. Each has a state per group: `consumed`, `dead`, `leased`, `held`, `delayed`,
    * `cancelled` or `ready`. `groups` has leases, `retryCount`, `lostLeases` and `heldUntil`.
    */
   peek: {
