@@ -51,17 +51,25 @@ const outputs: Readonly<Record<string, readonly string[]>> = {
   'keys-and-values': ['1 of 3 sends the report', 'call 4 refused', 'basket: milk,tea'],
   timers: ['9138: cancelled', '9137: reminder sent', '9137: already fired'],
   'due-messages': ['delayed: trip, party', 'pack'],
+  'erase-customer': [
+    'anna: 2 messages, 1 timer, 1 key, read by large-bills',
+    'bills: 0 of anna',
+    'bills: 2 of ben',
+    'large-bills: 0 of anna',
+    'large-bills: 1 of ben',
+  ],
   'one-at-a-time': ['start', 'end', 'start', 'end', 'stale write refused'],
 };
 /** Examples whose lines come from several partitions or groups, in any order. */
 const unordered = ['work-queue', 'fan-out', 'streams'];
-/** Examples with their own test: below, in e2e/live-page.test.ts, or in install/checks.ts. */
+/** Examples with their own test: below, in e2e, or in install/checks.ts. */
 const testedSeparately = [
   'quickstart-shop',
   'quickstart-billing',
   'rate-limiting',
   'scheduler',
   'webhook-streams',
+  'webhooks',
   'live-page',
   'testing-your-application',
 ];
@@ -182,7 +190,7 @@ describe('the examples', () => {
 
   it('rate-limiting throttles the group and the partition', async () => {
     const output = await run('rate-limiting');
-    // At ten a second, the last message is due after 1,400 ms (email) and 1,000 ms (call).
+    // At ten a second, the last message is due after 1,400 ms.
     for (const kind of ['email', 'call']) {
       assert.ok(Number(new RegExp(`^${kind} 14 after (\\d+) ms`, 'm').exec(output)?.[1]) >= 800, output);
     }
