@@ -6,9 +6,10 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LaneClient } from '@lanemq/client';
-import { BenchBroker } from '../support/bench-broker.ts';
 import { atFixedRate } from '../support/fixed-rate.ts';
+import { askJson } from '../support/json-request.ts';
 import { Latency } from '../support/latency.ts';
+import { ProbedBroker } from '../support/probed-broker.ts';
 import type { BenchCase } from './case.ts';
 
 type Sample = Readonly<Record<string, number>>;
@@ -32,8 +33,6 @@ const tolerances: Sample = { 'RSS MiB': 1.1, 'disk MiB': 1.25, descriptors: 1.25
 /** Gauges of the broker that show what grows. */
 const gauges = [
   'memoryUsedRatio',
-  'heapUsedBytes',
-  'externalBytes',
   'partitions',
   'cursors',
   'blockBytes',
@@ -51,13 +50,18 @@ function diskBytes(path: string): number {
   return readdirSync(path).reduce((sum, name) => sum + diskBytes(join(path, name)), 0);
 }
 
-async function sampleOf(broker: BenchBroker, latency: Latency): Promise<Sample> {
+async function sampleOf(probed: ProbedBroker, latency: Latency): Promise<Sample> {
+  const { broker } = probed;
+  const { memory } = (await askJson(broker.url, 'GET', '/metrics')) as { memory: Sample };
   const metrics = await broker.metrics();
   return {
     'RSS MiB': broker.rssBytes() / miB,
     'disk MiB': diskBytes(broker.dataFolder) / miB,
     descriptors: readdirSync(`/proc/${broker.pid}/fd`).length,
     'p99 ms': latency.figures()?.p99Ms ?? sampleMs,
+    'loop held up ms': await probed.longestMs(),
+    'heap MiB': memory['heapUsed'] / miB,
+    'arrays MiB': memory['external'] / miB,
     ...Object.fromEntries(gauges.map((name) => [name, metrics.get(name) ?? Number.NaN])),
   };
 }
@@ -96,7 +100,8 @@ export const soak: BenchCase = {
     const perSecond = options.rate ?? 3000;
     const text = 'x'.repeat(options.payloadBytes);
     const brokerArgs = ['--memory-limit-bytes', `${limitMiB}MiB`, ...options.brokerArgs];
-    const broker = await BenchBroker.start({ ...options, brokerArgs });
+    const probed = await ProbedBroker.start({ ...options, brokerArgs });
+    const { broker } = probed;
     const client = new LaneClient({ url: broker.url, handleSignals: false });
     const jobs = client.queue<{ dueMs: number; text: string }>('jobs');
     await jobs.configure(queueOptions);
@@ -122,11 +127,13 @@ export const soak: BenchCase = {
     const samples: Sample[] = [];
     const takeSamples = async (): Promise<void> => {
       const startMs = performance.now();
+      // Start-up does not count.
+      await probed.longestMs();
       for (let atMs = sampleMs; atMs <= minutes * 60_000; atMs += sampleMs) {
         await delay(Math.max(0, startMs + atMs - performance.now()));
         const latency = recent;
         recent = new Latency();
-        const sample = await sampleOf(broker, latency);
+        const sample = await sampleOf(probed, latency);
         if (pushed - done > lagSecondsMax * perSecond) throw new Error(`${pushed - done} jobs wait: lower --rate`);
         if (samples.push(sample) % samplesPerLine !== 0) continue;
         const values = [...Object.keys(tolerances), 'partitions'].map((name) => `${name} ${Math.round(sample[name])}`);
@@ -144,13 +151,13 @@ export const soak: BenchCase = {
     stop.abort();
     await consuming;
     await client.close();
-    await broker.end();
+    await probed.end();
     return {
       name: 'soak',
       question: 'whether a partition per job can run for ever',
       shape: { minutes, perSecond, concurrency, limitMiB, ...queueOptions },
       phases: [phase],
-      table: [...Object.keys(tolerances), ...gauges].map((name) => rowOf(samples, name)),
+      table: Object.keys(samples[0]).map((name) => rowOf(samples, name)),
       facts: { 'peak RSS to the limit': phase.rssPeakMb / limitMiB },
     };
   },
