@@ -13,6 +13,7 @@ import { failover } from './cases/failover.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { interference } from './cases/interference.ts';
 import { longHistory } from './cases/long-history.ts';
+import { isolation } from './cases/isolation.ts';
 import { longOperations } from './cases/long-operations.ts';
 import { longPartition } from './cases/long-partition.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
@@ -47,6 +48,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
   { ...interference, name: 'interference', summary: 'cost of a message beside long polls, lag and expired data' },
+  { ...isolation, name: 'isolation', summary: 'latency beside failing, throttled, flooding and deleted partitions' },
   { ...soak, name: 'soak', summary: 'a partition per job for 30 minutes under a 512 MiB limit' },
   { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
