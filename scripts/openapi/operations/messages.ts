@@ -34,6 +34,8 @@ interface PopQuery {
   consumer?: string;
   /** Adds `leaseMs` to the response, and `suspect` if the message may crash its worker: run one such message per process. */
   tellLease?: boolean;
+  /** The client handles each partition by itself, so a message that failed may share the response with other partitions. */
+  each?: boolean;
   /** Allows a binary response. */
   frames?: boolean;
   /**

@@ -101,6 +101,8 @@ export interface PopRequest {
   readonly conflation: boolean;
   /** Retry policy of the deliveries: true = `backoff`, false = `immediate`. */
   readonly backoff: boolean;
+  /** The client handles each partition by itself. */
+  readonly each?: boolean;
   readonly autopilot: boolean;
   /** Arrival stamp of an earlier pop that this pop continues, as if the earlier one had kept waiting. */
   readonly continuedUs?: number;

@@ -59,6 +59,8 @@ export class Fetcher<T> {
   /** Tasks expected from the polls under way. */
   #expected = 0;
   #lastTasks = 1;
+  /** Pops send `each` only once it matters, because an older broker warns of the parameter. */
+  #sharesRetries = false;
   #emptyPauseMillis = emptyPollPauseMillis;
   /**
    * Name of the last poll that came back empty. Polls of one partition register no group: without this name, each poll
@@ -108,7 +110,15 @@ export class Fetcher<T> {
       if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
       const width = this.choosesWidth ? Math.min(room, this.sizer.width) : null;
       const batch = this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch;
-      const asked = { ...pop, batch, partitions: width ?? pop.partitions, wait: isMain && pop.wait, timeoutMillis };
+      const wait = isMain && pop.wait;
+      const asked = {
+        ...pop,
+        batch,
+        partitions: width ?? pop.partitions,
+        wait,
+        timeoutMillis,
+        sharesRetries: this.#sharesRetries,
+      };
       void this.#poll(asked, isMain, width ?? this.#lastTasks);
     }
   }
@@ -162,7 +172,8 @@ export class Fetcher<T> {
     const width = asked.partitions ?? 1;
     const isFull = partitions.length >= width || messages.length >= asked.batch;
     if (this.choosesWidth && isFull) this.sizer.filled(partitions.length, width);
-    // A redelivered message comes alone, whatever the backlog.
+    this.#sharesRetries ||= settings.each && messages[0].deliveryAttempt > 1;
+    // A redelivered message may come alone, whatever the backlog.
     const mayHaveMore = target.partition === null && (!this.choosesWidth || isFull || messages[0].deliveryAttempt > 1);
     this.#credits = mayHaveMore ? Math.min(this.#credits + 2, Math.ceil(settings.concurrency) + 1) : 0;
     this.#lastTasks = settings.each ? partitions.length : 1;

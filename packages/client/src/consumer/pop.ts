@@ -48,6 +48,8 @@ export interface PopSettings {
    * the messages pushed between the two polls.
    */
   readonly continues?: string;
+  /** Each partition is handled by itself, so retried messages need no pop of their own. */
+  readonly sharesRetries?: boolean;
 }
 
 /** A queue that a stream reads. `T` is the type of its payloads. */
@@ -274,6 +276,7 @@ function popQuery(
   if (settings.commitOnDelivery) query.set('autoAck', 'true');
   else if (settings.retryPolicy !== null) query.set('retryPolicy', settings.retryPolicy);
   if (tellsLease) query.set('tellLease', 'true');
+  if (settings.sharesRetries === true) query.set('each', 'true');
   if (settings.continues !== undefined) query.set('continues', settings.continues);
   if (settings.where !== null) query.set('where', filterParameter(settings.where));
   if (settings.conflation) query.set('conflation', 'true');

@@ -52,6 +52,8 @@ export interface PopCommand {
   readonly conflation: boolean;
   /** True when the lease has the retry policy `backoff`. */
   readonly backoff: boolean;
+  /** The client handles each partition by itself, so a failure there cannot fail the others. */
+  readonly each?: boolean | undefined;
   readonly autopilot: boolean;
   /** Stamp of the first decision on this pop. The mode `new` starts there, however long the pop waits. */
   readonly arrivedUs: number;
@@ -483,9 +485,10 @@ function claim(
     isLost && !record.conflated ? Math.max(record.aloneThrough, record.leaseEnd) : record.aloneThrough;
   if (onlyNewest) findNewest(context, queue, slot, last, claims);
   // A suspect message is alone in the whole answer. If it crashes or fails its consumer, no other message is charged.
-  // With commit at delivery nothing is charged at all.
+  // With commit at delivery nothing is charged at all, and with `each` only a crash reaches other partitions.
   const head = onlyNewest ? run.end - 1 : record.committed + 1;
-  const isAlone = !command.commitOnDelivery && isSuspect(queue, head, aloneThrough, isLost);
+  const isSingle = !command.commitOnDelivery && isSuspect(queue, head, aloneThrough, isLost);
+  const isAlone = isSingle && (command.each !== true || record.leaseStamp !== 0 || record.lostCount > 0);
   if (isAlone && claims.runs.length > 0) {
     // The row is given back to the head of the line, where the next pop finds it first.
     schedule.giveBack(row);
@@ -493,7 +496,7 @@ function claim(
     claims.leftSuspect = true;
     return;
   }
-  if (isAlone) run.max = 1;
+  if (isSingle) run.max = 1;
   const rate = partitionRate(state, queue, slot);
   run.max = Math.min(run.max, rateAllowance(subscription, nowUs), burstOf(rate));
   const backoff = command.backoff || queue.forcesBackoff;

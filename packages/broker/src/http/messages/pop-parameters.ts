@@ -106,6 +106,7 @@ export function readPopRequest(
     conflation,
     backoff: readsBackoff(parameters.text('retryPolicy')),
     autopilot: autopilot && target?.kind === 'queue' && !conflation,
+    ...(parameters.flag('each') && { each: true }),
     tellsLease,
     namesStart: mode !== null || start.subscriptionFrom !== null,
     isContinued: continued !== null,

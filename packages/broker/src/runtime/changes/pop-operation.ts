@@ -112,6 +112,7 @@ export class PopOperation extends Waiter implements Operation {
       commitOnDelivery: this.#request.commitOnDelivery,
       conflation: this.#request.conflation,
       backoff: this.#request.backoff,
+      each: this.#request.each,
       autopilot: this.#request.autopilot,
       where: this.#request.where ?? null,
       worker: this.worker,

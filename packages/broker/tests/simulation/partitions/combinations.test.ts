@@ -268,3 +268,12 @@ it('bad input is refused with its cause', async (t) => {
     assert.match(refused.body.error, cause);
   }
 });
+
+it('retries share a pop with other partitions only if the client handles each partition by itself', async (t) => {
+  const { machine, push, nack } = await started(t, 1, { retryPolicy: 'backoff', retryDelay: 0 });
+  for (const partition of ['a', 'b', 'c']) await push(partition, `${partition}1`, `${partition}2`);
+  await nack(await machine.pop('q', { partitions: '10' }), { status: 'failed' });
+  await push('d', 'd1', 'd2');
+  assert.deepEqual(ids(await machine.pop('q', { partitions: '10' })), ['a1']);
+  assert.deepEqual(ids(await machine.pop('q', { partitions: '10', each: 'true' })), ['b1', 'c1', 'd1', 'd2']);
+});
