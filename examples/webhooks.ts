@@ -28,7 +28,7 @@ const worker = webhooks
     if (!url) throw new Error('the customer has no endpoint');
     const response = await fetch(url, {
       method: 'POST',
-      headers: { 'content-type': 'application/json', 'webhook-id': transactionId },
+      headers: { 'content-type': 'application/json', 'webhook-id': encodeURIComponent(transactionId) },
       body: JSON.stringify(data),
       redirect: 'error',
       signal: AbortSignal.any([signal, AbortSignal.timeout(10_000)]),

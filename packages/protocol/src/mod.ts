@@ -169,17 +169,26 @@ export type {
 } from './offsets.ts';
 export { hasTimeZone, parseDate, parseIsoTime } from './parse-time.ts';
 export { parseBoolean, parseDuration, parseSize } from './parse-values.ts';
+export {
+  type DeliveryStatus,
+  type MessageCancellation,
+  type MessageState,
+  messageStates,
+  type PartitionDeletion,
+  type PartitionRate,
+  type PartitionRateBody,
+} from './partitions.ts';
 export type { Delivery, WireMessage } from './pop.ts';
 export type { MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
 export { queueOptionWarnings } from './queue-option-warnings.ts';
 export {
+  isDefaultOption,
   type QueueOptionChanges,
   type QueueOptionName,
   type QueueOptions,
+  type QueueOptionValue,
   queueOptionTable,
   readQueueOption,
-  isDefaultOption,
-  type QueueOptionValue,
   sparseQueueOptions,
 } from './queue-options.ts';
 export type {
@@ -314,7 +323,6 @@ export type {
   DamagedReason,
   DeferredReason,
   DelayReason,
-  ThrottledReason,
   InLineReason,
   LaneStanding,
   LeasedReason,
@@ -322,18 +330,10 @@ export type {
   NoWorkerReason,
   PauseReason,
   RetryingReason,
+  ThrottledReason,
   Verdict,
   WaitReason,
   WaitReasonKind,
   Why,
   WorkerName,
 } from './why.ts';
-export {
-  type DeliveryStatus,
-  type MessageCancellation,
-  type MessageState,
-  messageStates,
-  type PartitionDeletion,
-  type PartitionRate,
-  type PartitionRateBody,
-} from './partitions.ts';

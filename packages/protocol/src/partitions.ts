@@ -59,7 +59,7 @@ export interface MessageCancellation {
  * - `delayed`: not due yet.
  * - `leased`: a worker holds it.
  * - `retrying`: it was delivered before, and will be delivered again.
- * - `completed`: the group is past it, and has no dead letter for it.
+ * - `completed`: the group is past it, and has no dead letter for it. It may also have been skipped or dropped.
  * - `dead`: it is in the dead-letter queue.
  * - `cancelled`: it was cancelled.
  * - `unknown`: the partition has no such message, retention removed it, or it does not match the group's filter.

@@ -289,7 +289,8 @@ export function readQueueOption(name: QueueOptionName, value: unknown): ReadQueu
       }
       return sinkNamePattern.test(value) ? { ok: true, value } : refuse('must be at most 64 of A-Z a-z 0-9 . _ -');
     case 'list': {
-      const isValid = (each: unknown): boolean => Number.isInteger(each) && Number(each) >= 0 && Number(each) <= facts.max;
+      const isValid = (each: unknown): boolean =>
+        Number.isInteger(each) && Number(each) >= 0 && Number(each) <= facts.max;
       if (!Array.isArray(value) || !value.every(isValid)) {
         return refuse(`must be a list of whole milliseconds from 0 to ${facts.max}`);
       }
@@ -297,7 +298,8 @@ export function readQueueOption(name: QueueOptionName, value: unknown): ReadQueu
       return value.length > lengthMax ? refuse(`must have at most ${lengthMax} entries`) : { ok: true, value };
     }
     case 'number':
-      if (typeof value === 'number' && (value === 0 || (value >= rateMin && value <= facts.max))) return { ok: true, value };
+      if (typeof value === 'number' && (value === 0 || (value >= rateMin && value <= facts.max)))
+        return { ok: true, value };
       return refuse(`must be 0, or a number from ${rateMin.toFixed(6)} to ${facts.max}`);
     case 'integer': {
       if (typeof value !== 'number' || !Number.isInteger(value)) return refuse('must be an integer');

@@ -298,6 +298,7 @@ export { hasBracketPath } from './links/bracket-routes.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
 export type { Conditions, OriginPlace } from './links/link-records.ts';
+export { cancelAt, LinkRelease, linksAtHeads, type Place, removeDeadLetters } from './links/link-release.ts';
 export type { Route } from './links/link-state.ts';
 export { type FieldValue, structured } from './links/predicates.ts';
 export {

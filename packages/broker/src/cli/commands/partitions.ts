@@ -37,6 +37,9 @@ export const cancel = callCommand({
   flags: destroyFlags,
   run: async (call) => {
     const [name, id] = [call.given.required('queue'), call.given.required('id')];
+    if (call.given.has('--dry-run') && (await laneOf(call).status(id)).state === 'unknown') {
+      throw new LaneError({ code: 'not_found', status: 404, message: `the lane has no message ${id}` });
+    }
     const sentence = `${id} is never delivered once it is cancelled`;
     if (!(await isWanted(call, { sentence, counts: { dryRun: true, id }, name, isGrave: false }))) return;
     const result = await laneOf(call).cancel(id);

@@ -212,7 +212,7 @@ export class Settlement {
     }
     this.#breakOff(signal);
     this.#uncount(record.conflated ? signal : record.committed + 1);
-    if (this.#delayMs >= 0) this.#defer();
+    if (this.#delayMs >= 0 && !this.#isCancelled(signal)) this.#defer();
   }
 
   /** Holds the partition for as long as the ack asks, in place of the retry delay. */

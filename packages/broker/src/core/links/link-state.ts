@@ -176,6 +176,13 @@ export class LinkState {
     return this.#pins.get(pid)?.get(offset) ?? [];
   }
 
+  /** The pins into one partition, or into all. The state may change between two of them. */
+  *pinsInto(pid: number | null): Generator<PinRecord> {
+    for (const byOffset of pid === null ? this.#pins.values() : [this.#pins.get(pid)]) {
+      for (const pins of byOffset?.values() ?? []) yield* pins;
+    }
+  }
+
   /** The links that wait with a delayed message. */
   delayedWith(pid: number, offset: number): PinRecord[] {
     return this.pinsOf(pid, offset).filter((pin) => this.#isDelayed(pin));

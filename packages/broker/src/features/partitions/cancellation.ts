@@ -4,18 +4,21 @@
  */
 import type { MessageCancellation } from '@lanemq/protocol';
 import {
+  cancelAt,
   controlsRefusal,
   type DecisionContext,
-  decideTryNow,
+  isLive,
+  linksAtHeads,
   type NeedsLoad,
   needsLoad,
-  nextRecord,
   type OriginPlace,
+  type Place,
   type Refusal,
+  removeDeadLetters,
   tooManyCancelledRefusal,
 } from '../../core/mod.ts';
 import { standingOf } from '../../runtime/reads/group-standing.ts';
-import { isSameOrigin, type Located, linkIn, originOf, type Place } from './located-message.ts';
+import { isSameOrigin, type Located, linkIn, originOf } from './located-message.ts';
 import type { MessageName } from './views.ts';
 
 type Groups = { processedBy: string[]; leasedBy: string[] };
@@ -27,7 +30,7 @@ export function decideCancel(
 ): MessageCancellation | Refusal | NeedsLoad {
   const { state } = context;
   const slot = message === null ? -1 : state.slotOf(message.pid);
-  if (message === null || slot < 0 || !state.isKept(slot, message.pid, message.offset)) {
+  if (message === null || slot < 0 || !isLive(state, message.pid, message.offset, 1)) {
     return { ok: false, code: 'not_found', message: `partition ${partition} of queue ${name} has no message ${id}` };
   }
   if (state.queueOfSlot(slot).route !== null) {
@@ -38,11 +41,17 @@ export function decideCancel(
   if (state.due.isCancelledAt(message.pid, message.offset)) {
     return { ...outcome, changed: false, processedBy: [], leasedBy: [], readers: [] };
   }
+  const ownPlace = { originPid: message.pid, originOffset: message.offset };
   const origin = originOf(context, message);
   const copies = origin && withLinks(context, message, origin);
-  const heads = copies && linksAtHeads(context, message, origin, copies);
-  if (copies === undefined || heads === undefined) return needsLoad;
-  const places = [...copies, ...heads, ...state.links.delayedWith(message.pid, message.offset)];
+  const atHeads = copies && linksAtHeads(context, state.queueOfSlot(slot), (each) => isSameOrigin(each, ownPlace));
+  if (copies === undefined || atHeads === undefined) return needsLoad;
+  const heads = atHeads.filter((head) => !copies.some(({ pid, offset }) => pid === head.pid && offset === head.offset));
+  const places: Place[] = [...copies, ...heads, ...state.links.pinsOf(message.pid, message.offset)];
+  if (places.some((place) => isRedrivenAfterRetention(context, place))) {
+    const advice = 'retention has passed it, so it cannot be marked: dead-letter it again first';
+    return { ok: false, code: 'conflict', message: `message ${id} is being redriven, and ${advice}` };
+  }
   const refusal = controlsRefusal(context) ?? tooManyCancelledRefusal(context, places.length);
   if (refusal !== null) return refusal;
   const byQueue = new Map<string, Groups>();
@@ -50,7 +59,11 @@ export function decideCancel(
     const queue = state.queueOfSlot(state.slotOf(copy.pid)).name;
     byQueue.set(queue, addGroups(context, copy, byQueue.get(queue) ?? { processedBy: [], leasedBy: [] }));
   }
-  for (const place of places) cancel(context, place);
+  for (const place of places) {
+    // A dead letter outlives retention, and so the mark that its message is cancelled.
+    removeDeadLetters(context, place);
+    cancelAt(context, place);
+  }
   const [[, own], ...readers] = byQueue;
   return { ...outcome, changed: true, ...own, readers: readers.map(([queue, groups]) => ({ queue, ...groups })) };
 }
@@ -70,34 +83,6 @@ function withLinks(context: DecisionContext, message: Located, origin: OriginPla
   return copies;
 }
 
-/** Links in partitions of other names that a group has leased or retries. Undefined = something must be loaded. */
-function linksAtHeads(
-  context: DecisionContext,
-  message: Located,
-  origin: OriginPlace,
-  known: readonly Place[],
-): Located[] | undefined {
-  const { state, ids, nowUs } = context;
-  const { cursors, partitions } = state;
-  const { linkHolds } = state.queueOfSlot(state.slotOf(message.pid));
-  const holders = new Set(linkHolds.filter((hold) => !hold.isAligned || hold.reachUs > 0).map(({ holder }) => holder));
-  const found: Located[] = [];
-  let isKnown = true;
-  for (let claim = 0; holders.size > 0 && origin.originPid === message.pid && claim < cursors.claimLimit; claim++) {
-    const row = cursors.rowOfClaim(claim);
-    const subscription = row < 0 ? undefined : state.subscriptionOf(row);
-    if (subscription === undefined || !holders.has(subscription.queue.number)) continue;
-    const slot = cursors.slot[row];
-    const [pid, offset] = [partitions.pid[slot], nextRecord(state, subscription, row, nowUs)];
-    const isRetained = offset >= partitions.logStart[slot] && offset < partitions.nextOffset[slot];
-    if (!isRetained || [...known, ...found].some((each) => each.pid === pid && each.offset === offset)) continue;
-    const facts = ids.record(slot, pid, offset);
-    if (facts === undefined) isKnown = false;
-    else if (facts.origin && isSameOrigin(facts.origin, origin)) found.push({ pid, offset, stampUs: facts.stampUs });
-  }
-  return isKnown ? found : undefined;
-}
-
 function addGroups({ state, nowUs }: DecisionContext, { pid, offset, stampUs }: Located, groups: Groups): Groups {
   const slot = state.slotOf(pid);
   const queue = state.queueOfSlot(slot);
@@ -109,19 +94,8 @@ function addGroups({ state, nowUs }: DecisionContext, { pid, offset, stampUs }: 
   return groups;
 }
 
-function cancel(context: DecisionContext, { pid, offset }: Place): void {
-  const { state, journal, nowUs } = context;
-  const { cursors, partitions } = state;
-  if (state.due.isCancelledAt(pid, offset)) return;
+function isRedrivenAfterRetention({ state }: DecisionContext, { pid, offset }: Place): boolean {
   const slot = state.slotOf(pid);
-  for (const subscription of state.queueOfSlot(slot).subscriptions) {
-    const row = cursors.find(partitions.firstCursor[slot], subscription.number);
-    const waits = row >= 0 && cursors.claim[row] >= 0 && !cursors.hasLiveLease(row, nowUs);
-    if (waits && nextRecord(state, subscription, row, nowUs) === offset) decideTryNow(context, subscription, slot);
-  }
-  // A dead letter outlives retention, and so the mark that the message is cancelled.
-  for (const { stampUs, index } of state.deadLetters.rowsAt(pid, offset)) {
-    journal.deadLetterRemoved({ stampUs, index, pid });
-  }
-  journal.messageCancelled({ pid, offset });
+  if (slot < 0 || offset >= state.partitions.logStart[slot]) return false;
+  return state.queueOfSlot(slot).subscriptions.some(({ number }) => state.revisits.hasLetter(number, pid, offset));
 }

@@ -11,10 +11,14 @@ import {
   forEachKeyIn,
   hasReadersRefusal,
   type KeyPrefix,
+  LinkRelease,
   listStreams,
+  type NeedsLoad,
   namesOfPlace,
+  needsLoad,
   type Queue,
   type Refusal,
+  removeDeadLetters,
   scopedKeys,
   sdkStreamState,
   streamState,
@@ -33,6 +37,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
   readonly #session: Session;
   readonly #request: DeletionRequest;
   readonly #counts = { deadLetters: 0, timers: 0, keys: 0 };
+  #release: { readonly pid: number; readonly links: LinkRelease } | null = null;
 
   constructor(session: Session, request: DeletionRequest, reply: Reply<PartitionDeletion>) {
     super(session.turns.budget, reply);
@@ -40,7 +45,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
     this.#request = request;
   }
 
-  protected slice(): PartitionDeletion | Refusal | Unfinished {
+  protected slice(): PartitionDeletion | Refusal | NeedsLoad | Unfinished {
     const session = this.#session;
     const { context, state } = session;
     const { queue: name, partition, dryRun, force } = this.#request;
@@ -62,6 +67,11 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
         this.changed = true;
         return unfinished;
       }
+      const released = queue === undefined || slot < 0 ? 'done' : this.#releaseLinks(queue, state.partitions.pid[slot]);
+      if (released !== 'done') {
+        this.changed = true;
+        return released === 'more' ? unfinished : needsLoad;
+      }
       if (hasOverride) context.journal.partitionRate({ ...override, perSecond: null });
       for (const pid of pids) context.journal.partitionDeleted({ pid });
       if (queue !== undefined && slot >= 0) session.parkedFetches.partitionRemoved(queue, partition);
@@ -75,9 +85,23 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
   #count(pids: readonly number[], prefixes: readonly KeyPrefix[]): void {
     const { state, nowUs, tenant } = this.#session.context;
     const counts = this.#counts;
-    for (const pid of pids) counts.deadLetters += state.deadLetters.countOfPid(pid);
+    for (const pid of pids) {
+      counts.deadLetters += state.deadLetters.countOfPid(pid);
+      for (const pin of state.links.pinsInto(pid)) {
+        if (!pids.includes(pin.pid)) counts.deadLetters += state.deadLetters.rowsAt(pin.pid, pin.offset).length;
+      }
+    }
     state.timers.forEachOfPartition(tenant, this.#request.queue, this.#request.partition, () => ++counts.timers > 0);
     for (const prefix of prefixes) forEachKeyIn(state, prefix, nowUs, () => ++counts.keys > 0);
+  }
+
+  /** The dead letters of links go too: they would keep the partition's IDs and error texts, without a payload. */
+  #releaseLinks(queue: Queue, pid: number): ReturnType<LinkRelease['step']> {
+    const { context } = this.#session;
+    if (this.#release?.pid !== pid) this.#release = { pid, links: new LinkRelease(context, queue, pid) };
+    return this.#release.links.step(context, (pin) => {
+      this.#counts.deadLetters += removeDeadLetters(context, pin);
+    });
   }
 
   /** Returns the largest number of rows of one kind. */

@@ -1,16 +1,23 @@
 /** Finds a message by its ID, and its links in filtered groups and reading queues. */
-import { type DecisionContext, findQueue, idLookup, namesakeIn, type OriginPlace, type Queue } from '../../core/mod.ts';
+import {
+  type DecisionContext,
+  findQueue,
+  idLookup,
+  isLive,
+  namesakeIn,
+  type OriginPlace,
+  type Place,
+  type Queue,
+} from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
 import type { Session } from '../../runtime/loop/session.ts';
+import { ReadPace } from '../../runtime/reads/read-pace.ts';
+import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
 import { addressOf, findIn } from '../browse/message-reads.ts';
+import type { Address } from '../browse/message-views.ts';
 import { found, walked } from '../browse/stepped-read.ts';
 import type { MessageName } from './views.ts';
-
-export interface Place {
-  readonly pid: number;
-  readonly offset: number;
-}
 
 export interface Located extends Place {
   readonly stampUs: number;
@@ -22,8 +29,36 @@ export async function locate(session: Session, caller: Caller, name: MessageName
     const queue = findQueue(sight, name.queue);
     return found(addressOf(sight, queue === undefined ? -1 : slotOfName(session, queue, name.partition)));
   });
-  const record = address && (await findIn(session, address, name.id));
+  const record =
+    address && ((await findIn(session, address, name.id)) ?? (await findLetter(session, address, name.id)));
   return record && { pid: record.pid, offset: record.offset, stampUs: record.createdAtUs };
+}
+
+/** Messages that only dead letters keep, of which a search reads at most this many. */
+const lettersSearchedMax = 1000;
+
+/** Searches the messages that outlive retention: dead letters, also those of links, and those that are being redriven. */
+async function findLetter(session: Session, { slot, pid, logStart }: Address, id: string): Promise<RecordView | null> {
+  const { state, access, host } = session;
+  if (logStart === 0 || state.slotOf(pid) !== slot) return null;
+  const offsets = new Set([
+    ...state.queueOfSlot(slot).subscriptions.flatMap(({ number }) => state.revisits.lettersOf(number, pid)),
+    ...state.deadLetters.someOfPid(pid, lettersSearchedMax).map(({ offset }) => offset),
+  ]);
+  for (const { originOffset } of state.links.pinsInto(pid))
+    if (offsets.add(originOffset).size > lettersSearchedMax) break;
+  const pace = new ReadPace(host.scheduler);
+  for (const offset of [...offsets].slice(0, lettersSearchedMax)) {
+    if (offset >= logStart || !isLive(state, pid, offset, 1)) continue;
+    const block = await access.readBlock(slot, pid, offset).catch((error: unknown) => {
+      if (isLive(state, pid, offset, 1)) throw error;
+      return null;
+    });
+    const record = block && viewRecord(state.identity, null, block, offset - block.firstOffset);
+    if (record?.transactionId === id || record?.id === id) return record;
+    await pace.read(block?.length ?? 0);
+  }
+  return null;
 }
 
 /** Where the payload of a retained message is; undefined = that must be loaded. */
@@ -47,8 +82,12 @@ export function linkIn(
   origin: OriginPlace,
 ): Located | null | undefined {
   const slot = namesakeIn(state, reader, state.slotOf(message.pid));
-  if (slot < 0 || state.partitions.isEmpty(slot) || state.partitions.lastStampUs[slot] < message.stampUs) return null;
+  if (slot < 0) return null;
   const pid = state.partitions.pid[slot];
+  const pin = state.links.pinsOf(origin.originPid, origin.originOffset).find((each) => each.pid === pid);
+  if (pin !== undefined && isLive(state, pid, pin.offset, 1))
+    return { pid, offset: pin.offset, stampUs: message.stampUs };
+  if (state.partitions.isEmpty(slot) || state.partitions.lastStampUs[slot] < message.stampUs) return null;
   const first = ids.firstFrom(slot, pid, message.stampUs);
   if (first === idLookup.missing) return undefined;
   if (first < state.partitions.logStart[slot]) return null;

@@ -4,16 +4,14 @@ import {
   type DeadLetterRecord,
   findQueue,
   isGone,
+  isLive,
   nextRecord,
   type OriginPlace,
-  type Queue,
   type Refusal,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
-import { slotOfName } from '../../runtime/changes/names.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
-import { utf8 } from '../../runtime/loop/text.ts';
 import { standingOf } from '../../runtime/reads/group-standing.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
@@ -98,12 +96,9 @@ export class StatusRead implements WaitingStatus {
     const { context, state } = this.#session;
     const message = this.#message;
     const queue = findQueue(context, this.#request.queue)?.forGroup(this.#request.group);
-    if (queue === undefined) return unknown;
-    if (message === null) return this.#expiredLetter(queue);
-    const slot = state.slotOf(message.pid);
-    if (slot < 0) return unknown;
+    if (queue === undefined || message === null || state.slotOf(message.pid) < 0) return unknown;
     // A message that expired during the wait may have been completed just before.
-    if (!this.#copy && !state.isKept(slot, message.pid, message.offset)) return this.#expiredLetter(queue);
+    if (!this.#copy && !isLive(state, message.pid, message.offset, 1)) return unknown;
     this.#origin ??= originOf(context, message);
     const origin = this.#origin;
     if (origin === undefined) return undefined;
@@ -160,18 +155,6 @@ export class StatusRead implements WaitingStatus {
     const isDelayed = ownUs > nowUs || standing.delayedUntilUs > nowUs;
     const waiting = attempts > 0 ? 'retrying' : isDelayed ? 'delayed' : 'pending';
     return { state: waiting, offset, attempts, lastError, nextDeliveryUs: atUs > nowUs ? atUs : 0 };
-  }
-
-  /** A dead letter outlives the retention of its message. */
-  #expiredLetter(queue: Queue): StatusView {
-    const { state, hasher } = this.#session;
-    const slot = slotOfName(this.#session, queue, this.#request.partition);
-    if (slot < 0) return unknown;
-    const id = utf8(this.#request.id);
-    hasher.hash(id, 0, id.length);
-    const letters = state.deadLetters.rowsWithId(state.partitions.pid[slot], hasher.high, hasher.low);
-    const letter = letters.findLast(({ group, idHigh }) => group === this.#request.group && idHigh !== undefined);
-    return letter === undefined ? unknown : deadView(letter);
   }
 }
 

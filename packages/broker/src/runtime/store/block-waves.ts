@@ -12,6 +12,7 @@
 import { type Hasher, isWholeBlock } from '../../codec/mod.ts';
 import { Room } from '../../platform/base/room.ts';
 import type { Log, RecordIndex } from '../../platform/ports/mod.ts';
+import { unlessDamaged } from './store-access.ts';
 
 export const waveLimits = {
   /** Stored bytes of the blocks in one wave; a larger block is a wave of its own. */
@@ -203,7 +204,7 @@ export class BlockWaves {
         const full = bytes >= bytesMax || planned.length >= waveLimits.blocks || records >= waveLimits.records;
         if (full && planned.length > 0) return planned;
         const { slot, pid } = target;
-        const place = this.#index.find(slot, pid, offset) ?? (await this.#index.load(slot, pid, offset));
+        const place = this.#index.find(slot, pid, offset) ?? (await unlessDamaged(this.#index.load(slot, pid, offset)));
         if (place === undefined) {
           target.isLost = true;
           break;
@@ -231,7 +232,7 @@ export class BlockWaves {
       const { slot, pid, next, end, bytesLeft, recordBytes } = targets[i];
       if (next >= end) continue;
       bytes += Math.min(bytesLeft, (end - next) * recordBytes);
-      if (this.#index.find(slot, pid, next) === undefined) asked.push(this.#index.load(slot, pid, next));
+      if (this.#index.find(slot, pid, next) === undefined) asked.push(unlessDamaged(this.#index.load(slot, pid, next)));
     }
     // A single place is looked up when it is needed.
     if (asked.length > 0) await Promise.all(asked);

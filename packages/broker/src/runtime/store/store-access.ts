@@ -564,11 +564,11 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
   }
 
   async #fetchOne({ kind, slot, pid, at }: Need, facts: FetchedFacts): Promise<void> {
-    const place = this.#index.find(slot, pid, at) ?? (await this.#index.load(slot, pid, at));
     if (kind === 'stamp') {
-      if (place !== undefined) facts.stamps.set(`${pid}:${at}`, place.stampUs);
+      facts.stamps.set(`${pid}:${at}`, (await unlessDamaged(this.loadStamp(slot, pid, at))) ?? 0);
       return;
     }
+    const place = this.#index.find(slot, pid, at) ?? (await this.#index.load(slot, pid, at));
     if (place === undefined) throw noBlock(pid, at);
     const found = { ...place };
     facts.records.set(`${pid}:${at}`, await this.#readFacts(pid, found, at - found.firstOffset));
@@ -838,4 +838,9 @@ function firstOffsetOf(place: BlockLocation | undefined): number {
 
 function noBlock(pid: number, offset: number): StoreDamage {
   return new StoreDamage(`no block of pid ${pid} holds offset ${offset}`);
+}
+
+/** Undefined if the lookup meets damaged data. */
+export function unlessDamaged<Found>(lookup: Promise<Found>): Promise<Found | undefined> {
+  return lookup.catch((error: unknown) => (error instanceof StoreDamage ? undefined : Promise.reject(error)));
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseFilter } from '@lanemq/protocol';
 import { itemStatus } from '../../../src/core/mod.ts';
+import { why } from '../../../src/features/diagnostics/operations.ts';
 import type { StoredSegment } from '../../../src/runtime/mod.ts';
 import { mergeGroups } from '../../../src/runtime/upkeep/merge-groups.ts';
 import { frameKind } from '../../../src/storage/packs/frames.ts';
@@ -173,6 +174,12 @@ describe('sorted packs', () => {
       const before = await machine.drain('g');
       assert.ok(before.includes('new:2') && before.includes('p0:0') && !before.includes('p0:29'));
       assert.equal(before.includes('p39:29'), kind === 'chunk');
+      const asked = { queue: 'q', partition: 'p0', group: 'g' };
+      const reasons = await machine.call(
+        (reply) => machine.shard.run(why, asked, reply),
+        (view) => view.groups[0].reasons,
+      );
+      assert.equal(reasons[0].kind, 'damaged');
       await machine.pass(4000);
       // A merge needs no list of pids, and writes a new one.
       assert.equal(machine.sortedPacks().includes(path), kind !== 'pids');
@@ -194,9 +201,10 @@ describe('sorted packs', () => {
         await machine.pass(4000);
         await machine.start();
         const end = machine.disk.operations + number;
-        if (fault === 'fails') machine.disk.failOperation(number);
-        if (fault === 'fails') await machine.pass(2.5);
-        else {
+        if (fault === 'fails') {
+          machine.disk.failOperation(number);
+          await machine.pass(2.5);
+        } else {
           // Small steps only while the disk is busy.
           for (let seen = -1; machine.disk.operations < end && machine.scheduler.nowMs < 4_002_500; ) {
             const isBusy = machine.disk.operations > seen;

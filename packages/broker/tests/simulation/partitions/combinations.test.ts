@@ -277,3 +277,49 @@ it('retries share a pop with other partitions only if the client handles each pa
   assert.deepEqual(ids(await machine.pop('q', { partitions: '10' })), ['a1']);
   assert.deepEqual(ids(await machine.pop('q', { partitions: '10', each: 'true' })), ['b1', 'c1', 'd1', 'd2']);
 });
+
+for (const path of [lane('a'), 'resources/queues/q']) {
+  it(`links do not hold up their partitions after DELETE ${path}`, async (t) => {
+    const { machine, nack, drain } = await started(t, 1);
+    await machine.configure('other');
+    await machine.configure('r', { from: ['q', 'other'], partitionBy: 'data.key', retrySchedule: [3_600_000] });
+    const keys = ['backoff', 'dead', 'delayed', 'leased'];
+    const push = (queue: string, key: string, more = {}) =>
+      machine.call('POST', 'push', {
+        items: [{ queue, partition: 'a', transactionId: `${queue}-${key}`, payload: { key }, ...more }],
+      });
+    for (const key of keys) await push('q', key, key === 'delayed' ? { delayMs: 9e8 } : {});
+    await nack(await machine.pop('r/partition/backoff'), { status: 'failed' });
+    await nack(await machine.pop('r/partition/dead'), { status: 'dlq' });
+    const held = await machine.pop('r/partition/leased');
+    for (const key of keys) await push('other', key);
+    await machine.call('DELETE', `${path}?force=true`);
+    await nack(held, { status: 'retry', delayMs: 60_000 });
+    assert.deepEqual(
+      ids(await drain('r')),
+      keys.map((key) => `other-${key}`),
+    );
+    assert.equal((await machine.deadLetters('r')).length, path === lane('a') ? 0 : 1);
+  });
+}
+
+for (const group of ['g', 'filtered']) {
+  it(`a dead letter of group ${group} has a status and can be cancelled after its retention`, async (t) => {
+    const { machine, push, nack } = await started(t, 1, { retentionEnabled: true, completedRetentionSeconds: 1 });
+    const pop = () => machine.pop('q', { consumerGroup: group, ...(group === 'filtered' && { where: 'data.n < 5' }) });
+    await pop();
+    const [{ message_id: id }] = await push('a', '1');
+    await nack(await pop(), { status: 'dlq' });
+    await machine.pass(6);
+    assert.equal(machine.store.state.queues.get(0, 'q')?.retainedRecords, 0);
+    const path = `${lane('a')}/messages/${id}`;
+    const state = async () => (await machine.call<Json.DeliveryStatus>('GET', `${path}/status?group=${group}`)).state;
+    assert.equal(await state(), 'dead');
+    await machine.call('POST', 'dlq/redrive', { queue: 'q' });
+    await machine.pass(1);
+    assert.deepEqual([await state(), (await machine.send('DELETE', path)).status], ['pending', 409]);
+    await nack(await pop(), { status: 'dlq' });
+    await machine.call('DELETE', path);
+    assert.deepEqual(await machine.deadLetters('q', group), []);
+  });
+}

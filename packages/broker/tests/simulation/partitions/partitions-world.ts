@@ -184,7 +184,7 @@ export class PartitionsWorld {
     for (const queue of ['q', 'r']) {
       const path = `resources/queues/${queue}/partitions/${name}?force=true`;
       const { messages, deadLetters } = await this.#machine.call<Json.PartitionDeletion>('DELETE', path);
-      const dead = consumers.reduce((sum, each) => sum + (each.queue === queue ? lane.of(each).dead.size : 0), 0);
+      const dead = consumers.reduce((sum, each) => sum + (queue === 'q' ? lane.of(each).dead.size : 0), 0);
       assert.deepEqual([messages, deadLetters], [lane.messages.length, dead]);
     }
     this.counts.deleted++;

@@ -1,0 +1,101 @@
+/**
+ * Frees other queues from links whose origin is cancelled or deleted. Pops skip such links by themselves, but only once
+ * they get there: a link that is delayed or in backoff would hold up its partition until then.
+ */
+import { controlsRefusal, type DecisionContext } from '../decisions/decision.ts';
+import { decideTryNow } from '../decisions/groups.ts';
+import { nextRecord } from '../decisions/next-record.ts';
+import type { Queue } from '../state/queue.ts';
+import type { OriginPlace, PinRecord } from './link-records.ts';
+
+export interface Place {
+  readonly pid: number;
+  readonly offset: number;
+}
+
+/** The wanted links into `origin` that a group has leased or retries. Undefined = something must be loaded. */
+export function linksAtHeads(
+  { state, ids, nowUs }: DecisionContext,
+  origin: Queue,
+  isWanted: (origin: OriginPlace) => boolean,
+): (Place & { readonly stampUs: number })[] | undefined {
+  const { cursors, partitions } = state;
+  const holders = new Set(origin.linkHolds.map(({ holder }) => holder));
+  // The links of its own filtered groups are in partitions of the same name.
+  for (const { number } of origin.filtered) holders.delete(number);
+  const found = new Map<string, Place & { readonly stampUs: number }>();
+  let isKnown = true;
+  for (let claim = 0; holders.size > 0 && claim < cursors.claimLimit; claim++) {
+    const row = cursors.rowOfClaim(claim);
+    const subscription = row < 0 ? undefined : state.subscriptionOf(row);
+    if (subscription === undefined || !holders.has(subscription.queue.number)) continue;
+    const slot = cursors.slot[row];
+    const [pid, offset] = [partitions.pid[slot], nextRecord(state, subscription, row, nowUs)];
+    if (offset < partitions.logStart[slot] || offset >= partitions.nextOffset[slot]) continue;
+    const facts = ids.record(slot, pid, offset);
+    if (facts === undefined) isKnown = false;
+    else if (facts.origin?.originPid && isWanted(facts.origin)) {
+      found.set(`${pid}:${offset}`, { pid, offset, stampUs: facts.stampUs });
+    }
+  }
+  return isKnown ? [...found.values()] : undefined;
+}
+
+/** Returns their number. */
+export function removeDeadLetters({ state, journal }: DecisionContext, { pid, offset }: Place): number {
+  const letters = state.deadLetters.rowsAt(pid, offset);
+  for (const { stampUs, index } of letters) journal.deadLetterRemoved({ stampUs, index, pid });
+  return letters.length;
+}
+
+/** Marks a retained message as cancelled, and ends the backoff of the groups that wait to retry it. */
+export function cancelAt(context: DecisionContext, { pid, offset }: Place): void {
+  const { state, journal, nowUs } = context;
+  const { cursors, partitions } = state;
+  const slot = state.slotOf(pid);
+  if (slot < 0 || offset < partitions.logStart[slot] || state.due.isCancelledAt(pid, offset)) return;
+  for (const subscription of state.queueOfSlot(slot).subscriptions) {
+    const row = cursors.find(partitions.firstCursor[slot], subscription.number);
+    const waits = row >= 0 && cursors.claim[row] >= 0 && !cursors.hasLiveLease(row, nowUs);
+    if (waits && nextRecord(state, subscription, row, nowUs) === offset) decideTryNow(context, subscription, slot);
+  }
+  if (controlsRefusal(context) === null) journal.messageCancelled({ pid, offset });
+}
+
+/** Cancels a pinned link if it is delayed. */
+function cancelDelayed({ state, journal, nowUs }: DecisionContext, { pid, offset }: PinRecord): void {
+  const row = state.slotOf(pid) < 0 ? -1 : state.due.find(pid, offset);
+  if (row >= 0 && state.due.isWaiting(row, nowUs)) journal.dueChanged({ pid, offset, dueUs: 0, isDate: false });
+}
+
+/** Pins that one step looks at. */
+const pinsPerStep = 250;
+
+/** Precedes the deletion of partitions of one queue. */
+export class LinkRelease {
+  readonly #pins: Iterator<PinRecord>;
+  readonly #queue: Queue;
+  readonly #isDoomed: (pid: number) => boolean;
+
+  /** @param pid null = all partitions */
+  constructor({ state }: DecisionContext, queue: Queue, pid: number | null) {
+    this.#pins = state.links.pinsInto(pid);
+    this.#queue = queue;
+    this.#isDoomed = (each) =>
+      pid === null ? state.slotOf(each) >= 0 && state.queueOfSlot(state.slotOf(each)) === queue : each === pid;
+  }
+
+  /** Call it again until it is done, and delete in that same decision. `visit` gets each pin into the partitions. */
+  step(context: DecisionContext, visit?: (pin: PinRecord) => void): 'done' | 'more' | 'needs-load' {
+    for (let count = 0, next = this.#pins.next(); !next.done; next = this.#pins.next()) {
+      if (this.#isDoomed(next.value.originPid)) {
+        cancelDelayed(context, next.value);
+        visit?.(next.value);
+      }
+      if (++count === pinsPerStep) return 'more';
+    }
+    const heads = linksAtHeads(context, this.#queue, ({ originPid }) => this.#isDoomed(originPid));
+    for (const head of heads ?? []) cancelAt(context, head);
+    return heads === undefined ? 'needs-load' : 'done';
+  }
+}
