@@ -138,7 +138,8 @@ test('one invalid payload hides no other from a pop or a list of dead letters', 
   const queue = client.queue('schema-many', { schema: eventSchema }).subscriptionMode('all').partitions(2).batch(9);
   const plain = client.queue('schema-many').subscriptionMode('all').partitions(2).batch(9);
   await plain.pushMany([...entries, { partition: 'b', value: valid }]);
-  const places = (messages) => messages.map(({ partition, offset }) => partition + offset).sort();
+  const places = (messages: readonly { partition: string; offset: number }[]) =>
+    messages.map(({ partition, offset }) => partition + offset).sort();
   assert.deepEqual(places(await queue.group('leased').pop()), ['a0', 'b0']);
   assert.deepEqual(places(await queue.group('committed').commitOnDelivery().pop()), ['a0', 'a2', 'b0']);
   await client.ack(await plain.group('dead').pop(), 'dlq');

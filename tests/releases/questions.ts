@@ -36,9 +36,20 @@ export function differenceFrom(expected: unknown, actual: unknown, path = ''): s
   if (Array.isArray(expected) && expected.length !== (actual as readonly unknown[]).length) {
     return `${path}: ${(actual as readonly unknown[]).length} rows, were ${expected.length}`;
   }
-  for (const [name, value] of Object.entries(expected)) {
+  for (const [name, value] of Object.entries(corrected(expected))) {
     const difference = differenceFrom(value, (actual as Record<string, unknown>)[name], `${path}/${name}`);
     if (difference !== null) return difference;
   }
   return null;
+}
+
+/** Earlier releases showed a message as pending although all its groups had consumed it. */
+function corrected(row: {
+  status?: unknown;
+  queueStatus?: unknown;
+  busStatus?: { consumedBy: number; totalGroups: number };
+}) {
+  const { consumedBy = 0, totalGroups } = row.busStatus ?? {};
+  const isConsumed = row.status === 'pending' && !row.queueStatus && consumedBy > 0 && consumedBy === totalGroups;
+  return isConsumed ? { ...row, status: 'completed' } : row;
 }

@@ -138,14 +138,14 @@ export const queueOptionTable = {
   retentionSinkHold: {
     type: 'text',
     default: '',
-    meaning: 'Name of a sink that holds retention back; [A-Za-z0-9._-], at most 64.',
+    meaning: 'Stored for Queen MQ clients, and has no effect; [A-Za-z0-9._-], at most 64.',
   },
   retentionSinkHoldMaxSeconds: {
     type: 'integer',
     default: 604_800,
     min: 0,
     max: 31_536_000,
-    meaning: 'Seconds for which the sink may hold retention back; 60 or more, or 0.',
+    meaning: 'Stored for Queen MQ clients, and has no effect; 60 or more, or 0.',
   },
   maxLeaseSeconds: {
     type: 'integer',
