@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseSeed } from '../crash/seeded-random.ts';
 import { type BrokerProcess, sized, slow } from '../e2e/broker-process.ts';
-import { passed } from '../e2e/clock.ts';
+import { eventually, passed } from '../e2e/clock.ts';
 import { testedShards } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { ClusterLoad } from './cluster-load.ts';
@@ -127,9 +127,12 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
   }
 
   it('goes on when the other brokers do not reach the one that decides', async () => {
-    await survives('owner cut off from the other brokers', async (_, owner) => {
+    await survives('owner cut off from the other brokers', async ({ client }, owner) => {
       cluster.networksOf(owner).fromBrokers.hold();
       await passed(outageMs);
+      await eventually(async () => client.failures.size > 0, 120_000, 'a follower gives up a request');
+      // The leader stays. Followers hold each request for seconds, and would soon hold those of all callers.
+      for (const broker of cluster.brokers) if (broker !== owner) client.avoided.add(broker);
     });
   });
 
