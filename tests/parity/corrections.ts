@@ -37,6 +37,11 @@ export const corrections: readonly Correction[] = [
     accepts: /^\/body\/(messages\/\d+: was .*"status":"pending"|total: )/,
   },
   {
+    reason: 'Deleting a queue also cancels the delayed links into it, which takes further records',
+    request: /^GET \S+\/audit\?/,
+    accepts: /^\/body\/entries\/\d+\/effects\/records: /,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

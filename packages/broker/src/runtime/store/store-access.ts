@@ -774,8 +774,13 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     // In the order of the log, because one read brings neighbouring values into memory.
     const ordered = [...values].sort((a, b) => a.address - b.address);
     for (const { address, length, at } of valueRuns(ordered)) {
-      await this.#load(address, length);
-      target.set(this.#loadedBytes(address, length), at);
+      // A migration may end a pack between two adjacent values.
+      for (let from = address, end = address + length; from < end; ) {
+        const to = Math.min(end, this.#log.segmentEnd(from) ?? end);
+        await this.#load(from, to - from);
+        target.set(this.#loadedBytes(from, to - from), at + from - address);
+        from = to;
+      }
     }
     for (const { address, length, checksum, at } of ordered) {
       if (length === 0) continue;
