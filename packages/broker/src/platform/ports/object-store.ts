@@ -1,0 +1,34 @@
+import type { ReadableFile } from './disk.ts';
+
+/**
+ * A bucket of immutable objects. It is never listed. Keys are relative to the prefix of the store, and consist of
+ * letters, digits and `-_./`. Each call makes a bounded number of attempts, and then rejects with an `ObjectStoreError`.
+ */
+export interface ObjectStore {
+  /** The URL without credentials, for messages. */
+  readonly location: string;
+  /** Stores the whole file in one request. Resolves when the store has confirmed its checksum. */
+  put(key: string, file: ReadableFile): Promise<void>;
+  /** Fills `target` from `position`. An object that ends earlier counts as `missing`. */
+  get(key: string, target: Uint8Array, position: number): Promise<void>;
+  /** Also resolves when there is no such object. */
+  delete(key: string): Promise<void>;
+  /** Ends running calls, which reject as `unavailable`, and refuses later ones. */
+  close(): Promise<void>;
+}
+
+/**
+ * `missing`: the bucket exists, and the object does not. `refused`: the credentials, permissions or URL must change.
+ * `unavailable`: a later attempt may succeed. After `unavailable`, a put or delete may still take effect.
+ */
+export type ObjectStoreFault = 'missing' | 'refused' | 'unavailable';
+
+export class ObjectStoreError extends Error {
+  readonly code = 'EOBJECTSTORE';
+  readonly fault: ObjectStoreFault;
+
+  constructor(fault: ObjectStoreFault, message: string) {
+    super(message);
+    this.fault = fault;
+  }
+}
