@@ -1,4 +1,5 @@
 /** Programs that the extended suite needs. A single file skips its tests without them; the suite fails instead. */
+import { withoutSeaweed } from '../scripts/lib/seaweed.ts';
 import { withoutNats } from './cluster/nats-servers.ts';
 import { pythonClient, schemathesis } from './conformance/python-client.ts';
 import { without } from './deploy/programs.ts';
@@ -9,6 +10,7 @@ export async function missingPrerequisites(): Promise<string[]> {
   const [python, fuzzer] = await Promise.all([pythonClient(), schemathesis()]);
   return [
     withoutNats,
+    withoutSeaweed(),
     withoutBrowser && 'no chromium in PATH',
     'missing' in python && `no Python client: ${python.missing}`,
     'missing' in fuzzer && `no Schemathesis: ${fuzzer.missing}`,

@@ -10,6 +10,7 @@ const entryPoints: readonly string[] = [
   'packages/dashboard/src/main.tsx',
   'packages/broker/src/app/mod.ts',
   'packages/broker/src/cli/main.ts',
+  'packages/broker/src/platform/system/s3/s3-store.ts',
   'packages/broker/tests/simulation/main.ts',
   'scripts/demo/main.ts',
   'scripts/openapi/api.ts',
@@ -83,6 +84,7 @@ const suiteFolders: readonly string[] = [
   'tests/parity/',
   'tests/releases/',
   'tests/tidy/',
+  'tests/tier/',
 ];
 
 /** Tests that cover several sources, or a program as a whole. */

@@ -39,6 +39,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   cluster: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder'], ...pure },
   nats: { parts: ['ports'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
   system: { parts: ['ports'], packages: ['croner'], host: true },
+  s3: { parts: ['ports', 'config'], packages: ['aws4', 'undici'], host: true },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },
   features: {
     parts: ['protocol', 'base', 'ports', 'core', 'codec', 'engine', 'answers', 'routing', 'runtime'],
@@ -97,6 +98,7 @@ export const importTable: Readonly<Record<string, Part>> = {
       'cluster',
       'nats',
       'system',
+      's3',
       'routing',
       'transport',
       'http',
@@ -156,7 +158,7 @@ export const pureParts: readonly string[] = [
 
 /** Directories below the top level that are parts of their own. */
 const nestedParts =
-  'platform/\\w+|storage/(?:log|folder|backup|migration)|cluster/(?:nats|transport)|http/tokens|runtime/ephemeral';
+  'platform/system/s3|platform/\\w+|storage/(?:log|folder|backup|migration)|cluster/(?:nats|transport)|http/tokens|runtime/ephemeral';
 const brokerFile = new RegExp(`^packages/broker/src/(${nestedParts}|[^/]+)/`);
 /** Directories that are compiled with another part. */
 const partOfFolder: Readonly<Record<string, string>> = {

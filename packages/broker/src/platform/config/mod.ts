@@ -16,4 +16,5 @@ export {
 export { redactCredentials, redactUrls } from './redact.ts';
 export { optionsHelp, optionsMarkdown } from './tables.ts';
 export { decodeLines, decodeText, EncodingError } from './text-input.ts';
+export { type ParsedTierUrl, parseTierUrl, type TierUrl } from './tier-url.ts';
 export { parseInUnit, refusalText, sizeText } from './values.ts';

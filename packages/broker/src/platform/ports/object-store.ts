@@ -7,7 +7,10 @@ import type { ReadableFile } from './disk.ts';
 export interface ObjectStore {
   /** The URL without credentials, for messages. */
   readonly location: string;
-  /** Stores the whole file in one request. Resolves when the store has confirmed its checksum. */
+  /**
+   * Stores the whole file in one request. Resolves when the store has confirmed its checksum. If the file cannot be
+   * read, rejects with the file's own error.
+   */
   put(key: string, file: ReadableFile): Promise<void>;
   /** Fills `target` from `position`. An object that ends earlier counts as `missing`. */
   get(key: string, target: Uint8Array, position: number): Promise<void>;

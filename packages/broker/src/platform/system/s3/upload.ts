@@ -1,0 +1,51 @@
+/** Reads a file for a PUT: once for its checksum, and once per attempt. */
+import { createHash } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { ReadableFile } from '../../ports/mod.ts';
+import type { S3Response } from './exchange.ts';
+import { type Failure, foreignResponse, isWebPage } from './failures.ts';
+
+/** Hashing this much takes under a millisecond. */
+const chunkBytes = 256 * 1024;
+
+/** A failed read of the local file, as opposed to a failure of the store. */
+export class SourceError extends Error {}
+
+async function readChunk(file: ReadableFile, chunk: Uint8Array, position: number): Promise<Uint8Array> {
+  try {
+    const length = await file.read(chunk, position);
+    if (length > 0) return chunk.subarray(0, length);
+    throw Object.assign(new Error(`the file ends at byte ${position}, before its size`), { code: 'EIO' });
+  } catch (cause) {
+    throw new SourceError('cannot read the file', { cause });
+  }
+}
+
+/** Each chunk is a new buffer, because the socket may still hold the previous one. */
+export async function* chunksOf(file: ReadableFile, size: number): AsyncGenerator<Uint8Array> {
+  for (let position = 0; position < size; ) {
+    const chunk = await readChunk(file, Buffer.allocUnsafe(Math.min(chunkBytes, size - position)), position);
+    position += chunk.length;
+    // A file in memory and a fast socket would otherwise never let the event loop run.
+    await nextTurn();
+    yield chunk;
+  }
+}
+
+export async function md5Of(file: ReadableFile, size: number, signal: AbortSignal): Promise<Buffer> {
+  const hash = createHash('md5');
+  for await (const chunk of chunksOf(file, size)) {
+    signal.throwIfAborted();
+    hash.update(chunk);
+  }
+  return hash.digest();
+}
+
+/** For a 2xx response. The ETag of an unencrypted object is its MD5, which exposes a store that ignores Content-MD5. */
+export function checkUpload(response: S3Response, md5: Buffer): Failure | null {
+  const { etag, 'x-amz-server-side-encryption': encryption } = response.headers;
+  if (etag === undefined || isWebPage(response.headers)) return foreignResponse(response);
+  const stored = /^"?([\da-f]{32})"?$/i.exec(etag)?.[1].toLowerCase();
+  if (stored === undefined || encryption !== undefined || stored === md5.toString('hex')) return null;
+  return { fault: 'unavailable', text: 'the ETag of the stored object is not the MD5 of the file' };
+}
