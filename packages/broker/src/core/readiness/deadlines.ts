@@ -11,9 +11,12 @@ export interface DeadlineColumn {
   readonly deadlineAt: Int32Array;
 }
 
+/** Not a power of two, so that a large heap does not double in the same step as its table. */
+const placesAtFirst = 72;
+
 export class Deadlines {
-  #at = new Float64Array(64);
-  #row = new Int32Array(64);
+  #at = new Float64Array(placesAtFirst);
+  #row = new Int32Array(placesAtFirst);
   #count = 0;
   readonly #table: DeadlineColumn;
 

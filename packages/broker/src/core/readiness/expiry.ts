@@ -14,13 +14,15 @@ import { Deadlines } from './deadlines.ts';
 
 /** Slots of deleted queues that one `take` skips at most. */
 const passedMax = 5000;
+/** Doubling from here meets neither the heap's steps nor those of the partition table. */
+const slotsAtFirst = 80;
 
 export class Expiry {
   readonly #state: BrokerState;
   /** Place of each slot in the heap, plus 1; 0 = none. */
-  deadlineAt = new Int32Array(64);
+  deadlineAt = new Int32Array(slotsAtFirst);
   /** 1 = the slot is due again when one of its cursors moves. */
-  #waits = new Uint8Array(64);
+  #waits = new Uint8Array(slotsAtFirst);
   readonly #deadlines: Deadlines;
   /** Queues whose slots are still to be filed, each with the position of the next slot. */
   readonly #walks = new Map<Queue, number>();

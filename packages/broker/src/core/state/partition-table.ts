@@ -16,16 +16,13 @@ import {
   ColumnGrowth,
   grownFloat64,
   grownInt32,
-  grownUint8,
-  grownUint16,
   grownUint32,
   RowAllocator,
   roomToGrow,
   rowsAtFirst,
 } from './columns.ts';
+import { NameArena } from './name-arena.ts';
 
-/** Bytes per row that a new table reserves for names. */
-const nameBytesExpected = 32;
 /** A power of two, larger than the number of partitions that a push or a pop usually touches. */
 const recentSlots = 4096;
 /** A hash table is doubled when more than this share of its buckets is taken. */
@@ -36,8 +33,6 @@ const copiedSlotsPerAdd = 16;
 /** Buckets of a part of a hash table that fits into the processor's caches. */
 const bucketsPerPart = 1 << 17;
 const onceText = 'a partition name is added once';
-/** The arena is rewritten when more than half of it, and at least this many bytes, belongs to deleted names. */
-const arenaGarbageBytesMin = 1 << 20;
 
 /** Partitions made one after the other are mostly used one after the other, so as many of them are neighbours in the table. */
 const neighbourBits = 3;
@@ -77,12 +72,8 @@ export class PartitionTable {
   /** First cursor row of the partition; −1 = none. */
   firstCursor: Int32Array;
 
-  #nameAt: Uint32Array;
-  #nameLength: Uint16Array;
   #nameHash: Uint32Array;
-  #arena: Uint8Array;
-  #arenaUsed = 0;
-  #arenaGarbage = 0;
+  readonly #arena: NameArena;
   #byName = new Int32Array(4 * rowsAtFirst);
   #byPid = new Int32Array(4 * rowsAtFirst);
   #next: NextTables | null = null;
@@ -107,15 +98,13 @@ export class PartitionTable {
     this.keptSinceUs = new Float64Array(rows);
     this.retainedBytes = new Float64Array(rows);
     this.firstCursor = new Int32Array(rows);
-    this.#nameAt = new Uint32Array(rows);
-    this.#nameLength = new Uint16Array(rows);
     this.#nameHash = new Uint32Array(rows);
-    this.#arena = new Uint8Array(rows * nameBytesExpected);
+    this.#arena = new NameArena(rows);
     this.#growth = this.#growthFrom(rows);
   }
 
   get liveNameBytes(): number {
-    return this.#arenaUsed - this.#arenaGarbage;
+    return this.#arena.liveBytes;
   }
 
   get count(): number {
@@ -172,18 +161,17 @@ export class PartitionTable {
   }
 
   #nameEquals(slot: number, bytes: Uint8Array, start: number, end: number): boolean {
-    const length = this.#nameLength[slot];
+    const length = this.#arena.length(slot);
     if (length !== end - start) return false;
-    const arena = this.#arena;
-    const at = this.#nameAt[slot];
+    const arena = this.#arena.bytes;
+    const at = this.#arena.start(slot);
     for (let i = 0; i < length; i++) if (arena[at + i] !== bytes[start + i]) return false;
     return true;
   }
 
   /** Bytes of the name: a view into the arena, valid until the next `add` or `remove`. */
   nameBytes(slot: number): Uint8Array {
-    const at = this.#nameAt[slot];
-    return this.#arena.subarray(at, at + this.#nameLength[slot]);
+    return this.names.subarray(this.nameStart(slot), this.nameEnd(slot));
   }
 
   nameText(slot: number): string {
@@ -192,15 +180,15 @@ export class PartitionTable {
 
   /** The arena of all names; the name of a slot is [nameStart, nameEnd). Valid until the next `add` or `remove`. */
   get names(): Uint8Array {
-    return this.#arena;
+    return this.#arena.bytes;
   }
 
   nameStart(slot: number): number {
-    return this.#nameAt[slot];
+    return this.#arena.start(slot);
   }
 
   nameEnd(slot: number): number {
-    return this.#nameAt[slot] + this.#nameLength[slot];
+    return this.#arena.start(slot) + this.#arena.length(slot);
   }
 
   isEmpty(slot: number): boolean {
@@ -231,16 +219,7 @@ export class PartitionTable {
     const usedBefore = this.#rows.used;
     const slot = this.#rows.take();
     this.#growth.reach(slot);
-    const length = end - start;
-    if (this.#arenaUsed + length > this.#arena.length) {
-      this.#arena = grownUint8(this.#arena, Math.max(this.#arena.length * 2, this.#arenaUsed + length));
-    }
-    const arena = this.#arena;
-    let at = this.#arenaUsed;
-    this.#nameAt[slot] = at;
-    for (let i = start; i < end; i++) arena[at++] = bytes[i];
-    this.#arenaUsed = at;
-    this.#nameLength[slot] = length;
+    this.#arena.add(slot, bytes, start, end);
     this.#nameHash[slot] = nameHash;
     this.pid[slot] = pid;
     this.queueNumber[slot] = queueNumber;
@@ -254,6 +233,7 @@ export class PartitionTable {
       this.retainedBytes[slot] = 0;
     }
     if (this.#isFilling) return slot;
+    this.#arena.step();
     this.#insert(this.#byName, PartitionTable.#bucketHash(queueNumber, nameHash), slot);
     this.#insert(this.#byPid, mixPid(pid), slot);
     if (this.#next !== null || this.#rows.live > this.#byName.length * loadMax) this.#rehashStep(slot);
@@ -267,12 +247,12 @@ export class PartitionTable {
       this.#erase(this.#next.byName, this.#homeOf(slot, true), slot, true);
       this.#erase(this.#next.byPid, this.#homeOf(slot, false), slot, false);
     }
-    this.#arenaGarbage += this.#nameLength[slot];
+    this.#arena.remove(slot);
     this.queueNumber[slot] = -1;
     this.pid[slot] = 0;
     this.firstCursor[slot] = -1;
     this.#rows.give(slot);
-    if (this.#arenaGarbage > arenaGarbageBytesMin && this.#arenaGarbage * 2 > this.#arenaUsed) this.#compactArena();
+    this.#arena.step();
   }
 
   #insert(table: Int32Array, hash: number, slot: number): void {
@@ -380,7 +360,7 @@ export class PartitionTable {
   #haveSameName(slot: number, other: number): boolean {
     const isSameHash = this.#nameHash[slot] === this.#nameHash[other];
     if (!isSameHash || this.queueNumber[slot] !== this.queueNumber[other]) return false;
-    return this.#nameEquals(other, this.#arena, this.nameStart(slot), this.nameEnd(slot));
+    return this.#nameEquals(other, this.names, this.nameStart(slot), this.nameEnd(slot));
   }
 
   #partOf(hash: number): number {
@@ -413,12 +393,7 @@ export class PartitionTable {
       (capacity) => {
         this.firstCursor = grownInt32(this.firstCursor, capacity);
       },
-      (capacity) => {
-        this.#nameAt = grownUint32(this.#nameAt, capacity);
-      },
-      (capacity) => {
-        this.#nameLength = grownUint16(this.#nameLength, capacity);
-      },
+      (capacity) => this.#arena.growRows(capacity),
       (capacity) => {
         this.#nameHash = grownUint32(this.#nameHash, capacity);
       },
@@ -427,40 +402,4 @@ export class PartitionTable {
       },
     ]);
   }
-
-  #compactArena(): void {
-    const before = this.#arena;
-    const arena = new Uint8Array(Math.max(1024, (this.#arenaUsed - this.#arenaGarbage) * 2));
-    const { pid } = this;
-    const nameAt = this.#nameAt;
-    const nameLength = this.#nameLength;
-    const slots = this.#rows.used;
-    let at = 0;
-    // Names of slots that were added one after the other lie next to each other, and are copied together.
-    let runFrom = 0;
-    let runEnd = 0;
-    for (let slot = 0; slot < slots; slot++) {
-      if (pid[slot] === 0) continue;
-      const from = nameAt[slot];
-      if (from !== runEnd) {
-        copyNames(before, runFrom, runEnd, arena, at - (runEnd - runFrom));
-        runFrom = from;
-      }
-      runEnd = from + nameLength[slot];
-      nameAt[slot] = at;
-      at += nameLength[slot];
-    }
-    copyNames(before, runFrom, runEnd, arena, at - (runEnd - runFrom));
-    this.#arena = arena;
-    this.#arenaUsed = at;
-    this.#arenaGarbage = 0;
-  }
-}
-
-/** Up to this length a loop is faster than `set` with a view. */
-const shortRunBytes = 32;
-
-function copyNames(source: Uint8Array, from: number, end: number, target: Uint8Array, at: number): void {
-  if (end - from > shortRunBytes) target.set(source.subarray(from, end), at);
-  else for (let i = from, to = at; i < end; i++) target[to++] = source[i];
 }

@@ -137,6 +137,26 @@ describe('the partition table', () => {
     assert.notEqual(addTo(table, 3, 2, 'a'), findIn(table, 1, 'a'));
   });
 
+  it('keeps every name readable while names move to a larger or smaller array', () => {
+    const table = new PartitionTable(2);
+    const live = new Map<number, string>();
+    let arrays = 0;
+    for (let n = 0, before = table.names; n < 30_000; n++) {
+      const name = `${n}`.padEnd(n % 7 === 0 ? 1500 : 20, 'n');
+      const bytes = Buffer.from(name);
+      live.set(table.add(n + 1, 1, 1, Math.imul(n, 0x9e3779b1) >>> 0, bytes, 0, bytes.length), name);
+      const slot = (n * 7919) % 3001;
+      if (n > 2000 && live.delete(slot)) table.remove(slot);
+      if (table.names === before) continue;
+      before = table.names;
+      arrays++;
+      for (const [each, expected] of live) assert.equal(table.nameText(each), expected);
+    }
+    assert.ok(arrays > 10);
+    assert.equal(table.liveNameBytes, [...live.values()].join('').length);
+    assert.ok(table.names.length < table.liveNameBytes * 3);
+  });
+
   it('gives the memory of removed names back and keeps the others readable', () => {
     const table = new PartitionTable(2);
     const long = (n: number): string => `${n}`.padEnd(400, 'n');
