@@ -11,7 +11,7 @@ import { type LimitGate, leaseRoom } from '../state/limit-gate.ts';
 import { type Subscription, usPerSecond } from '../state/queue.ts';
 
 /** Size of the bucket: the records of this many seconds may be delivered at once. */
-const burstSeconds = 0.1;
+export const burstSeconds = 0.1;
 /** Tolerance, so that rounding of times does not cost a record. */
 const slack = 1e-6;
 

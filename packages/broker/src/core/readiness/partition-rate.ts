@@ -4,9 +4,7 @@
  */
 import type { BrokerState } from '../state/broker-state.ts';
 import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
-
-/** One delivery has at most the messages of this many seconds. */
-const burstSeconds = 0.1;
+import { burstSeconds } from './group-limits.ts';
 
 /** The limit that was set for this partition alone. */
 export function ownRate({ partitions }: BrokerState, { base }: Queue, slot: number): number | undefined {

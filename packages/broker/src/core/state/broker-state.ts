@@ -748,7 +748,7 @@ export class BrokerState implements RecordHandlers {
     const records = logStart - partitions.logStart[slot];
     const bytes = partitions.retainedBytes[slot];
     if (records > 0) this.#moveLogStart({ pid, logStart, records, bytes, keptSinceUs: 0 }, false);
-    this.traces.forgetPartition(queue.tenant, pid);
+    this.traces.remove((trace) => trace.pid === pid, queue.tenant);
     this.partitionsDeleted({ queueNumber: queue.number, pids: [pid] });
   }
 

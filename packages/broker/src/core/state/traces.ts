@@ -59,18 +59,15 @@ export class Traces {
     this.#rows.add(record);
   }
 
-  remove(isMeant: (record: TraceRecord) => boolean): void {
-    const tenants = new Set(Array.from(this.all(), ({ tenant }) => tenant));
+  /** @param only the one tenant whose traces are looked at */
+  remove(isMeant: (record: TraceRecord) => boolean, only?: number): void {
+    const tenants = only === undefined ? new Set(Array.from(this.all(), ({ tenant }) => tenant)) : [only];
     for (const tenant of tenants) this.#rows.remove(tenant, Number.POSITIVE_INFINITY, isMeant);
   }
 
   /** Removes the traces of a tenant. */
   forget(tenant: number): void {
     this.#rows.forget(tenant);
-  }
-
-  forgetPartition(tenant: number, pid: number): void {
-    this.#rows.remove(tenant, Number.POSITIVE_INFINITY, (row) => row.pid === pid);
   }
 
   /** Tenant by tenant, oldest first. */

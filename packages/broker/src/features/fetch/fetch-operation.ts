@@ -18,7 +18,7 @@ import type { Caller } from '../../engine/mod.ts';
 import type { Operation } from '../../runtime/loop/operations.ts';
 import type { FetchWaiter } from '../../runtime/reads/fetch-waiters.ts';
 import type { BlockWaves, WaveBlock, WaveTarget } from '../../runtime/store/block-waves.ts';
-import { FetchedFacts, StoreDamage } from '../../runtime/store/store-access.ts';
+import { FetchedFacts, StoreDamage, unlessDamaged } from '../../runtime/store/store-access.ts';
 import type { OffsetReads } from './offset-reads.ts';
 import type { FetchEntry, FetchReply, FetchRequest, PartitionBounds } from './views.ts';
 
@@ -349,11 +349,9 @@ export class FetchOperation implements Operation, FetchWaiter {
   async #writeLinks(target: Target, { firstOffset, count }: WaveBlock): Promise<number> {
     const { slot, pid, next } = target;
     while (target.next < firstOffset + count && this.#goesOn(target) && !this.#isGone(target)) {
-      const window = await this.#reads.session.access
-        .readBlock(slot, pid, target.next)
-        .catch((error: unknown) => (error instanceof StoreDamage ? null : Promise.reject(error)));
+      const window = await unlessDamaged(this.#reads.session.access.readBlock(slot, pid, target.next));
       if (this.#phase !== 'reading' || this.#cancelled) break;
-      if (window === null) this.#lost(target, 'has lost the origin of a link');
+      if (window === undefined) this.#lost(target, 'has lost the origin of a link');
       else this.#writeBlock(target, window);
     }
     return target.next - next;
