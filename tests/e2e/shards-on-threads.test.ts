@@ -262,7 +262,7 @@ describe('a broker with several shards', () => {
     await file.write('harm', 40_000);
     await file.close();
     const peeked = await sharded.send(1, 'GET', '/api/v1/resources/queues/orders/partitions/p/peek?limit=10');
-    assert.equal(peeked.status, 500);
+    assert.equal(peeked.status, 409);
     const { body } = await sharded.send<Health>(0, 'GET', '/health');
     assert.equal(body.status, 'healthy');
     assert.match(body.detail ?? '', /^shard 2: .* is damaged$/);

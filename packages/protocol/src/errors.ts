@@ -128,6 +128,11 @@ export const errorTable = {
     retriable: false,
     meaning: 'The queue is encrypted and the broker was started without a key: nothing was stored.',
   },
+  data_corrupt: {
+    status: 409,
+    retriable: false,
+    meaning: 'The request needs stored data that is corrupt, such as the message that a pushed one may duplicate.',
+  },
   conflict: {
     status: 409,
     retriable: false,

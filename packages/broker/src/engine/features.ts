@@ -23,6 +23,7 @@ export const features = [
   // Reads the records `partitionDeleted`, `partitionRate` and `messageCancelled`, and applies the sparse queue options.
   'partition-controls',
   // Reads version 2 packs in the files that members copy from each other, and the record `tracesErased`.
+  // Knows the error `data_corrupt`.
   'sorted-packs',
 ] as const;
 

@@ -215,7 +215,7 @@ class RedriveJob {
       if (result === 'moved') this.#moved++;
       else if (result === 'duplicate') this.#duplicates++;
       else if (result === 'refused') this.#failed++;
-    } else if (failure.code === 'internal' && result === null) {
+    } else if ((failure.code === 'data_corrupt' || failure.code === 'internal') && result === null) {
       // Only this dead letter is damaged: the job goes on.
       this.#failed++;
       this.#lastError = failure.message;

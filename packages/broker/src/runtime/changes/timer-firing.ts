@@ -53,6 +53,7 @@ const passingCodes: readonly Refusal['code'][] = [
   'storage_full',
   'memory_pressure',
   'internal',
+  'data_corrupt',
   'quota_exceeded',
   'storage_quota_exceeded',
 ];

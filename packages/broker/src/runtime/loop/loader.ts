@@ -11,7 +11,7 @@ import type { DamagedRecords, MissingRow, PopOutcome, Refusal } from '../../core
 import type { ReadReply } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import { sortedAddressMin } from '../../platform/ports/mod.ts';
-import { asError } from '../reads/failed-read.ts';
+import { asError, damageRefusal } from '../reads/failed-read.ts';
 import { NoRoomForLookups } from '../store/id-finder.ts';
 import { LoadPace } from '../store/load-pace.ts';
 import { FetchedFacts, type Need, StoreDamage } from '../store/store-access.ts';
@@ -118,8 +118,7 @@ export class Loader {
   }
 
   #refuseDamaged(operation: Operation, error: StoreDamage): void {
-    this.#session.tally.noteDamage(error);
-    operation.release({ ok: false, code: 'internal', message: error.message });
+    operation.release(damageRefusal(this.#session, error));
     this.#session.access.end(operation.facts);
   }
 

@@ -7,15 +7,24 @@ export function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error));
 }
 
+/** Logs corrupt data and returns the refusal for the request that needs it. */
+export function damageRefusal({ host, tally }: Session, error: StoreDamage): Refusal {
+  tally.noteDamage(error);
+  // A member of an earlier release cannot pass on a code that it does not know.
+  const code = host.allMembersHave?.('sorted-packs') === false ? 'internal' : 'data_corrupt';
+  return { ok: false, code, message: `${error.message}; see \`lanemq repair\`` };
+}
+
 /**
  * Logs a failed read and returns the refusal for the client. A read that failed because its session has ended is not logged: its
  * store was closed, and that says nothing of the disk.
  */
-export function failedRead({ host, tally, turns }: Session, what: string, error: unknown): Refusal {
+export function failedRead(session: Session, what: string, error: unknown): Refusal {
+  const { host, turns } = session;
   if (turns.ended !== null) return turns.ended;
+  if (error instanceof StoreDamage) return damageRefusal(session, error);
   const { message } = asError(error);
-  if (error instanceof StoreDamage) tally.noteDamage(error);
-  else host.log('error', `${what}: ${message}`);
+  host.log('error', `${what}: ${message}`);
   return { ok: false, code: 'internal', message };
 }
 
