@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../codec/hasher.ts';
 import { NodeDisk } from '../platform/system/node-disk.ts';
+import { collectGarbage } from '../platform/system/system-memory.ts';
 import { zlibCompression as compression } from '../platform/system/zlib-compression.ts';
 import { writePack } from '../storage/packs/write-pack.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
@@ -70,7 +71,11 @@ async function work(job: Job): Promise<JobAnswer> {
 
 let last: Promise<void> = Promise.resolve();
 port.on('message', (job: Job) => {
-  const run = async (): Promise<void> => port.postMessage(await work(job));
+  const run = async (): Promise<void> => {
+    port.postMessage(await work(job));
+    // The memory budget has room for one copy of the state, and the next snapshot may follow at once.
+    if (job.kind === 'snapshot') collectGarbage();
+  };
   if (job.kind === 'pack') void run();
   else last = last.then(run);
 });

@@ -18,12 +18,22 @@ function oldSpaceBytes(): number {
   return mebibytes > 0 ? Math.min(limit, mebibytes * 2 ** 20) : limit * 0.9;
 }
 
+let collect: (() => void) | undefined;
+
+/** Of the calling thread. */
+export function collectGarbage(): void {
+  if (collect === undefined) {
+    setFlagsFromString('--expose-gc');
+    collect = runInNewContext('gc') as () => void;
+  }
+  collect();
+}
+
 export class SystemMemory implements Memory {
   readonly heapLimitBytes = oldSpaceBytes();
   readonly stateLimitBytes: number;
   readonly #isShared: boolean;
   #reported = 0n;
-  #collect: (() => void) | undefined;
 
   /** @param isShared false: the limit is for this shard alone */
   constructor(stateLimitBytes: number, isShared: boolean) {
@@ -36,11 +46,7 @@ export class SystemMemory implements Memory {
   }
 
   collectGarbage(): void {
-    if (this.#collect === undefined) {
-      setFlagsFromString('--expose-gc');
-      this.#collect = runInNewContext('gc') as () => void;
-    }
-    this.#collect();
+    collectGarbage();
   }
 
   report(bytes: number): number {
