@@ -42,12 +42,32 @@ function skipString(bytes: Uint8Array, at: number, end: number): number {
   return end;
 }
 
+/** Up to this distance a loop finds a quote sooner than `indexOf`. */
+const nearBytes = 16;
+
+/** Like `skipString`, but fast for long text; it does not set `hasEscape`. */
+function skipText(bytes: Uint8Array, at: number, end: number): number {
+  for (let p = at + 1; p < end; ) {
+    for (const near = Math.min(end, p + nearBytes); p < near; p++) {
+      if (bytes[p] === ascii.quote) return p + 1;
+      if (bytes[p] === ascii.backslash) p++;
+    }
+    const quote = bytes.indexOf(ascii.quote, p);
+    if (quote < 0 || quote >= end) break;
+    let backslashes = 0;
+    while (bytes[quote - backslashes - 1] === ascii.backslash) backslashes++;
+    p = quote + 1;
+    if (backslashes % 2 === 0) return p;
+  }
+  return end;
+}
+
 /** The position of the comma or bracket that follows a value. */
 function skipValue(bytes: Uint8Array, at: number, end: number): number {
   let depth = 0;
   for (let p = at; p < end; p++) {
     const byte = bytes[p];
-    if (byte === ascii.quote) p = skipString(bytes, p, end) - 1;
+    if (byte === ascii.quote) p = skipText(bytes, p, end) - 1;
     else if (byte === ascii.braceOpen || byte === ascii.bracketOpen) depth++;
     else if (byte === ascii.braceClose || byte === ascii.bracketClose) depth--;
     if (depth < 0 || (depth === 0 && byte === ascii.comma)) return p;

@@ -38,6 +38,16 @@ describe('filters', () => {
     }
   });
 
+  it('find a field behind a string of any length, wherever that has quotes and backslashes', () => {
+    for (let length = 0; length < 40; length++) {
+      for (const special of ['', '"', '\\', '\\"', '\\\\', '","a":2,"']) {
+        const text = `${'x'.repeat(length)}${special}`;
+        const json = JSON.stringify({ s: text, t: [text + text], a: 3, u: text });
+        assert.ok(matches(json, 'data.a = 3'), json);
+      }
+    }
+  });
+
   it('report the position of an error', () => {
     const valid = ['data', '=', 1];
     for (const [filter, position] of [
