@@ -3,10 +3,12 @@ import { before, describe, it } from 'node:test';
 import { beginHistory } from '../../src/cluster/history.ts';
 import { createHasher, type Hasher, scanPushBody } from '../../src/codec/mod.ts';
 import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
+import { forceDelete } from '../../src/features/queues/operations.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
 import { hashState } from '../../src/storage/folder/snapshots.ts';
+import { filesWith } from '../runtime/upkeep/pack-machine.ts';
 import { SimulatedDisk } from '../simulation/host/simulated-disk.ts';
-import { SimulatedProcess } from '../simulation/host/simulated-process.ts';
+import { type ProcessHost, SimulatedProcess } from '../simulation/host/simulated-process.ts';
 import { SimulatedRandom } from '../simulation/host/simulated-random.ts';
 import { SimulatedScheduler } from '../simulation/host/simulated-scheduler.ts';
 import { SimulatedSharedLog } from '../simulation/host/simulated-shared-log.ts';
@@ -27,9 +29,11 @@ class Cluster {
   readonly lines: string[] = [];
   #pushed = 0;
   #starts = 0;
+  readonly #host: Partial<ProcessHost>;
 
-  constructor(size: number) {
+  constructor(size: number, host: Partial<ProcessHost> = {}) {
     const { scheduler } = this;
+    this.#host = host;
     this.log = new SimulatedSharedLog(scheduler, new SimulatedRandom(1));
     this.disks = Array.from({ length: size }, () => new SimulatedDisk({ seed: 1, scheduler, latencyMsMax: 1 }));
     this.log.store(0, beginHistory(new SystemClock(), new SimulatedRandom(2), plain));
@@ -53,6 +57,7 @@ class Cluster {
       log: (level, text) => this.lines.push(`${scheduler.nowMs} ${level} ${text}`),
       fatal: (error) => assert.fail(error),
       opened: async () => undefined,
+      ...this.#host,
     });
     this.processes[i] = process;
     void process.start();
@@ -73,10 +78,8 @@ class Cluster {
   }
 
   /** Pushes one message; the answer comes later. */
-  push(process: SimulatedProcess): Promise<Answer> {
-    const body = new TextEncoder().encode(
-      JSON.stringify({ items: [{ queue: 'q', partition: 'p', payload: this.#pushed++ }] }),
-    );
+  push(process: SimulatedProcess, queue = 'q', payload: unknown = this.#pushed++): Promise<Answer> {
+    const body = new TextEncoder().encode(JSON.stringify({ items: [{ queue, partition: 'p', payload }] }));
     const scanned = scanPushBody(body);
     assert.ok(scanned.ok);
     return new Promise((resolve) => {
@@ -115,6 +118,33 @@ describe('members of a cluster', () => {
     assert.equal(cluster.owners.length, 1);
     const hashes = await cluster.hashes();
     assert.equal(new Set(hashes).size, 1, hashes.join('\n'));
+  });
+
+  it('followers erase a deleted queue within the period, without requests, also one that was down', async () => {
+    const periodMs = 200_000;
+    const cluster = new Cluster(3, { housekeeping: { intervalMs: 1000, eraseWithinUs: periodMs * 1000 } });
+    const leader = await cluster.ownerWithin(2000);
+    for (let i = 0; i < 60; i++) {
+      await cluster.run(cluster.push(leader, 'secret-queue', 'secret-payload'));
+      await cluster.run(cluster.push(leader, 'q', `kept-${i}.`));
+    }
+    await cluster.scheduler.advance(2000);
+    for (const disk of cluster.disks) assert.notDeepEqual(filesWith(disk, 'secret-payload'), []);
+    const down = cluster.processes.findIndex((process) => process !== leader);
+    cluster.processes[down].die();
+    cluster.disks[down].kill();
+    const deleted = new Promise((send) =>
+      leader.shard?.run(forceDelete, 'secret-queue', { caller: defaultCaller, encode: () => undefined, send }),
+    );
+    assert.equal(await cluster.run(deleted), null);
+    await cluster.scheduler.advance(5000);
+    cluster.start(down);
+    await cluster.scheduler.advance(periodMs - 5000);
+    for (const disk of cluster.disks) {
+      assert.deepEqual(filesWith(disk, 'secret-'), []);
+      for (const i of [0, 30, 59]) assert.notDeepEqual(filesWith(disk, `kept-${i}.`), []);
+    }
+    assert.equal(new Set(await cluster.hashes()).size, 1);
   });
 
   it('a broker that was started again knows who decides', async () => {

@@ -112,7 +112,10 @@ export class VirtualMachine {
         encode: (outcome) => {
           answer = read(outcome);
         },
-        send: (failure) => (failure === null ? resolve(answer as Answer) : reject(new Error(failure.message))),
+        send: (failure) =>
+          failure === null
+            ? resolve(answer as Answer)
+            : reject(Object.assign(new Error(failure.message), { code: failure.code })),
       });
     });
     return this.scheduler.runUntil(answered);

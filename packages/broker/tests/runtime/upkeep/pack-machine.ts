@@ -1,9 +1,13 @@
 /** A broker in virtual time whose packs tests can look into. */
 import assert from 'node:assert/strict';
 import { createHasher } from '../../../src/codec/mod.ts';
+import { defaultCaller } from '../../../src/engine/mod.ts';
+import { fetchInShard } from '../../../src/features/fetch/operations.ts';
+import type { FetchReply } from '../../../src/features/fetch/views.ts';
 import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import { framesOf } from '../../../src/storage/folder/repair/sorted-pieces.ts';
 import { contentOf, frameHead } from '../../../src/storage/packs/frames.ts';
+import type { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import type { ProcessHost } from '../../simulation/host/simulated-process.ts';
 import { MessageMachine } from '../message-machine.ts';
 
@@ -11,6 +15,16 @@ const codec = { checksum: await createHasher(0, 0), compression: zlibCompression
 
 export const payloadOf = (partition: string, offset: number): string =>
   `<${partition}:${offset}>`.padEnd(200, 'order ');
+
+/** The files that hold a text, compressed or not. */
+export function filesWith(disk: SimulatedDisk, text: string): string[] {
+  return disk.paths().filter((path) => {
+    const file = new Uint8Array(disk.contents(path));
+    const frames = path.endsWith('.pack') ? framesOf(file, codec) : [];
+    const inflated = frames.map((frame) => contentOf(frame, zlibCompression) ?? assert.fail(path));
+    return Buffer.concat([file, ...inflated]).includes(text);
+  });
+}
 
 export class PackMachine extends MessageMachine {
   constructor(segmentBytes: number, host: Partial<ProcessHost> = {}) {
@@ -33,14 +47,8 @@ export class PackMachine extends MessageMachine {
       .map((frame) => ({ at: frame.byteOffset, length: frame.length }));
   }
 
-  /** The files that hold a text, compressed or not. */
   filesWith(text: string): string[] {
-    return this.disk.paths().filter((path) => {
-      const file = new Uint8Array(this.disk.contents(path));
-      const frames = path.endsWith('.pack') ? framesOf(file, codec) : [];
-      const inflated = frames.map((frame) => contentOf(frame, zlibCompression) ?? assert.fail(path));
-      return Buffer.concat([file, ...inflated]).includes(text);
-    });
+    return filesWith(this.disk, text);
   }
 
   /** One message for each partition per round. */
@@ -55,6 +63,34 @@ export class PackMachine extends MessageMachine {
         })),
       );
     }
+  }
+
+  /** Reads partitions from an offset on, and checks the payloads. */
+  fetch(partitions: readonly string[], offset = 0): Promise<{ records: number; error: string | null }[]> {
+    const entries = partitions.map((partition) => ({ queue: 'q', partition, offset, maxBytes: 2 ** 20 }));
+    const results: { records: number; error: string | null }[] = [];
+    let payloads: string[] = [];
+    const fetched = new Promise<typeof results>((resolve, reject) => {
+      const reply: FetchReply = {
+        caller: defaultCaller,
+        bytes: 0,
+        begin: () => null,
+        hasRoom: () => true,
+        openEntry: () => {
+          payloads = [];
+        },
+        record: (_block, _index, bytes, start, end) =>
+          void payloads.push(JSON.parse(Buffer.from(bytes.subarray(start, end)).toString())),
+        closeEntry: (index, { error }) => {
+          const intact = payloads.filter((payload, i) => payload === payloadOf(partitions[index], offset + i));
+          if (intact.length < payloads.length) reject(new Error(`wrong payloads in ${partitions[index]}`));
+          results[index] = { records: payloads.length, error };
+        },
+        send: (failure) => (failure === null ? resolve(results) : reject(new Error(failure.message))),
+      };
+      this.shard.run(fetchInShard, { entries, maxWaitMs: 0, minBytes: 0, maxBytes: 2 ** 30 }, reply);
+    });
+    return this.scheduler.runUntil(fetched);
   }
 
   /** Consumes all that a group can get, and checks payloads and order. Resolves with the IDs. */

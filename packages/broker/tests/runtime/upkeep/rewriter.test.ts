@@ -8,14 +8,15 @@ import type { StoredSegment } from '../../../src/runtime/mod.ts';
 import { mergeGroups } from '../../../src/runtime/upkeep/merge-groups.ts';
 import { frameKind } from '../../../src/storage/packs/frames.ts';
 import { decodeTables, encodeTables, pidSet } from '../../../src/storage/packs/tables.ts';
+import type { ProcessHost } from '../../simulation/host/simulated-process.ts';
 import { PackMachine, partitionNames, payloadOf } from './pack-machine.ts';
 
 const kib = 1024;
 const names = partitionNames(40);
 
 /** 40 partitions with 30 messages each, in two packs and a segment. */
-async function packedBacklog(): Promise<PackMachine> {
-  const machine = new PackMachine(128 * kib);
+async function packedBacklog(host: Partial<ProcessHost> = {}): Promise<PackMachine> {
+  const machine = new PackMachine(128 * kib, host);
   await machine.start();
   await machine.pushRounds(names, 0, 30);
   await machine.pass(5);
@@ -189,6 +190,37 @@ describe('sorted packs', () => {
     });
   }
 
+  it('with a damaged chunk refuse a possible duplicate by name, once every member knows that code', async () => {
+    let isUpgraded = true;
+    const machine = await packedBacklog({ allMembersHave: () => isUpgraded });
+    const [path] = machine.sortedPacks();
+    machine.disk.flip(path, machine.frames(path, frameKind.chunk)[0].at + 33);
+    await machine.restart();
+    const push = (id: string) => machine.push([{ partition: 'p0', id }]);
+    await assert.rejects(push('p0:0'), { code: 'data_corrupt', message: /lanemq repair/ });
+    assert.deepEqual([...(await push('new')).statuses], [itemStatus.queued]);
+    isUpgraded = false;
+    await assert.rejects(push('p0:0'), { code: 'internal' });
+  });
+
+  for (const kind of ['page', 'directory', 'pids'] as const) {
+    it(`with a damaged ${kind} let a fetch read all that can be found, and report the rest`, async () => {
+      const machine = await packedBacklog();
+      await machine.pushRounds(['new'], 0, 3);
+      const [, path] = machine.sortedPacks();
+      machine.disk.flip(path, machine.frames(path, frameKind[kind])[0].at + 33);
+      await machine.restart();
+      const [old, fresh] = await machine.fetch(['p0', 'new']);
+      assert.deepEqual(fresh, { records: 3, error: null });
+      if (kind === 'page') assert.deepEqual(old, { records: 30, error: null });
+      else {
+        assert.ok(old.records > 0 && old.records < 30, `${old.records} records`);
+        assert.deepEqual(await machine.fetch(['p0'], old.records), [{ records: 0, error: 'RECORD_DAMAGED' }]);
+        assert.deepEqual(await machine.fetch(['p0'], 29), [{ records: 1, error: null }]);
+      }
+    });
+  }
+
   for (const fault of ['fails', 'is the last before a power cut'] as const) {
     it(`lose nothing whichever disk operation of sorting, erasing and merging ${fault}`, async () => {
       for (let number = 1, isReached = true; isReached; number += 11) {
@@ -224,6 +256,37 @@ describe('sorted packs', () => {
       }
     });
   }
+});
+
+it('a partition per job leaves no more files, bytes or rows after an hour than after half an hour', async () => {
+  const machine = new PackMachine(16 * kib, { housekeeping: { intervalMs: 5000 } });
+  await machine.start();
+  const periods = { completedRetentionSeconds: 30, partitionIdleSeconds: 30, dedupWindowSeconds: 60 };
+  await machine.configure({ retentionEnabled: true, ...periods });
+  const peaks: number[][] = [];
+  for (let step = 0; step < 360; step++) {
+    await machine.pushRounds(
+      partitionNames(8).map((name) => `${name}-${1000 + step}`),
+      0,
+      1,
+    );
+    assert.equal((await machine.drain('workers')).length, 8);
+    await machine.pass(10);
+    const { disk, store } = machine;
+    const { sidecars, sidecarBytes, blocksInMemory } = store.stats();
+    const used = [
+      disk.paths().length,
+      disk.usedBytes(),
+      sidecars,
+      sidecarBytes,
+      blocksInMemory,
+      store.state.cursors.rowLimit,
+    ];
+    const quarter = Math.floor(step / 90);
+    peaks[quarter] = used.map((value, i) => Math.max(value, peaks[quarter]?.[i] ?? 0));
+  }
+  for (const [i, last] of peaks[3].entries()) assert.ok(last <= peaks[1][i] * 1.15, peaks.join('\n'));
+  await machine.check();
 });
 
 describe('the sweep', () => {

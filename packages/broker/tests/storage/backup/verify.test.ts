@@ -10,11 +10,14 @@ import { startBroker } from '../../../src/app/mod.ts';
 import { repairDataFolder } from '../../../src/storage/backup/repair.ts';
 import { verifyDataFolder } from '../../../src/storage/backup/verify.ts';
 import { frameKind } from '../../../src/storage/packs/frames.ts';
+import { EdgeMachine } from '../../runtime/edge-machine.ts';
 import { PackMachine, partitionNames, payloadOf } from '../../runtime/upkeep/pack-machine.ts';
+import type { VirtualMachine } from '../../runtime/virtual-machine.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'lanemq-packs-'));
 const newDirectory = (): string => mkdtempSync(join(home, 'data-'));
 const watcher = { signal: new AbortController().signal, status: () => undefined, warn: assert.fail };
+const options = { segmentBytes: 131_072, dashboard: 'off', defaultSubscriptionMode: 'all', logLevel: 'error' } as const;
 const machine = new PackMachine(128 * 1024);
 const names = partitionNames(40);
 const all = names.flatMap((name) => Array.from({ length: 30 }, (_, offset) => `${name}:${offset}`)).sort();
@@ -27,18 +30,17 @@ before(async () => {
 });
 after(() => rmSync(home, { recursive: true }));
 
-function sample(): string {
+function sample({ disk }: VirtualMachine = machine): string {
   const directory = newDirectory();
-  for (const path of machine.disk.paths().filter((each) => /^(segments|snapshots)\//.test(each))) {
+  for (const path of disk.paths().filter((each) => /^(segments|snapshots)\//.test(each))) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
-    writeFileSync(join(directory, path), machine.disk.contents(path));
+    writeFileSync(join(directory, path), disk.contents(path));
   }
   return directory;
 }
 
 async function delivered(dataFolder: string): Promise<string[]> {
-  const options = { dataFolder, dashboard: 'off', defaultSubscriptionMode: 'all', logLevel: 'error' } as const;
-  const { url, stop } = await startBroker(options);
+  const { url, stop } = await startBroker({ dataFolder, ...options });
   const client = new LaneClient({ url, logger: null });
   const ids: string[] = [];
   try {
@@ -92,5 +94,52 @@ for (const [name, [losesMessages, damage]] of Object.entries(damages)) {
     assert.equal(lost.length > 0, losesMessages);
     if (name === 'a lost chunk') assert.ok(lost.length < 130);
     assert.deepEqual([...(await delivered(target)), ...lost].sort(), all);
+  });
+}
+
+for (const [damaged, lostSeqs] of [
+  ['LMQP', []],
+  ['<value3>', [3]],
+] as const) {
+  it(`with values and blocks lose only what is damaged: ${damaged}`, async () => {
+    const mixed = new EdgeMachine();
+    await mixed.begin();
+    const seqs = Array.from({ length: 40 }, (_, seq) => seq);
+    let partition = 0;
+    for (const seq of seqs) {
+      [partition] = (await mixed.enqueue([{ seq, value: `<value${seq}>` }])).partitions;
+      await mixed.push([{ id: `p:${seq}`, payload: payloadOf('p', seq) }]);
+    }
+    await mixed.pass(10);
+    await mixed.stop();
+    const [dataFolder, target] = [sample(mixed), newDirectory()];
+    const path = join(
+      dataFolder,
+      mixed.disk
+        .paths()
+        .filter((each) => each.endsWith('.pack'))
+        .sort()[0],
+    );
+    const bytes = readFileSync(path);
+    assert.ok(bytes[4] === 2 && bytes.includes('<value3>'));
+    writeFileSync(path, bytes.fill('=', bytes.indexOf(damaged), bytes.indexOf(damaged) + 8));
+    const { lost } = (await repairDataFolder(dataFolder, target)).shards[0];
+    const other = lostSeqs.map(
+      (seq) => `queue/v1 message with seq ${seq} in partition ${partition} of ns/q (tenant default)`,
+    );
+    assert.deepEqual(lost, { messages: [], other });
+    assert.deepEqual((await verifyDataFolder(target)).log.damage, []);
+    assert.deepEqual(
+      await delivered(target),
+      seqs.map((seq) => `p:${seq}`),
+    );
+    const { url, stop } = await startBroker({ dataFolder: target, ...options });
+    const client = new LaneClient({ url, logger: null });
+    const polling = client.v1('ns').queue('q').poll(partition, { limit: 100 });
+    const { messages } = await polling.finally(() => client.close().then(stop));
+    assert.deepEqual(
+      messages.map(({ value }) => value),
+      seqs.filter((seq) => seq !== lostSeqs[0]).map((seq) => `<value${seq}>`),
+    );
   });
 }
