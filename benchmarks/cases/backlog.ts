@@ -1,12 +1,15 @@
 /**
- * A backlog of order events in interleaved partitions, written and drained with the SDK's defaults. It is drained once
- * packing has caught up: by one group from the page cache, and by another after a restart with the cache evicted.
+ * A backlog of order events, drained with the SDK's defaults once packing has caught up.
+ *
+ *   interleaved  single pushes to the partitions in turn; drained from the page cache, with `batch(1)`, and after a restart
+ *                with the cache evicted
+ *   random       two messages in each of many partitions, which become ready in random order
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LaneClient } from '@lanemq/client';
+import { LaneClient, type QueueBuilder } from '@lanemq/client';
 import { systems } from '../application/systems.ts';
 import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
@@ -16,25 +19,38 @@ import { hasRedis, RedisServer } from '../support/redis-server.ts';
 import type { BenchCase } from './case.ts';
 
 type Row = Record<string, number | string>;
+type Orders = QueueBuilder<OrderEvent>;
 
 const sizes = [400_000, 4_000_000];
+const randomPartitions = 600_000;
 const pushesInFlight = 512;
+const itemsPerPush = 1000;
 const concurrency = 32;
+/** The drain with `batch(1)` stops after so many messages. */
+const singlesMax = 40_000;
 const packingMsMax = 600_000;
 
 export const backlog: BenchCase = {
   id: 'backlog',
   async run(options) {
+    const { only, baseline } = options;
     const partitions = options.partitions ?? 20_000;
     const counts = options.messages === null ? sizes : [options.messages];
+    const isChosen = (name: string): boolean => only.length === 0 || only.includes(name);
     const table: Row[] = [];
-    for (const messages of counts) table.push(...(await laneRows(options, messages, partitions)));
-    const hasBull = hasRedis && (options.only.length === 0 || options.only.includes('BullMQ'));
-    if (hasBull) table.push(...(await bullRows(options, counts[0], partitions)));
+    for (const build of baseline === null ? [null] : [null, baseline]) {
+      for (const messages of isChosen('interleaved') ? counts : []) {
+        table.push(...(await interleavedRows(await LaneRun.start(options, build), messages, partitions)));
+      }
+      if (!isChosen('random')) continue;
+      table.push(...(await randomRows(await LaneRun.start(options, build), options.partitions ?? randomPartitions)));
+    }
+    if (only.includes('BullMQ') && !hasRedis) throw new Error('BullMQ needs redis-server on the PATH');
+    if (hasRedis && isChosen('BullMQ')) table.push(...(await bullRows(options, counts[0], partitions)));
     return {
       name: 'backlog',
       question: 'writing and draining a backlog of order events through the public clients',
-      shape: { partitions, pushesInFlight, concurrency },
+      shape: { partitions, pushesInFlight, concurrency, singlesMax },
       phases: [],
       table,
       facts: {},
@@ -65,48 +81,121 @@ async function measure(row: Row, pid: number, messages: number, work: () => Prom
   };
 }
 
-async function laneRows(options: BenchOptions, messages: number, partitions: number): Promise<Row[]> {
-  const broker = await BenchBroker.start(options);
-  const folder = join(broker.dataFolder, 'segments');
-  const files = (suffix: string): string[] =>
-    readdirSync(folder).flatMap((name) => (name.endsWith(suffix) ? [join(folder, name)] : []));
-  const phase = async (name: string, work: (client: LaneClient) => Promise<void>): Promise<Row> => {
-    const client = new LaneClient(broker.url);
-    const reads = async (): Promise<number> => (await broker.metrics()).get('coldReads') ?? 0;
-    const before = await reads();
-    const row = await measure({ system: 'LaneMQ', phase: name }, broker.pid, messages, () => work(client));
+/** One broker, and the rows of its phases. */
+class LaneRun {
+  readonly broker: BenchBroker;
+  readonly #rows: Row[] = [];
+  readonly #isBaseline: boolean;
+
+  /** @param baseline another built checkout, which is not expected to pack */
+  static async start(options: BenchOptions, baseline: string | null): Promise<LaneRun> {
+    const entry = baseline === null ? {} : { entry: resolve(baseline, 'packages/broker/dist/src/cli/main.js') };
+    return new LaneRun(await BenchBroker.start({ ...options, ...entry }), baseline !== null);
+  }
+
+  private constructor(broker: BenchBroker, isBaseline: boolean) {
+    this.broker = broker;
+    this.#isBaseline = isBaseline;
+  }
+
+  files(suffix: string): string[] {
+    const folder = join(this.broker.dataFolder, 'segments');
+    return readdirSync(folder).flatMap((name) => (name.endsWith(suffix) ? [join(folder, name)] : []));
+  }
+
+  async use(work: (queue: Orders) => Promise<void>): Promise<void> {
+    const client = new LaneClient(this.broker.url);
+    await work(client.queue<OrderEvent>('orders'));
     await client.close();
-    return { ...row, 'reads/msg': ((await reads()) - before) / messages };
+  }
+
+  async phase(phase: string, messages: number, work: (queue: Orders) => Promise<void>): Promise<Row> {
+    const reads = async (): Promise<number> => (await this.broker.metrics()).get('coldReads') ?? 0;
+    const before = await reads();
+    const system = this.#isBaseline ? 'baseline' : 'LaneMQ';
+    const row = await measure({ system, phase }, this.broker.pid, messages, () => this.use(work));
+    row['reads/msg'] = ((await reads()) - before) / messages;
+    this.#rows.push(row);
+    return row;
+  }
+
+  /** @param consumed segments that are not a backlog, and are packed much later */
+  async finishPacking(messages: number, consumed: readonly string[] = []): Promise<void> {
+    if (this.#isBaseline) return;
+    const row = await this.phase('finish packing', messages, async () => {
+      const endMs = performance.now() + packingMsMax;
+      while (this.files('.seg').filter((path) => !consumed.includes(path)).length > 1) {
+        if (performance.now() > endMs) throw new Error('packing does not catch up');
+        await sleep(100);
+      }
+    });
+    // A pack's header has its number of blocks, and each block is one message here.
+    const packs = this.files('.pack');
+    const blocks = packs.reduce((sum, path) => sum + readFileSync(path).readUInt32LE(120), 0);
+    if (blocks > 0) row['pack bytes/msg'] = packs.reduce((sum, path) => sum + statSync(path).size, 0) / blocks;
+  }
+
+  async end(): Promise<Row[]> {
+    await this.broker.end();
+    return this.#rows;
+  }
+}
+
+/** Checks the order. Event `n` must be in the same partition as event `n + partitions`. */
+async function drain(group: Orders, messages: number, partitions: number, firstOffset = 0): Promise<void> {
+  const stop = new AbortController();
+  const next = new Float64Array(partitions).fill(firstOffset);
+  let handled = 0;
+  const handle = ({ data: { number }, offset }: { data: OrderEvent; offset: number }): void => {
+    if (offset !== next[number % partitions]++) throw new Error(`message ${number} is out of order`);
+    if (++handled === messages) stop.abort();
   };
-  const drain = (group: string) => async (client: LaneClient) => {
-    const stop = new AbortController();
-    const last = new Float64Array(partitions).fill(-1);
-    let handled = 0;
-    const workers = client.queue<OrderEvent>('orders').group(group).subscriptionMode('all').concurrency(concurrency);
-    const handle = ({ data: { number }, offset }: { data: OrderEvent; offset: number }): void => {
-      if (offset !== ++last[number % partitions]) throw new Error(`message ${number} is out of order`);
-      if (++handled === messages) stop.abort();
-    };
-    await workers.each().consume(handle, { signal: stop.signal });
-  };
-  const written = await phase('write', async (client) => {
-    const queue = client.queue<OrderEvent>('orders');
-    await write(messages, (number) => queue.partition(`customer-${number % partitions}`).push(orderEvent(number)));
-  });
-  const packed = await phase('finish packing', async () => {
-    for (const endMs = performance.now() + packingMsMax; files('.seg').length > 1; await sleep(100)) {
-      if (performance.now() > endMs) throw new Error('packing does not catch up');
+  await group.subscriptionMode('all').concurrency(concurrency).each().consume(handle, { signal: stop.signal });
+}
+
+async function interleavedRows(run: LaneRun, messages: number, partitions: number): Promise<Row[]> {
+  await run.phase('write', messages, (queue) =>
+    write(messages, (number) => queue.partition(`customer-${number % partitions}`).push(orderEvent(number))),
+  );
+  await run.finishPacking(messages);
+  await run.phase('drain, warm', messages, (queue) => drain(queue.group('warm'), messages, partitions));
+  const singles = Math.min(messages, singlesMax);
+  await run.phase('drain, batch 1', singles, (queue) => drain(queue.group('single').batch(1), singles, partitions));
+  await run.broker.restart('stop');
+  for (const path of run.files('')) execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
+  await run.phase('drain, page cache evicted', messages, (queue) => drain(queue.group('cold'), messages, partitions));
+  return run.end();
+}
+
+async function randomRows(run: LaneRun, partitions: number): Promise<Row[]> {
+  const order = Int32Array.from({ length: partitions }, (_, i) => i);
+  const pushAll = async (queue: Orders, messages: number): Promise<void> => {
+    for (let from = 0; from < messages; from += itemsPerPush) {
+      const items = Array.from({ length: Math.min(itemsPerPush, messages - from) }, (_, i) => ({
+        partition: `customer-${order[(from + i) % partitions]}`,
+        value: orderEvent(from + i),
+      }));
+      await queue.pushMany(items);
     }
+  };
+  // New partitions become ready in the order of their creation, so the group consumes a first message in each.
+  await run.use(async (queue) => {
+    await pushAll(queue, partitions);
+    const first = queue.group('workers').subscriptionMode('all').batch(itemsPerPush).partitions(64).commitOnDelivery();
+    for (let left = partitions; left > 0; ) left -= (await first.pop()).length;
   });
-  // A pack's header has its number of blocks, and each block is one message here.
-  const blocks = files('.pack').reduce((sum, path) => sum + readFileSync(path).readUInt32LE(120), 0);
-  packed['pack bytes/msg'] = files('.pack').reduce((sum, path) => sum + statSync(path).size, 0) / blocks;
-  const warm = await phase('drain, warm', drain('warm'));
-  await broker.restart('stop');
-  for (const path of files('')) execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
-  const cold = await phase('drain, page cache evicted', drain('cold'));
-  await broker.end();
-  return [written, packed, warm, cold];
+  const consumed = run.files('.seg');
+  for (let i = partitions - 1; i > 0; i--) {
+    const other = Math.floor(Math.random() * (i + 1));
+    [order[i], order[other]] = [order[other], order[i]];
+  }
+  const messages = 2 * partitions;
+  await run.use((queue) => pushAll(queue, messages));
+  await run.finishPacking(messages, consumed);
+  await run.phase(`drain, ${partitions} partitions in random order`, messages, (queue) =>
+    drain(queue.group('workers'), messages, partitions, 1),
+  );
+  return run.end();
 }
 
 async function bullRows(options: BenchOptions, messages: number, partitions: number): Promise<Row[]> {
@@ -121,9 +210,9 @@ async function bullRows(options: BenchOptions, messages: number, partitions: num
   const drained = await measure({ system: 'BullMQ', phase: 'drain, in memory' }, redis.pid, messages, async () => {
     let handled = 0;
     let stop = async (): Promise<void> => undefined;
-    await new Promise<void>((resolve) => {
+    await new Promise<void>((done) => {
       stop = queue.consume(concurrency, () => {
-        if (++handled === messages) resolve();
+        if (++handled === messages) done();
       });
     });
     await stop();

@@ -31,7 +31,7 @@ export const filteredGroups: BenchCase = {
   async run(options) {
     const phases: PhaseFigures[] = [];
     const facts: Record<string, number> = {};
-    for (const load of loads) {
+    for (const load of loads.filter(({ name }) => options.only.length === 0 || options.only.includes(name))) {
       const plain = await measure(options, load, false);
       const filtered = await measure(options, load, true);
       phases.push(plain.phase, filtered.phase);

@@ -2,7 +2,7 @@
  * A job queue with a partition per job, at a fixed rate under a memory limit, through the SDK. Resources are level if
  * the last quarter of the run needs no more of them than the third.
  */
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LaneClient } from '@lanemq/client';
@@ -10,6 +10,7 @@ import { atFixedRate } from '../support/fixed-rate.ts';
 import { askJson } from '../support/json-request.ts';
 import { Latency } from '../support/latency.ts';
 import { ProbedBroker } from '../support/probed-broker.ts';
+import { processUsage } from '../support/process-usage.ts';
 import type { BenchCase } from './case.ts';
 
 type Sample = Readonly<Record<string, number>>;
@@ -50,12 +51,19 @@ function diskBytes(path: string): number {
   return readdirSync(path).reduce((sum, name) => sum + diskBytes(join(path, name)), 0);
 }
 
+/** The peak since the last call: samples of the current size would meet a snapshot only by chance. */
+function takePeakBytes(pid: number): number {
+  const { rssPeakBytes } = processUsage(pid);
+  writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  return rssPeakBytes;
+}
+
 async function sampleOf(probed: ProbedBroker, latency: Latency): Promise<Sample> {
   const { broker } = probed;
   const { memory } = (await askJson(broker.url, 'GET', '/metrics')) as { memory: Sample };
   const metrics = await broker.metrics();
   return {
-    'RSS MiB': broker.rssBytes() / miB,
+    'RSS MiB': takePeakBytes(broker.pid) / miB,
     'disk MiB': diskBytes(broker.dataFolder) / miB,
     descriptors: readdirSync(`/proc/${broker.pid}/fd`).length,
     'p99 ms': latency.figures()?.p99Ms ?? sampleMs,
@@ -152,13 +160,14 @@ export const soak: BenchCase = {
     await consuming;
     await client.close();
     await probed.end();
+    const rssPeakMb = Math.max(...byQuarter(samples, 'RSS MiB'));
     return {
       name: 'soak',
       question: 'whether a partition per job can run for ever',
       shape: { minutes, perSecond, concurrency, limitMiB, ...queueOptions },
-      phases: [phase],
+      phases: [{ ...phase, rssPeakMb }],
       table: Object.keys(samples[0]).map((name) => rowOf(samples, name)),
-      facts: { 'peak RSS to the limit': phase.rssPeakMb / limitMiB },
+      facts: { 'peak RSS to the limit': rssPeakMb / limitMiB },
     };
   },
 };

@@ -16,17 +16,20 @@ export interface PhaseWork {
   readonly latency?: Latency;
 }
 
+type BrokerOptions = BenchOptions & { readonly entry?: string };
+
 export class BenchBroker {
-  readonly #options: BenchOptions;
+  readonly #options: BrokerOptions;
   readonly dataFolder: string;
   #child: BrokerChild;
 
-  static async start(options: BenchOptions): Promise<BenchBroker> {
+  /** @param options `entry`: the command line of another build */
+  static async start(options: BrokerOptions): Promise<BenchBroker> {
     const dataFolder = mkdtempSync(join(options.folder, 'data-'));
     return new BenchBroker(options, dataFolder, await startChild(options, dataFolder));
   }
 
-  private constructor(options: BenchOptions, dataFolder: string, child: BrokerChild) {
+  private constructor(options: BrokerOptions, dataFolder: string, child: BrokerChild) {
     this.#options = options;
     this.dataFolder = dataFolder;
     this.#child = child;
@@ -107,10 +110,10 @@ export class BenchBroker {
   }
 }
 
-async function startChild(options: BenchOptions, dataFolder: string): Promise<BrokerChild> {
-  const { brokerArgs, nodeArgs, withTokens } = options;
+async function startChild(options: BrokerOptions, dataFolder: string): Promise<BrokerChild> {
+  const { brokerArgs, nodeArgs, withTokens, entry = brokerEntry } = options;
   const args = withTokens ? ['--auth', 'tokens', ...brokerArgs] : brokerArgs;
-  const child = await startBrokerChild({ dataFolder, port: 0, args, nodeArgs });
+  const child = await startBrokerChild({ entry, dataFolder, port: 0, args, nodeArgs });
   if (withTokens) authorize(createToken(dataFolder));
   return child;
 }
