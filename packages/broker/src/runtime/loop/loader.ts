@@ -14,12 +14,15 @@ import { sortedAddressMin } from '../../platform/ports/mod.ts';
 import { asError, damageRefusal } from '../reads/failed-read.ts';
 import { NoRoomForLookups } from '../store/id-finder.ts';
 import { LoadPace } from '../store/load-pace.ts';
-import { FetchedFacts, type Need, StoreDamage } from '../store/store-access.ts';
+import { FetchedFacts, type Need, StoreDamage, storeLimits } from '../store/store-access.ts';
+import { forEachAtOnce } from './at-once.ts';
 import type { Operation } from './operations.ts';
 import type { Session } from './session.ts';
 
 /** One read of a row's next blocks; a pop of many partitions reads each of them. */
 const rowReadBytes = 1024 * 1024;
+/** As many as can read from disk at the same time. More would only wait, and give the garbage collector work. */
+const rowsAtOnce = storeLimits.readingBytes / storeLimits.readBytesMin;
 
 interface Loaded {
   readonly bytes: number;
@@ -195,12 +198,10 @@ export class Loader {
     if (refusal !== null || now.length === 0) return { bytes: 0, damage, refusal };
     await this.#pace.enter(bytes);
     if (this.#hasEnded) return null;
-    await Promise.all(
-      now.map(async (row) => {
-        const damaged = await this.#loadRow(row, facts);
-        if (damaged !== null) damage.set(row, damaged);
-      }),
-    );
+    await forEachAtOnce(this.#session.host.scheduler, now, rowsAtOnce, async (row) => {
+      const damaged = await this.#loadRow(row, facts);
+      if (damaged !== null) damage.set(row, damaged);
+    });
     return { bytes, damage, refusal };
   }
 

@@ -17,6 +17,7 @@ export interface LinkStore {
   readonly state: BrokerState;
   /** Opens `reader` on the block that holds an offset, if it was written recently. */
   recent(slot: number, pid: number, offset: number, reader: BlockReader): BlockReader | undefined;
+  find(slot: number, pid: number, offset: number): BlockLocation | undefined;
   locate(slot: number, pid: number, offset: number): Promise<BlockLocation>;
   /** A verified copy. */
   read(pid: number, place: BlockLocation): Promise<BlockReader>;
@@ -83,9 +84,9 @@ export class LinkResolver {
     return stored.open(this.#scratch, this.#scratchView, at);
   }
 
-  /** A window from `offset`, which belongs to the caller. It ends before a corrupt payload, or rejects if that is the first. */
-  async resolve(stored: BlockReader, offset: number): Promise<BlockReader> {
-    const { state, locate, asDamage } = this.#store;
+  /** A window from `offset`, which refers to `stored`. It ends before a corrupt payload, or rejects if that is the first. */
+  async resolve(stored: BlockReader, offset: number): Promise<ResolvedBlock> {
+    const { state, find, locate, asDamage } = this.#store;
     const window = new ResolvedBlock(stored, offset - stored.firstOffset);
     let origin: BlockReader | undefined;
     let readBytes = 0;
@@ -94,7 +95,10 @@ export class LinkResolver {
       if (originPid !== 0 && !isGone(state, stored) && (origin === undefined || !holdsOrigin(origin, stored))) {
         if (readBytes > cacheBytes / 4) break;
         try {
-          origin = await this.stored(originPid, await locate(state.slotOf(originPid), originPid, originOffset));
+          const slot = state.slotOf(originPid);
+          origin =
+            this.#cached(find(slot, originPid, originOffset)?.address ?? -1) ??
+            (await this.stored(originPid, await locate(slot, originPid, originOffset)));
           readBytes += origin.length;
         } catch (error) {
           const damage = asDamage(error, offset);
@@ -107,14 +111,15 @@ export class LinkResolver {
       else if (origin === undefined || isGone(state, stored)) window.add(lostPayload);
       else window.add(origin.select(originOffset - origin.firstOffset));
     }
-    return openCopy(window, new BlockReader());
+    return window;
   }
 
-  /** Like `resolve`, but with the messages before `offset` if they fit, for callers that walk backwards. */
+  /** A copy of a window, with the messages before `offset` if they fit, for callers that walk backwards. */
   async resolveAround(stored: BlockReader, offset: number): Promise<BlockReader> {
     const before = (offset - stored.firstOffset) % windowMessages;
     const window = before === 0 ? null : await this.resolve(stored, offset - before).catch(() => null);
-    return window !== null && window.count > before ? window : this.resolve(stored, offset);
+    const hasOffset = window !== null && window.count > before;
+    return openCopy(hasOffset ? window : await this.resolve(stored, offset), new BlockReader());
   }
 
   #read(pid: number, place: BlockLocation): Promise<BlockReader> {
@@ -127,6 +132,14 @@ export class LinkResolver {
 
   has(address: number): boolean {
     return this.#cache.has(address);
+  }
+
+  #cached(address: number): BlockReader | undefined {
+    const found = this.#cache.get(address);
+    if (found === undefined) return undefined;
+    this.#cache.delete(address);
+    this.#cache.set(address, found);
+    return new BlockReader().open(found.bytes, found.view, found.at);
   }
 
   /** A block as it is stored, through the cache. */

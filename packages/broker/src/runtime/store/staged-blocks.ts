@@ -6,7 +6,7 @@
  * marks its whole heap anew after every 30 MB of new buffers.
  */
 
-import { blockCount } from '../../codec/mod.ts';
+import { blockCount, type ResolvedBlock } from '../../codec/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 
 export const stagingLimits = {
@@ -86,7 +86,22 @@ export class StagedBlocks {
 
   /** Copies a block, which begins with this offset. The caller has to release the copy. */
   copy(source: Uint8Array, firstOffset: number): StagedBlock {
-    const { length } = source;
+    const at = this.#take(source.length);
+    const buffer = this.#buffer;
+    buffer.bytes.set(source, at);
+    return { firstOffset, count: blockCount(buffer.view, at), buffer, at };
+  }
+
+  /** Like `copy`, for messages whose payloads lie in other blocks. */
+  write(window: ResolvedBlock, firstOffset: number): StagedBlock {
+    const at = this.#take(window.length);
+    const buffer = this.#buffer;
+    window.write(buffer.bytes, buffer.view, at);
+    return { firstOffset, count: window.count, buffer, at };
+  }
+
+  /** Begins a use of the current buffer, and returns the place of so many bytes in it. */
+  #take(length: number): number {
     if (this.#filled + length > this.#buffer.bytes.length) {
       this.#buffer.release();
       const spare = length <= stagingLimits.bufferBytes ? this.#spares.pop() : undefined;
@@ -94,12 +109,9 @@ export class StagedBlocks {
       this.#buffer = spare ?? new StagingBuffer(Math.max(length, stagingLimits.bufferBytes), this.#spares);
       this.#filled = 0;
     }
-    const buffer = this.#buffer;
-    const at = this.#filled;
-    buffer.bytes.set(source, at);
-    buffer.use();
+    this.#buffer.use();
     this.#filled += length;
-    return { firstOffset, count: blockCount(buffer.view, at), buffer, at };
+    return this.#filled - length;
   }
 
   /** Keeps consecutive blocks of a partition, of `bytes` bytes, in place of those that it had. Older ones of others may have to go. */

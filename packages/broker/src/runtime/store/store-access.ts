@@ -164,6 +164,8 @@ export const storeLimits = {
   aloneMax: 8,
   /** Blocks of a span that is read together with others; of a longer one the partition's own blocks are read ahead. */
   gatheredBlocksMax: 16,
+  /** A block of links up to this size is resolved at once. */
+  smallLinksBytes: 4096,
   /** Bytes read from disk at the same time; a larger block is read alone. */
   readingBytes: 16 * 1024 * 1024,
   /** Least bytes that a read counts for: many small reads would delay the writes of the log. */
@@ -244,6 +246,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     this.#links = new LinkResolver({
       state,
       recent: (slot, pid, offset, reader) => this.#recent(slot, pid, offset, reader),
+      find: (slot, pid, offset) => index.find(slot, pid, offset),
       locate: (slot, pid, offset) => this.#locate(slot, pid, offset),
       read: (pid, place) => this.#wholeBlock(pid, place),
       asDamage: (error, from) =>
@@ -654,16 +657,14 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
       if (this.#log.resident(address, length) === undefined) await this.#load(address, length);
       const resident = this.#loaded(address, length);
       if (hasLinks(resident.view, resident.at)) {
-        const window = await this.#links
-          .stored(pid, { address, length, firstOffset, stampUs, count })
-          .then((stored) => this.#links.resolve(stored, next))
-          .catch((error: unknown) =>
-            error instanceof StoreDamage && blocks.length > 0 ? null : Promise.reject(error),
-          );
+        const window = await this.#stageLinks(pid, { address, length, firstOffset, stampUs, count }, next).catch(
+          (error: unknown) => (error instanceof StoreDamage && blocks.length > 0 ? null : Promise.reject(error)),
+        );
         if (window === null) break;
-        blocks.push(this.#staged.copy(window.bytes, next));
-        round.bytesLeft -= window.length - length;
-        bytes += window.length;
+        blocks.push(window);
+        const windowBytes = window.buffer.view.getUint32(window.at, true);
+        round.bytesLeft -= windowBytes - length;
+        bytes += windowBytes;
         next += window.count;
         continue;
       }
@@ -678,6 +679,18 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
       next = firstOffset + block.count;
     }
     return bytes;
+  }
+
+  /** Stages messages of a resident block with links, from `offset` on. A small block is used once, so it is not cached. */
+  async #stageLinks(pid: number, place: BlockLocation, offset: number): Promise<StagedBlock> {
+    const { address, length, firstOffset, stampUs } = place;
+    const copy = length > storeLimits.smallLinksBytes ? null : this.#copy(pid, address, length, firstOffset, stampUs);
+    try {
+      const stored = copy === null ? await this.#links.stored(pid, place) : openStaged(new BlockReader(), copy);
+      return this.#staged.write(await this.#links.resolve(stored, offset), offset);
+    } finally {
+      copy?.buffer.release();
+    }
   }
 
   /** Reads bytes into memory unless they are there. Large reads wait for each other. */
