@@ -172,7 +172,47 @@ const enqueues: Scenario = async (name, random) => {
   return { calls, state: async () => (await queueOf().poll(0, { limit: 100 })).messages };
 };
 
-const scenarios = { pushes: pushes(false), 'buffered pushes': pushes(true), keys, acks, enqueues };
+const transactions: Scenario = async (name, random) => {
+  const [source, sink] = [client.queue(name), client.queue(`${name}-sink`)];
+  await source.configure({ retryLimit: 0, retryDelay: 0 });
+  await sink.configure({ dedupWindowSeconds: random.pick([0, 3600]) });
+  await source.pushMany(times(15, (n) => ({ value: n, partition: partitions[n % 3], transactionId: `m${n}` })));
+  const leased = await source.partitions(3).batch(15).pop();
+  leased.sort((a, b) => a.data - b.data);
+  const forever = { forever: true };
+  const names = ['k1', 'k2'];
+  const calls = times(30, (n) => {
+    const message = leased[random.chance(70) ? n >> 1 : random.integer(15)];
+    const status = random.chance(90) ? 'completed' : random.pick(['failed', 'dlq']);
+    const partition = random.chance(5) ? 'x'.repeat(600) : random.pick(partitions);
+    const transactionId = `id${random.chance(30) ? random.integer(4) : n}`;
+    const key = random.pick(names);
+    const steps = [
+      [50, (all) => all.ack(message, status)],
+      [70, (all) => all.push(sink, n, { partition, transactionId })],
+      [15, (all) => all.link(sink, message)],
+      [30, (all) => all.kv.incr(name, key, n, { ...forever, max: 60 })],
+      [10, (all) => all.kv.putIfAbsent(name, key, n, forever)],
+      [10, (all) => all.kv.delete(name, key)],
+      [5, (all) => all.kv.put(name, 'large', 'x'.repeat(70_000), forever)],
+      [20, (all) => all.kv.getMany(name, names)],
+    ].filter(([percent]) => random.chance(percent));
+    return () =>
+      steps
+        .reduce((all, [, add]) => add(all), client.transaction())
+        .commit()
+        .catch(({ code, reason, result }) => [code, reason, result?.failedIndex, result?.value]);
+  });
+  const state = async () => ({
+    stored: await sink.fetch(partitions),
+    keys: await client.kv.getMany(name, names),
+    dead: (await source.dlq().get()).messages.map(({ data }) => data).sort(),
+    pending: (await client.admin.getQueueDepth(name)).pending,
+  });
+  return { calls, state };
+};
+
+const scenarios = { pushes: pushes(false), 'buffered pushes': pushes(true), keys, acks, enqueues, transactions };
 
 async function run(scenario: Scenario, seed: number, isConcurrent: boolean) {
   const name = freshName('merged').replaceAll('-', '_');

@@ -14,6 +14,7 @@ async function refusing(status: number, code: string) {
   const stored: string[] = [];
   const state = { isRefusing: true };
   const server = await ScriptedServer.start(({ body }, response) => {
+    if (body.transactions ?? body.operations) return answer(response, 200, {});
     const items = body.items ?? body.messages ?? body;
     if (state.isRefusing && items.some(({ partition }) => partition?.startsWith('new'))) {
       return answer(response, status, { code, error: 'refused' });
@@ -88,6 +89,12 @@ test("a lone request runs in its caller's async context, and a shared one in no 
   const calls = {
     push: (name) => client.queue(name).push(1),
     put: (name) => client.kv.put(name, String(Math.random()), 1, { forever: true }),
+    commit: (name) =>
+      client
+        .transaction()
+        .push(client.queue(name), 1)
+        .commit()
+        .catch(() => undefined),
     enqueue: (name) => client.v1('n').queue(name).enqueue({ key: 'k', seq: 1 }),
   };
   for (const [name, call] of Object.entries(calls)) {

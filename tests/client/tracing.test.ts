@@ -122,6 +122,16 @@ test('a send links to a context that the application put in the headers, and to 
   assert.deepEqual(linksOf('send custom'), ['b'.repeat(16)]);
 });
 
+test('transactions that share a request keep their own spans and trace headers', async () => {
+  const queue = client.queue('merged-transactions');
+  await Promise.all([1, 2].map((value) => client.transaction().push(queue, value).commit()));
+  const { records } = (await queue.fetch('Default')).get('Default');
+  assert.deepEqual(
+    records.map(({ headers }) => headers.traceparent.split('-')[2]),
+    spansNamed('send merged-transactions').map((span) => span.spanContext().spanId),
+  );
+});
+
 test('a transaction that pushes to several queues has no destination', async () => {
   await client.transaction().push(client.queue('one'), 1).push(client.queue('two'), 2).commit();
   const [{ attributes }] = spansNamed('send');

@@ -158,6 +158,12 @@ const messages = [
   step('POST transaction', (variables) =>
     binary.binaryTransaction({ operations: [] }, [{ ...binaryGroups(variables)[0], partition: 't' }]),
   ),
+  step('POST transaction/batch', {
+    transactions: [
+      { operations: [{ type: 'push', items: [{ ...message, partition: 'batched' }] }] },
+      { kv: [{ op: 'getMany', ns: '$plain', keys: ['k'] }] },
+    ],
+  }),
   step('POST traces', {
     transactionId: '$id',
     partitionId: '$pid',

@@ -67,6 +67,9 @@ async function exercise(client: LaneClient): Promise<void> {
     found.map(({ value }) => value),
     upTo(20),
   );
+  const counting = upTo(20).map(() => client.transaction().kv.incr('shop', 'sales', 1, { forever: true }).commit());
+  await Promise.all(counting);
+  assert.equal((await client.kv.get('shop', 'sales')).value, 20);
   assert.deepEqual(await client.lock('export', { ttl: '1h' }).run(() => 7), { acquired: true, value: 7 });
 }
 

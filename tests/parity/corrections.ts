@@ -31,6 +31,7 @@ export const corrections: readonly Correction[] = [
     reason: 'Deleting a partition, its rate limit, and cancellation and status of a message are new',
     request: /^\w+ \S+\/partitions\/controlled\b/,
   },
+  { reason: 'Batches of transactions are new', request: /^POST \S+\/transaction\/batch\b/ },
   {
     reason: 'A message that every group has consumed is completed, not pending',
     request: /^GET \S+\/messages\?\S*status=pending\S* \[unknown names]$/,

@@ -32,6 +32,7 @@ import { NamespaceV1 } from './queue-v1/queue-v1.ts';
 import { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
 import { Ephemeral } from './queues/ephemeral.ts';
 import { Tracing } from './tracing.ts';
+import { TransactionSender } from './transactions/transaction-sender.ts';
 import { Transport } from './transport/transport.ts';
 
 const bufferMillis = 30_000;
@@ -104,6 +105,7 @@ export abstract class BrokerClient {
       order: new PartitionOrder(),
       acks: new AckSender(transport, conventions.usesBinaryForms),
       keys: new KvSender(transport),
+      transactions: new TransactionSender(transport),
       enqueuer: new Enqueuer(transport, track),
       buffers: new BufferManager((items, signal) => producer.sendBatch(items, signal), log, this.#watchBuffers),
       leases: new LeaseBook(),

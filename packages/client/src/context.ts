@@ -9,6 +9,7 @@ import type { PartitionOrder } from './producer/partition-order.ts';
 import type { Producer } from './producer/producer.ts';
 import type { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
 import type { Tracing } from './tracing.ts';
+import type { TransactionSender } from './transactions/transaction-sender.ts';
 import type { Transport } from './transport/transport.ts';
 
 /** What `close` does with work that needs longer than it may. */
@@ -29,6 +30,7 @@ export interface ClientContext {
   readonly order: PartitionOrder;
   readonly acks: AckSender;
   readonly keys: KvSender;
+  readonly transactions: TransactionSender;
   readonly enqueuer: Enqueuer;
   readonly buffers: BufferManager;
   /** Leases whose messages are with handlers. */

@@ -25,6 +25,8 @@ export const limits = {
   transactionGroupsMax: 64,
   /** Positions that one transaction sets. */
   transactionPositionsMax: 16_384,
+  /** Transactions in one batch. */
+  transactionBatchMax: 256,
   /** Bytes of the metadata that is stored with a position, and memory of all such metadata. */
   positionMetadataBytesMax: 4096,
   positionNotesBytesMax: 64 * 1024 * 1024,

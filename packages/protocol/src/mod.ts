@@ -309,6 +309,8 @@ export type {
   RollbackReason,
   TransactionAck,
   TransactionAckResult,
+  TransactionBatchBody,
+  TransactionBatchResult,
   TransactionBody,
   TransactionDone,
   TransactionKvResult,
@@ -316,6 +318,7 @@ export type {
   TransactionPositionResult,
   TransactionPush,
   TransactionPushResult,
+  TransactionResponse,
   TransactionRolledBack,
   TransactionTimerResult,
 } from './transaction.ts';

@@ -1,5 +1,6 @@
 /** `POST /api/v1/transaction`: its operations take effect together or not at all. */
 import type { AckItem } from './ack.ts';
+import type { ErrorBody } from './errors.ts';
 import type { KvOperationBody, KvPreconditionLost, KvResult } from './kv.ts';
 import type { NewMessage } from './push.ts';
 import type { LinkOperation, LinkResult } from './reading-queues.ts';
@@ -168,4 +169,24 @@ export interface TransactionRolledBack extends Partial<Omit<KvPreconditionLost, 
   /** `index` of the result that the refused item would have had; absent when no single item is the reason. */
   readonly failedIndex?: number;
   readonly results: readonly [];
+}
+
+/** `POST /api/v1/transaction/batch`: independent transactions in one request. */
+export interface TransactionBatchBody {
+  /** At most 256, which name at most 1,024 keys together. */
+  readonly transactions: readonly Partial<TransactionBody>[];
+}
+
+/** What `POST /api/v1/transaction` responds to one transaction of a batch. */
+export interface TransactionResponse {
+  /** The HTTP status. */
+  readonly status: number;
+  /** The `Retry-After` header, if any. */
+  readonly retryAfterSeconds?: number;
+  readonly body: TransactionDone | TransactionRolledBack | ErrorBody;
+}
+
+export interface TransactionBatchResult {
+  /** One for each transaction, in their order. */
+  readonly responses: readonly TransactionResponse[];
 }

@@ -7,4 +7,10 @@ export interface Transactions {
     body: Partial<P.TransactionBody>;
     200: P.TransactionDone | P.TransactionRolledBack;
   };
+  /** Runs independent transactions, each with its own status and body. */
+  transactionBatch: {
+    route: 'POST transaction/batch';
+    body: P.TransactionBatchBody;
+    200: P.TransactionBatchResult;
+  };
 }

@@ -128,6 +128,7 @@ import { ack } from '../http/messages/ack-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
 import { pop } from '../http/messages/pop-route.ts';
 import { push } from '../http/messages/push-route.ts';
+import { transactBatch } from '../http/messages/transaction-batch-route.ts';
 import { transact } from '../http/messages/transaction-route.ts';
 import { showAudit } from '../http/operators/audit-route.ts';
 import { handOver, listMembers, removeMember, showCluster, showLiveness } from '../http/operators/cluster-routes.ts';
@@ -160,6 +161,7 @@ export const routes: readonly Route[] = [
   traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack)),
   traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease)),
   traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),
+  traffic(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch)),
 
   noted('queue.configure', bodyRoute('POST', '/api/v1/configure', 'read-write', configuredQueue, configure)),
   route('GET', queues, 'read-only', 'all', listQueues),

@@ -46,6 +46,7 @@ export {
   type TimerTools,
   timerFields,
 } from './timer-operations.ts';
+export { splitTransactionBatch, transactionBatchFields } from './transaction-batch.ts';
 export {
   isBinaryTransaction,
   scanBinaryTransaction,

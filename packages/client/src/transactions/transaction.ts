@@ -27,7 +27,6 @@ import type { StandardSchema } from '../queues/schema.ts';
 import { type NewTimer, TransactionTimers } from '../queues/timers.ts';
 import { arrayIn, badArgument, objectIn } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
-import type { Call } from '../transport/transport.ts';
 import { TransactionKeys } from './transaction-keys.ts';
 
 /** Options of `commit`. */
@@ -273,17 +272,14 @@ export class TransactionOperations {
       ...(this.#timers.length === 0 ? {} : { timers: this.#timers }),
       ...(this.#positions.length === 0 ? {} : { positions: this.#positions }),
     };
-    const call: Call = {
-      method: 'POST',
-      path: '/api/v1/transaction',
-      bodyText: `{"operations":[${operations.join(',')}],${JSON.stringify(rest).slice(1)}`,
-      signal,
-      // The broker knows a pushed message by its id and then refuses the whole second try. It may accept an ack twice.
-      repeatable:
-        this.#collected.some(({ type }) => type === 'push') ||
-        (kv.every(isRepeatable) && this.#timers.every(({ op }) => op !== 'cancel')),
-    };
-    const answer = await this.#context.transport.send(call).catch((error: unknown) => {
+    const bodyText = `{"operations":[${operations.join(',')}],${JSON.stringify(rest).slice(1)}`;
+    // The broker knows a pushed message by its id and then refuses the whole second try. It may accept an ack twice.
+    const repeatable =
+      this.#collected.some(({ type }) => type === 'push') ||
+      (kv.every(isRepeatable) && this.#timers.every(({ op }) => op !== 'cancel'));
+    const keyCount = kv.reduce((sum, { keys }) => sum + (keys?.length ?? 1), 0);
+    const sent = this.#context.transactions.send(bodyText, keyCount, { signal, repeatable });
+    const answer = await sent.catch((error: unknown) => {
       if (error instanceof LaneError && error.outcomeUnknown) this.#mayBeDone = true;
       if (isInvalidKeyOperation(error)) return error;
       throw error;

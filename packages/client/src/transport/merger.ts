@@ -67,7 +67,7 @@ interface Pending<Item, Result> {
 }
 
 /** At most 768 KiB as UTF-8, below nginx's default body limit of 1 MiB. */
-const sizeMax = 256 * 1024;
+export const mergedSizeMax = 256 * 1024;
 /** Fewer calls do not pay for a request of their own. */
 const pipelinedCallsMin = 32;
 /** Bounds the search for calls that can overtake blocked ones. */
@@ -214,7 +214,7 @@ class Channel<Item, Result extends object> {
       items += pending.call.items.length;
       size += pending.call.size;
       callsMax = Math.min(callsMax, pending.callsMax);
-      if (batch.length > 0 && (items > itemsMax || size > sizeMax || batch.length >= callsMax)) break;
+      if (batch.length > 0 && (items > itemsMax || size > mergedSizeMax || batch.length >= callsMax)) break;
       // With a common key, the second request would have to wait for the first.
       if (batch.length === splitAt && !batch.some(({ call }) => shareKey(call, pending.call))) break;
       for (const id of ids) takenIds.add(id);

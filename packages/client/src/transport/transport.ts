@@ -74,6 +74,16 @@ export interface Call {
   readonly isStream?: boolean;
   /** False: a second execution would have a second effect. Default true. */
   readonly repeatable?: boolean;
+  /** Makes each attempt in place of the transport, for example as a part of a shared request. */
+  readonly attempt?: (hop: Hop) => Promise<Answer>;
+}
+
+/** The address and token of one attempt. */
+export interface Hop {
+  readonly url: string;
+  readonly token: string | null;
+  /** Sends a request there, once. */
+  send(call: Call): Promise<Answer>;
 }
 
 /** A 2xx answer. */
@@ -197,14 +207,7 @@ export class Transport {
         const given = this.#token.current();
         token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
         const sentAtMs = performance.now();
-        // While the event loop was blocked, the server may have closed an idle connection. A request that is written to
-        // it has an unknown outcome.
-        if (sentAtMs - this.#polledSinceMs > unpolledMillisMax) await socketsPolled();
-        const answer = await (call.longPoll === undefined
-          ? this.#sendOnce(call, body, endpoint, token)
-          : this.#longPolls.send(call, call.longPoll, (poll) =>
-              this.#sendOnce(poll, poll === call ? body : bodyOf(poll), endpoint, token),
-            ));
+        const answer = await this.#attempt(call, body, endpoint, token);
         this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
@@ -247,6 +250,17 @@ export class Transport {
         at = 0;
       }
     }
+  }
+
+  #attempt(call: Call, body: FetchInit['body'], endpoint: Endpoint, token: string | null): Promise<Answer> {
+    const send = (sent: Call) => this.#sendOnce(sent, sent === call ? body : bodyOf(sent), endpoint, token);
+    const sendPolled = (sent: Call): Promise<Answer> => {
+      const go = () => (sent.longPoll === undefined ? send(sent) : this.#longPolls.send(sent, sent.longPoll, send));
+      // While the event loop was blocked, the server may have closed an idle connection. A request that is written to
+      // it has an unknown outcome.
+      return performance.now() - this.#polledSinceMs > unpolledMillisMax ? socketsPolled().then(go) : go();
+    };
+    return call.attempt?.({ url: endpoint.url, token, send: sendPolled }) ?? sendPolled(call);
   }
 
   #markDown(endpoint: Endpoint, error: LaneError): void {
@@ -465,7 +479,7 @@ async function readAnswer(
     }
   }
   const text = status === 204 ? '' : await response.text();
-  if (!response.ok) throw refusalOf(response, text);
+  if (!response.ok) throw refusalOf(status, text, retryAfterOf(response));
   if (text === '') return { status, headers, body: null, text };
   const body = parsedOrUndefined(text, parse);
   if (body === undefined) {
@@ -476,8 +490,7 @@ async function readAnswer(
 }
 
 /** The broker's own code and text when the body has them; a body over the limit is answered in plain text. */
-function refusalOf(response: HttpResponse, text: string): LaneError {
-  const { status } = response;
+export function refusalOf(status: number, text: string, retryAfterSeconds: number | null): LaneError {
   const body = parsedOrUndefined(text) as Partial<ErrorBody & ErrorBodyV1> | null | undefined;
   const isEdge = typeof body?.message === 'string' && body.status === status;
   // Refusals of keys have a word in `error`, and the text for people beside it.
@@ -487,7 +500,7 @@ function refusalOf(response: HttpResponse, text: string): LaneError {
   // A push that was stored in part: the producer resends only the rest.
   const listed: readonly PushResult[] = Array.isArray(body?.['results']) ? body['results'] : [];
   const results = listed.some((result) => ['queued', 'duplicate'].includes(result?.status)) ? listed : [];
-  return new LaneError({ code, message, status, results, retryAfterSeconds: retryAfterOf(response) });
+  return new LaneError({ code, message, status, results, retryAfterSeconds });
 }
 
 /**

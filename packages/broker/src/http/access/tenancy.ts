@@ -65,7 +65,9 @@ export function runForTenant(call: Call, route: Route, known: Caller, name: stri
   const caller =
     placement !== null ? placement.route(call, route, known, name) : isFenced ? fenced(known, epoch) : known;
   if (caller === null) return;
-  if (tenantTurns.mayBegin(caller.tenant, call.request)) {
+  // A batch has no tenant. The requests in it take their turns.
+  const isBatch = route.target === 'node' && route.audit === 'traffic';
+  if (isBatch || tenantTurns.mayBegin(caller.tenant, call.request)) {
     handle(call, route, caller);
     return;
   }

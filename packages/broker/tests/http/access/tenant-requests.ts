@@ -39,6 +39,12 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
     requiredLeases: [ids.lease],
     kv: [{ op: 'get', ns: 'settings', key: 'a/b' }],
   }),
+  'POST /api/v1/transaction/batch': (ids) => ({
+    transactions: [
+      { operations: [{ type: 'ack', ...group, ...ackOf(ids), status: 'completed' }], requiredLeases: [ids.lease] },
+      { kv: [{ op: 'get', ns: 'settings', key: 'a/b' }] },
+    ],
+  }),
   'POST /api/v1/raft/hand-over': () => ({}),
   'POST /api/v1/configure': () => ({ queue: 'orders', options: { leaseTime: 7 } }),
   'POST /api/v1/consumer-groups/positions': () => ({ ...group, entries: [entry] }),
