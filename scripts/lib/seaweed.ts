@@ -69,12 +69,14 @@ export class Seaweed {
     await exit;
   }
 
-  /** Kills the server if it runs, starts it on the same data and ports, and resolves when it serves. */
+  /**
+   * Kills the server if it runs, starts it on the same data and ports, and resolves when it serves reads. It holds
+   * uploads for about 15 s more.
+   */
   async restart(): Promise<void> {
     await this.kill();
     this.#launch();
     await this.#untilAccepted('GET', '/.ready');
-    await this.#untilAccepted('PUT', '/.ready', 'ready');
   }
 
   /** Sizes by key, prefix included, of the first 1,000 objects. */
