@@ -217,7 +217,7 @@ export class TransactionOperations {
   }
 
   #acks(): AckItem[] {
-    return this.#collected.flatMap((operation) => (operation.type === 'ack' ? [operation.item] : []));
+    return this.#collected.filter((operation) => operation.type === 'ack').map(({ item }) => item);
   }
 
   /** Sends again when a lock was renewed meanwhile: its guard had the old token, and nothing was done. */
