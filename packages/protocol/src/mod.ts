@@ -310,6 +310,7 @@ export type {
   TransactionAck,
   TransactionAckResult,
   TransactionBatchBody,
+  TransactionBatchItem,
   TransactionBatchResult,
   TransactionBody,
   TransactionDone,
@@ -318,7 +319,6 @@ export type {
   TransactionPositionResult,
   TransactionPush,
   TransactionPushResult,
-  TransactionResponse,
   TransactionRolledBack,
   TransactionTimerResult,
 } from './transaction.ts';

@@ -178,7 +178,7 @@ export interface TransactionBatchBody {
 }
 
 /** What `POST /api/v1/transaction` responds to one transaction of a batch. */
-export interface TransactionResponse {
+export interface TransactionBatchItem {
   /** The HTTP status. */
   readonly status: number;
   /** The `Retry-After` header, if any. */
@@ -188,5 +188,5 @@ export interface TransactionResponse {
 
 export interface TransactionBatchResult {
   /** One for each transaction, in their order. */
-  readonly responses: readonly TransactionResponse[];
+  readonly responses: readonly TransactionBatchItem[];
 }

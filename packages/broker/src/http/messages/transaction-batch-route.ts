@@ -24,7 +24,7 @@ function textOfBytes(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }
 
-/** A `TransactionResponse` as JSON. Status 0 = there was no response. */
+/** A `TransactionBatchItem` as JSON. Status 0 = there was no response. */
 function responseText(status: number, rawHeaders: readonly string[], pieces: readonly Uint8Array[]): string {
   if (status === 0) return responseText(503, [], [errorBody('outcome_unknown', 'the transaction got no response')]);
   let body = pieces.map(textOfBytes).join('');
