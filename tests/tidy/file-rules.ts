@@ -10,7 +10,6 @@ const entryPoints: readonly string[] = [
   'packages/dashboard/src/main.tsx',
   'packages/broker/src/app/mod.ts',
   'packages/broker/src/cli/main.ts',
-  'packages/broker/src/platform/system/s3/s3-store.ts',
   'packages/broker/tests/simulation/main.ts',
   'scripts/demo/main.ts',
   'scripts/openapi/api.ts',

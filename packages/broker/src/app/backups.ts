@@ -12,6 +12,11 @@ export function backUp(order: backups.BackupOrder, watcher: CopyWatcher): Promis
   return backups.backUp(order, watcher, ledgers);
 }
 
-export function restoreBackup(from: string, dataFolder: string, watcher: CopyWatcher): Promise<CopyFacts> {
-  return backups.restoreBackup(from, dataFolder, watcher, ledgers);
+export function restoreBackup(
+  from: string,
+  dataFolder: string,
+  watcher: CopyWatcher,
+  takesOver = false,
+): Promise<CopyFacts> {
+  return backups.restoreBackup(from, dataFolder, watcher, ledgers, takesOver);
 }

@@ -19,6 +19,7 @@ import type { Say } from '../storage/folder/snapshots.ts';
 import { replaceFile } from '../storage/replace-file.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { cipherOf, folderOptions } from './shards/shard-options.ts';
+import { tierOf } from './tier.ts';
 import { WorkerBackground } from './worker-background.ts';
 
 const fingerprintFile = 'key-fingerprint';
@@ -90,8 +91,10 @@ async function findMismatch(
     if (!(await holdsLog(disk))) continue;
     const say: Say = (level, text) => log(level, shard === 0 ? text : `shard ${shard}: ${text}`);
     const background = new WorkerBackground(disk, (text) => say('warn', text));
+    const tier = await tierOf(config, say);
     try {
       const store = await openDataFolder({
+        tier,
         ...folderOptions(config, false),
         ...(identity === undefined ? {} : { identity: { ...identity, shard } }),
         disk: new ReservedDisk(disk),
@@ -112,6 +115,7 @@ async function findMismatch(
       }
     } finally {
       await background.close();
+      await tier?.objects.close();
     }
   }
   return example;

@@ -44,6 +44,7 @@ import {
   threadsListen,
 } from './shards/shard-options.ts';
 import { ShardThreads } from './shards/shard-threads.ts';
+import { tierOf } from './tier.ts';
 import { WorkerBackground } from './worker-background.ts';
 
 export { type BrokerConfig, parseConfig } from '../platform/config/mod.ts';
@@ -108,6 +109,7 @@ export async function startBroker(
   const folder = new KeptFolder({
     disk: reserved,
     ...folderOptions(config, isClustered),
+    tier: await tierOf(config, say),
     scheduler,
     clock,
     random,

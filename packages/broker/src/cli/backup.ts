@@ -8,8 +8,13 @@ import { type FlagFacts, readFlags, usage } from './arguments.ts';
 import { stopSignal } from './serve.ts';
 import { type ExitCode, exitCode, failureText, type Terminal } from './terminal.ts';
 
-export type BackUp = (order: BackupOrder, watcher: CopyWatcher) => Promise<CopyFacts>;
-export type RestoreBackup = (from: string, dataFolder: string, watcher: CopyWatcher) => Promise<CopyFacts>;
+export type BackUp = (order: BackupOrder, watcher: CopyWatcher, tierUrl?: string) => Promise<CopyFacts>;
+export type RestoreBackup = (
+  from: string,
+  dataFolder: string,
+  watcher: CopyWatcher,
+  takesOver?: boolean,
+) => Promise<CopyFacts>;
 
 export const backupFlags: readonly FlagFacts[] = [
   { flag: '--data', value: 'folder', required: true, meaning: 'Data directory. Its broker may be running.' },
@@ -20,26 +25,33 @@ export const backupFlags: readonly FlagFacts[] = [
     meaning: 'Earlier backup on the same disk, for an incremental backup that shares unchanged files.',
   },
   { flag: '--allow-stale', meaning: 'Back up a cluster member even if it is not in sync with its cluster.' },
+  { flag: '--full', meaning: 'Include the messages in the bucket, so that the backup does not depend on it.' },
+  { flag: '--tier-url', value: 'url', meaning: 'The bucket, for --full.' },
 ];
 
 export const restoreFlags: readonly FlagFacts[] = [
   { flag: '--from', value: 'folder', required: true, meaning: 'Backup to restore. It is not modified.' },
   { flag: '--data', value: 'folder', required: true, meaning: 'Data directory to create: a new or empty directory.' },
+  {
+    flag: '--take-over',
+    meaning: 'Let the restored broker delete the objects in the bucket. The original must never run again.',
+  },
 ];
 
 /** Time between two status lines of long work. */
 const statusMs = 10_000;
 
 /** Runs work that prints its status now and then, and that SIGINT and SIGTERM end. */
-async function watched(
+export async function watched(
   command: string,
-  target: string,
+  /** What a signal leaves behind. */
+  afterStop: string,
   terminal: Terminal,
   work: (watcher: CopyWatcher) => Promise<void>,
 ): Promise<ExitCode> {
   const controller = new AbortController();
   void stopSignal(terminal).then((signal) => {
-    controller.abort(new BackupError(`stopped by ${signal}; ${target} is unchanged`));
+    controller.abort(new BackupError(`stopped by ${signal}; ${afterStop}`));
   });
   let status = 'scanning files';
   const timer = setInterval(() => terminal.err(status), statusMs);
@@ -71,9 +83,16 @@ export async function backup(args: readonly string[], terminal: Terminal, backUp
   const flags = readFlags(args, backupFlags);
   if (!flags.ok) return usage('backup', flags.errors, terminal);
   const { '--data': dataFolder = '', '--to': target = '', '--since': since } = Object.fromEntries(flags.values);
-  return watched('backup', target, terminal, async (watcher) => {
+  const tierUrl = flags.values.get('--tier-url');
+  if (flags.values.has('--full') !== (tierUrl !== undefined))
+    return usage('backup', ['--full and --tier-url must be given together'], terminal);
+  return watched('backup', `${target} is unchanged`, terminal, async (watcher) => {
     const stale = flags.values.has('--allow-stale') ? { allowsStale: true } : {};
-    const facts = await backUp({ dataFolder, target, ...stale, ...(since === undefined ? {} : { since }) }, watcher);
+    const facts = await backUp(
+      { dataFolder, target, ...stale, ...(since === undefined ? {} : { since }) },
+      watcher,
+      tierUrl,
+    );
     const shared = facts.sharedBytes === 0 ? '' : `, ${sizeText(facts.sharedBytes)} of it shared with ${since}`;
     terminal.out(`${target} holds ${reach(facts)}`);
     terminal.out(`${facts.files} files, ${sizeText(facts.bytes)}${shared}`);
@@ -89,8 +108,8 @@ export async function restore(
   const flags = readFlags(args, restoreFlags);
   if (!flags.ok) return usage('restore', flags.errors, terminal);
   const { '--from': from = '', '--data': dataFolder = '' } = Object.fromEntries(flags.values);
-  return watched('restore', dataFolder, terminal, async (watcher) => {
-    const facts = await restoreBackup(from, dataFolder, watcher);
+  return watched('restore', `${dataFolder} is unchanged`, terminal, async (watcher) => {
+    const facts = await restoreBackup(from, dataFolder, watcher, flags.values.has('--take-over'));
     terminal.out(`${dataFolder} holds ${reach(facts)}; all of it was checked`);
     terminal.out(`Start a broker on it: lanemq serve --data ${dataFolder}`);
   });

@@ -1,6 +1,7 @@
 /** A line in the table of commands. Help, completion and docs/reference/cli.md are made from it. */
 
 import type { Environment } from '../platform/config/mod.ts';
+import type { CopyWatcher } from '../storage/backup/folder-copy.ts';
 import type { RepairReport } from '../storage/backup/repair.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import type { BackUp, RestoreBackup } from './backup.ts';
@@ -18,7 +19,9 @@ export interface Tools {
   readonly verifyFolder: VerifyFolder;
   /** Resolves false when the directory needs no migration. */
   readonly migrateFolder: (folder: string, log: (level: string, text: string) => void) => Promise<boolean>;
-  readonly repairFolder: (folder: string, target: string | undefined) => Promise<RepairReport>;
+  readonly repairFolder: (folder: string, target: string | undefined, tierUrl?: string) => Promise<RepairReport>;
+  /** Resolves with the number of objects. */
+  readonly recallFolder: (folder: string, tierUrl: string, watcher: CopyWatcher) => Promise<number>;
   readonly backUp: BackUp;
   readonly restoreBackup: RestoreBackup;
   readonly tokens: TokenTools;

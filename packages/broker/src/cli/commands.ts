@@ -29,6 +29,7 @@ import { timers } from './commands/timers.ts';
 import { top } from './commands/top.ts';
 import { migrateCommand } from './migrate.ts';
 import { inspect, inspectFlags, verify, verifyFlags } from './offline.ts';
+import { recallCommand } from './recall.ts';
 import { repairCommand } from './repair.ts';
 import { serve } from './serve.ts';
 import { token, tokenHelp, tokenOperands } from './token.ts';
@@ -106,6 +107,7 @@ export const commands: readonly Command[] = [
   },
   repairCommand,
   migrateCommand,
+  recallCommand,
   {
     name: 'backup',
     topic: 'data folder',

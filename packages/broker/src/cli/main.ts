@@ -89,22 +89,34 @@ if (envFileError !== undefined) {
 const server = () => import('../app/server.ts');
 const backups = () => import('../app/backups.ts');
 const checks = () => import('../storage/backup/verify.ts');
+const tier = () => import('../app/tier.ts');
 const tokens = () => import('../http/tokens/mod.ts');
 
 const tools: Tools = {
   version,
   startBroker: async (config, log) => (await server()).startBroker(config, log),
   inspectFolder: async (folder) => (await checks()).inspectDataFolder(await requireDataFolder(folder)),
-  verifyFolder: async (folder) => (await checks()).verifyDataFolder(await requireDataFolder(folder)),
+  verifyFolder: async (folder, tierUrl) =>
+    (await tier()).withBucket(tierUrl, async (objects) =>
+      (await checks()).verifyDataFolder(await requireDataFolder(folder), objects),
+    ),
   migrateFolder: async (folder, log) =>
     (await import('../storage/migration/migrate.ts')).migrateDataFolder(await actAsOwner(folder), log),
-  repairFolder: async (folder, target) =>
-    (await import('../storage/backup/repair.ts')).repairDataFolder(await actAsOwner(folder), target),
-  backUp: async (order, watcher) => {
+  repairFolder: async (folder, target, tierUrl) =>
+    (await tier()).withBucket(tierUrl, async (objects) =>
+      (await import('../storage/backup/repair.ts')).repairDataFolder(await actAsOwner(folder), target, objects),
+    ),
+  recallFolder: async (folder, tierUrl, watcher) =>
+    (await tier()).withBucket(tierUrl, async (objects) =>
+      (await import('../storage/backup/tiered-folder.ts')).recallDataFolder(await actAsOwner(folder), objects, watcher),
+    ),
+  backUp: async (order, watcher, tierUrl) => {
     await requireDataFolder(order.dataFolder);
-    return (await backups()).backUp(order, watcher);
+    return (await tier()).withBucket(tierUrl, async (objects) =>
+      (await backups()).backUp({ ...order, objects }, watcher),
+    );
   },
-  restoreBackup: async (from, folder, watcher) => (await backups()).restoreBackup(from, folder, watcher),
+  restoreBackup: async (...order) => (await backups()).restoreBackup(...order),
   createCluster: async (order, log) => (await import('../app/cluster/create-cluster.ts')).createCluster(order, log),
   tokens: {
     create: async (folder, ...rest) => (await tokens()).createToken(await actAsOwner(folder), ...rest),

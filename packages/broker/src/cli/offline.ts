@@ -18,7 +18,7 @@ export interface FolderReport {
 }
 
 export type InspectFolder = (folder: string) => Promise<WithShards<LogReport>>;
-export type VerifyFolder = (folder: string) => Promise<WithShards<FolderReport>>;
+export type VerifyFolder = (folder: string, tierUrl?: string) => Promise<WithShards<FolderReport>>;
 
 export const inspectFlags: readonly FlagFacts[] = [
   { flag: '--data', value: 'folder', required: true, meaning: 'Data directory. Its broker may be running.' },
@@ -32,6 +32,7 @@ export const verifyFlags: readonly FlagFacts[] = [
     required: true,
     meaning: 'The data directory, or a backup. No broker should be writing to it.',
   },
+  { flag: '--tier-url', value: 'url', meaning: 'Also download and check the objects in this bucket.' },
 ];
 
 function time(us: number): string {
@@ -66,7 +67,7 @@ function summary(report: LogReport, recordNames: RecordNames): string[] {
 function segmentLines(report: LogReport): string[] {
   return report.segments.map((segment) =>
     segment.packedBytes !== null
-      ? `${segment.path}  packed  ${segment.packedBytes} bytes are left of address ${segment.base} to ${segment.end}`
+      ? `${segment.path}  ${segment.isTiered ? 'tiered  the messages are in the bucket; ' : 'packed  '}${segment.packedBytes} bytes are left of address ${segment.base} to ${segment.end}`
       : `${segment.path}  ${segment.sealed ? 'sealed' : 'open  '}  ${segment.entries} entries, ${segment.records} records, ` +
         `${segment.entryBytes} bytes, sequence ${segment.firstSequence} to ${segment.lastSequence}, ` +
         `${time(segment.firstStampUs)} to ${time(segment.lastStampUs)}`,
@@ -128,7 +129,7 @@ export async function verify(
   if (!flags.ok) return usage('verify', flags.errors, terminal);
   let report: WithShards<FolderReport>;
   try {
-    report = await verifyFolder(flags.values.get('--data') ?? '');
+    report = await verifyFolder(flags.values.get('--data') ?? '', flags.values.get('--tier-url'));
   } catch (error) {
     terminal.err(`lanemq verify: ${failureText(error)}`);
     return exitCode.failed;
@@ -137,6 +138,9 @@ export async function verify(
   let found = 0;
   for (const { heading, of } of eachShard(report)) {
     for (const line of [...heading, ...summary(of.log, recordNames)]) terminal.out(line);
+    const objects = of.log.segments.filter(({ isTiered }) => isTiered).length;
+    const verdict = flags.values.has('--tier-url') ? 'checked' : 'not checked without --tier-url';
+    if (objects > 0) terminal.out(`objects in the bucket: ${objects}, ${verdict}`);
     terminal.out(`state hash ${of.stateHash}`);
     const wrong = [...damageLines(of.log), ...of.problems.map((problem) => `PROBLEM: ${problem}`)];
     for (const line of wrong) terminal.err(oneLine([...heading, line].join(': ')));

@@ -7,6 +7,7 @@ import { exitCode, failureText } from './terminal.ts';
 const flags: readonly FlagFacts[] = [
   { flag: '--data', value: 'folder', required: true, meaning: 'The damaged data directory. Stop its broker first.' },
   { flag: '--to', value: 'folder', meaning: 'A new or empty directory for the result. Default: a dry run.' },
+  { flag: '--tier-url', value: 'url', meaning: 'The bucket of a tiered directory. All its objects are read.' },
   { flag: '--json', meaning: 'Print the report as JSON.' },
 ];
 
@@ -64,7 +65,7 @@ export const repairCommand: Command = {
     if (!read.ok) return usage('repair', read.errors, terminal);
     const target = read.values.get('--to');
     try {
-      const report = await tools.repairFolder(read.values.get('--data') ?? '', target);
+      const report = await tools.repairFolder(read.values.get('--data') ?? '', target, read.values.get('--tier-url'));
       for (const line of read.values.has('--json') ? [JSON.stringify(report)] : reportLines(report, target))
         terminal.out(line);
       return target === undefined && report.shards.length > 0 ? exitCode.failed : exitCode.done;

@@ -8,6 +8,14 @@ import type { EdgeJournal, EdgeRecordHandlers } from './edges/edge-records.ts';
 import type { BrokerIdentity } from './ids.ts';
 import { type JsonMethods, json } from './json-kinds.ts';
 import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from './links/link-records.ts';
+import type {
+  CutRecord,
+  TierClaimedRecord,
+  TierDeletedRecord,
+  TierErasedRecord,
+  TieredRecord,
+  TierUploadRecord,
+} from './tier/tier-records.ts';
 import type { NewTimer, StoredTimer, SwitchesRecord, TimersEndedRecord, TimerWaitsRecord } from './timer-records.ts';
 
 /** First record of a log. */
@@ -419,6 +427,12 @@ export const recordType = {
   partitionDeleted: json<PartitionDeletedRecord>(56),
   partitionRate: json<PartitionRateRecord>(57),
   messageCancelled: json<MessageCancelledRecord>(58),
+  cut: json<CutRecord>(71),
+  tierUpload: json<TierUploadRecord>(72),
+  tiered: json<TieredRecord>(73),
+  tierDeleted: json<TierDeletedRecord>(74),
+  tierClaimed: json<TierClaimedRecord>(75),
+  tierErased: json<TierErasedRecord>(76),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */

@@ -25,6 +25,8 @@ export const features = [
   // Reads version 2 packs in the files that members copy from each other, and the record `tracesErased`.
   // Knows the error `data_corrupt`.
   'sorted-packs',
+  // Reads heads, and the records of tiered storage.
+  'tier',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -34,6 +34,8 @@ export interface SegmentReport {
   readonly sealed: boolean;
   /** Bytes of live data in a packed segment, which has no entries any more; null = not packed. */
   readonly packedBytes: number | null;
+  /** True for a head: its blocks are in a bucket. */
+  readonly isTiered?: true;
   /** Size of the file. In the last segment it may exceed end − base, with zeros behind the last entry. */
   readonly fileBytes: number;
   readonly entries: number;
@@ -138,7 +140,8 @@ class LogInspection {
 
   /** Checks all data of a packed segment. */
   async #inspectPack(segment: SegmentFile, pack: PackFacts): Promise<void> {
-    this.#segments.push({ ...emptyCounts(segment, true), end: pack.end, packedBytes: pack.liveBytes });
+    const tiered = pack.runIndex === undefined ? {} : { isTiered: true as const };
+    this.#segments.push({ ...emptyCounts(segment, true), end: pack.end, packedBytes: pack.liveBytes, ...tiered });
     try {
       await checkPack(this.#disk, this.#checksum, pack);
     } catch (error) {

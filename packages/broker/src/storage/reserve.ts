@@ -12,6 +12,7 @@
  */
 import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../platform/ports/mod.ts';
 import { packTemporaryPath } from './segments/pack-format.ts';
+import { cacheFolder } from './tier/object-cache.ts';
 
 const reserveFolder = 'reserve';
 const unfinishedPath = `${reserveFolder}/new.tmp`;
@@ -40,6 +41,7 @@ export class ReservedDisk implements Disk {
   }
 
   async open(path: string, mode: 'read' | 'write' | 'create', writes?: WriteMode): Promise<DiskFile> {
+    if (path.startsWith(cacheFolder)) return this.#disk.open(path, mode, writes);
     if (this.#writesLog && deferrablePaths.includes(path)) {
       const limited = new ReservedDisk(this.#disk, false);
       limited.onTaken = () => this.onTaken();

@@ -120,6 +120,8 @@ export interface WorldOptions {
   readonly keptRowBytes: number;
   readonly snapshotLogBytes: number;
   readonly retention: RetentionWorld;
+  /** Nearly all messages move to a bucket. */
+  readonly isTiered?: boolean;
 }
 
 const featureNames: readonly (keyof Features)[] = [

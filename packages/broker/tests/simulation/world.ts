@@ -32,6 +32,7 @@ import { TimerClient } from './clients/timer-client.ts';
 import { startClients } from './clients/workload.ts';
 import type { ExpectedQueue } from './expected/expected-state.ts';
 import { FaultInjector } from './host/faults.ts';
+import { SimulatedBucket } from './host/simulated-bucket.ts';
 import { SimulatedCipher } from './host/simulated-cipher.ts';
 import { SimulatedDisk } from './host/simulated-disk.ts';
 import { type ProcessHooks, SimulatedProcess } from './host/simulated-process.ts';
@@ -59,6 +60,7 @@ export interface WorldReport {
   readonly coldReads: number;
   readonly reclaimed: number;
   readonly packedBytes: number;
+  readonly bucketReads: number;
   readonly virtualMs: number;
   /** The last events, oldest first. */
   readonly events: readonly string[];
@@ -106,6 +108,8 @@ class World {
   readonly #network: NetworkOptions;
   readonly #faults: FaultInjector;
   readonly #trace = new Trace();
+  readonly #bucket = new SimulatedBucket(this.#scheduler);
+  #lives = 0;
   #process: SimulatedProcess | null = null;
   #failure: Error | null = null;
   /** Error of the machine's clock; positive = ahead. */
@@ -230,6 +234,7 @@ class World {
       coldReads: this.#coldReads,
       reclaimed: this.#reclaimed,
       packedBytes: this.#packedBytes,
+      bucketReads: this.#bucket.counts.get,
       virtualMs: this.#scheduler.nowMs,
       events: this.#trace.last(),
     };
@@ -279,7 +284,10 @@ class World {
     const process: SimulatedProcess = new SimulatedProcess({
       disk: this.#disk,
       scheduler: this.#scheduler,
-      random: new SimulatedRandom(this.#options.seed, 5),
+      random: new SimulatedRandom(this.#options.seed, this.#options.isTiered ? 1000 + this.#lives++ : 5),
+      tier: this.#options.isTiered
+        ? { bucket: this.#bucket, localBytes: 65_536, keepUs: 0, takeOverBeforeUs: 0 }
+        : undefined,
       cipher: new SimulatedCipher(),
       logOptions: {
         segmentBytes: this.#options.segmentBytes,

@@ -26,6 +26,7 @@ import { ClusterSide } from '../cluster/cluster-side.ts';
 import { openJetStream } from '../cluster/open-shared-log.ts';
 import { tellView } from '../cluster/shard-view.ts';
 import { readDashboard } from '../dashboard-files.ts';
+import { tierOf } from '../tier.ts';
 import { WorkerBackground } from '../worker-background.ts';
 import {
   admissionOf,
@@ -105,6 +106,7 @@ const random = new SystemRandom();
 const reserved = new ReservedDisk(disk);
 const folder = new KeptFolder({
   ...folderOptions(config, cluster !== null),
+  tier: await tierOf(config, say),
   disk: reserved,
   scheduler,
   clock,

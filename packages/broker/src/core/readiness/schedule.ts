@@ -304,6 +304,12 @@ export class Schedule implements StateObserver {
     this.giveBack(row);
   }
 
+  /** Files a loading row whose next block cannot be read before `untilUs`. */
+  holdLoading(row: number, untilUs: number): void {
+    if (this.#cursors.readiness[row] === readiness.loading) this.hold(row, untilUs);
+    else this.giveBack(row);
+  }
+
   /** True when the next record of a row is damaged. `isNext`: it is the one at `wanted`, and not a later one. */
   #isDamaged(row: number, wanted: number, isNext: boolean): boolean {
     const damage = this.damage.get(row);

@@ -47,6 +47,15 @@ import type {
   TraceRecord,
   TracesErasedRecord,
 } from '../record-kinds.ts';
+import { TierCatalogue } from '../tier/tier-catalogue.ts';
+import type {
+  CutRecord,
+  TierClaimedRecord,
+  TierDeletedRecord,
+  TierErasedRecord,
+  TieredRecord,
+  TierUploadRecord,
+} from '../tier/tier-records.ts';
 import type { StoredTimer, SwitchesRecord, TimersEndedRecord, TimerWaitsRecord } from '../timer-records.ts';
 import { AuditLog } from './audit-log.ts';
 import { rowsAtFirst } from './columns.ts';
@@ -127,6 +136,7 @@ export class BrokerState implements RecordHandlers {
   );
   readonly traces = new Traces();
   readonly links: LinkState = new LinkState(this);
+  readonly tier = new TierCatalogue();
   /** Records waiting for their due time, and cancelled records. */
   readonly due = new DueTable();
   /** Records that groups get again although their positions are beyond them. */
@@ -220,8 +230,45 @@ export class BrokerState implements RecordHandlers {
     assert(nextKvVersion > this.kv.nextVersion && nextPid >= this.nextPid, 'a fork moves counters forward');
     this.kv.history.startAt(nextKvVersion);
     this.nextPid = nextPid;
+    this.tier.disown();
     this.#mix(nextKvVersion);
     this.#mix(nextPid);
+  }
+
+  cut(record: CutRecord): void {
+    this.tier.cut(record);
+    this.#mix(this.tier.cuts.length);
+  }
+
+  tierUpload(record: TierUploadRecord): void {
+    this.tier.reserve(record);
+    this.#tierChanged(record.stampUs);
+  }
+
+  tiered(record: TieredRecord): void {
+    this.tier.replace(record);
+    this.#tierChanged(record.stampUs);
+  }
+
+  tierDeleted({ keys }: TierDeletedRecord): void {
+    for (const key of keys) this.tier.retired.delete(key);
+    this.#tierChanged(0);
+  }
+
+  tierClaimed(record: TierClaimedRecord): void {
+    this.tier.claim(record);
+    this.#tierChanged(record.stampUs);
+  }
+
+  tierErased({ stampUs }: TierErasedRecord): void {
+    this.tier.erasedUs = stampUs;
+    this.#tierChanged(stampUs);
+  }
+
+  #tierChanged(stampUs: number): void {
+    const { ranges, retired, ownership } = this.tier;
+    this.#seen(stampUs);
+    for (const count of [ranges.length, retired.size, ownership.owned.length]) this.#mix(count);
   }
 
   queue(record: QueueRecord): void {

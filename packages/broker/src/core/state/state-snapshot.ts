@@ -31,6 +31,7 @@
  *   placements      JSON array of placement records, by tenant
  *   links           JSON array of {route}, {backfill}, {hold} and {pin} records
  *   rates           JSON array of records of the kind partitionRate, by queue and name
+ *   tier            JSON array of the rows of the tier catalogue
  */
 import { assert } from '../assert.ts';
 import { forgetHead } from '../decisions/retry-policy.ts';
@@ -54,6 +55,7 @@ import {
   type TenantRecord,
   type TraceRecord,
 } from '../record-kinds.ts';
+import type { TierRow } from '../tier/tier-catalogue.ts';
 import type { SwitchesRecord } from '../timer-records.ts';
 import { BrokerState } from './broker-state.ts';
 import { claimBit, cursorBit } from './cursor-table.ts';
@@ -154,6 +156,7 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
   yield* jsonPieces('placements', state.tenants.placementRecords());
   yield* jsonPieces('links', state.links.rows(queues));
   yield* jsonPieces('rates', queues.flatMap(rateRows));
+  yield* jsonPieces('tier', state.tier.rows());
 }
 
 function rateRows({ rateOverrides }: Queue): PartitionRateRecord[] {
@@ -431,6 +434,9 @@ export class StateLoader {
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as PartitionRateRecord[]) {
           this.state.links.queue(row.queueNumber).overrideRate(row);
         }
+        break;
+      case 'tier':
+        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TierRow[]) this.state.tier.restore(row);
         break;
       case 'traces':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TraceRecord[]) this.state.traces.restore(row);

@@ -1003,6 +1003,44 @@ export const optionTable = {
     meaning:
       'Time within which deleted and expired data is erased from the data directory; 0 = only when it frees space.',
   },
+  tierUrl: {
+    kind: 'text',
+    flag: '--tier-url',
+    variable: 'LANEMQ_TIER_URL',
+    default: '',
+    meaning:
+      'S3-compatible bucket for old messages, as https://host/bucket/prefix. Credentials and region come from the ' +
+      'AWS_* variables.',
+  },
+  tierLocalBytes: {
+    kind: 'bytes',
+    flag: '--tier-local-bytes',
+    variable: 'LANEMQ_TIER_LOCAL_BYTES',
+    unit: 'bytes',
+    default: 32 * giB,
+    min: miB,
+    max: 1024 * 1024 * giB,
+    meaning: 'Disk space for the data directory, divided among shards. Older messages move to the bucket.',
+  },
+  tierKeepMs: {
+    kind: 'integer',
+    flag: '--tier-keep-ms',
+    variable: 'LANEMQ_TIER_KEEP_MS',
+    unit: 'ms',
+    default: 7 * 86_400_000,
+    min: 0,
+    max: 3650 * 86_400_000,
+    meaning: 'Time for which a replaced object stays in the bucket. Backups without --full are valid for this long.',
+  },
+  tierTakeOver: {
+    kind: 'text',
+    flag: '--tier-take-over',
+    variable: 'LANEMQ_TIER_TAKE_OVER',
+    default: '',
+    meaning:
+      'Allow deleting the objects that were inherited from a backup or a copy before this time (ISO 8601). No other ' +
+      'data directory may need them.',
+  },
   partitionCleanupDays: {
     kind: 'integer',
     flag: '--partition-cleanup-days',

@@ -14,6 +14,7 @@ import { bufferDefaults } from './memory-limit.ts';
 import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } from './option-table.ts';
 import { redactCredentials } from './redact.ts';
 import { decodeText, EncodingError } from './text-input.ts';
+import { tierErrors } from './tier-options.ts';
 import { type GivenValue, parseValue } from './values.ts';
 
 export type ParsedConfig =
@@ -193,6 +194,7 @@ function crossCheck(config: BrokerConfig, errors: string[]): void {
     );
   }
   checkCluster(config, errors);
+  errors.push(...tierErrors(config));
   if (!isLoopback(config.host) && !needsCertificate && config.auth === 'off' && config.openAccess === 'refused') {
     errors.push(
       `${optionTable.host.flag} ${config.host} accepts remote connections, but authentication is off: enable it ` +

@@ -67,6 +67,10 @@ export interface PackJob {
   readonly inputs: readonly PackInput[];
   /** Address, length and checksum of each live value, in order of address. */
   readonly values: Float64Array;
+  /** Makes the pack an object for the bucket. It must have blocks and no values. */
+  readonly objectKey?: string;
+  /** Makes the pack the head of an object. It must have no blocks. */
+  readonly runIndex?: Uint8Array;
 }
 
 /** Heavy work beside the serving thread: in a worker thread on a real host, as a plain call in the simulation. */

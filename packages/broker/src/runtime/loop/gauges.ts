@@ -4,6 +4,7 @@ import type { Session } from './session.ts';
 /** Gauges of a session by name, as `GET /metrics` shows them. */
 export function gaugesOf(session: Session): Readonly<Record<string, number>> {
   const { host, housekeeping, schedule, snapshots, state, store, turns } = session;
+  const { eraser, tiering } = housekeeping.reclaimer;
   return {
     snapshots: snapshots.taken,
     memoryUsedRatio: session.memory?.usedRatio ?? 0,
@@ -27,7 +28,8 @@ export function gaugesOf(session: Session): Readonly<Record<string, number>> {
     queuedOperations: turns.queued,
     bytesSinceSnapshot: store.bytesSinceSnapshot(),
     missedRecords: missedRecords(state),
-    erasureAgeSeconds: housekeeping.reclaimer.eraser.ageSeconds,
+    erasureAgeSeconds: eraser.ageSeconds && Math.max(eraser.ageSeconds, tiering?.erasureAgeSeconds ?? 0),
+    ...tiering?.gauges(),
     ...housekeeping.counts,
     ...housekeeping.reclaimer.counts,
     ...store.stats(),

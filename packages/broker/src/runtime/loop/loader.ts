@@ -3,6 +3,7 @@
  * for pops. The loop goes on meanwhile; afterwards the operation is decided again.
  *
  *   damaged data       the operation is refused, or the partition is not given out; all others go on
+ *   bucket unreadable  the operation gets `retry`, or the partition is held for a while; all others go on
  *   removed meanwhile  the operation is decided on the data that is there now
  *   error of the disk  the session ends and the folder is opened again, see shard.ts
  */
@@ -10,8 +11,8 @@
 import type { DamagedRecords, MissingRow, PopOutcome, Refusal } from '../../core/mod.ts';
 import type { ReadReply } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
-import { sortedAddressMin } from '../../platform/ports/mod.ts';
-import { asError, damageRefusal } from '../reads/failed-read.ts';
+import { ObjectStoreError, sortedAddressMin } from '../../platform/ports/mod.ts';
+import { asError, bucketUnreadable, damageRefusal } from '../reads/failed-read.ts';
 import { NoRoomForLookups } from '../store/id-finder.ts';
 import { LoadPace } from '../store/load-pace.ts';
 import { FetchedFacts, type Need, StoreDamage, storeLimits } from '../store/store-access.ts';
@@ -24,10 +25,17 @@ const rowReadBytes = 1024 * 1024;
 /** As many as can read from disk at the same time. More would only wait, and give the garbage collector work. */
 const rowsAtOnce = storeLimits.readingBytes / storeLimits.readBytesMin;
 
+/** A row that needs the bucket is held for as long as that has been unreadable, within these bounds. */
+const holdUs = { min: 1_000_000, max: 15_000_000 } as const;
+/** A pop gives up after so many such loads: millions of partitions may be waiting for their turn. */
+const unreadLoadsMax = 256;
+
+/** Why a row's next block was not read: the records that are damaged, or the bucket. */
+type Unread = DamagedRecords | 'bucket';
+
 interface Loaded {
   readonly bytes: number;
-  /** The records that are damaged, of rows that need such. */
-  readonly damage: ReadonlyMap<MissingRow, DamagedRecords>;
+  readonly damage: ReadonlyMap<MissingRow, Unread>;
   /** Why nothing was read. */
   readonly refusal: Refusal | null;
 }
@@ -55,6 +63,8 @@ export class Loader {
   #loadsRunning = 0;
   /** Operations that found nothing to deliver but the rows that are being loaded. */
   readonly #awaitingLoads: Operation[] = [];
+  /** The first and the last failed read of the current outage of the bucket. */
+  #outage = { fromUs: 0, toUs: 0 };
   #hasEnded = false;
 
   /** @param failed called with errors of the disk; damaged data is none. */
@@ -107,6 +117,9 @@ export class Loader {
           this.#leave(operation);
           operation.facts.refusal = { ok: false, code: 'overloaded', message: error.message, retryAfterSeconds: 1 };
           turns.submit(operation);
+        } else if (error instanceof ObjectStoreError) {
+          this.#leave(operation);
+          this.#refuseUnread(operation);
         } else this.#failed(asError(error));
       },
     );
@@ -123,6 +136,25 @@ export class Loader {
   #refuseDamaged(operation: Operation, error: StoreDamage): void {
     operation.release(damageRefusal(this.#session, error));
     this.#session.access.end(operation.facts);
+  }
+
+  /** An operation that has done a part of its work words its own refusal. Others ask for the same data again. */
+  #refuseUnread(operation: Operation): void {
+    const { access, turns } = this.#session;
+    if (operation.facts.refusal === null) {
+      operation.facts.refusal = bucketUnreadable;
+      turns.submit(operation);
+      return;
+    }
+    operation.release(bucketUnreadable);
+    access.end(operation.facts);
+  }
+
+  #heldUntilUs(): number {
+    const nowUs = this.#session.host.clock.nowUs();
+    const fromUs = nowUs - this.#outage.toUs > 2 * holdUs.max ? nowUs : this.#outage.fromUs;
+    this.#outage = { fromUs, toUs: nowUs };
+    return nowUs + Math.min(Math.max(nowUs - fromUs, holdUs.min), holdUs.max);
   }
 
   /**
@@ -149,16 +181,21 @@ export class Loader {
     const { cursors } = state;
     this.#loadsRunning--;
     const isWaited = then !== null && this.#leave(then);
-    this.#pace.loaded(bytes, isWaited ? then : null);
+    const givesUp = isWaited && [...damage.values()].includes('bucket') && ++then.facts.unreadLoads > unreadLoadsMax;
+    this.#pace.loaded(bytes, isWaited && !givesUp ? then : null);
     for (const missing of rows) {
       const { row, slot } = missing;
       const stillThere = cursors.subscription[row] >= 0 && cursors.slot[row] === slot;
       if (!stillThere) continue;
       const damaged = damage.get(missing);
       if (damaged === undefined) schedule.giveBack(row);
+      else if (damaged === 'bucket') schedule.holdLoading(row, this.#heldUntilUs());
       else schedule.standStill(row, damaged);
     }
-    if (isWaited && refusal === null) turns.submit(then);
+    if (givesUp) {
+      then.release(bucketUnreadable);
+      this.#session.access.end(then.facts);
+    } else if (isWaited && refusal === null) turns.submit(then);
     else if (isWaited) then.release(refusal);
     for (const waiting of this.#awaitingLoads.splice(0)) {
       if (this.#leave(waiting)) turns.submit(waiting);
@@ -194,7 +231,7 @@ export class Loader {
     let answerBytes = bytes;
     for (const length of gathered.values()) answerBytes += length;
     const refusal = reply?.reserve?.(answerBytes) ?? null;
-    const damage = new Map<MissingRow, DamagedRecords>();
+    const damage = new Map<MissingRow, Unread>();
     if (refusal !== null || now.length === 0) return { bytes: 0, damage, refusal };
     await this.#pace.enter(bytes);
     if (this.#hasEnded) return null;
@@ -205,17 +242,15 @@ export class Loader {
     return { bytes, damage, refusal };
   }
 
-  /** Reads the next blocks of one row. Returns the records that are damaged, or null. Other errors of the disk reject. */
-  async #loadRow(
-    { slot, pid, offset, count, seekUs }: MissingRow,
-    facts: FetchedFacts,
-  ): Promise<DamagedRecords | null> {
+  /** Reads the next blocks of one row. Returns null, or why they cannot be read. Errors of the disk reject. */
+  async #loadRow({ slot, pid, offset, count, seekUs }: MissingRow, facts: FetchedFacts): Promise<Unread | null> {
     const { access, state, tally } = this.#session;
     try {
       if (seekUs > 0) await access.fetch([{ kind: 'time', slot, pid, at: seekUs }], facts);
       else await access.stage(slot, pid, offset, count, rowReadBytes, facts);
       return null;
     } catch (error) {
+      if (error instanceof ObjectStoreError) return 'bucket';
       if (!(error instanceof StoreDamage)) throw error;
       // The blocks were removed meanwhile: the row goes on with those that are kept.
       const isKept = seekUs > 0 ? state.slotOf(pid) === slot : state.isKept(slot, pid, offset);

@@ -206,6 +206,7 @@ export class Session {
         roomToCopy: () => host.roomToCopy(),
         clock: host.clock,
         maySort: () => host.allMembersHave?.('sorted-packs') !== false,
+        mayTier: () => host.allMembersHave?.('tier') !== false,
         hasFollowers: host.hasFollowers === true,
         noteDamage: (error) => this.tally.noteDamage(error),
         log: (level, text) => host.log(level, text),

@@ -417,7 +417,8 @@ export class Shard implements Engine {
       detail:
         this.#detail ||
         (this.#host.isDiskFull() ? diskFullDetail : this.#tally.damage) ||
-        (this.#session?.memory?.detail ?? ''),
+        this.#session?.memory?.detail ||
+        (this.#session?.housekeeping.reclaimer.tiering?.problem ?? ''),
       epoch: store?.epoch ?? 0,
       sequence: (store?.log.nextSequence ?? 1) - 1,
       durableSequence: store?.log.durableSequence ?? 0,

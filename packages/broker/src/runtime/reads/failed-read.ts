@@ -1,5 +1,6 @@
 import type { Refusal } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
+import { ObjectStoreError } from '../../platform/ports/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { StoreDamage } from '../store/store-access.ts';
 
@@ -15,6 +16,14 @@ export function damageRefusal({ host, tally }: Session, error: StoreDamage): Ref
   return { ok: false, code, message: `${error.message}; see \`lanemq repair\`` };
 }
 
+/** For a request that needs data from a bucket that cannot be read now. The cause, with its URL, is for the operator. */
+export const bucketUnreadable: Refusal = {
+  ok: false,
+  code: 'retry',
+  message: 'this needs older messages from the bucket, which cannot be read now',
+  retryAfterSeconds: 1,
+};
+
 /**
  * Logs a failed read and returns the refusal for the client. A read that failed because its session has ended is not logged: its
  * store was closed, and that says nothing of the disk.
@@ -23,6 +32,7 @@ export function failedRead(session: Session, what: string, error: unknown): Refu
   const { host, turns } = session;
   if (turns.ended !== null) return turns.ended;
   if (error instanceof StoreDamage) return damageRefusal(session, error);
+  if (error instanceof ObjectStoreError) return bucketUnreadable;
   const { message } = asError(error);
   host.log('error', `${what}: ${message}`);
   return { ok: false, code: 'internal', message };

@@ -28,7 +28,10 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
   );
   for (const queue of queues) {
     for (const slot of queue.slots.subarray(0, queue.slotCount)) {
-      for (let offset = partitions.logStart[slot]; offset < partitions.nextOffset[slot]; ) {
+      // Reading all of the other queues would download the bucket.
+      const isSampled = state.tier.end > 0 && !queue.options.encryptionEnabled;
+      const from = Math.max(partitions.logStart[slot], isSampled ? partitions.nextOffset[slot] - 1 : 0);
+      for (let offset = from; offset < partitions.nextOffset[slot]; ) {
         const block = await access.readBlock(slot, partitions.pid[slot], offset).catch(skipDamage);
         const bytes = ciphertextAt(block, offset);
         if (bytes !== null) yield { kind: 'message', queue, bytes };

@@ -24,6 +24,7 @@ import {
   type BlockLocation,
   type FoundId,
   type Log,
+  ObjectStoreError,
   type RecordIndex,
   type ResidentBytes,
   type Scheduler,
@@ -72,6 +73,8 @@ export class FetchedFacts {
    * blocks that stay.
    */
   hasReadPieces = false;
+  /** Loads for a pop that found the bucket unreadable. */
+  unreadLoads = 0;
   #records: Map<string, RecordFacts> | null = null;
   #searches: Map<string, SpanSearch> | null = null;
   #times: Map<string, number> | null = null;
@@ -389,14 +392,11 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     return true;
   }
 
-  /** A hint for planning reads. Undefined when the index has no such block, or is damaged: reading the block reports that. */
+  /** A hint for planning reads. Undefined when the index has no such block, or cannot be read: reading the block reports that. */
   async placeOf(slot: number, pid: number, offset: number): Promise<BlockLocation | undefined> {
     const known = this.#index.find(slot, pid, offset);
     if (known !== undefined) return { ...known };
-    return this.#index.load(slot, pid, offset).catch((error: unknown) => {
-      if (error instanceof StoreDamage) return undefined;
-      throw error;
-    });
+    return unlessUnreadable(this.#index.load(slot, pid, offset));
   }
 
   /** The block, when this process wrote it recently. Blocks read from disk are checked and staged instead. */
@@ -568,7 +568,7 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
 
   async #fetchOne({ kind, slot, pid, at }: Need, facts: FetchedFacts): Promise<void> {
     if (kind === 'stamp') {
-      facts.stamps.set(`${pid}:${at}`, (await unlessDamaged(this.loadStamp(slot, pid, at))) ?? 0);
+      facts.stamps.set(`${pid}:${at}`, (await unlessUnreadable(this.loadStamp(slot, pid, at))) ?? 0);
       return;
     }
     const place = this.#index.find(slot, pid, at) ?? (await this.#index.load(slot, pid, at));
@@ -861,4 +861,11 @@ function noBlock(pid: number, offset: number): StoreDamage {
 /** Undefined if the lookup meets damaged data. */
 export function unlessDamaged<Found>(lookup: Promise<Found>): Promise<Found | undefined> {
   return lookup.catch((error: unknown) => (error instanceof StoreDamage ? undefined : Promise.reject(error)));
+}
+
+/** Undefined also if the lookup needs a bucket that cannot be read now. */
+function unlessUnreadable<Found>(lookup: Promise<Found>): Promise<Found | undefined> {
+  return unlessDamaged(lookup).catch((error: unknown) =>
+    error instanceof ObjectStoreError ? undefined : Promise.reject(error),
+  );
 }

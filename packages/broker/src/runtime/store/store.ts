@@ -10,12 +10,18 @@ import type {
   Random,
   RecordIndex,
 } from '../../platform/ports/mod.ts';
+import type { TierStore } from '../tier/tier-store.ts';
 
 /** A sealed segment of the log. */
 export interface StoredSegment {
   readonly base: number;
   /** Address behind the last byte. */
   readonly end: number;
+  /** Sequences of the first entry, and of the one after the last. */
+  readonly firstSequence: number;
+  readonly endSequence: number;
+  /** Of a head: where its blocks are. The other numbers leave them out. */
+  readonly object: { readonly key: string; readonly blockBytes: number } | null;
   /** Stored bytes: of a packed segment only its live data. */
   readonly storedBytes: number;
   /** Stored bytes of blocks. */
@@ -61,15 +67,15 @@ export interface Segments {
   /** Bytes of all blocks in segments that are not sealed yet. */
   unsealedBlockBytes(): number;
   /**
-   * Visits all blocks of a segment; `pause` is awaited now and then. Returns false, without a visit, while the index of
+   * Visits all blocks of a segment, or the runs of blocks of a head; `pause` is awaited now and then. Returns false, without a visit, while the index of
    * the segment is incomplete. Rejects with StoreDamage when the index can neither be read nor built again.
    */
   visitBlocks(base: number, visit: (block: StoredBlock) => void, pause: () => Promise<void>): Promise<boolean>;
   /** True while ids of removed records in the segment may still be asked for. */
   usesIds(base: number): boolean;
   /**
-   * Replaces neighbouring segments by one pack. Both snapshots must cover them. Segments whose ids are in use are packed
-   * one by one. Rejects with StoreDamage when live data is damaged: the segments then stay as they are.
+   * Replaces neighbouring segments by one pack. Both snapshots must cover them. A head is packed alone, and keeps its
+   * object. Rejects with StoreDamage when live data is damaged: the segments then stay as they are.
    */
   pack(plan: PackPlan, watcher: PackWatcher): Promise<void>;
   freeBytes(): Promise<number>;
@@ -101,6 +107,8 @@ export interface Store {
   readonly random: Random;
   readonly background: Background;
   readonly segments: Segments;
+  /** Missing = the broker has no bucket. */
+  readonly tier?: TierStore;
   readonly epoch: number;
   /** Log bytes since the newest snapshot. */
   bytesSinceSnapshot(): number;

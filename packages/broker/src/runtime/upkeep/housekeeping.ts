@@ -26,7 +26,7 @@ import {
   type Trim,
 } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
-import type { Scheduler } from '../../platform/ports/mod.ts';
+import { ObjectStoreError, type Scheduler } from '../../platform/ports/mod.ts';
 import { measureHolders } from '../links/oldest-unacked.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { Store } from '../store/store.ts';
@@ -55,6 +55,8 @@ export interface HousekeepingHost extends ReclaimerHost {
   readonly scheduler: Scheduler;
   readonly backfills: { start(): void; stop(): Promise<void> };
   readonly hasFollowers: boolean;
+  /** False while a cluster member could not read the records of tiering. */
+  mayTier(): boolean;
   submit(operation: Operation): void;
 }
 
@@ -117,7 +119,9 @@ export class Housekeeping {
       },
       options,
       {
+        context: host.context,
         hasFollowers: host.hasFollowers,
+        mayTier: () => host.mayTier(),
         tick: () => this.#decide(() => host.context.journal.kvExpired({ stampUs: host.context.nowUs })),
         eraseTraces: () => this.#decide(() => decideTraceErasure(host.context)),
       },
@@ -144,6 +148,7 @@ export class Housekeeping {
   async #pass(): Promise<void> {
     this.#host.backfills.start();
     try {
+      if (this.reclaimer.tiering !== null) await this.reclaimer.tiering.cut();
       while (this.#host.schedule.expiry.walk(steps.filed)) await this.#steps.pause();
       await this.#decide(() => decideKvExpiry(this.#host.context));
       if (this.#state.links.isUsed) {
@@ -317,6 +322,7 @@ export class Housekeeping {
       if (place !== undefined || !isKept) return place;
       throw new StoreDamage(`no block of pid ${pid} holds offset ${offset}`);
     } catch (error) {
+      if (error instanceof ObjectStoreError) return undefined;
       if (!(error instanceof StoreDamage)) throw error;
       this.#host.noteDamage(error);
       return undefined;

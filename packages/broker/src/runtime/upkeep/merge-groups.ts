@@ -16,16 +16,20 @@ const inputsMax = 32;
 /** Neighbours are merged when the smaller ones have this share of the largest, or when there are so many. */
 const worthwhile = { share: 0.25, count: 16 } as const;
 
-/** Groups without a common member, the small ones first. */
+/**
+ * Groups without a common member, the small ones first.
+ * @param isFirst true for a pack that must not be merged with the one before it
+ */
 export function mergeGroups(
   sealed: readonly StoredSegment[],
   isFree: (pack: StoredSegment) => boolean,
+  isFirst: (pack: StoredSegment) => boolean = () => false,
 ): StoredSegment[][] {
-  const smallGroups = neighbours(sealed, small, isFree).filter(isWorthwhile);
+  const smallGroups = neighbours(sealed, small, isFree, isFirst).filter(isWorthwhile);
   const taken = new Set(smallGroups.flat());
   const old = sealed.slice(0, Math.max(0, sealed.filter(({ isPacked }) => isPacked).length - newestLeftAlone));
   // The last group is still growing. Merging it now would rewrite its bytes again and again.
-  const largeGroups = neighbours(old, large, isFree).filter((group) => group.at(-1) !== old.at(-1));
+  const largeGroups = neighbours(old, large, isFree, isFirst).filter((group) => group.at(-1) !== old.at(-1));
   return [
     ...smallGroups,
     ...largeGroups.filter((group) => isWorthwhile(group) && !group.some((each) => taken.has(each))),
@@ -36,6 +40,7 @@ function neighbours(
   segments: readonly StoredSegment[],
   limits: GroupLimits,
   isFree: (pack: StoredSegment) => boolean,
+  isFirst: (pack: StoredSegment) => boolean,
 ): StoredSegment[][] {
   const groups: StoredSegment[][] = [];
   let group: StoredSegment[] = [];
@@ -48,6 +53,7 @@ function neighbours(
     if (
       !isMember ||
       group.length === 0 ||
+      isFirst(segment) ||
       group.length === inputsMax ||
       bytes > limits.bytes ||
       blocks > limits.blocks

@@ -14,6 +14,8 @@
  */
 import { counted } from '@lanemq/protocol';
 import type { StoredSegment } from '../store/store.ts';
+import type { TierLeader } from '../tier/tier-work.ts';
+import { Tiering } from '../tier/tiering.ts';
 import { Eraser, type ErasureRecords } from './eraser.ts';
 import { mergeGroups } from './merge-groups.ts';
 import { type ReclaimCounts, Rewriter, type RewriterHost, type Steps, valueRowsPerStep } from './rewriter.ts';
@@ -51,6 +53,8 @@ const longLogBytes = 256 * 1024 * 1024;
 
 export class Reclaimer {
   readonly eraser: Eraser;
+  /** Null = the broker has no bucket. */
+  readonly tiering: Tiering | null;
   readonly #host: ReclaimerHost;
   readonly #steps: Steps;
   readonly #rewriter: Rewriter;
@@ -72,12 +76,21 @@ export class Reclaimer {
   #tailBefore = 0;
 
   /** @param records null for a follower */
-  constructor(host: ReclaimerHost, steps: Steps, options: ReclaimerOptions, records: ErasureRecords | null) {
+  constructor(
+    host: ReclaimerHost,
+    steps: Steps,
+    options: ReclaimerOptions,
+    records: (ErasureRecords & TierLeader) | null,
+  ) {
     this.#host = host;
     this.#steps = steps;
     this.#packAfterUs = options.packAfterUs;
     this.#rewriter = new Rewriter(host, steps);
     this.eraser = new Eraser(host, options.eraseWithinUs, records);
+    const { tier } = host.store;
+    const replaced = (files: readonly StoredSegment[]): void => this.#forget(files);
+    const parts = { host, steps, rewriter: this.#rewriter, leader: records, replaced };
+    this.tiering = tier === undefined ? null : new Tiering(tier, { ...parts, eraseWithinUs: options.eraseWithinUs });
   }
 
   get counts(): ReclaimCounts {
@@ -90,6 +103,7 @@ export class Reclaimer {
     this.#waitingBytes = 0;
     const packedBefore = this.counts.reclaimedSegments;
     await this.#search();
+    if (this.tiering !== null) await this.tiering.pass();
     await this.eraser.step((segments) => this.#purge(segments));
     const unsortedBytes = await this.#sort();
     await this.#merge();
@@ -126,6 +140,7 @@ export class Reclaimer {
     const { segments, state } = this.#host.store;
     let bytes = segments.unsealedBlockBytes();
     for (const segment of candidates) bytes += this.#blockBytesOf(segment);
+    for (const { object } of segments.sealed()) bytes += object?.blockBytes ?? 0;
     for (const queue of state.queueByNumber.values()) bytes -= queue.retainedBytes;
     return bytes;
   }
@@ -239,12 +254,16 @@ export class Reclaimer {
       valueBytes = await this.#rewriter.rewrite(group, hasValues);
     } finally {
       // After an error the new pack may be in use: what was counted for its base would then be too low.
-      for (const { base } of valueBytes === null ? [] : group) {
-        for (const known of [this.#valueBytes, this.#scanned, this.#isBacklog]) known.delete(base);
-      }
+      if (valueBytes !== null) this.#forget(group);
     }
     if (valueBytes !== null) this.#valueBytes.set(group[0].base, valueBytes);
     return valueBytes !== null;
+  }
+
+  #forget(group: readonly StoredSegment[]): void {
+    for (const { base } of group) {
+      for (const known of [this.#valueBytes, this.#scanned, this.#isBacklog]) known.delete(base);
+    }
   }
 
   /** Packs the segments that are due, and version 1 packs, newest first. Resolves with the bytes that wait for snapshots. */
@@ -274,12 +293,17 @@ export class Reclaimer {
   }
 
   async #merge(): Promise<void> {
-    const { segments } = this.#host.store;
+    const { segments, state } = this.#host.store;
     const maySort = this.#host.maySort();
     const isFree = (pack: StoredSegment): boolean =>
-      !segments.usesIds(pack.base) && !this.#isDamaged(pack) && (maySort || pack.blockBytes === 0);
+      pack.object === null &&
+      !segments.usesIds(pack.base) &&
+      !this.#isDamaged(pack) &&
+      (maySort || pack.blockBytes === 0);
+    const isFirst = ({ base, firstSequence }: StoredSegment): boolean =>
+      state.tier.isBoundary(base, firstSequence) || this.tiering?.continuesAt(base) === true;
     const bytesEnd = this.counts.packedBytes + bytesPerPass;
-    for (const group of mergeGroups(segments.sealed(), isFree)) {
+    for (const group of mergeGroups(segments.sealed(), isFree, isFirst)) {
       if (this.counts.packedBytes >= bytesEnd) return;
       const bytes = group.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
       if (await this.#rewriter.hasRoomFor(bytes)) await this.#rewrite(group);

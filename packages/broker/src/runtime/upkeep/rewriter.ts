@@ -1,7 +1,7 @@
 /** Finds what is live in sealed segments and packs, and has them rewritten without the rest. The reclaimer decides when. */
 import { type BrokerState, completedRule, isLive, type StoredValue } from '../../core/mod.ts';
 import { type Clock, packRow } from '../../platform/ports/mod.ts';
-import type { PackPlan, Store, StoredBlock, StoredSegment } from '../store/store.ts';
+import type { PackPlan, PackWatcher, Store, StoredBlock, StoredSegment } from '../store/store.ts';
 import { type StoreAccess, StoreDamage } from '../store/store-access.ts';
 
 /** The data directory that is rewritten, and its broker. */
@@ -43,6 +43,11 @@ export interface BlockTally {
   readonly backlogBytes: number;
 }
 
+interface SizedPlan extends PackPlan {
+  readonly blockBytes: number;
+  readonly valueBytes: number;
+}
+
 /** Rows of edge tables and timers walked without a pause. */
 export const valueRowsPerStep = 4096;
 const pollMs = 10;
@@ -51,6 +56,7 @@ export class Rewriter {
   readonly counts: ReclaimCounts = { reclaimedSegments: 0, reclaimedBytes: 0, packedBytes: 0 };
   /** Bases of segments with damaged data: they are never rewritten, so that nothing more is lost. */
   readonly damaged = new Set<number>();
+  readonly watcher: PackWatcher = { isStopped: () => this.#steps.isStopped(), readsEnded: () => this.#readsEnded() };
   readonly #host: RewriterHost;
   readonly #steps: Steps;
 
@@ -65,15 +71,15 @@ export class Rewriter {
     const tally = { liveBytes: 0, backlogBytes: 0 };
     let lastPid = -1;
     let consumed = -1;
-    const isVisited = await this.#visit(segment, ({ pid, firstOffset, count, length }) => {
+    const add = ({ pid, firstOffset, count, length }: StoredBlock): void => {
       if (!isLive(state, pid, firstOffset, count)) return;
       tally.liveBytes += length;
       if (segment.isPacked) return;
       if (pid !== lastPid) consumed = consumedThrough(state, pid);
       lastPid = pid;
       if (firstOffset + count - 1 > consumed) tally.backlogBytes += length;
-    });
-    return isVisited ? tally : null;
+    };
+    return (await this.#heedingDamage([segment], () => this.#visit(segment, add))) ? tally : null;
   }
 
   /**
@@ -81,31 +87,12 @@ export class Rewriter {
    * that is not possible now.
    */
   async rewrite(group: readonly StoredSegment[], hasValues: boolean): Promise<number | null> {
-    const host = this.#host;
-    const { store } = host;
-    const inputs: PackPlan['inputs'][number][] = [];
-    let blockBytes = 0;
-    for (const segment of group) {
-      const live = await this.#liveBlocks(segment);
-      if (live === null) return null;
-      inputs.push({ base: segment.base, end: segment.end, blocks: live.blocks });
-      blockBytes += live.bytes;
-    }
-    if (blockBytes > 0 && !host.maySort()) return null;
-    const values = hasValues ? await this.#liveValues(group[0].base, group[group.length - 1].end) : [];
-    const valueBytes = values.reduce((sum, { length }) => sum + length, 0);
-    const bytes = blockBytes + valueBytes;
-    if (!(await this.hasRoomFor(bytes))) return null;
-    // Removals that this plan relies on must survive a crash.
-    await this.#steps.decide(() => undefined);
-    const judgedAfter = store.log.durableSequence;
-    // A broker that shares its log has entries in its folder a little later.
-    while (store.log.storedSequence < judgedAfter) await this.#steps.wait(pollMs);
-    const cells = new Float64Array(values.length * 3);
-    for (const [i, { address, length, checksum }] of values.entries()) cells.set([address, length, checksum], i * 3);
-    const watcher = { isStopped: () => this.#steps.isStopped(), readsEnded: () => this.#readsEnded() };
+    const plan = await this.#heedingDamage(group, () => this.plan(group, { blocks: true, values: hasValues }));
+    if (!plan) return null;
+    const { valueBytes } = plan;
+    const bytes = plan.blockBytes + valueBytes;
     const isPacked = await this.#heedingDamage(group, async () => {
-      await store.segments.pack({ inputs, values: cells, judgedAfter }, watcher);
+      await this.#host.store.segments.pack(plan, this.watcher);
       return true;
     });
     if (!isPacked) return null;
@@ -116,6 +103,32 @@ export class Rewriter {
     this.counts.reclaimedBytes -= bytes;
     this.counts.packedBytes += bytes;
     return valueBytes;
+  }
+
+  /** Finds the live blocks or values of neighbours. Null when they cannot be copied now. Rejects with StoreDamage. */
+  async plan(group: readonly StoredSegment[], wanted: { blocks: boolean; values: boolean }): Promise<SizedPlan | null> {
+    const host = this.#host;
+    const { store } = host;
+    const inputs: PackPlan['inputs'][number][] = [];
+    let blockBytes = 0;
+    for (const segment of group) {
+      const live = wanted.blocks ? await this.#liveBlocks(segment) : { blocks: new Float64Array(0), bytes: 0 };
+      if (live === null) return null;
+      inputs.push({ base: segment.base, end: segment.end, blocks: live.blocks });
+      blockBytes += live.bytes;
+    }
+    if (blockBytes > 0 && !host.maySort()) return null;
+    const values = wanted.values ? await this.#liveValues(group[0].base, group[group.length - 1].end) : [];
+    const valueBytes = values.reduce((sum, { length }) => sum + length, 0);
+    if (!(await this.hasRoomFor(blockBytes + valueBytes))) return null;
+    // Removals that this plan relies on must survive a crash.
+    await this.#steps.decide(() => undefined);
+    const judgedAfter = store.log.durableSequence;
+    // A broker that shares its log has entries in its folder a little later.
+    while (store.log.storedSequence < judgedAfter) await this.#steps.wait(pollMs);
+    const cells = new Float64Array(values.length * 3);
+    for (const [i, { address, length, checksum }] of values.entries()) cells.set([address, length, checksum], i * 3);
+    return { inputs, values: cells, judgedAfter, blockBytes, valueBytes };
   }
 
   /** True when the disk can hold a pack with so much live data, even if that does not compress. */
@@ -179,11 +192,10 @@ export class Rewriter {
 
   async #visit(segment: StoredSegment, visit: (block: StoredBlock) => void): Promise<boolean> {
     if (segment.isPacked && segment.blockBytes === 0) return true;
-    const { segments } = this.#host.store;
-    return this.#heedingDamage([segment], () => segments.visitBlocks(segment.base, visit, () => this.#steps.pause()));
+    return this.#host.store.segments.visitBlocks(segment.base, visit, () => this.#steps.pause());
   }
 
-  async #heedingDamage(group: readonly StoredSegment[], work: () => Promise<boolean>): Promise<boolean> {
+  async #heedingDamage<Result>(group: readonly StoredSegment[], work: () => Promise<Result>): Promise<Result | false> {
     try {
       return await work();
     } catch (error) {

@@ -12,7 +12,7 @@ import { join, relative, resolve, sep } from 'node:path';
 import { createHasher, type Hasher } from '../../codec/mod.ts';
 import { optionTable } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
-import type { Disk } from '../../platform/ports/mod.ts';
+import type { Disk, ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
@@ -23,6 +23,7 @@ import { type CopyFacts, type CopyWatcher, copyFolder, openEarlier } from './fol
 import { forkHistory } from './fork-history.ts';
 import { awaitSync } from './replica-sync.ts';
 import { holdsLog, listShards, shardLocation, shardsFolder } from './shard-folders.ts';
+import { countHeads, withObjects } from './tiered-folder.ts';
 import { strangerAmong, verifyDataFolder } from './verify.ts';
 
 /** Reads and restores the built-in tokens of a data directory, whose format belongs to the authentication code. */
@@ -40,6 +41,8 @@ export interface BackupOrder {
   readonly since?: string;
   /** True: a cluster member is copied as it is, even if it lacks acknowledged writes. */
   readonly allowsStale?: boolean;
+  /** The bucket, for a backup that also holds the messages in its objects. */
+  readonly objects?: ObjectStore | undefined;
 }
 
 /**
@@ -56,7 +59,8 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
     );
   }
   const hasher = await createHasher(0, 0);
-  return fillFolder(target, async (copy) => {
+  let heads = 0;
+  const all = await fillFolder(target, async (copy) => {
     const isSameDisk = (await stat(source.location)).dev === (await stat(copy.location)).dev;
     const fullShare = isSameDisk ? optionTable.diskFullShare.default : 1;
     const shards = await shardsToCopy(source);
@@ -66,7 +70,9 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
       const earlier = since === null || (shard > 0 && !existsSync(since)) ? null : await openEarlier(since, watcher);
       const from = new NodeDisk(shardLocation(source.location, shard));
       if (order.allowsStale !== true) await awaitSync(from, Date.parse(beganAt), watcher);
-      const { facts, files } = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
+      const copied = await copyFolder(from, into, hasher, { earlier, fullShare }, watcher);
+      const { facts, files } = order.objects ? await withObjects(copied, into, order.objects, watcher) : copied;
+      heads += await countHeads(into);
       await requireWhole(into, hasher, facts.lastSequence);
       const tokens = await tokensOf(from, watcher, ledgers);
       const manifest: BackupManifest = {
@@ -77,11 +83,16 @@ export async function backUp(order: BackupOrder, watcher: CopyWatcher, ledgers: 
         files,
         ...tokens,
       };
-      const all = shard === 0 && shards.length > 1 ? { ...manifest, shards: shards.slice(1) } : manifest;
-      await writeFile(join(into.location, manifestName), `${JSON.stringify(all)}\n`, { flush: true });
+      const listed = shard === 0 && shards.length > 1 ? { ...manifest, shards: shards.slice(1) } : manifest;
+      await writeFile(join(into.location, manifestName), `${JSON.stringify(listed)}\n`, { flush: true });
       return facts;
     });
   });
+  if (heads > 0)
+    watcher.warn(
+      `the backup needs ${heads} objects in the bucket, so it is valid for --tier-keep-ms; --full includes them`,
+    );
+  return all;
 }
 
 async function tokensOf(
@@ -139,6 +150,7 @@ export async function restoreBackup(
   dataFolder: string,
   watcher: CopyWatcher,
   ledgers: TokenLedgers,
+  takesOver = false,
 ): Promise<CopyFacts> {
   const source = resolve(from);
   const { shards: others = [], tokens } = await requireBackup(source, watcher);
@@ -159,7 +171,13 @@ export async function restoreBackup(
     ]);
     if (wrong.length > 0)
       throw new BackupError(`${source} cannot be restored, use another backup: ${wrong.join('; ')}`);
-    for (const shard of shards) await forkHistory(new NodeDisk(shardLocation(copy.location, shard)));
+    let heads = 0;
+    for (const disk of shards.map((shard) => new NodeDisk(shardLocation(copy.location, shard)))) {
+      await forkHistory(disk, takesOver);
+      heads += await countHeads(disk);
+    }
+    if (heads > 0)
+      watcher.warn(`${heads} objects in the bucket were not checked: start the broker with its --tier-url`);
     if (tokens !== undefined && (await ledgers.restore(copy.location, tokens)) > 0) {
       watcher.warn('built-in tokens are restored, including any revoked after the backup: check lanemq token list');
     }

@@ -285,7 +285,7 @@ async function syncAndClose(file: DiskFile): Promise<void> {
   }
 }
 
-async function readMark(file: ReadableFile, position: number): Promise<string> {
+export async function readMark(file: ReadableFile, position: number): Promise<string> {
   const bytes = Buffer.alloc(8);
   await file.read(bytes, position);
   return bytes.toString('hex');

@@ -11,7 +11,7 @@ import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { DraftJournal } from '../../runtime/mod.ts';
-import { readMembership, writeMembership } from '../folder/membership.ts';
+import { drawName, readMembership, writeMembership } from '../folder/membership.ts';
 import { Replay } from '../folder/replay.ts';
 import { newestState, roomForRows } from '../folder/snapshots.ts';
 import { SoloLog } from '../log/solo-log.ts';
@@ -21,9 +21,17 @@ import { holdsLog, listShards, shardLocation } from './shard-folders.ts';
 /** A fork skips between one and two times this many partition ids. A shard has ids for about 2,700 forks. */
 const skippedPids = 2 ** 24;
 
-/** Forks the log of one shard, which no broker may have open. A cluster member's directory cannot rejoin its cluster afterwards. */
-export async function forkHistory(disk: Disk): Promise<void> {
-  if (await holdsLog(disk)) await appendOffline(disk, (write, state) => write.forked(countersAfterFork(state)));
+/**
+ * Forks the log of one shard, which no broker may have open. A cluster member's directory cannot rejoin its cluster afterwards.
+ * @param takesOver the objects in the bucket may be deleted, because the original is gone
+ */
+export async function forkHistory(disk: Disk, takesOver = false): Promise<void> {
+  const fork = (write: DraftJournal['write'], state: BrokerState): void => {
+    write.forked(countersAfterFork(state));
+    if (!takesOver || !state.tier.isUsed) return;
+    write.tierClaimed({ history: drawName(new SystemRandom()), tokens: [], takesOver, stampUs: state.lastStampUs });
+  };
+  if (await holdsLog(disk)) await appendOffline(disk, fork);
   const membership = await readMembership(disk);
   if (membership !== null) await writeMembership(disk, { ...membership, isForked: true });
   await forgetSync(disk);

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { createHasher } from '../../codec/mod.ts';
+import type { ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { zlibCompression } from '../../platform/system/zlib-compression.ts';
 import { readMembership } from '../folder/membership.ts';
@@ -16,6 +17,7 @@ import { type PlannedFile, planFiles, writeFiles } from '../folder/repair/rewrit
 import { type SalvagedState, salvageState } from '../folder/repair/salvage-state.ts';
 import { buildSnapshot } from '../folder/snapshots.ts';
 import { downgradeGuardBase, segmentFolder, segmentPath } from '../segments/segment-format.ts';
+import { listSidecarCopies, listSidecars } from '../sidecars/sidecar-build.ts';
 import { checkSidecar } from '../sidecars/sidecar-check.ts';
 import { sidecarCopyPath, sidecarPath } from '../sidecars/sidecar-format.ts';
 import { snapshotFolder } from '../snapshot-file.ts';
@@ -50,8 +52,8 @@ interface ShardPlan {
 
 type Findings = FolderFindings & { readonly shard: number };
 
-async function verifyShards(location: string): Promise<Findings[]> {
-  const { shards = [], ...first } = await verifyDataFolder(location);
+async function verifyShards(location: string, objects?: ObjectStore): Promise<Findings[]> {
+  const { shards = [], ...first } = await verifyDataFolder(location, objects);
   return [{ ...first, shard: 0 }, ...shards];
 }
 
@@ -64,8 +66,11 @@ function damageOf({ log, problems }: Findings): string[] {
   ];
 }
 
-async function planShard(location: string, findings: Findings): Promise<ShardPlan> {
+async function planShard(location: string, findings: Findings, objects: ObjectStore | undefined): Promise<ShardPlan> {
   const { shard } = findings;
+  if (objects === undefined && findings.log.segments.some(({ isTiered }) => isTiered)) {
+    throw new RepairError('older messages are in a bucket, and a repair must read them: pass its --tier-url');
+  }
   const damagedPaths = findings.log.damage.map(({ segment }) => segment);
   const log = await DamagedLog.open(
     new NodeDisk(shardLocation(location, shard)),
@@ -74,8 +79,10 @@ async function planShard(location: string, findings: Findings): Promise<ShardPla
     damagedPaths,
   );
   const salvaged = await salvageState(log);
+  if (objects !== undefined) log.bucket = { objects, ranges: salvaged.state.tier.ranges };
   const lost: Losses = { messages: [], other: [] };
   const files = await planFiles(log, salvaged, lost);
+  for (const { base, end, contents } of files) if (contents !== null) salvaged.state.tier.markLost(base, end);
   // A write that a crash cut short was never acknowledged.
   const isTorn = findings.log.unfinishedBytes > 0 && findings.log.tail === salvaged.address;
   const droppedTail = isTorn ? null : await describeTail(log, salvaged, lost);
@@ -106,8 +113,10 @@ async function writeShard({ log, salvaged, files }: ShardPlan, target: NodeDisk)
   // Sealed files never change, so both directories can share them.
   const share = (path: string): Promise<void> => link(...ends(path)).catch(() => copy(...ends(path)));
   for (const folder of [segmentFolder, snapshotFolder]) await target.makeFolder(folder);
-  for (const { base, path } of files.filter(({ contents }) => contents === null)) {
-    await share(path);
+  const kept = files.filter(({ contents }) => contents === null);
+  for (const { path } of kept) await share(path);
+  for (const base of new Set([...(await listSidecars(disk)), ...(await listSidecarCopies(disk))])) {
+    if (!kept.some((file) => file.base <= base && base < file.end)) continue;
     for (const sidecar of [sidecarPath(base), sidecarCopyPath(base)].filter(exists)) {
       if ((await checkSidecar(disk, hasher, base, sidecar)) === undefined) await share(sidecar);
     }
@@ -124,7 +133,11 @@ async function writeShard({ log, salvaged, files }: ShardPlan, target: NodeDisk)
  * Reports what a repair loses and, with a `target`, writes the repaired directory there: completely and verified, or not at
  * all. Rejects when a broker is running on the source.
  */
-export async function repairDataFolder(dataFolder: string, target?: string): Promise<RepairReport> {
+export async function repairDataFolder(
+  dataFolder: string,
+  target?: string,
+  objects?: ObjectStore,
+): Promise<RepairReport> {
   const source = new NodeDisk(dataFolder);
   if (target !== undefined && isInside(resolve(target), source.location)) {
     throw new RepairError(`${target} is inside the data directory: name a new directory outside it`);
@@ -136,11 +149,11 @@ export async function repairDataFolder(dataFolder: string, target?: string): Pro
   try {
     const membership = await readMembership(source);
     const isClusterMember = membership !== null && membership.isForked !== true;
-    const findings = await verifyShards(source.location);
+    const findings = await verifyShards(source.location, objects);
     if (findings.flatMap(damageOf).length === 0) return { shards: [], isClusterMember };
     const plans: ShardPlan[] = [];
     for (const each of findings) {
-      if (each.log.tail > 0 || damageOf(each).length > 0) plans.push(await planShard(source.location, each));
+      if (each.log.tail > 0 || damageOf(each).length > 0) plans.push(await planShard(source.location, each, objects));
     }
     reconcileShards(
       new Map(

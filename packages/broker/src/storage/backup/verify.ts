@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path';
 import { createHasher } from '../../codec/mod.ts';
+import type { ObjectStore } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { hashState } from '../folder/snapshots.ts';
 import { StateReplay } from '../folder/state-replay.ts';
@@ -14,6 +15,7 @@ import { findSnapshots } from '../snapshot-file.ts';
 import { missingFiles, readManifest } from './backup-manifest.ts';
 import type { WithShards } from './shard-folders.ts';
 import { reportOnShards } from './shard-folders.ts';
+import { checkObjects } from './tiered-folder.ts';
 
 /**
  * The first name that makes a folder count as not empty. `lost+found` and names that begin with a dot, which file systems
@@ -38,12 +40,14 @@ export interface FolderFindings {
 /**
  * Checks every checksum of logs, sidecars and snapshots, replays the whole logs into states, and compares a backup with its
  * manifest. Changes nothing.
+ *
+ * @param objects the bucket, if its objects are to be checked too
  */
-export async function verifyDataFolder(folder: string): Promise<WithShards<FolderFindings>> {
-  return reportOnShards(resolve(folder), verifyShard);
+export async function verifyDataFolder(folder: string, objects?: ObjectStore): Promise<WithShards<FolderFindings>> {
+  return reportOnShards(resolve(folder), (location) => verifyShard(location, objects));
 }
 
-async function verifyShard(location: string): Promise<FolderFindings> {
+async function verifyShard(location: string, objects: ObjectStore | undefined): Promise<FolderFindings> {
   const disk = new NodeDisk(location);
   const hasher = await createHasher(0, 0);
   const problems: string[] = [];
@@ -75,5 +79,6 @@ async function verifyShard(location: string): Promise<FolderFindings> {
   }
   const manifest = await readManifest(disk.location);
   if (manifest !== null) problems.push(...(await missingFiles(disk.location, manifest)).map(({ text }) => text));
-  return { log, problems, stateHash: await hashState(replay.state) };
+  const damage = [...log.damage, ...(objects === undefined ? [] : await checkObjects(disk, objects))];
+  return { log: { ...log, damage }, problems, stateHash: await hashState(replay.state) };
 }

@@ -86,6 +86,7 @@ export class KeptFolder {
   /** Releases the folder for other brokers. The store must be closed or abandoned. */
   async close(): Promise<void> {
     await this.#watermark.stop();
+    await this.#parts.tier?.objects.close();
     await this.#release();
   }
 

@@ -28,9 +28,10 @@ import { copySidecar, restoreSidecar } from '../sidecars/sidecar-copy.ts';
 import type { SidecarDamage } from '../sidecars/sidecar-format.ts';
 import { listSnapshotMetas } from '../snapshot-file.ts';
 import { readErasureNote, writeErasureNote } from './erasure-note.ts';
+import { FolderTier, type TierParts } from './folder-tier.ts';
 import { SegmentPacker } from './packing.ts';
 import { type Replayed, replayLog } from './recovery.ts';
-import { adoptPacked, IndexQueue, longestWindowUs } from './segment-indexes.ts';
+import { adoptPacked, IndexQueue, longestWindowUs, segmentWith } from './segment-indexes.ts';
 import { newestState, roomForRows, type Say } from './snapshots.ts';
 
 /** What the first entry of a log says. Brokers that share a log write the same one, byte for byte. */
@@ -58,6 +59,8 @@ export interface DataFolderParts {
   readonly identity?: BrokerIdentity;
   /** First entry of a new folder. Default: this broker's own. */
   readonly genesis?: Genesis;
+  /** Missing = all data stays on the local disk. */
+  readonly tier?: TierParts | undefined;
   readonly log: Say;
 }
 
@@ -121,25 +124,25 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     parts.indexOptions,
   );
   const idsNeededSinceUs = (): number => clock.nowUs() - longestWindowUs(state);
-  const segmentAt = (base: LogAddress): SegmentRange | undefined =>
-    soloLog.segments().find((segment) => segment.base === base);
+  const segmentAt = (base: LogAddress): SegmentRange | undefined => segmentWith(soloLog.segments(), base);
   const indexQueue = new IndexQueue(index, background, log, idsNeededSinceUs, segmentAt, {
     make: (base) => copySidecar(disk, plain, base),
     restore: (base) => restoreSidecar(disk, plain, base),
   });
-  const packer = new SegmentPacker({
-    disk,
-    checksum: plain,
-    compression,
-    log: soloLog,
-    state,
-    index,
-    indexQueue,
-    background,
-  });
-  packer.openPacks();
+  const shared = { disk, checksum: plain, compression, log: soloLog, state, index };
+  // The first segment has its room from the start, so the reserve is needed only later.
+  const reserveBytes = (): number =>
+    soloLog.isOpen && soloLog.tail > segmentBytes / 8 ? segmentBytes + snapshotBytes : 0;
+  const tierHost = { ...shared, clock, scheduler, random: parts.random, say: log, packer: () => packer, reserveBytes };
+  const tier = parts.tier && new FolderTier(parts.tier, tierHost);
+  const packer: SegmentPacker = new SegmentPacker({ ...shared, indexQueue, background, cache: tier?.cache ?? null });
+  const closeReaders = async (): Promise<void> => {
+    if (tier !== undefined) await tier.close();
+    await index.close();
+  };
   let replayed: Replayed;
   try {
+    await packer.openPacks();
     replayed = await replayLog(disk, plain, soloLog, index, start);
     await removeUnfinishedSidecars(disk);
     await finishRecovery(soloLog, log);
@@ -147,17 +150,17 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     const earliestUs = parts.identity?.legacyIdsBeforeUs ?? 0;
     clock.startAt(Math.max(state.lastStampUs, soloLog.recovery.lastStampUs, earliestUs), state.clockFacts);
     await adoptPacked(disk, plain, compression, soloLog, index, idsNeededSinceUs(), log);
+    state.collectGarbage(Number.POSITIVE_INFINITY);
+    if (!state.exists) await beginState(parts.genesis ?? newGenesis(parts), plain, soloLog, state);
+    else if (parts.identity !== undefined) checkIdentity(state.identity, parts.identity);
   } catch (error) {
-    await index.close();
+    await closeReaders();
     throw error;
   }
-  state.collectGarbage(Number.POSITIVE_INFINITY);
-
-  if (!state.exists) await beginState(parts.genesis ?? newGenesis(parts), plain, soloLog, state);
-  else if (parts.identity !== undefined) checkIdentity(state.identity, parts.identity);
   const hasher = await createHasher(state.identity.seedHigh, state.identity.seedLow);
   soloLog.onSegmentBegun = (base) => index.beginSegment(base, true);
   soloLog.onSegmentSealed = (base) => indexQueue.add(base);
+  soloLog.cutAt(() => state.tier.cuts.at(-1));
   for (const base of replayed.unindexed) indexQueue.add(base);
   let snapshotAddress = start.address;
   const found = await listSnapshotMetas(disk, plain, start.sequence);
@@ -173,10 +176,12 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
     background,
     segments: {
       sealed: () =>
-        soloLog
-          .segments()
-          .filter(({ sealed }) => sealed)
-          .map((segment) => storedSegment(segment, index, soloLog.tail - tailBytes)),
+        soloLog.segments().flatMap((segment, i, all) => {
+          if (!segment.sealed) return [];
+          const object = packer.heads.get(segment.base) ?? null;
+          const stored = storedSegment(segment, index, soloLog.tail - tailBytes);
+          return { ...stored, object, endSequence: all[i + 1].firstSequence };
+        }),
       unsealedBlockBytes: () =>
         soloLog.segments().reduce((sum, { base, sealed }) => (sealed ? sum : sum + index.blockBytes(base)), 0),
       visitBlocks: (base, visit, pause) => index.visitBlocks(base, visit, pause),
@@ -194,10 +199,10 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
         coveredAddress: snapshots[1]?.address ?? 0,
       }),
     },
+    ...(tier === undefined ? {} : { tier }),
     epoch: soloLog.epoch,
     mark: () => soloLog.mark,
-    // The first segment has its room from the start, so the reserve is needed only later.
-    reserveBytes: () => (soloLog.isOpen && soloLog.tail > segmentBytes / 8 ? segmentBytes + snapshotBytes : 0),
+    reserveBytes,
     recovered:
       `log entries replayed: ${replayed.entries}, ` +
       `partitions: ${state.partitions.count}, segments indexed: ${replayed.adopted}`,
@@ -217,14 +222,14 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
       indexQueue.stop();
       await soloLog.close();
       await background.cancel();
-      await index.close();
+      await closeReaders();
     },
     abandon: async () => {
       indexQueue.stop();
       await soloLog.close().catch(() => undefined);
       // The next opening builds missing sidecars: two builders must not write the same file.
       await background.cancel();
-      await index.close();
+      await closeReaders();
     },
   };
 }
@@ -239,13 +244,14 @@ async function finishRecovery(soloLog: SoloLog, log: Say): Promise<void> {
 }
 
 function storedSegment(
-  { base, end, pack }: SegmentRange,
+  { base, end, firstSequence, pack }: SegmentRange,
   index: SegmentedIndex,
   recentFrom: LogAddress,
-): StoredSegment {
+): Omit<StoredSegment, 'object' | 'endSequence'> {
   return {
     base,
     end,
+    firstSequence,
     storedBytes: pack?.liveBytes ?? end - base,
     blockBytes: pack?.blockBytes ?? index.blockBytes(base),
     sortedBlocks: pack?.sorted?.blocks ?? 0,

@@ -3,11 +3,11 @@ import type { Hasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type { Background, Compression, Disk, LogAddress } from '../../platform/ports/mod.ts';
 import { StoreDamage } from '../../runtime/mod.ts';
-import type { SegmentedIndex } from '../index/index-segmented.ts';
+import type { Adoption, SegmentedIndex } from '../index/index-segmented.ts';
 import type { SoloLog } from '../log/solo-log.ts';
 import { readSegment } from '../segments/log-reader.ts';
 import type { SegmentRange } from '../segments/segment-format.ts';
-import { buildSidecar, listSidecarCopies, listSidecars } from '../sidecars/sidecar-build.ts';
+import { buildSidecar, listSidecarCopies, listSidecars, type VisitSegment } from '../sidecars/sidecar-build.ts';
 import { removeSidecar, restoreSidecar } from '../sidecars/sidecar-copy.ts';
 import { SidecarDamage, sidecarPath } from '../sidecars/sidecar-format.ts';
 import type { Say } from './snapshots.ts';
@@ -27,20 +27,21 @@ export async function adoptPacked(
   log: Say,
 ): Promise<void> {
   const segments = soloLog.segments();
-  const bases = new Set(segments.map(({ base }) => base));
-  const listed = new Set([...(await listSidecars(disk)), ...(await listSidecarCopies(disk))]);
-  for (const base of listed) if (!bases.has(base)) await removeSidecar(disk, base);
-  for (const { base, end, pack } of segments) {
-    if (pack === null) continue;
-    const hasBlocks = pack.blockBytes > 0;
-    const part = hasBlocks && pack.sorted === null ? 'all' : 'ids';
-    // Both files were removed when the ids expired; a window may have grown since.
-    if (part === 'ids' && !listed.has(base)) continue;
+  const listed = [...(await listSidecars(disk)), ...(await listSidecarCopies(disk))];
+  const unsorted = segments.filter(({ pack }) => pack !== null && pack.blockBytes > 0 && pack.sorted === null);
+  for (const base of [...new Set([...listed, ...unsorted.map((segment) => segment.base)])].sort((a, b) => a - b)) {
+    const segment = segmentWith(segments, base);
+    if (segment === undefined) await removeSidecar(disk, base);
+    if (!segment?.pack) continue;
+    const { pack } = segment;
+    const part = segment.base === base && unsorted.includes(segment) ? 'all' : 'ids';
     const needsIds = pack.idsStampUs > 0 && pack.idsStampUs >= idsNeededSinceUs;
     if (!needsIds && part === 'ids') {
       await index.discard(base);
       continue;
     }
+    // Tiering merges and splits segments whose ids are in use.
+    const end = part === 'all' ? segment.end : undefined;
     const adoption = await index.adopt(base, part, end);
     if (adoption.ok) continue;
     const damage = adoption.reason === 'missing' ? `${sidecarPath(base)} is missing` : adoption.damage.message;
@@ -50,11 +51,17 @@ export async function adoptPacked(
     }
     if (needsIds) log('error', `${damage}: ${forgottenIds}`);
     await index.discard(base);
-    if (!hasBlocks) continue;
-    await buildSidecar(disk, plain, (from, visit) => readSegment(disk, plain, from, visit, { compression }), base, end);
+    if (pack.blockBytes === 0 || pack.base !== base) continue;
+    const visitPack: VisitSegment = (from, visit) => readSegment(disk, plain, from, visit, { compression });
+    await buildSidecar(disk, plain, visitPack, base, pack.end);
     if (!(await index.adopt(base, part, end)).ok)
       throw new Error(`the index of ${base} is damaged right after it was built`);
   }
+}
+
+/** The segment that begins at an address, or the pack that holds it. */
+export function segmentWith(segments: readonly SegmentRange[], address: LogAddress): SegmentRange | undefined {
+  return segments.find(({ base, end, pack }) => base === address || (pack !== null && base < address && address < end));
 }
 
 const takenFromCopy = 'its segment was packed, and its copy takes its place';
@@ -86,7 +93,7 @@ export class IndexQueue {
   /** Stamp before which ids are no longer needed. */
   readonly #idsNeededSinceUs: () => number;
   readonly #repairs = new Map<LogAddress, Promise<void>>();
-  /** The segment with a base; undefined when it was merged into another one. */
+  /** See `segmentWith`. */
   readonly #segmentAt: (base: LogAddress) => SegmentRange | undefined;
   readonly #copies: SidecarCopies;
   #running = false;
@@ -133,19 +140,21 @@ export class IndexQueue {
   async #repair(damage: SidecarDamage): Promise<void> {
     const { base } = damage;
     const segment = this.#segmentAt(base);
-    // The repeated read finds the sidecar of the merged segment.
     if (segment === undefined) return;
     const { end, pack } = segment;
+    const hasOnlyIds = pack !== null && (pack.sorted !== null || pack.blockBytes === 0 || pack.base !== base);
     // The ids have expired meanwhile.
-    if (pack?.sorted && !this.#index.usesIds(base)) return;
+    if (hasOnlyIds && !this.#index.usesIds(base)) return;
     const isPackedWithIds = pack !== null && this.#index.usesIds(base);
-    if (isPackedWithIds && (await this.#copies.restore(base)) && (await this.#index.adopt(base, 'all', end)).ok) {
+    const adopt = (): Promise<Adoption> =>
+      this.#index.adopt(base, hasOnlyIds ? 'ids' : 'all', hasOnlyIds ? undefined : end);
+    if (isPackedWithIds && (await this.#copies.restore(base)) && (await adopt()).ok) {
       this.#log('warn', `${damage.message}; ${takenFromCopy}`);
       return;
     }
     if (isPackedWithIds) this.#log('error', `${damage.message}: ${forgottenIds}`);
     else this.#log('warn', `${damage.message}; rebuilding it`);
-    if (pack?.blockBytes === 0) await this.#index.discard(base);
+    if (pack?.blockBytes === 0 || segment.base !== base) await this.#index.discard(base);
     else await this.#rebuild(base, end);
   }
 
@@ -182,8 +191,9 @@ export class IndexQueue {
   async #run(): Promise<void> {
     this.#running = true;
     for (let base = this.#bases.shift(); base !== undefined && !this.#stopped; base = this.#bases.shift()) {
-      const end = this.#segmentAt(base)?.end;
-      if (end === undefined) continue;
+      const segment = this.#segmentAt(base);
+      if (segment?.base !== base) continue;
+      const { end } = segment;
       try {
         await this.#background.buildSegmentIndex(base, end, this.#index.rowsOf(base, end));
         if (this.#stopped) break;

@@ -32,8 +32,11 @@ const extendedFormat = 5;
 const bracketFormat = 6;
 /** Format 6 with the section `rates`. */
 const ratesFormat = 7;
+/** Format 7 with the section `tier`. */
+const tierFormat = 8;
 
-function formatOf({ identity, links, queueByNumber, tenants }: BrokerState): number {
+function formatOf({ identity, links, queueByNumber, tenants, tier }: BrokerState): number {
+  if (tier.isUsed) return tierFormat;
   for (const { rateOverrides } of queueByNumber.values()) if (rateOverrides.size > 0) return ratesFormat;
   for (const { route } of queueByNumber.values()) if (route && hasBracketPath(route.record)) return bracketFormat;
   if (tenants.lastEpoch > 0 || links.isUsed) return extendedFormat;
@@ -42,7 +45,7 @@ function formatOf({ identity, links, queueByNumber, tenants }: BrokerState): num
 
 /** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
 export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
-  if (![stateFormat, migratedFormat, extendedFormat, bracketFormat, ratesFormat].includes(meta.format)) {
+  if (![stateFormat, migratedFormat, extendedFormat, bracketFormat, ratesFormat, tierFormat].includes(meta.format)) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);

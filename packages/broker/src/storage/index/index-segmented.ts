@@ -29,7 +29,7 @@ import type {
   Scheduler,
   SegmentRows,
 } from '../../platform/ports/mod.ts';
-import type { SortedPack } from '../packs/sorted-pack.ts';
+import type { IndexedPack } from '../packs/sorted-pack.ts';
 import { TableCache } from '../packs/table-cache.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
 import { LogDamage } from '../segments/log-damage.ts';
@@ -59,7 +59,7 @@ export interface IndexHost {
 }
 
 /** Finds the blocks of a range of the log. */
-type BlockSource = Sidecar | SortedPack;
+type BlockSource = Sidecar | IndexedPack;
 
 /** Most repairs during one look-up. A sidecar that is damaged again right away is on a disk that cannot store it. */
 const repairsPerQuestion = 3;
@@ -187,7 +187,7 @@ export class SegmentedIndex implements RecordIndex {
   generation = 0;
   readonly packTables: TableCache;
   /** In order of address. */
-  private packs: SortedPack[] = [];
+  private packs: IndexedPack[] = [];
   private readonly asError: (damage: LogDamage) => Error;
   private readonly disk: Disk;
   private readonly scheduler: Scheduler;
@@ -471,16 +471,16 @@ export class SegmentedIndex implements RecordIndex {
   }
 
   /** Adds a pack of a log that is being opened. Packs come in order of address. */
-  addPack(pack: SortedPack): void {
+  addPack(pack: IndexedPack): void {
     this.packs.push(pack);
   }
 
   /**
-   * Finds the blocks from `base` to `end` in a new pack from now on; null = none of them is live. Ids are still found until
+   * Finds the blocks from `base` to `end` in new packs from now on; null = a pack without blocks. Ids are still found until
    * `expireIds`, which removes their sidecar. Only for segments whose blocks `visitBlocks` can visit. If removing a sidecar
    * fails, the call rejects, but the pack is in use.
    */
-  usePack(base: LogAddress, end: LogAddress, pack: SortedPack | null): Promise<void> {
+  usePack(base: LogAddress, end: LogAddress, ...packs: (IndexedPack | null)[]): Promise<void> {
     const isInside = (source: { readonly base: LogAddress }): boolean => source.base >= base && source.base < end;
     while (this.memory.some(isInside)) {
       assertStorage(this.memory[0].adopted, 'the rows of a segment that is packed may leave memory');
@@ -494,7 +494,7 @@ export class SegmentedIndex implements RecordIndex {
         adopted.sidecar.hideBlocks();
       }
       for (const old of this.packs.filter(isInside)) old.retire();
-      this.packs = [...this.packs.filter((old) => !isInside(old)), ...(pack === null ? [] : [pack])];
+      this.packs = [...this.packs.filter((old) => !isInside(old)), ...packs.filter((pack) => pack !== null)];
       this.packs.sort((a, b) => a.base - b.base);
       this.remembered.clear();
       this.hints.clear();
@@ -522,10 +522,13 @@ export class SegmentedIndex implements RecordIndex {
     return this.sidecars.get(base)?.sidecar.maxStampUs ?? 0;
   }
 
-  /** Stamp of the newest append in the segment at `base` while its ids are in use; else 0. */
-  idsStampUs(base: LogAddress): number {
-    const adopted = this.sidecars.get(base);
-    return adopted?.ids === true ? adopted.sidecar.maxStampUs : 0;
+  /** Stamp of the newest append whose id is in use, in the segments that begin from `base` to before `end`; else 0. */
+  idsStampUs(base: LogAddress, end: LogAddress = base + 1): number {
+    let newestUs = 0;
+    for (const { sidecar, ids } of this.sidecars.values()) {
+      if (ids && sidecar.base >= base && sidecar.base < end) newestUs = Math.max(newestUs, sidecar.maxStampUs);
+    }
+    return newestUs;
   }
 
   /** True while the index looks for ids in the segment's sidecar. */
@@ -609,7 +612,7 @@ export class SegmentedIndex implements RecordIndex {
     return found;
   }
 
-  private packAt(base: LogAddress): SortedPack | undefined {
+  private packAt(base: LogAddress): IndexedPack | undefined {
     return this.packs.find((pack) => pack.base === base);
   }
 
@@ -710,7 +713,7 @@ export class SegmentedIndex implements RecordIndex {
   }
 
   /** True when no rows of the segment are needed: none are in memory, or all rows up to its last one may be removed. */
-  private isKnownBySidecar(base: LogAddress): boolean {
+  isKnownBySidecar(base: LogAddress): boolean {
     if (!this.isInMemory(base)) return true;
     const isCurrent = this.memory[this.memory.length - 1].base === base;
     return !isCurrent && this.memory.every((segment) => segment.base > base || segment.adopted);

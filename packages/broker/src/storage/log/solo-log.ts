@@ -135,6 +135,8 @@ export class SoloLog implements Log {
   #nextMounted: LogAddress = sortedAddressMin;
   /** Segments that begin below this address are sealed without being full. */
   #sealBelow: LogAddress = 0;
+  /** See `cutAt`. */
+  #nextCut: () => number | undefined = () => undefined;
   /** Index in #segments of the segment that is written to. */
   #writing: number;
   readonly #entry: EntryFacts = emptyEntryFacts();
@@ -401,13 +403,13 @@ export class SoloLog implements Log {
   }
 
   /**
-   * Header facts for a packed segment that replaces the sealed ones from `base` to `end`, judged after an entry. A segment
-   * that is packed again when nothing was written since counts as judged later, because its file must not be overwritten.
+   * Header facts for a pack of the sealed addresses from `base` to `end`, judged after an entry. A range that is packed again
+   * when nothing was written since counts as judged later, because its file must not be overwritten.
    */
   packedFacts(base: LogAddress, end: LogAddress, judgedAfter: number): Omit<GivenPackFacts, 'idsStampUs'> {
-    const replaced = this.#segmentsIn(base, end);
+    const replaced = this.#segments.filter((segment) => segment.base < end && segment.end > base);
     const [{ firstSequence, pack }] = replaced;
-    const isSameRange = replaced.length === 1 && pack !== null;
+    const isSameRange = pack?.base === base && pack.end === end;
     return {
       base,
       end,
@@ -420,6 +422,16 @@ export class SoloLog implements Log {
   /** Has the segment with the bytes before `address` sealed, full or not. That takes three more entries. */
   sealSoon(address: LogAddress): void {
     this.#sealBelow = address;
+  }
+
+  /** Makes the entry whose sequence `nextCut` returns begin a segment. The draft must be empty. */
+  cutAt(nextCut: () => number | undefined): void {
+    this.#nextCut = nextCut;
+    if (this.#isAtCut) this.onSegmentBegun(this.#newSegment(this.#sealed).base);
+  }
+
+  get #isAtCut(): boolean {
+    return this.#nextCut() === this.#sequence + 1 && this.#segments[this.#segments.length - 1].base < this.#sealed;
   }
 
   /** Gives the sorted blocks of a pack an address range of `length` bytes, until the pack is replaced. Returns its start. */
@@ -438,22 +450,26 @@ export class SoloLog implements Log {
   }
 
   /**
-   * Reads what is needed to use a packed segment, whose file must be on disk. The result puts it in the place of the
-   * segments in its range, at once, and then removes their files. Their blocks cannot be read from then on.
+   * Reads what is needed to use consecutive packs, whose files must be on disk. The result puts them in the place of the
+   * segments in their range, at once, and then removes the files of those. Their blocks cannot be read from then on.
    */
-  async openPacked(pack: PackFacts): Promise<() => Promise<void>> {
-    const directory = await readDirectory({ disk: this.#disk, checksum: this.#checksum }, pack);
-    const { base, end, firstSequence, epoch } = pack;
-    const packed = { base, end, sealed: true, firstSequence, epoch, pack, path: packPath(pack), directory, stampUs: 0 };
+  async openPacked(...packs: PackFacts[]): Promise<() => Promise<void>> {
+    const packed: Segment[] = [];
+    for (const pack of packs) {
+      const directory = await readDirectory({ disk: this.#disk, checksum: this.#checksum }, pack);
+      const { base, end, firstSequence, epoch } = pack;
+      packed.push({ base, end, sealed: true, firstSequence, epoch, pack, path: packPath(pack), directory, stampUs: 0 });
+    }
     return () => {
-      const replaced = this.#segmentsIn(base, end);
-      this.#segments.splice(this.#segments.indexOf(replaced[0]), replaced.length, packed);
-      this.#writing -= replaced.length - 1;
-      return this.#removeReplaced(replaced);
+      const replaced = this.#segmentsIn(packs[0].base, packs[packs.length - 1].end);
+      this.#segments.splice(this.#segments.indexOf(replaced[0]), replaced.length, ...packed);
+      this.#writing -= replaced.length - packed.length;
+      return this.#removeReplaced(replaced, packs.length > 1);
     };
   }
 
-  async #removeReplaced(replaced: readonly Segment[]): Promise<void> {
+  /** @param keepsOrder a crash must not leave a file without those after it: see storage/folder/packing.ts */
+  async #removeReplaced(replaced: readonly Segment[], keepsOrder: boolean): Promise<void> {
     const paths = new Set(replaced.map(({ path }) => path));
     const unmounted = this.#mounted.filter(({ path }) => paths.has(path));
     this.#mounted = this.#mounted.filter(({ path }) => !paths.has(path));
@@ -461,6 +477,7 @@ export class SoloLog implements Log {
     for (const segment of replaced) {
       await this.#cold.forget(segment);
       await this.#disk.remove(segment.path);
+      if (keepsOrder) await this.#disk.syncFolder(segmentFolder);
     }
     await this.#disk.syncFolder(segmentFolder);
   }
@@ -567,14 +584,15 @@ export class SoloLog implements Log {
   }
 
   #beginFile({ base, firstSequence }: Segment): Promise<void> {
-    return this.#writer.begin(base, newSegmentHeader({ base, firstSequence, epoch: this.epoch }, this.#checksum));
+    const header = newSegmentHeader({ base, firstSequence, epoch: this.epoch }, this.#checksum);
+    return this.#writer.begin(base, header, firstSequence === this.#nextCut());
   }
 
   /** Begins the next entry, in the next segment when this one is full. */
   #beginEntry(): void {
     const memory = this.#memory;
     const segment = this.#segments[this.#segments.length - 1];
-    const endsEarly = segment.base < this.#sealBelow && this.#writer.isPrepared;
+    const endsEarly = this.#isAtCut || (segment.base < this.#sealBelow && this.#writer.isPrepared);
     if (endsEarly || positionInSegment(segment.base, this.#sealed) >= this.#options.segmentBytes) {
       const base = this.#sealed;
       this.#newSegment(base);
@@ -738,7 +756,7 @@ async function readDirectory(
   pack: PackFacts,
 ): Promise<PackDirectory> {
   // Without values there is nothing to read, so a start does not open most packs twice.
-  if (pack.sorted !== null && pack.liveBytes === pack.blockBytes) {
+  if ((pack.sorted ?? pack.runIndex) !== undefined && pack.liveBytes === pack.blockBytes) {
     return { addresses: new Float64Array(0), positions: new Float64Array(1) };
   }
   const file = await disk.open(packPath(pack), 'read');

@@ -15,7 +15,7 @@ export const frameHead = {
   /** u64: content bytes of all earlier chunks */ blockBytesBeforeAt: 24,
 } as const;
 
-export const frameKind = { chunk: 1, page: 2, directory: 3, pids: 4 } as const;
+export const frameKind = { chunk: 1, page: 2, directory: 3, pids: 4, object: 5 } as const;
 export type FrameKind = (typeof frameKind)[keyof typeof frameKind];
 
 const codec = { plain: 0, deflate: 1 } as const;
@@ -71,6 +71,15 @@ export function frameAt(bytes: Uint8Array, checksum: Checksum): Uint8Array | nul
   return isIntact ? bytes.subarray(0, length) : null;
 }
 
+/** True when `bytes` consist of intact frames. */
+export function areFrames(bytes: Uint8Array, checksum: Checksum): boolean {
+  let rest = bytes;
+  for (let frame = frameAt(rest, checksum); frame !== null; frame = frameAt(rest, checksum)) {
+    rest = rest.subarray(frame.length);
+  }
+  return rest.length === 0;
+}
+
 /** The content of an intact frame; null when it cannot be decoded. */
 export function contentOf(frame: Uint8Array, compression: Compression): Uint8Array | null {
   const stored = frame.subarray(frameHead.bytes);
@@ -91,7 +100,7 @@ const scanBytes = 1024 * 1024;
 
 /** Visits the frames from `from` to `end` of a file. Resolves with the position of the first that is not intact, or `end`. */
 export async function scanFrames(
-  file: ReadableFile,
+  file: Pick<ReadableFile, 'read'>,
   from: number,
   end: number,
   checksum: Checksum,

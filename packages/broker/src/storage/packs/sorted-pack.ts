@@ -28,6 +28,12 @@ export interface SortedPackHost extends FrameCodec {
   queueOf(pid: number): number;
 }
 
+/** What the index needs of a pack. */
+export type IndexedPack = Pick<
+  SortedPack,
+  'base' | 'maxStampUs' | 'retire' | 'mayHold' | 'findBlock' | 'findByTime' | 'peekByTime' | 'visitBlocks'
+>;
+
 /** Stands for the bytes of a damaged chunk. Zeros would pass for a message without an ID. */
 const damagedByte = 0xff;
 /** Pages of blocks visited between two pauses. */
@@ -224,6 +230,7 @@ export class SortedPack {
   async #decodePage([, fences]: Tables, page: number): Promise<Float64Array> {
     const fence = fences.subarray(page * fenceRow.columns);
     const content = await this.#readFrame(fence[fenceRow.extent], fence[fenceRow.extent + 1], frameKind.page);
+    if (content === null && this.#sorted.chunks === 0) throw this.#damage(`page ${page} of the run index`);
     return content === null ? this.#rebuildPage(fence, page) : decodeTables(content, packRow.columns)[0];
   }
 

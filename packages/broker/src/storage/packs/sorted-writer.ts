@@ -4,6 +4,7 @@ import { packRow } from '../../platform/ports/mod.ts';
 import { assertStorage } from '../index/index-assert.ts';
 import type { PackWriter, SortedFacts } from '../segments/pack-format.ts';
 import { chunkBytes, encodeFrame, type FrameCodec, type FrameKind, frameKind } from './frames.ts';
+import { RunIndexWriter } from './run-index.ts';
 import { encodeTables, extentRow, fenceRow, positionFor, pushRow, rowsPerPage } from './tables.ts';
 
 export class SortedWriter {
@@ -15,6 +16,8 @@ export class SortedWriter {
   readonly #chunks: number[] = [];
   readonly #fences: number[] = [];
   readonly #pids: number[] = [];
+  /** Null unless the pack is an object for the bucket. */
+  readonly #object: { readonly key: string; readonly runs: RunIndexWriter } | null;
   #page: number[] = [];
   #pending: Uint8Array[] = [];
   #filePosition: number;
@@ -24,12 +27,13 @@ export class SortedWriter {
   #newestUs = 0;
   #last = { queue: -1, pid: -1, endOffset: 0 };
 
-  /** All values must have been added to `file`. */
-  static async begin(file: PackWriter, codec: FrameCodec): Promise<SortedWriter> {
-    return new SortedWriter(file, codec, await file.endRuns());
+  /** All values must have been added to `file`. With a `key`, the file ends with a run index. */
+  static async begin(file: PackWriter, codec: FrameCodec, key?: string): Promise<SortedWriter> {
+    return new SortedWriter(file, codec, await file.endRuns(), key);
   }
 
-  private constructor(file: PackWriter, codec: FrameCodec, filePosition: number) {
+  private constructor(file: PackWriter, codec: FrameCodec, filePosition: number, key: string | undefined) {
+    this.#object = key === undefined ? null : { key, runs: new RunIndexWriter(codec) };
     this.#file = file;
     this.#codec = codec;
     this.#filePosition = filePosition;
@@ -41,6 +45,7 @@ export class SortedWriter {
     this.#noteKey(queue, view, at);
     if (positionFor(length, this.#filled) > this.#filled) this.#endChunk();
     pushRow(this.#page, queue, view, at, (this.#chunks.length / extentRow.columns) * chunkBytes + this.#filled);
+    this.#object?.runs.add(this.#page);
     for (let done = 0; done < length; ) {
       const piece = Math.min(length - done, chunkBytes - this.#filled);
       this.#chunk.set(bytes.subarray(at + done, at + done + piece), this.#filled);
@@ -65,17 +70,14 @@ export class SortedWriter {
     if (this.#page.length > 0) this.#endPage();
     const directory = encodeTables([this.#chunks, extentRow.columns], [this.#fences, fenceRow.columns]);
     const [directoryAt, directoryBytes] = this.#emit(frameKind.directory, directory);
-    const [, pidsBytes] = this.#emit(frameKind.pids, encodeTables([Float64Array.from(this.#pids).sort(), 1]));
+    const pids = encodeTables([Float64Array.from(this.#pids).sort(), 1]);
+    const [, pidsBytes] = this.#emit(frameKind.pids, pids);
     await this.flush();
-    return {
-      directoryAt,
-      directoryBytes,
-      pidsBytes,
-      newestUs: this.#newestUs,
-      blocks: this.#blocks,
-      chunks: this.#chunks.length / extentRow.columns,
-      blockBytes: this.#blockBytes,
-    };
+    const chunks = this.#chunks.length / extentRow.columns;
+    const blocks = { directoryAt, directoryBytes, pidsBytes, newestUs: this.#newestUs, blocks: this.#blocks, chunks };
+    const [object, blockBytes] = [this.#object, this.#blockBytes];
+    if (object !== null) await this.#file.append(object.runs.end({ key: object.key, blockBytes, blocks }, pids));
+    return { ...blocks, blockBytes };
   }
 
   #noteKey(queue: number, view: DataView, at: number): void {

@@ -48,9 +48,9 @@ export async function writePack(disk: Disk, compression: Compression, job: PackJ
     const inputs: Input[] = [];
     for (const input of job.inputs) inputs.push(await openInput(open, input, codec));
     await copyValues(inputs, job.values, writer, codec.checksum, pause);
-    const sorted = await SortedWriter.begin(writer, codec);
+    const sorted = await SortedWriter.begin(writer, codec, job.objectKey);
     await mergeBlocks(inputs, sorted, pause);
-    await writer.seal(job.facts, await sorted.end());
+    await writer.seal(job.facts, await sorted.end(), job.runIndex);
     await readBack(await open(packTemporaryPath), job, sorted.contentChecksums, codec, pause);
   } catch (error) {
     await writer.abandon();
@@ -152,7 +152,7 @@ async function mergeBlocks(inputs: readonly Input[], writer: SortedWriter, pause
 /** The inputs are deleted next, so every frame must inflate to what was written. A failure says nothing about the inputs. */
 async function readBack(
   file: DiskFile,
-  { facts }: PackJob,
+  { facts, runIndex }: PackJob,
   contentChecksums: readonly number[],
   { checksum, compression }: Codec,
   pause: Pause,
@@ -160,6 +160,8 @@ async function readBack(
   let frames = 0;
   try {
     await checkPackFile(file, facts, checksum, async (frame) => {
+      // A run index is copied as it is.
+      if (runIndex !== undefined) return;
       const content = contentOf(frame, compression);
       if (content !== null) checksum.checksum(content, 0, content.length);
       if (content === null || checksum.low !== contentChecksums[frames++]) {

@@ -3,7 +3,8 @@
  *
  * Values keep their addresses, as do the blocks in version 1. A directory in memory, with one row per chunk of at most 64 KiB,
  * tells which chunk holds an address; the chunk lists its runs of bytes. Bytes that were not live read as zeros. Version 2
- * adds a part with sorted, compressed blocks: see storage/packs.
+ * adds a part with sorted, compressed blocks: see storage/packs. Version 3 is a head, whose blocks are in a bucket: see
+ * storage/tier.
  *
  * A file is never changed. Its name contains its range, and the entry after which its data was live. Of two files with
  * the same range the one with the later entry counts. Every file whose range lies inside that of a packed segment is a
@@ -38,6 +39,8 @@ export interface PackFacts extends PackName {
   readonly liveBytes: number;
   /** Null in version 1. */
   readonly sorted: SortedFacts | null;
+  /** Only in a head, where it follows the values. The other facts then leave out the blocks. */
+  readonly runIndex?: { readonly at: number; readonly bytes: number };
 }
 
 /** The sorted part of a pack. It ends with the frames of its directory and its pids. */
@@ -52,7 +55,7 @@ export interface SortedFacts {
 }
 
 /** What the writer of a pack is told about it. */
-export type GivenPackFacts = Omit<PackFacts, 'blockBytes' | 'liveBytes' | 'sorted'>;
+export type GivenPackFacts = Omit<PackFacts, 'blockBytes' | 'liveBytes' | 'sorted' | 'runIndex'>;
 
 /** Kind of a run of consecutive bytes: whole block records, or a value of an edge table. */
 export type RunKind = 'blocks' | 'value';
@@ -60,8 +63,8 @@ export type RunKind = 'blocks' | 'value';
 export const packHeader = {
   bytes: 128,
   magic: 0x50514d4c, // "LMQP"
-  /** The newest. A pack without sorted blocks has version 1. */
-  version: 2,
+  /** The newest, that of a head. Other packs have version 2 with sorted blocks, else 1. */
+  version: 3,
   /** u32 */ magicAt: 0,
   /** u32 */ versionAt: 4,
   /** u64 as two u32: xxh64, seed 0, of bytes 16..128 */ checksumAt: 8,
@@ -76,7 +79,7 @@ export const packHeader = {
   /** u64 as two u32: xxh64, seed 0, of the directory */ directoryChecksumAt: 80,
   /** u32 */ chunksAt: 88,
   /** u32 */ epochAt: 92,
-  /** u64; this and the following are 0 in version 1 */ sortedDirectoryAt: 96,
+  /** u64; this and the following are 0 in version 1; in a head, the first two place the run index */ sortedDirectoryAt: 96,
   /** u32 */ sortedDirectoryBytesAt: 104,
   /** u32 */ pidsBytesAt: 108,
   /** u64 */ newestStampAt: 112,
@@ -143,8 +146,9 @@ export function readPackHeader(bytes: Uint8Array, name: PackName, checksum: Chec
     blocks: view.getUint32(h.sortedBlocksAt, true),
     chunks: view.getUint32(h.sortedChunksAt, true),
   };
-  if (version !== (sorted.blocks > 0 ? 2 : 1)) return 'the header does not match its version';
+  if (sorted.blocks > 0 ? version !== 2 : version === 2) return 'the header does not match its version';
   const facts = {
+    ...(version === 3 ? { runIndex: { at: sorted.directoryAt, bytes: sorted.directoryBytes } } : {}),
     sorted: sorted.blocks > 0 ? sorted : null,
     base: readU64(view, h.baseAt),
     end: readU64(view, h.endAt),
@@ -328,7 +332,7 @@ export async function checkPack(disk: Disk, checksum: Checksum, name: PackName):
   await checkPackFile(file, name, checksum, () => undefined).finally(() => file.close());
 }
 
-/** As `checkPack`, and passes on the frames of the sorted part. */
+/** As `checkPack`, and passes on the frames of the sorted part or the run index. */
 export async function checkPackFile(
   file: DiskFile,
   name: PackName,
@@ -339,9 +343,9 @@ export async function checkPackFile(
   const reader = new PackReader(file, name, directory, checksum);
   const chunks = directory.addresses.length;
   for (let chunk = 0; chunk < chunks; chunk++) await reader.chunk(chunk);
-  const { sorted } = await readPackFacts(file, name, checksum);
-  if (sorted === null) return;
-  const end = sorted.directoryAt + sorted.directoryBytes + sorted.pidsBytes;
+  const { sorted, runIndex = { at: 0, bytes: 0 } } = await readPackFacts(file, name, checksum);
+  const end = sorted ? sorted.directoryAt + sorted.directoryBytes + sorted.pidsBytes : runIndex.at + runIndex.bytes;
+  if (end === 0) return;
   const reached = await scanFrames(
     file,
     directory.positions[chunks] + chunks * directoryRowBytes,
@@ -432,15 +436,22 @@ export class PackWriter {
     this.#syncedPosition = this.#position;
   }
 
-  /** Resolves when the temporary file is complete and on disk. */
+  /**
+   * Resolves when the temporary file is complete and on disk.
+   * @param runIndex makes the pack a head
+   */
   async seal(
     facts: GivenPackFacts,
     sorted: (SortedFacts & { readonly blockBytes: number }) | null,
+    runIndex?: Uint8Array,
   ): Promise<PackFacts> {
     if (this.#written === null) await this.endRuns();
+    const at = this.#position;
+    if (runIndex !== undefined) await this.append([runIndex]);
     const sortedBytes = sorted?.blockBytes ?? 0;
     const written = {
       ...facts,
+      ...(runIndex === undefined ? {} : { runIndex: { at, bytes: runIndex.length } }),
       sorted,
       blockBytes: this.#blockBytes + sortedBytes,
       liveBytes: this.#liveBytes + sortedBytes,
@@ -467,12 +478,12 @@ export class PackWriter {
 
   #header(facts: PackFacts): Uint8Array {
     const h = packHeader;
-    const { sorted } = facts;
+    const { sorted, runIndex } = facts;
     const { bytes: directory, position } = this.#written as { bytes: Uint8Array; position: number };
     const bytes = new Uint8Array(h.bytes);
     const view = new DataView(bytes.buffer);
     view.setUint32(h.magicAt, h.magic, true);
-    view.setUint32(h.versionAt, sorted === null ? 1 : 2, true);
+    view.setUint32(h.versionAt, runIndex ? 3 : sorted === null ? 1 : 2, true);
     writeU64(view, h.baseAt, facts.base);
     writeU64(view, h.endAt, facts.end);
     writeU64(view, h.judgedAfterAt, facts.judgedAfter);
@@ -488,6 +499,10 @@ export class PackWriter {
       writeU64(view, h.newestStampAt, sorted.newestUs);
       view.setUint32(h.sortedBlocksAt, sorted.blocks, true);
       view.setUint32(h.sortedChunksAt, sorted.chunks, true);
+    }
+    if (runIndex !== undefined) {
+      writeU64(view, h.sortedDirectoryAt, runIndex.at);
+      view.setUint32(h.sortedDirectoryBytesAt, runIndex.bytes, true);
     }
     view.setUint32(h.chunksAt, this.#directory.length, true);
     view.setUint32(h.epochAt, facts.epoch, true);

@@ -78,13 +78,16 @@ export class SegmentWriter {
     return this.#base;
   }
 
-  /** Begins a new segment, and writes its header. The segment before must be published. */
-  async begin(base: LogAddress, header: Uint8Array): Promise<void> {
+  /**
+   * Begins a new segment, and writes its header. The segment before must be published.
+   * @param isSudden the file may not be prepared, and writes must not wait for its zeros
+   */
+  async begin(base: LogAddress, header: Uint8Array, isSudden = false): Promise<void> {
     await this.#cutZeros(base);
     await this.#closeFile();
     // The preparation may have failed for a reason that has passed, such as a full disk: try again.
     let spare = this.#spare === null ? null : await this.#spare;
-    if (spare === null || spare instanceof Error) spare = await this.#makeSpare();
+    if (spare === null || spare instanceof Error) spare = await this.#makeSpare(!isSudden);
     this.#spare = null;
     this.#isPrepared = false;
     this.#file = spare.file;
@@ -167,13 +170,13 @@ export class SegmentWriter {
     if (file !== null) await file.close();
   }
 
-  async #makeSpare(): Promise<Spare> {
+  async #makeSpare(hasZeros = true): Promise<Spare> {
     const { segmentBytes, zeroStepBytes } = this.#options;
     const file = await this.#disk.open(spareSegmentPath, 'create', 'durable');
     try {
       const zeros = new Uint8Array(Math.min(zeroStepBytes, segmentBytes));
       let bytes = 0;
-      while (bytes < segmentBytes && !this.#stopping && !this.#writesAreLarge) {
+      while (hasZeros && bytes < segmentBytes && !this.#stopping && !this.#writesAreLarge) {
         const step = zeros.subarray(0, Math.min(zeros.length, segmentBytes - bytes));
         // Zeros must not use up the last free room, or the reserve.
         if ((await this.#disk.space()).freeBytes < 2 * step.length) break;

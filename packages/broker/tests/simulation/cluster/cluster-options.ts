@@ -43,6 +43,8 @@ export interface ClusterOptions {
   /** Bytes that stay in the shared log when it is trimmed; null = it never is. */
   readonly keepBytes: number | null;
   readonly faults: ClusterFaults;
+  /** If present, the brokers share a faulty bucket. */
+  readonly tier?: { readonly localBytes: number; readonly keepMs: number };
 }
 
 export function drawCluster(seed: number): ClusterOptions {

@@ -16,11 +16,13 @@ import type { Shard } from '../../../src/runtime/mod.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { Violation } from '../audits/violation.ts';
 import { ackBody, pushBody } from '../calls/bodies.ts';
+import { SimulatedBucket } from '../host/simulated-bucket.ts';
 import { SimulatedDisk } from '../host/simulated-disk.ts';
 import { SimulatedProcess } from '../host/simulated-process.ts';
 import { SimulatedRandom } from '../host/simulated-random.ts';
 import { SimulatedScheduler } from '../host/simulated-scheduler.ts';
 import { SimulatedSharedLog } from '../host/simulated-shared-log.ts';
+import { TierAudit } from '../tier/tier-audit.ts';
 import { Trace } from '../trace.ts';
 import { ClusterAudit, type Sent } from './cluster-audit.ts';
 import type { ClusterFaults, ClusterOptions } from './cluster-options.ts';
@@ -35,6 +37,8 @@ export interface ClusterReport {
   readonly takeOvers: number;
   /** Times that a broker needed a copy of another one's folder. */
   readonly copies: number;
+  /** Objects that were deleted from the bucket after their use. */
+  readonly deletedObjects: number;
   readonly virtualMs: number;
   readonly events: readonly string[];
 }
@@ -81,6 +85,8 @@ class ClusterWorld {
   #copies = 0;
   readonly #processes: SimulatedProcess[] = [];
   readonly #audit = new ClusterAudit();
+  readonly #bucket: SimulatedBucket;
+  readonly #tierAudit: TierAudit;
   readonly #trace = new Trace();
   readonly #reader = new BlockReader();
   #starts = 0;
@@ -103,6 +109,8 @@ class ClusterWorld {
     this.#log = new SimulatedSharedLog(scheduler, new SimulatedRandom(seed, 2), { delayMsMax, lossShare, lateShare });
     this.#machineStarts = Array.from({ length: brokers }, () => 1);
     this.#disks = Array.from({ length: brokers }, (_, i) => this.#emptyDisk(seed + i));
+    this.#bucket = new SimulatedBucket(scheduler, seed);
+    this.#tierAudit = new TierAudit(this.#bucket, options.tier?.keepMs ?? 0);
   }
 
   #emptyDisk(seed: number): SimulatedDisk {
@@ -126,6 +134,7 @@ class ClusterWorld {
       for (let i = 0; i < readers; i++) this.#read();
       this.#controlPartitions();
       this.#faultLater();
+      if (this.#options.tier !== undefined) this.#watchBucket();
       if (this.#options.talks) this.#tellOwners();
       if (this.#options.keepBytes !== null) this.#trimLater(this.#options.keepBytes);
       await this.#pass(() => false, this.#options.durationMs);
@@ -140,6 +149,7 @@ class ClusterWorld {
       counts: this.#audit.counts,
       takeOvers: this.#takeOvers,
       copies: this.#copies,
+      deletedObjects: this.#tierAudit.deleted,
       virtualMs: this.#scheduler.nowMs,
       events: this.#trace.last(),
     };
@@ -173,7 +183,7 @@ class ClusterWorld {
   // Brokers
 
   #start(i: number): void {
-    const { segmentBytes, snapshotLogBytes, gatherMs, seed } = this.#options;
+    const { segmentBytes, snapshotLogBytes, gatherMs, seed, tier } = this.#options;
     const process: SimulatedProcess = new SimulatedProcess({
       disk: this.#disks[i],
       scheduler: this.#scheduler,
@@ -188,7 +198,9 @@ class ClusterWorld {
       },
       indexOptions: {},
       snapshotLogBytes,
-      housekeeping: seed % 2 === 0 ? { intervalMs: 1000, packAfterUs: 2_000_000, eraseWithinUs: 20_000_000 } : {},
+      tier: tier && { ...tier, bucket: this.#bucket, keepUs: tier.keepMs * 1000, takeOverBeforeUs: 0 },
+      housekeeping:
+        tier || seed % 2 === 0 ? { intervalMs: 1000, packAfterUs: 2_000_000, eraseWithinUs: 20_000_000 } : {},
       packPauseMs: 100,
       turnDelayMsMax: 0,
       hooks: {},
@@ -211,6 +223,32 @@ class ClusterWorld {
     this.#processes[i] = process;
     this.#note(`node-${i} starts`);
     process.start().catch((error: Error) => this.#fail(new Violation(`node-${i} does not start: ${error.stack}`)));
+  }
+
+  /** Makes the bucket faulty until the world heals, and audits it. */
+  #watchBucket(): void {
+    const bucket = this.#bucket;
+    bucket.failing = { get: 0.01, put: 0.05, delete: 0.1 };
+    bucket.onRequest = (action, key) => {
+      if (action !== 'get') this.#note(`${action} ${key}`);
+      if (action === 'delete') this.#guarded(() => this.#tierAudit.deletes(key, this.#scheduler.nowMs));
+    };
+    const look = (): void => {
+      const store = this.#newest?.store;
+      const isCurrent = store?.log.mayAnswer() === true && this.#newest?.answers && this.#newest.shard?.isServing;
+      if (store && isCurrent) this.#guarded(() => this.#tierAudit.see(store.state, this.#scheduler.nowMs));
+      if (this.#isHealed) Object.assign(bucket, { condition: 'up', failing: {} });
+      else if (bucket.condition !== 'up') bucket.condition = this.#random.chance(0.2) ? 'up' : bucket.condition;
+      else if (this.#random.chance(0.02)) bucket.condition = this.#random.chance(0.5) ? 'down' : 'stalled';
+      this.#scheduler.after(500, look);
+    };
+    look();
+  }
+
+  async #settleBucket(): Promise<void> {
+    const unsettled = (): string =>
+      this.#tierAudit.unsettled(this.#processes.flatMap(({ member }) => member?.store ?? []));
+    if (!(await this.#pass(() => unsettled() === '', 200_000))) throw new Violation(unsettled());
   }
 
   /** The disk of a broker, for a copy. */
@@ -559,6 +597,7 @@ class ClusterWorld {
     if (owners.length !== 1) throw new Violation(`${owners.length} brokers think that they decide`);
     const hashes = await Promise.all(this.#processes.map(({ member }) => this.#hashOf(member?.store ?? null)));
     if (new Set(hashes).size !== 1) throw new Violation(`the states differ: ${hashes.join(', ')}`);
+    if (this.#options.tier !== undefined) await this.#settleBucket();
     await this.#readAll();
     return hashes[0];
   }

@@ -27,7 +27,7 @@ import type {
 import { CronCalendar } from '../../../src/platform/system/cron-calendar.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
 import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
-import { type HousekeepingOptions, Shard, type Store } from '../../../src/runtime/mod.ts';
+import { type HousekeepingOptions, Shard, type Store, type TierOptions } from '../../../src/runtime/mod.ts';
 import { KeptFolder } from '../../../src/storage/folder/kept-folder.ts';
 import { buildSnapshot } from '../../../src/storage/folder/snapshots.ts';
 import type { IndexOptions } from '../../../src/storage/index/index-segmented.ts';
@@ -36,6 +36,7 @@ import { ReservedDisk } from '../../../src/storage/reserve.ts';
 import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
 import { readSegment } from '../../../src/storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../../../src/storage/sidecars/sidecar-build.ts';
+import type { SimulatedBucket } from './simulated-bucket.ts';
 import { copySimulatedFolder } from './simulated-copy.ts';
 import type { SimulatedDisk } from './simulated-disk.ts';
 import type { SimulatedRandom } from './simulated-random.ts';
@@ -60,6 +61,8 @@ export interface ProcessHost {
   readonly identity?: BrokerIdentity;
   readonly snapshotLogBytes: number;
   readonly housekeeping?: Partial<HousekeepingOptions>;
+  /** With it, `random` must not repeat its numbers in the next life: they name the objects. */
+  readonly tier?: (TierOptions & { readonly bucket: SimulatedBucket }) | undefined;
   /** Time for which a pack job rests between two steps. */
   readonly packPauseMs?: number;
   /** False while a cluster member lacks a feature. */
@@ -138,6 +141,7 @@ export class SimulatedProcess {
       logOptions: host.logOptions,
       indexOptions: host.indexOptions,
       rowsAtFirst,
+      tier: host.tier && { ...host.tier, objects: host.tier.bucket.connect(this.#scheduler) },
       ...(host.identity === undefined ? {} : { identity: host.identity }),
       log: (level, text) => {
         if (this.isAlive) host.log(level, text);

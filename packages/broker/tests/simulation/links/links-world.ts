@@ -14,6 +14,7 @@ import { configureQueue, queueContents } from '../../../src/features/queues/oper
 import { scanTransaction } from '../../../src/http/exchange/scan-body.ts';
 import { hashState } from '../../../src/storage/folder/snapshots.ts';
 import { MessageMachine } from '../../runtime/message-machine.ts';
+import { SimulatedBucket } from '../host/simulated-bucket.ts';
 import { SimulatedRandom } from '../host/simulated-random.ts';
 import { Trace } from '../trace.ts';
 import { filters, type Message, ModelQueue } from './links-model.ts';
@@ -29,6 +30,8 @@ const sourceOptions = {
 };
 
 export class LinksWorld {
+  /** Null = the broker has none. */
+  bucket: SimulatedBucket | null = null;
   readonly #counts = { pushed: 0, linked: 0, delivered: 0, crashes: 0, resumed: 0, overtaken: 0, packs: 0 };
   readonly #random: SimulatedRandom;
   readonly #machine: MessageMachine;
@@ -40,14 +43,19 @@ export class LinksWorld {
   readonly #letters = new Map<string, string>();
   #order = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, isTiered = false) {
     this.#random = new SimulatedRandom(seed, 1);
     const tailBytes = this.#pick([4096, 65_536, 1 << 20]);
+    const tier = { bucket: null as unknown as SimulatedBucket, localBytes: 524_288, keepUs: 0, takeOverBeforeUs: 0 };
     this.#machine = new MessageMachine(0, {
+      ...(isTiered ? { tier, random: new SimulatedRandom(seed, 2) } : {}),
       logOptions: { segmentBytes: 32_768, slabBytes: 4096, tailBytes, coldBytes: 32_768, coldPageBytes: 4096 },
       snapshotLogBytes: 65_536,
       housekeeping: { intervalMs: 300, packAfterUs: 500_000, eraseWithinUs: seed % 2 === 0 ? 30_000_000 : 0 },
     });
+    if (!isTiered) return;
+    this.bucket = tier.bucket = new SimulatedBucket(this.#machine.scheduler, seed);
+    this.bucket.latencyMs = 2;
   }
 
   async run() {

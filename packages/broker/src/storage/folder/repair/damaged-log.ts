@@ -6,6 +6,7 @@ import { packHeader } from '../../segments/pack-format.ts';
 import { segmentFolder, segmentHeader, segmentPath } from '../../segments/segment-format.ts';
 import { listSegments, type NamedSegment, type SegmentFile, segmentsAmong } from '../../segments/segment-list.ts';
 import { type Correction, findCorrection } from './byte-correction.ts';
+import { type BucketObjects, objectPieces } from './object-pieces.ts';
 import { packPieces } from './pack-pieces.ts';
 import { type Piece, viewOf } from './pieces.ts';
 import { RepairError } from './repair-error.ts';
@@ -30,6 +31,8 @@ export class DamagedLog {
   readonly files: readonly LogFile[];
   /** Highest epoch of the entries read so far. */
   lastEpoch = 0;
+  /** Null until the state is salvaged, and without a bucket. */
+  bucket: BucketObjects | null = null;
   /** Results of the search for a wrong byte, by the address of the entry. */
   readonly #corrections = new Map<LogAddress, Correction | null>();
 
@@ -80,10 +83,21 @@ export class DamagedLog {
   }
 
   async pieces(file: LogFile): Promise<Piece[]> {
-    const { base, end, pack, path, header } = file;
+    const { base, pack, path, header } = file;
     const bytes = await this.#read(path);
     const codec = { checksum: this.hasher, compression: this.compression };
-    const frames = pack === null || header?.pack?.sorted === null ? [] : framesOf(bytes, codec);
+    const hasNoFrames = pack === null || (header?.pack?.sorted === null && header.pack.runIndex === undefined);
+    const frames = hasNoFrames ? [] : framesOf(bytes, codec);
+    const own = this.#ownPieces(file, bytes, frames);
+    const remote = this.bucket === null ? null : await objectPieces(this.bucket, file, frames, own.length > 0, codec);
+    if (remote === null) return own;
+    if (frames.length === 0) this.#valueParts.set(base, header?.pack?.runIndex?.at ?? bytes.length);
+    return [...own, ...remote];
+  }
+
+  #ownPieces(file: LogFile, bytes: Uint8Array, frames: readonly Uint8Array[]): Piece[] {
+    const { base, end, pack, path } = file;
+    const codec = { checksum: this.hasher, compression: this.compression };
     if (frames.length > 0) {
       this.#valueParts.set(base, frames[0].byteOffset);
       return sortedPieces(frames, base, file.isDamaged, codec);

@@ -1,0 +1,230 @@
+/**
+ * Reads objects in large pages, and keeps them in disposable files. A read never waits long: it fails while its page is
+ * still on the way, so that a slow bucket holds up no read of local data.
+ */
+import { Room } from '../../platform/base/room.ts';
+import { type Clock, type Disk, ObjectStoreError, type Scheduler } from '../../platform/ports/mod.ts';
+import { areFrames } from '../packs/frames.ts';
+import type { Checksum } from '../segments/log-checksum.ts';
+import type { Bucket } from './bucket.ts';
+
+export const cacheFolder = 'tier-cache';
+
+export interface CacheHost {
+  readonly disk: Disk;
+  readonly bucket: Bucket;
+  readonly checksum: Checksum;
+  readonly clock: Pick<Clock, 'elapsedUs'>;
+  readonly scheduler: Scheduler;
+  readonly cacheBytes: number;
+  /** False once the object was replaced: its successor will soon be in use. */
+  isLive(key: string): boolean;
+  log(level: 'error', text: string): void;
+}
+
+/** An object, up to the end of the part that is read. */
+export interface CachedObject {
+  readonly key: string;
+  readonly bytes: number;
+}
+
+interface Page {
+  readonly id: string;
+  readonly key: string;
+  readonly path: string;
+  /** Null once the page is in its file. */
+  bytes: Promise<Uint8Array> | null;
+}
+
+/** A sweep needs two pages for each object that it spans, so a small cache has smaller pages. */
+const pageLimits = { bytesMin: 64 * 1024, bytesMax: 1024 * 1024, count: 64 } as const;
+const requestsMax = 16;
+const patienceMs = 3000;
+/** An object that was refused or missing is not asked for again for this long. */
+const failureUs = 1_000_000;
+/** Pages that stay in memory because the disk is full. */
+const unstoredMax = 16;
+
+export class ObjectCache {
+  readonly #host: CacheHost;
+  readonly #pageBytes: number;
+  readonly #requests = new Room(requestsMax);
+  /** Least recently used first. */
+  readonly #pages = new Map<string, Page>();
+  readonly #unstored: Page[] = [];
+  readonly #failures = new Map<string, { readonly error: ObjectStoreError; readonly untilUs: number }>();
+  /** Changes of files, one after the other. They never reject. */
+  #changes: Promise<void> = Promise.resolve();
+  #files = 0;
+  /** Requests that have run for longer than a read waits. */
+  #overdue = 0;
+  #isClosed = false;
+
+  constructor(host: CacheHost) {
+    this.#host = host;
+    const fitting = 2 ** Math.floor(Math.log2(host.cacheBytes / pageLimits.count));
+    this.#pageBytes = Math.min(Math.max(fitting, pageLimits.bytesMin), pageLimits.bytesMax);
+    void this.#change(() => clearCache(host.disk));
+  }
+
+  /** Reads whole frames, like `DiskFile.read`. A missing object reads as empty. Rejects with ObjectStoreError. */
+  async read(object: CachedObject, target: Uint8Array, position: number): Promise<number> {
+    const size = this.#pageBytes;
+    const first = Math.floor(position / size);
+    const numbers = Array.from({ length: Math.ceil((position + target.length) / size) - first }, (_, i) => first + i);
+    try {
+      // A bad checksum may come from the cache or the network.
+      for (let attempt = 0; attempt < 2; attempt++) {
+        for (const number of numbers) {
+          const at = number * size - position;
+          await this.#copy(object, number, target.subarray(Math.max(0, at), at + size), Math.max(0, -at));
+        }
+        if (areFrames(target, this.#host.checksum)) break;
+        if (attempt === 0) for (const number of numbers) this.#evict(this.#pages.get(`${number} ${object.key}`));
+      }
+      return target.length;
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError) || error.fault !== 'missing') throw error;
+      if (this.#host.isLive(object.key)) return 0;
+      throw new ObjectStoreError('unavailable', `the object ${object.key} is being replaced`);
+    }
+  }
+
+  /** Removes the pages of an object that is no longer read. */
+  forget(key: string): Promise<void> {
+    this.#failures.delete(key);
+    for (const page of this.#pages.values()) if (page.key === key) this.#evict(page);
+    return this.#changes;
+  }
+
+  /** Resolves when the directory is left alone. */
+  close(): Promise<void> {
+    const cleared = this.#change(() => clearCache(this.#host.disk));
+    this.#isClosed = true;
+    return cleared;
+  }
+
+  async #copy(object: CachedObject, number: number, target: Uint8Array, from: number): Promise<void> {
+    const id = (each: number): string => `${each} ${object.key}`;
+    const obstacle = this.#obstacle(object.key);
+    if (obstacle !== undefined && !this.#pages.has(id(number))) throw obstacle;
+    const page = this.#pages.get(id(number)) ?? this.#fetch(object, number);
+    this.#pages.delete(page.id);
+    this.#pages.set(page.id, page);
+    const isSequential = this.#pages.has(id(number - 1)) && (number + 1) * this.#pageBytes < object.bytes;
+    if (isSequential && obstacle === undefined && !this.#pages.has(id(number + 1))) this.#fetch(object, number + 1);
+    if (page.bytes !== null) target.set((await page.bytes).subarray(from, from + target.length));
+    else if (!(await this.#readFile(page.path, target, from))) {
+      this.#evict(page);
+      await this.#copy(object, number, target, from);
+    }
+  }
+
+  /** Why no request is sent now. */
+  #obstacle(key: string): ObjectStoreError | undefined {
+    const { bucket, clock } = this.#host;
+    const [fault, failure] = [bucket.faultOf('get'), this.#failures.get(key)];
+    if (fault?.fault === 'unavailable') return fault;
+    if (this.#overdue > 0) return this.#slow();
+    return failure !== undefined && failure.untilUs > clock.elapsedUs() ? failure.error : undefined;
+  }
+
+  #slow(): ObjectStoreError {
+    const { location } = this.#host.bucket;
+    return new ObjectStoreError('unavailable', `the bucket ${location} has not responded within ${patienceMs} ms`);
+  }
+
+  #fetch(object: CachedObject, number: number): Page {
+    const { key } = object;
+    const page: Page = { id: `${number} ${key}`, key, path: `${cacheFolder}/${this.#files++}`, bytes: null };
+    page.bytes = new Promise((resolve, reject) => {
+      let isOverdue = false;
+      const cancel = this.#host.scheduler.after(patienceMs, () => {
+        isOverdue = true;
+        this.#overdue++;
+        reject(this.#slow());
+      });
+      this.#get(object, number)
+        .finally(() => {
+          cancel();
+          if (isOverdue) this.#overdue--;
+        })
+        .then(
+          (bytes) => {
+            resolve(bytes);
+            page.bytes = Promise.resolve(bytes);
+            void this.#change(() => this.#store(page, bytes));
+          },
+          (error: unknown) => {
+            this.#evict(page);
+            reject(error);
+          },
+        );
+    });
+    // Nobody may wait for a page that is read ahead.
+    page.bytes.catch(() => undefined);
+    this.#pages.set(page.id, page);
+    const [oldest] = this.#pages.values();
+    if (this.#pages.size > Math.max(2, this.#host.cacheBytes / this.#pageBytes)) this.#evict(oldest);
+    return page;
+  }
+
+  async #get({ key, bytes: end }: CachedObject, number: number): Promise<Uint8Array> {
+    const { bucket, clock } = this.#host;
+    const position = number * this.#pageBytes;
+    await this.#requests.take(1);
+    try {
+      const fault = bucket.faultOf('get');
+      if (fault?.fault === 'unavailable') throw fault;
+      const bytes = new Uint8Array(Math.min(this.#pageBytes, end - position));
+      await bucket.get(key, bytes, position);
+      return bytes;
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError) || error.fault === 'unavailable') throw error;
+      if (error.fault === 'missing' && !this.#failures.has(key) && this.#host.isLive(key)) {
+        this.#host.log('error', `the object ${key} is missing in ${bucket.location}: check --tier-url`);
+      }
+      this.#failures.set(key, { error, untilUs: clock.elapsedUs() + failureUs });
+      throw error;
+    } finally {
+      this.#requests.give(1);
+    }
+  }
+
+  async #store(page: Page, bytes: Uint8Array): Promise<void> {
+    const { disk } = this.#host;
+    if (this.#pages.get(page.id) !== page) return;
+    try {
+      const file = await disk.open(page.path, 'create');
+      await file.write(bytes, 0).finally(() => file.close());
+      page.bytes = null;
+    } catch {
+      if (this.#unstored.push(page) > unstoredMax) this.#evict(this.#unstored.shift());
+    }
+  }
+
+  async #readFile(path: string, target: Uint8Array, position: number): Promise<boolean> {
+    try {
+      const file = await this.#host.disk.open(path, 'read');
+      return (await file.read(target, position).finally(() => file.close())) === target.length;
+    } catch {
+      return false;
+    }
+  }
+
+  #evict(page: Page | undefined): void {
+    if (page === undefined || this.#pages.get(page.id) !== page) return;
+    this.#pages.delete(page.id);
+    void this.#change(() => this.#host.disk.remove(page.path));
+  }
+
+  #change(change: () => Promise<void>): Promise<void> {
+    if (!this.#isClosed) this.#changes = this.#changes.then(change).catch(() => undefined);
+    return this.#changes;
+  }
+}
+
+export async function clearCache(disk: Disk): Promise<void> {
+  await disk.makeFolder(cacheFolder);
+  for (const name of await disk.list(cacheFolder)) await disk.remove(`${cacheFolder}/${name}`);
+}
