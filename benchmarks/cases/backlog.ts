@@ -169,28 +169,30 @@ async function interleavedRows(run: LaneRun, messages: number, partitions: numbe
 
 async function randomRows(run: LaneRun, partitions: number): Promise<Row[]> {
   const order = Int32Array.from({ length: partitions }, (_, i) => i);
-  const pushAll = async (queue: Orders, messages: number): Promise<void> => {
-    for (let from = 0; from < messages; from += itemsPerPush) {
-      const items = Array.from({ length: Math.min(itemsPerPush, messages - from) }, (_, i) => ({
-        partition: `customer-${order[(from + i) % partitions]}`,
-        value: orderEvent(from + i),
+  const pushRound = async (queue: Orders, round: number): Promise<void> => {
+    for (let from = 0; from < partitions; from += itemsPerPush) {
+      const items = Array.from(order.subarray(from, from + itemsPerPush), (customer) => ({
+        partition: `customer-${customer}`,
+        value: orderEvent(round * partitions + customer),
       }));
       await queue.pushMany(items);
     }
   };
   // New partitions become ready in the order of their creation, so the group consumes a first message in each.
   await run.use(async (queue) => {
-    await pushAll(queue, partitions);
+    await pushRound(queue, 0);
     const first = queue.group('workers').subscriptionMode('all').batch(itemsPerPush).partitions(64).commitOnDelivery();
     for (let left = partitions; left > 0; ) left -= (await first.pop()).length;
   });
   const consumed = run.files('.seg');
-  for (let i = partitions - 1; i > 0; i--) {
-    const other = Math.floor(Math.random() * (i + 1));
-    [order[i], order[other]] = [order[other], order[i]];
+  for (const round of [1, 2]) {
+    for (let i = partitions - 1; i > 0; i--) {
+      const other = Math.floor(Math.random() * (i + 1));
+      [order[i], order[other]] = [order[other], order[i]];
+    }
+    await run.use((queue) => pushRound(queue, round));
   }
   const messages = 2 * partitions;
-  await run.use((queue) => pushAll(queue, messages));
   await run.finishPacking(messages, consumed);
   await run.phase(`drain, ${partitions} partitions in random order`, messages, (queue) =>
     drain(queue.group('workers'), messages, partitions, 1),
