@@ -30,6 +30,7 @@ import { soak } from './cases/soak.ts';
 import { spreadCluster } from './cases/spread-cluster.ts';
 import { streams } from './cases/streams.ts';
 import { syncedBatches, syncedScatter } from './cases/synced-streams.ts';
+import { tieredHistory } from './cases/tiered-history.ts';
 import { transactions } from './cases/transactions.ts';
 import { waitingPop } from './cases/waiting-pop.ts';
 
@@ -54,6 +55,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
   { ...backlog, name: 'backlog', summary: 'writing and draining 400,000 and 4,000,000 messages, beside BullMQ' },
   { ...longHistory, name: 'history', summary: 'start-up time and idle memory at ten times the retained messages' },
+  { ...tieredHistory, name: 'tier', summary: 'draining and fetching history from a slow bucket; joining a cluster' },
   { ...coldReplay, name: 'replay', summary: 'reading all messages from disk' },
   { ...expiringBacklog, name: 'retention', summary: 'freeing 2 GB of expired messages, and latency meanwhile' },
   {

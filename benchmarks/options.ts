@@ -48,7 +48,7 @@ options
   --rate N           cases isolation and soak: messages per second
   --minutes N        length of the case soak (30)
   --payload N        bytes of each payload (256)
-  --only WORD        cases sdk, backlog, filters: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases sdk, backlog, filters, tier: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)

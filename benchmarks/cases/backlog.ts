@@ -9,23 +9,22 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LaneClient, type QueueBuilder } from '@lanemq/client';
+import { LaneClient } from '@lanemq/client';
 import { systems } from '../application/systems.ts';
 import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
+import { concurrency, drain, type Orders } from '../support/order-drain.ts';
 import { type OrderEvent, orderEvent } from '../support/order-events.ts';
 import { processUsage } from '../support/process-usage.ts';
 import { hasRedis, RedisServer } from '../support/redis-server.ts';
 import type { BenchCase } from './case.ts';
 
 type Row = Record<string, number | string>;
-type Orders = QueueBuilder<OrderEvent>;
 
 const sizes = [400_000, 4_000_000];
 const randomPartitions = 600_000;
 const pushesInFlight = 512;
 const itemsPerPush = 1000;
-const concurrency = 32;
 /** The drain with `batch(1)` stops after so many messages. */
 const singlesMax = 40_000;
 const packingMsMax = 600_000;
@@ -139,18 +138,6 @@ class LaneRun {
     await this.broker.end();
     return this.#rows;
   }
-}
-
-/** Checks the order. Event `n` must be in the same partition as event `n + partitions`. */
-async function drain(group: Orders, messages: number, partitions: number, firstOffset = 0): Promise<void> {
-  const stop = new AbortController();
-  const next = new Float64Array(partitions).fill(firstOffset);
-  let handled = 0;
-  const handle = ({ data: { number }, offset }: { data: OrderEvent; offset: number }): void => {
-    if (offset !== next[number % partitions]++) throw new Error(`message ${number} is out of order`);
-    if (++handled === messages) stop.abort();
-  };
-  await group.subscriptionMode('all').concurrency(concurrency).each().consume(handle, { signal: stop.signal });
 }
 
 async function interleavedRows(run: LaneRun, messages: number, partitions: number): Promise<Row[]> {

@@ -11,7 +11,7 @@ import { NatsServers } from './nats-servers.ts';
 const brokerCount = 3;
 const ownerMs = 120_000;
 
-type Relaunch = (broker: BrokerChild) => Promise<BrokerChild>;
+type Launch = (number: number, port: number) => Promise<BrokerChild>;
 
 export class BenchCluster {
   readonly nats: NatsServers;
@@ -19,7 +19,9 @@ export class BenchCluster {
   readonly owner: BrokerChild;
   readonly followers: readonly BrokerChild[];
   /** Starts a broker that has ended again, on its data directory and port. The caller must end the new process. */
-  readonly relaunch: Relaunch;
+  readonly relaunch: (broker: BrokerChild) => Promise<BrokerChild>;
+  /** Starts a further broker on an empty data directory. The caller must end it. */
+  readonly addMember: () => Promise<BrokerChild>;
 
   /** @param folder an empty folder for the data of all */
   static async start(options: BenchOptions, folder: string, shards = 1): Promise<BenchCluster> {
@@ -29,22 +31,22 @@ export class BenchCluster {
     execFileSync(process.execPath, [brokerEntry, 'cluster', 'create', '--cluster', cluster, ...size]);
     const tokenFile = join(folder, 'token');
     writeFileSync(tokenFile, '5'.repeat(32));
-    const brokers: BrokerChild[] = [];
-    const launches: (() => Promise<BrokerChild>)[] = [];
-    for (const port of await freePorts(brokerCount)) {
-      const dataFolder = join(folder, `b${brokers.length + 1}`);
-      mkdirSync(dataFolder);
-      const node = ['--node', `b${brokers.length + 1}`, '--advertise', `http://127.0.0.1:${port}`];
+    const launch: Launch = (number, port) => {
+      const dataFolder = join(folder, `b${number}`);
+      mkdirSync(dataFolder, { recursive: true });
+      const node = ['--node', `b${number}`, '--advertise', `http://127.0.0.1:${port}`];
       const args = ['--cluster', cluster, '--cluster-token-file', tokenFile, ...node, ...size, ...options.brokerArgs];
-      const launch = () => startBrokerChild({ dataFolder, port, args, nodeArgs: options.nodeArgs });
-      launches.push(launch);
-      brokers.push(await launch());
-    }
-    return new BenchCluster(nats, brokers, await ownerAmong(brokers), (broker) => launches[brokers.indexOf(broker)]());
+      return startBrokerChild({ dataFolder, port, args, nodeArgs: options.nodeArgs });
+    };
+    const brokers: BrokerChild[] = [];
+    for (const port of await freePorts(brokerCount)) brokers.push(await launch(brokers.length + 1, port));
+    return new BenchCluster(nats, brokers, await ownerAmong(brokers), launch);
   }
 
-  private constructor(nats: NatsServers, brokers: readonly BrokerChild[], owner: BrokerChild, relaunch: Relaunch) {
-    this.relaunch = relaunch;
+  private constructor(nats: NatsServers, brokers: readonly BrokerChild[], owner: BrokerChild, launch: Launch) {
+    let members = brokers.length;
+    this.relaunch = (broker) => launch(brokers.indexOf(broker) + 1, broker.port);
+    this.addMember = async () => launch(++members, (await freePorts(1))[0]);
     this.nats = nats;
     this.owner = owner;
     this.followers = brokers.filter((broker) => broker !== owner);
