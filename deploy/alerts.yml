@@ -78,6 +78,30 @@ groups:
           summary: The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full
           description: Pushes are refused when it reaches the share of --disk-full-share.
           dashboard: http://127.0.0.1:6632/#/broker
+      - alert: LaneMQBucketFails
+        expr: lanemq_tier_failing == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Tiered storage of {{ $labels.instance }} is failing
+          description: Old messages may be unavailable, and the disk may fill. Run `lanemq status` for the cause.
+          dashboard: http://127.0.0.1:6632/#/broker
+      - alert: LaneMQTierOverBudget
+        expr: lanemq_tier_local_bytes > lanemq_tier_budget_bytes
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Local data of {{ $labels.instance }} exceeds --tier-local-bytes
+          description: Uploads lag, or snapshots and deduplication keys fill the budget. Run `lanemq status`.
+          dashboard: http://127.0.0.1:6632/#/broker
+      - alert: LaneMQInheritedObjects
+        expr: lanemq_tier_inherited_objects > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Broker {{ $labels.instance }} cannot erase {{ $value }} inherited objects
+          description: Its data directory was copied, restored or repaired. Once no other copy is in use, restart with --tier-take-over.
+          dashboard: http://127.0.0.1:6632/#/broker
       - alert: LaneMQGroupWaits
         expr: lanemq_group_wait_seconds > 300
         for: 1m

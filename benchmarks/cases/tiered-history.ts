@@ -92,6 +92,15 @@ function diskMiB(folder: string): number {
   );
 }
 
+async function settled(folder: string): Promise<void> {
+  const files = (): string => readdirSync(join(folder, 'segments')).join();
+  const endMs = performance.now() + waitMsMax;
+  for (let before = ''; before !== files() || before.includes('.tmp'); await sleep(quietMs)) {
+    if (performance.now() > endMs) throw new Error('packing and uploads do not catch up');
+    before = files();
+  }
+}
+
 /** Runs `write`, and waits until packing and uploads have caught up. Resolves with the disk use of a data directory. */
 async function fill(folder: string, write: () => Promise<void>): Promise<Results> {
   let peak = 0;
@@ -99,12 +108,7 @@ async function fill(folder: string, write: () => Promise<void>): Promise<Results
     peak = Math.max(peak, diskMiB(folder));
   }, 200);
   const writeMs = await timed(write);
-  const files = (): string => readdirSync(join(folder, 'segments')).join();
-  const endMs = performance.now() + waitMsMax;
-  for (let before = ''; before !== files(); await sleep(quietMs)) {
-    if (performance.now() > endMs) throw new Error('packing and uploads do not catch up');
-    before = files();
-  }
+  await settled(folder);
   clearInterval(sampling);
   return { 'write s': writeMs / 1000, 'peak disk MiB': peak, 'disk MiB': diskMiB(folder) };
 }
@@ -131,11 +135,12 @@ async function drainResults(
       await writer.queue('orders').pushMany(items);
     }
   });
-  const remote = await remoteResults(writer);
   await writer.close();
   // Empties the caches.
   await broker.restart('stop');
-  const client = new LaneClient(broker.url);
+  await settled(broker.dataFolder);
+  const client = new LaneClient({ url: broker.url, logger: null });
+  const remote = await remoteResults(client);
   const queue = client.queue<OrderEvent>('orders');
   const live = new LiveTraffic(broker.url);
   const idle = await live.latencyDuring(() => sleep(options.seconds * 500));

@@ -35,7 +35,7 @@ export class LiveTraffic {
 }
 
 async function run(port: MessagePort, url: string): Promise<void> {
-  const queue = new LaneClient({ url, handleSignals: false }).queue<number>('live');
+  const queue = new LaneClient({ url, handleSignals: false, logger: null }).queue<number>('live');
   let latency = new Latency();
   const workers = queue.group('live').subscriptionMode('all').concurrency(concurrency).each();
   const running = Promise.all([

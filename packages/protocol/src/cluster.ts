@@ -62,6 +62,25 @@ export interface ClusterMemberRow extends ClusterNodeRow {
   readonly lagEntries: number;
 }
 
+/** Tiered storage, as the leaders of the shards see it. */
+export interface TierStatus {
+  readonly budgetBytes: number;
+  /** Disk use that counts against the budget. */
+  readonly localBytes: number;
+  /** Size of the live objects in the bucket. */
+  readonly remoteBytes: number;
+  readonly objects: number;
+  /** Objects that another data directory may need. They are never deleted. */
+  readonly inheritedObjects: number;
+  /** Disk use above the level at which uploads start, and for how long there has been any. */
+  readonly uploadLagBytes: number;
+  readonly uploadLagSeconds: number;
+  /** Failed requests since the leaders opened their logs. */
+  readonly errors: number;
+  /** Problems as English sentences, which may name the bucket. */
+  readonly alerts: readonly string[];
+}
+
 /** Answer of `GET /api/v1/raft/members`. */
 export interface ClusterMembers extends Pick<ClusterStatus, 'engine' | 'clusterId' | 'self' | 'voters'> {
   readonly leaderId: string | null;
@@ -69,6 +88,8 @@ export interface ClusterMembers extends Pick<ClusterStatus, 'engine' | 'clusterI
   readonly members: readonly ClusterMemberRow[];
   /** All shards, if there are several. Everything else is about the first one. */
   readonly shards?: readonly (ClusterShardRow & { readonly members: readonly ClusterMemberRow[] })[];
+  /** Only with `--tier-url`, and only for the default tenant. */
+  readonly tier?: TierStatus;
 }
 
 /** Body of `POST /api/v1/raft/hand-over`. */

@@ -27,6 +27,7 @@ export type {
   HandOverBody,
   HandOverResult,
   RemovedNode,
+  TierStatus,
 } from './cluster.ts';
 export type { ConsumerList, ConsumerRow } from './consumers.ts';
 export { counted } from './counted.ts';
@@ -323,6 +324,7 @@ export type {
   TransactionTimerResult,
 } from './transaction.ts';
 export type {
+  BucketReason,
   DamagedReason,
   DeferredReason,
   DelayReason,

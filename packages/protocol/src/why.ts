@@ -79,6 +79,13 @@ export interface DamagedReason extends ReasonFacts {
   readonly to: number;
 }
 
+/** The next message is in the bucket of tiered storage, which cannot be read now. The lane resumes by itself. */
+export interface BucketReason extends ReasonFacts {
+  readonly kind: 'bucket_unreadable';
+  /** The message that waits. */
+  readonly offset: number;
+}
+
 /** The group has reached a limit that the queue sets for each group. */
 export interface LimitReason extends ReasonFacts {
   readonly kind: 'leased_partitions' | 'rate';
@@ -123,6 +130,7 @@ export type WaitReason =
   | RetryingReason
   | DelayReason
   | DamagedReason
+  | BucketReason
   | LimitReason
   | DeferredReason
   | ThrottledReason

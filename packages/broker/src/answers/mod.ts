@@ -25,5 +25,6 @@ export { pushCountsJson, writePushAnswer } from './push-answer.ts';
 export { writePushRuns } from './push-runs-answer.ts';
 export { clockText, groupText, sentence } from './sentences.ts';
 export { auditPageJson, tenantJson, tenantPageJson } from './tenant-json.ts';
+export { tierJson } from './tier-json.ts';
 export { timerResultJson } from './timer-json.ts';
 export { refusedTransactionJson, rolledBackText, writeCommitted } from './transaction-answer.ts';

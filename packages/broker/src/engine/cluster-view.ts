@@ -1,5 +1,6 @@
 /** What a broker tells about the cluster that it belongs to. In a cluster one broker decides, and the others pass requests on to it. */
 
+import type { TierStatus } from '@lanemq/protocol';
 import type { Durations } from './measurements.ts';
 
 /** A broker, as the others know it. */
@@ -9,6 +10,9 @@ export interface ClusterNode {
   /** URL at which the other brokers reach it, without a slash at its end. */
   readonly url: string;
 }
+
+/** Tiered storage of one shard. `problem` may name the bucket, so it is for operators only; '' = there is none. */
+export type TierReport = Omit<TierStatus, 'alerts'> & { readonly problem: string };
 
 /** What a broker tells the others about itself. */
 export interface NodeFacts extends ClusterNode {
@@ -42,6 +46,8 @@ export interface NodeFacts extends ClusterNode {
   readonly knowsMembers?: boolean;
   /** Number of its shards. Earlier releases have one, and do not tell it. */
   readonly shards?: number;
+  /** Only of a leader with a bucket. */
+  readonly tier?: TierReport;
   /** Changes of built-in tokens that it asks the leader to log. */
   readonly tokenProposal?: object;
   /** Its signing key and token IDs, while a member of release 63253c20 is known. Never to be shown. */

@@ -30,6 +30,7 @@ import {
   type Worker,
 } from '../core/mod.ts';
 import type { AuditNote } from './audit-note.ts';
+import type { TierReport } from './cluster-view.ts';
 import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { Measurements } from './measurements.ts';
 import type { Cancel, Runnable } from './operation.ts';
@@ -134,6 +135,8 @@ export interface HealthReport {
   readonly storageReady: boolean;
   /** On a follower: the leader's newest entry, as last reported. */
   readonly leaderSequence?: number;
+  /** Only of a leader with a bucket. */
+  readonly tier?: TierReport;
 }
 
 /** Its positions name partitions by text. */

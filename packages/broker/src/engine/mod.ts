@@ -10,6 +10,7 @@ export type {
   LentFile,
   LentFolder,
   NodeFacts,
+  TierReport,
 } from './cluster-view.ts';
 export {
   type Caller,

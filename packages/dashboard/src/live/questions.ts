@@ -1,6 +1,6 @@
 /** Questions that several views ask. */
 import type { Figures } from '@lanemq/client/operator';
-import type { DeadLetter, GroupRow, LaneRanking, QueueDetail, QueueRow } from '@lanemq/protocol';
+import type { DeadLetter, GroupRow, LaneRanking, QueueDetail, QueueRow, TierStatus } from '@lanemq/protocol';
 import { type Live, useLive } from './poller.ts';
 
 const queuesMax = 1000;
@@ -21,6 +21,11 @@ export function useGroups(): Live<readonly GroupRow[]> {
 /** Figures of the broker with the time of the reading, as `performance.now()` has it. */
 export function useMetrics(): Live<{ readonly figures: Figures; readonly at: number }> {
   return useLive('metrics', async ({ admin }) => ({ figures: await admin.metrics(), at: performance.now() }));
+}
+
+/** Undefined without a bucket, and for a named tenant. */
+export function useTier(): TierStatus | undefined {
+  return useLive('members', ({ admin }) => admin.getClusterMembers()).value.value?.tier;
 }
 
 /** A queue without its partitions. */

@@ -50,6 +50,7 @@ const byReason: Readonly<Record<WaitReasonKind, State>> = {
   deferred: 'due',
   throttled: 'due',
   damaged: 'dead',
+  bucket_unreadable: 'due',
   queue_paused: 'paused',
   group_paused: 'paused',
   partition_paused: 'paused',

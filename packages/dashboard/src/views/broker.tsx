@@ -4,13 +4,13 @@ import { say } from '../frame/notices.tsx';
 import { linkTo } from '../frame/place.ts';
 import { signIn } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
-import { useMetrics } from '../live/questions.ts';
+import { useMetrics, useTier } from '../live/questions.ts';
 import { Allowed, useWhoAmI } from '../live/rights.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Figure } from '../parts/figure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Table } from '../parts/table.tsx';
-import { count, duration, percent, size } from '../parts/words.ts';
+import { count, counted, duration, percent, size } from '../parts/words.ts';
 
 type Metrics = Readonly<Record<string, unknown>>;
 
@@ -20,6 +20,29 @@ function numbersIn(metrics: Metrics, before = ''): { readonly name: string; read
     if (typeof value === 'number') return [{ name: before + name, value }];
     return typeof value === 'object' && value !== null ? numbersIn(value as Metrics, `${before}${name}.`) : [];
   });
+}
+
+function TieredStorage() {
+  const tier = useTier();
+  if (tier === undefined) return null;
+  return (
+    <section class="table" aria-label="Tiered storage">
+      <h2>Tiered storage</h2>
+      {tier.alerts.map((alert) => (
+        <p key={alert}>{alert}</p>
+      ))}
+      <dl class="figures">
+        <Figure name="Local" value={size(tier.localBytes)} unit={`of ${size(tier.budgetBytes)}`} />
+        <Figure name="Bucket" value={size(tier.remoteBytes)} unit={`in ${counted(tier.objects, 'object')}`} />
+        <Figure
+          name="Upload lag"
+          value={size(tier.uploadLagBytes)}
+          unit={tier.uploadLagBytes === 0 ? '' : `for ${duration(tier.uploadLagSeconds)}`}
+        />
+        <Figure name="Failed requests" value={count(tier.errors)} />
+      </dl>
+    </section>
+  );
 }
 
 export function BrokerView() {
@@ -75,6 +98,7 @@ export function BrokerView() {
         <Figure name="Leases" value={shown('leases', count)} />
         <Figure name="Connections" value={shown('http.openConnections', count)} />
       </dl>
+      <TieredStorage />
       <Table
         title="All metrics"
         rows={numbers}

@@ -82,6 +82,7 @@ function Buttons(facts: Facts) {
   // A message that waits for its time is cancelled, not given up.
   const isDue = reasons.some(({ kind }) => kind === 'due');
   const damaged = reasons.find((reason) => reason.kind === 'damaged');
+  const isUnread = reasons.some(({ kind }) => kind === 'bucket_unreadable');
   const isPaused = reasons.some(({ kind }) => kind === 'partition_paused');
   return (
     <div class="buttons">
@@ -110,7 +111,7 @@ function Buttons(facts: Facts) {
           Skip {counted(damaged.to - damaged.from + 1, 'damaged message')}
         </button>
       )}
-      {head !== null && !isDue && !damaged && (
+      {head !== null && !isDue && !damaged && !isUnread && (
         <button type="button" onClick={() => void giveUp(facts, head)}>
           Dead-letter message {count(head)}
         </button>

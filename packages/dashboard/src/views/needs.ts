@@ -28,6 +28,7 @@ interface Facts {
   readonly newestDead: readonly DeadLetter[];
   /** Used share of the disk, from 0 to 1. */
   readonly diskShare: number;
+  readonly tierAlerts: readonly string[];
 }
 
 /** A group that fails on many lanes is one thing to look at. */
@@ -145,10 +146,18 @@ function disk({ diskShare }: Facts): Need[] {
   return [{ link: linkTo(['broker']), state: 'due', name: 'Disk', text, since: null }];
 }
 
+function tier({ tierAlerts }: Facts): Need[] {
+  if (tierAlerts.length === 0) return [];
+  return [
+    { link: linkTo(['broker']), state: 'retrying', name: 'Tiered storage', text: tierAlerts.join('; '), since: null },
+  ];
+}
+
 export function needsOf(facts: Facts): Need[] {
   const { groups } = facts;
   return [
     ...disk(facts),
+    ...tier(facts),
     ...failures(groups),
     ...stuckLanes(facts),
     ...unattended(groups),

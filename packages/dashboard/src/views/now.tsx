@@ -3,7 +3,7 @@ import type { GroupRow } from '@lanemq/protocol';
 import { linkTo } from '../frame/place.ts';
 import { brokerUrl } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
-import { useGroups, useMetrics, useNewestDeadLetters, useQueues, useStuckLanes } from '../live/questions.ts';
+import { useGroups, useMetrics, useNewestDeadLetters, useQueues, useStuckLanes, useTier } from '../live/questions.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Figure } from '../parts/figure.tsx';
 import { Mark } from '../parts/mark.tsx';
@@ -26,6 +26,7 @@ export function NowView() {
   const newestDead = useNewestDeadLetters(queues.value.value ?? []);
   const health = useLive('health', ({ admin }) => admin.health());
   const metrics = useMetrics();
+  const tier = useTier();
   if (queues.value.value?.length === 0) return <Beginning />;
   const isKnown =
     queues.value.value !== undefined && groups.value.value !== undefined && stuck.value.value !== undefined;
@@ -37,6 +38,7 @@ export function NowView() {
         lagging: lagging.value.value ?? [],
         newestDead: newestDead.value.value ?? [],
         diskShare: Number(metrics.value.value?.figures['diskUsedRatio'] ?? 0),
+        tierAlerts: tier?.alerts ?? [],
       })
     : undefined;
   const list = (

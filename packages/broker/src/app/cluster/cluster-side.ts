@@ -328,6 +328,7 @@ export class ClusterSide implements ClusterView {
   facts(): NodeFacts {
     const { folder } = this.#parts;
     const { store, epoch, isCutOff, refusal } = this.member;
+    const tier = this.#shard?.health().tier;
     return {
       ...this.self,
       version,
@@ -349,6 +350,7 @@ export class ClusterSide implements ClusterView {
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,
       shards: this.#shards,
+      ...(tier && { tier }),
     };
   }
 

@@ -1,8 +1,8 @@
 /** Is everything all right, and what may I do here? */
 
 import { type GroupRow, LaneError, type QueueRow } from '@lanemq/client';
-import type { ClusterMembers, TenantRow, WhoAmI } from '@lanemq/protocol';
-import { redactCredentials } from '../../platform/config/mod.ts';
+import type { ClusterMembers, TenantRow, TierStatus, WhoAmI } from '@lanemq/protocol';
+import { redactCredentials, sizeText } from '../../platform/config/mod.ts';
 import { type Call, callCommand } from '../call.ts';
 import { count, lengthText } from '../printer.ts';
 import { escapeWord } from '../shell-words.ts';
@@ -72,6 +72,14 @@ function ofMembers({ clusterId, members, shards = [] }: ClusterMembers): Concern
   }));
 }
 
+function tierText(tier: TierStatus): string {
+  const local = `${sizeText(tier.localBytes)} of ${sizeText(tier.budgetBytes)} local`;
+  const remote = `${sizeText(tier.remoteBytes)} in ${count(tier.objects, 'object')}`;
+  const lag =
+    tier.uploadLagBytes === 0 ? 'none' : `${sizeText(tier.uploadLagBytes)} for ${lengthText(tier.uploadLagSeconds)}`;
+  return `tiered storage: ${local}, ${remote}; upload lag: ${lag}; ${count(tier.errors, 'failed request')}`;
+}
+
 /** Alerts of named tenants. Only an admin of the default tenant may list them, and a refusal would be audited. */
 async function ofTenants(admin: Call['client']['admin']): Promise<Concern[]> {
   const concerns: Concern[] = [];
@@ -114,8 +122,11 @@ export const status = callCommand({
       concern: `shard ${shard} rejects writes: ${detail}`,
       command: 'lanemq status --output json',
     }));
+    const { tier } = cluster;
+    const tierConcerns = (tier?.alerts ?? []).map((concern) => ({ concern, command: 'lanemq status --output json' }));
     const concerns = [
       ...shardConcerns,
+      ...tierConcerns,
       ...ofMembers(cluster),
       ...queues.flatMap(ofQueue),
       ...groups.flatMap(ofGroup),
@@ -132,11 +143,17 @@ export const status = callCommand({
     const failed = groups.reduce((sum, { failing }) => sum + (failing?.lanes ?? 0), 0);
     const messages = { ...overview.messages, failed };
     printer.result(
-      { url: redactCredentials(target.url), ...health, ...overview, messages, concerns },
+      { url: redactCredentials(target.url), ...health, ...overview, messages, ...(tier && { tier }), concerns },
       `${state}: ${figures}; ${needs}`,
     );
     if (printer.isForPeople) {
-      printer.rows(concerns, { ALERT: (row) => row.concern, DETAILS: (row) => row.command });
+      if (tier !== undefined) printer.say(tierText(tier));
+      // A table cell would cut off the cause.
+      for (const { concern } of tierConcerns) printer.say(`  ${concern}`);
+      printer.rows(
+        concerns.filter((each) => !tierConcerns.includes(each)),
+        { ALERT: (row) => row.concern, DETAILS: (row) => row.command },
+      );
     }
     return health.status === 'healthy' ? exitCode.done : exitCode.failed;
   },

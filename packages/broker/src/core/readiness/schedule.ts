@@ -8,6 +8,7 @@
  *                     │ └─block not in memory─▶ loading ──loaded──▶ ready
  *                     ├──hold ends── held ◀──failed or lost with retry delay, delayedProcessing, windowBuffer, next record not due, rate limit
  *                     ├──resumed──── paused ◀──its partition was paused
+ *                     ├──hold ends── unread ◀──loading: its next block is in a bucket that cannot be read
  *                     └──moved────── damaged ◀──loading: the block with its next record is damaged on disk
  *
  * The pause of a whole queue or group changes no condition: its rows are still filed, and `take` returns none of them.
@@ -34,7 +35,16 @@ import { Suspects } from './suspects.ts';
 import { Sweep } from './sweep.ts';
 
 /** Values of `CursorTable.readiness`. */
-export const readiness = { idle: 0, ready: 1, leased: 2, held: 3, loading: 4, paused: 5, damaged: 6 } as const;
+export const readiness = {
+  idle: 0,
+  ready: 1,
+  leased: 2,
+  held: 3,
+  loading: 4,
+  paused: 5,
+  damaged: 6,
+  unread: 7,
+} as const;
 
 const usPerSecond = 1_000_000;
 
@@ -306,8 +316,13 @@ export class Schedule implements StateObserver {
 
   /** Files a loading row whose next block cannot be read before `untilUs`. */
   holdLoading(row: number, untilUs: number): void {
-    if (this.#cursors.readiness[row] === readiness.loading) this.hold(row, untilUs);
+    if (this.#cursors.readiness[row] === readiness.loading) this.hold(row, untilUs, readiness.unread);
     else this.giveBack(row);
+  }
+
+  /** True while a row is held by `holdLoading`. */
+  isUnread(row: number): boolean {
+    return this.#cursors.readiness[row] === readiness.unread;
   }
 
   /** True when the next record of a row is damaged. `isNext`: it is the one at `wanted`, and not a later one. */
@@ -323,8 +338,8 @@ export class Schedule implements StateObserver {
    * Holds back a row that was taken until `untilUs`. The caller knows the time from the row's block, which may not be
    * in memory here.
    */
-  hold(row: number, untilUs: number): void {
-    this.#cursors.readiness[row] = readiness.held;
+  hold(row: number, untilUs: number, condition: number = readiness.held): void {
+    this.#cursors.readiness[row] = condition;
     this.deadlines.set(row, untilUs);
   }
 
@@ -620,7 +635,7 @@ export class Schedule implements StateObserver {
       const condition = this.#cursors.readiness[row];
       const isWaiting =
         condition === readiness.ready || condition === readiness.held || condition === readiness.damaged;
-      if (isWaiting) this.evaluate(row);
+      if (isWaiting || condition === readiness.unread) this.evaluate(row);
     }
   }
 

@@ -127,6 +127,11 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
           `continue without ${them}, run \`lanemq repair\`, or restore a backup`,
       );
     }
+    case 'bucket_unreadable':
+      return sentence(
+        `message ${reason.offset} is in tiered storage, whose bucket is unreadable${since}: the lane resumes by ` +
+          'itself, and `lanemq status` shows an operator the cause',
+      );
     case 'deferred': {
       const why = reason.lastError === null ? '' : `, after ${JSON.stringify(reason.lastError)}`;
       return sentence(`a worker of ${who} deferred message ${reason.offset} until ${until}${why}`);

@@ -57,7 +57,10 @@ export class LaneReads {
     this.#near = { stampAt: (slot, offset) => access.stampOf(slot, pidOf(slot), offset), firstFrom: () => 0 };
   }
 
-  why({ queue: name, partition, group }: WhyRequest): WhyView | null | NeedsLoad {
+  /** @param isRetry the first attempt could not read the bucket, so this one reads nothing */
+  why({ queue: name, partition, group }: WhyRequest, isRetry = false): WhyView | null | NeedsLoad {
+    const isBucketUnreadable = isRetry || this.#session.store.tier?.bucket.faultOf('get') !== undefined;
+    const facts = { ...(isRetry ? this.#near : this.#exact), isBucketUnreadable };
     const { context, state } = this.#session;
     const queue = findQueue(context, name);
     const slot = queue === undefined ? -1 : slotOfName(this.#session, queue, partition);
@@ -73,7 +76,7 @@ export class LaneReads {
         unmatched.push({ group: subscription.group, ...filterView(subscription.queue) });
         continue;
       }
-      const standing = viewStanding(this.#session, this.#exact, subscription, own);
+      const standing = viewStanding(this.#session, facts, subscription, own);
       if (standing === undefined) isKnown = false;
       else groups.push(standing);
     }
@@ -151,7 +154,7 @@ export class LaneReads {
     return { lanes, total: Math.max(total, lanes.length), isTotalExact: false };
   }
 
-  /** Lanes under a lease, or lanes in trouble: paused, damaged, failing, or hanging. The ones in this state for longest come first. */
+  /** Lanes under a lease, or lanes in trouble: paused, damaged, held for the bucket, failing, or hanging. The ones in this state for longest come first. */
   *#claimed(groups: ReadonlySet<number>, { sort, limit }: RankingRequest): Generator<number, RankedSlots, undefined> {
     const { schedule, state } = this.#session;
     const { cursors, partitions, pausedPartitions } = state;
@@ -177,6 +180,13 @@ export class LaneReads {
       const [slot, number] = [cursors.slot[row], cursors.subscription[row]];
       if (groups.has(number) && !pausedPartitions.has(partitions.pid[slot])) find(slot, number, sinceUs);
     }
+    const { outageSinceUs } = this.#session.loader;
+    for (let row = 0; sort !== 'leased' && outageSinceUs > 0 && row < cursors.rowLimit; row++) {
+      if (row % walkStepRows === walkStepRows - 1) yield walkStepRows / comparedPerRow;
+      if (!schedule.isUnread(row)) continue;
+      const [slot, number] = [cursors.slot[row], cursors.subscription[row]];
+      if (groups.has(number) && !pausedPartitions.has(partitions.pid[slot])) find(slot, number, outageSinceUs);
+    }
     for (let claim = 0; claim < cursors.claimLimit; claim++) {
       if (claim % walkStepRows === walkStepRows - 1) yield walkStepRows;
       const row = cursors.rowOfClaim(claim);
@@ -185,7 +195,10 @@ export class LaneReads {
       const isWanted =
         sort === 'leased'
           ? cursors.hasLiveLease(row, schedule.nowUs)
-          : !pausedPartitions.has(partitions.pid[slot]) && !damage.has(row) && isInTrouble(this.#session, row);
+          : !pausedPartitions.has(partitions.pid[slot]) &&
+            !damage.has(row) &&
+            !schedule.isUnread(row) &&
+            isInTrouble(this.#session, row);
       if (!isWanted) continue;
       const leaseStamp = cursors.leaseStamp[claim];
       const sinceUs = sort === 'leased' ? leaseStamp : triedSince(this.#session, row) || leaseStamp;

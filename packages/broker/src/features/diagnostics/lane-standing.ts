@@ -31,6 +31,8 @@ export interface BlockFacts {
   stampAt(slot: number, offset: number): number | undefined;
   /** Offset of the first record with this stamp or a later one. */
   firstFrom(slot: number, stampUs: number): number | undefined;
+  /** True while the bucket cannot be read, if a stamp of 0 then means that the record is stored there. */
+  readonly isBucketUnreadable?: boolean;
 }
 
 /** Undefined when a stamp has to be looked up first. */
@@ -70,7 +72,8 @@ export function viewStanding(
   const headUs = head < 0 ? 0 : stampOf(slot, head);
   if (!isKnown) return undefined;
   const letters = deadLetters.countOfPid(pid, group);
-  const reasons = head < 0 ? [] : reasonsOf(session, subscription, slot, row, standing, head, headUs);
+  const isUnread = (row >= 0 && schedule.isUnread(row)) || (facts.isBucketUnreadable === true && headUs === 0);
+  const reasons = head < 0 ? [] : reasonsOf(session, subscription, slot, row, standing, head, headUs, isUnread);
   const isCutOff = inflow === 'sources_deleted' || session.backfills.errorOf(queue) !== undefined;
   const idle = isCutOff ? 'stuck' : inflow === undefined ? 'caught_up' : 'waits';
   return {
@@ -100,6 +103,7 @@ function reasonsOf(
   standing: GroupStanding,
   head: number,
   headUs: number,
+  isUnread: boolean,
 ): ReasonView[] {
   const { state, schedule } = session;
   const { nowUs, notes } = schedule;
@@ -135,6 +139,9 @@ function reasonsOf(
   }
   const damage = row < 0 ? undefined : schedule.damage.get(row);
   if (damage !== undefined) reasons.push({ kind: 'damaged', ...damage, untilUs: 0 });
+  else if (isUnread) {
+    reasons.push({ kind: 'bucket_unreadable', sinceUs: session.loader.outageSinceUs, untilUs: 0, offset: head });
+  }
   const isAgain = standing.comesAgain(head);
   if (!isAgain && state.due.size > 0) {
     const due = state.due.find(state.partitions.pid[slot], head);
@@ -210,8 +217,9 @@ function verdictOf(session: Session, reasons: readonly ReasonView[], row: number
   const isForEver = reasons.some(
     ({ kind, untilUs }) => kind === 'no_worker' || kind === 'damaged' || (kind.endsWith('_paused') && untilUs === 0),
   );
-  const triedSinceUs = row < 0 ? 0 : notes.triedSinceUs(row, () => headUs);
-  if (isForEver || (triedSinceUs > 0 && nowUs - triedSinceUs > limits.stuckAfterSeconds * usPerSecond)) return 'stuck';
+  const isLong = (sinceUs: number): boolean => sinceUs > 0 && nowUs - sinceUs > limits.stuckAfterSeconds * usPerSecond;
+  const isLongOutage = reasons.some(({ kind, sinceUs }) => kind === 'bucket_unreadable' && isLong(sinceUs));
+  if (isForEver || isLongOutage || (row >= 0 && isLong(notes.triedSinceUs(row, () => headUs)))) return 'stuck';
   const [first] = reasons;
   return first.kind === 'leased' || first.kind === 'in_line' ? 'moving' : 'waits';
 }

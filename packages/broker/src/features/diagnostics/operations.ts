@@ -8,6 +8,7 @@ import type { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { existing, groupBy, missingIn, sum } from '../../routing/merge/combine.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
 import type { Session } from '../../runtime/loop/session.ts';
+import { bucketUnreadable } from '../../runtime/reads/failed-read.ts';
 import { leases } from '../groups/operations.ts';
 import { type Operation, once, perSession, read } from '../operation.ts';
 import { LaneReads, leasesShown } from './lane-reads.ts';
@@ -33,7 +34,15 @@ const reads = perSession((session) => new LaneReads(session));
 /** Null = the queue or the partition does not exist. */
 export const why: Operation<WhyRequest, WhyView | null> = {
   peer: read('why'),
-  run: (session, request, reply) => session.decide(() => reads(session).why(request), reply),
+  run: (session, request, reply) =>
+    session.decide(() => reads(session).why(request), {
+      caller: reply.caller,
+      encode: (view) => reply.encode(view),
+      send: (failure) =>
+        failure === bucketUnreadable
+          ? session.decide(() => reads(session).why(request, true), reply)
+          : reply.send(failure),
+    }),
   async merge(shards, request) {
     const view = await shards.ask(shards.ofPartition(request.queue, request.partition), why, request);
     return view && { ...view, groups: await amongAll(shards, view, view.groups) };

@@ -13,6 +13,7 @@ import type { ClientRequest } from '../exchange/client-request.ts';
 import { errorsBeforeRouting } from '../exchange/error-format.ts';
 import { Exchange, exchangeByPath } from '../exchange/exchange.ts';
 import { refuseAccess } from './challenge.ts';
+import { mayUse } from './identity.ts';
 import { notedPath } from './noted-request.ts';
 
 export const tenantHeader = 'x-queen-tenant';
@@ -46,6 +47,11 @@ export function handleForTenant(call: Call, route: Route): void {
 /** Name of the tenant on whose behalf a request asks to run; null = the default one. */
 export function tenantWanted({ identity, request, services }: TenantSource): string | Refusal | null {
   return identity.tenant ?? (services.options.trustsTenantHeader ? tenantOfHeader(request) : null);
+}
+
+/** True for a caller that may read what concerns the whole broker. */
+export function isOperator(call: Call): boolean {
+  return mayUse(call.identity, 'read-only') && (tenantWanted(call) ?? defaultTenantName) === defaultTenantName;
 }
 
 interface TenantSource extends Pick<Call, 'identity' | 'services'> {

@@ -3,14 +3,16 @@
 import { hostname } from 'node:os';
 import type { HandOverResult, RemovedNode } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { clusterMembersJson, clusterStatusJson, type ShownCluster } from '../../answers/mod.ts';
-import type { KnownNode } from '../../engine/mod.ts';
+import { clusterMembersJson, clusterStatusJson, type ShownCluster, tierJson } from '../../answers/mod.ts';
+import type { KnownNode, TierReport } from '../../engine/mod.ts';
 import { isRefused, orThrow } from '../../routing/called.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
+import { isOperator } from '../access/tenancy.ts';
 import type { Call } from '../call.ts';
 import * as field from '../exchange/body-schema.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
 import { withBody } from '../exchange/json-exchange.ts';
+import { withReports } from '../forwarding/shard-gate.ts';
 import type { Services } from '../services.ts';
 
 function shownCluster({ cluster, engine, options }: Services): ShownCluster {
@@ -50,7 +52,16 @@ export function showCluster(call: Call): void {
 
 /** GET /api/v1/raft/members */
 export function listMembers(call: Call): void {
-  exchangeOf(call).answerValue(200, clusterMembersJson(shownCluster(call.services)));
+  const exchange = exchangeOf(call);
+  const shown = shownCluster(call.services);
+  const answer = (reports: readonly (TierReport | undefined)[]): void => {
+    const tiers = isOperator(call) ? reports.filter((report) => report !== undefined) : [];
+    exchange.answerValue(200, { ...clusterMembersJson(shown), ...(tiers.length > 0 && { tier: tierJson(tiers) }) });
+  };
+  const { tier } = call.services.engine.health();
+  if (shown.name === null && tier !== undefined) {
+    withReports(exchange, (_, others) => answer([tier, ...others.map(({ health }) => health.tier)]), 'health');
+  } else answer(shown.shards.map(({ leader, nodes }) => nodes.find(({ node }) => node === leader)?.tier));
 }
 
 /** GET /api/v1/raft/liveness: the process answers, whatever becomes of the cluster. */

@@ -1,10 +1,8 @@
 /** GET /metrics (JSON) and /metrics/prometheus (text exposition 0.0.4). */
 
 import { isReachable, logJson } from '../../answers/mod.ts';
-import { defaultTenantName } from '../../core/mod.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
-import { mayUse } from '../access/identity.ts';
-import { tenantWanted } from '../access/tenancy.ts';
+import { isOperator } from '../access/tenancy.ts';
 import type { Call } from '../call.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
 import { withReports } from '../forwarding/shard-gate.ts';
@@ -130,8 +128,7 @@ function samplesOf(shards: readonly Partial<Record<string, number>>[], name: str
 /** Of several shards, each has samples of its own, with the label `shard`. */
 export function answerPrometheus(call: Call): void {
   // The page is public by default, and the names of tenants are for operators.
-  const showsTenants =
-    mayUse(call.identity, 'read-only') && (tenantWanted(call) ?? defaultTenantName) === defaultTenantName;
+  const showsTenants = isOperator(call);
   withReports(exchangeOf(call), (exchange, others) => answerExposition(exchange, others, showsTenants));
 }
 

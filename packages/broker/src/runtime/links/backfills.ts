@@ -3,8 +3,10 @@
  * the scan finds them in their turn. Progress is logged with the links, so a backfill resumes after a restart or failover.
  */
 import { isGone, type NeedsLoad, type Queue, type Refusal, storageRefusal } from '../../core/mod.ts';
+import { ObjectStoreError } from '../../platform/ports/mod.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
+import { bucketUnreadable } from '../reads/failed-read.ts';
 import { UpkeepSteps } from '../upkeep/upkeep-steps.ts';
 import { LinkPlan } from './link-plan.ts';
 import { type Batch, type ScanStep, SourceScan } from './source-scan.ts';
@@ -146,7 +148,7 @@ export class Backfills {
           this.#session.host.log('warn', `a backfill of queue ${queue.name} is stalled: ${message}`);
         }
         job.attempt = null;
-        job.error = message;
+        job.error = error instanceof ObjectStoreError ? bucketUnreadable.message : message;
         for (const wake of job.waiters) wake();
       }
     }

@@ -150,9 +150,14 @@ export class Loader {
     access.end(operation.facts);
   }
 
+  /** Since when loads of rows have failed for the bucket; 0 = none has lately. */
+  get outageSinceUs(): number {
+    return this.#session.host.clock.nowUs() - this.#outage.toUs > 2 * holdUs.max ? 0 : this.#outage.fromUs;
+  }
+
   #heldUntilUs(): number {
     const nowUs = this.#session.host.clock.nowUs();
-    const fromUs = nowUs - this.#outage.toUs > 2 * holdUs.max ? nowUs : this.#outage.fromUs;
+    const fromUs = this.outageSinceUs || nowUs;
     this.#outage = { fromUs, toUs: nowUs };
     return nowUs + Math.min(Math.max(nowUs - fromUs, holdUs.min), holdUs.max);
   }

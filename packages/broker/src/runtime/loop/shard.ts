@@ -72,6 +72,8 @@ const reopenDelayMs = { min: 500, max: 4000 } as const;
 const steadyUs = 10_000_000;
 
 const diskFullDetail = 'the disk is full: pushes are refused until space is freed';
+/** `/health` is public, and the cause names the bucket. */
+const tierDetail = 'tiered storage is failing: see `lanemq status` or the log';
 
 type Phase = 'serving' | 'reloading' | 'handing over' | 'stopping' | 'stopped';
 
@@ -412,17 +414,19 @@ export class Shard implements Engine {
   health(): HealthReport {
     const store = this.#session?.store;
     const isServing = this.#phase === 'serving';
+    const tier = isServing ? this.session.housekeeping.reclaimer.tiering?.report() : undefined;
     return {
       state: isServing ? 'healthy' : this.#phase === 'reloading' ? 'settling' : 'stopping',
       detail:
         this.#detail ||
         (this.#host.isDiskFull() ? diskFullDetail : this.#tally.damage) ||
         this.#session?.memory?.detail ||
-        (this.#session?.housekeeping.reclaimer.tiering?.problem ?? ''),
+        (tier?.problem ? tierDetail : ''),
       epoch: store?.epoch ?? 0,
       sequence: (store?.log.nextSequence ?? 1) - 1,
       durableSequence: store?.log.durableSequence ?? 0,
       storageReady: isServing,
+      ...(tier && { tier }),
     };
   }
 

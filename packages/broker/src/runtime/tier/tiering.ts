@@ -2,6 +2,7 @@
  * Keeps a shard within its disk budget by moving old blocks to a bucket: see docs/internals/tiering.md. It runs between
  * the reclaimer's other work, so only one pack is written at a time.
  */
+import type { TierReport } from '../../engine/mod.ts';
 import { ObjectStoreError } from '../../platform/ports/mod.ts';
 import type { StoredSegment } from '../store/store.ts';
 import { StoreDamage } from '../store/store-access.ts';
@@ -31,6 +32,8 @@ interface Leading {
   readonly sweep: ObjectSweep;
 }
 
+type ObjectCounts = Pick<TierReport, 'remoteBytes' | 'objects' | 'inheritedObjects'>;
+
 type Job = 'adopt' | 'upload' | 'rewrite' | 'delete';
 
 const cutLimits = { share: 1 / 8, bytesMax: 512 * 1024 * 1024 } as const;
@@ -41,6 +44,7 @@ const passUs = 20_000_000;
 const retryUs = { min: 2_000_000, max: 120_000_000 } as const;
 const deletesPerPass = 256;
 const pollMs = 10;
+const recountUs = 1_000_000;
 
 const failureOf: Readonly<Record<Job, string>> = {
   adopt: 'local packs cannot be replaced by their objects',
@@ -55,6 +59,7 @@ export class Tiering {
   /** Jobs whose last attempt failed. */
   readonly #failures = new Map<Job, { readonly text: string; readonly delayUs: number; readonly retryAtUs: number }>();
   #localBytes = 0;
+  #counted: { readonly atUs: number; readonly counts: ObjectCounts } | null = null;
   /** Since when uploads have been due; 0 = they are not. */
   #dueSinceUs = 0;
   readonly #eraseWithinUs: number;
@@ -83,20 +88,38 @@ export class Tiering {
     return catalogue.erasedUs === 0 ? 0 : Math.max(0, host.clock.nowUs() - catalogue.erasedUs) / 1_000_000;
   }
 
-  gauges(): Readonly<Record<string, number>> {
+  /** Cheap enough for every request that looks at the cluster's members. */
+  report(): TierReport {
     const { host, tier, catalogue } = this.#work;
-    const objects = catalogue.ranges.flatMap(({ object }) => object ?? []);
-    const bytesOf = (all: readonly { bytes: number }[]): number => all.reduce((sum, { bytes }) => sum + bytes, 0);
+    const nowUs = host.clock.nowUs();
+    if (this.#counted === null || nowUs - this.#counted.atUs > recountUs) {
+      this.#counted = { atUs: nowUs, counts: objectCounts(catalogue) };
+    }
     return {
-      tierBudgetBytes: tier.options.localBytes,
-      tierLocalBytes: this.#localBytes,
-      tierRemoteBytes: bytesOf(objects),
-      tierObjects: objects.length,
+      budgetBytes: tier.options.localBytes,
+      localBytes: this.#localBytes,
+      ...this.#counted.counts,
+      uploadLagBytes: this.#excessBytes,
+      uploadLagSeconds: this.#dueSinceUs === 0 ? 0 : Math.max(0, Math.floor((nowUs - this.#dueSinceUs) / 1_000_000)),
+      errors: tier.bucket.counts['tierErrors'],
+      problem: this.problem,
+    };
+  }
+
+  gauges(): Readonly<Record<string, number>> {
+    const { tier, catalogue } = this.#work;
+    this.#counted = null;
+    const report = this.report();
+    return {
+      tierBudgetBytes: report.budgetBytes,
+      tierLocalBytes: report.localBytes,
+      tierRemoteBytes: report.remoteBytes,
+      tierObjects: report.objects,
       tierRetiredBytes: bytesOf([...catalogue.retired.values()]),
-      tierInheritedObjects: catalogue.keys().filter((key) => !catalogue.owns(key)).length,
-      tierUploadLagBytes: this.#excessBytes,
-      tierUploadLagSeconds: this.#dueSinceUs === 0 ? 0 : (host.clock.nowUs() - this.#dueSinceUs) / 1_000_000,
-      tierFailing: this.problem === '' ? 0 : 1,
+      tierInheritedObjects: report.inheritedObjects,
+      tierUploadLagBytes: report.uploadLagBytes,
+      tierUploadLagSeconds: report.uploadLagSeconds,
+      tierFailing: report.problem === '' ? 0 : 1,
       ...tier.bucket.counts,
     };
   }
@@ -195,6 +218,16 @@ export class Tiering {
       this.#failures.set(job, { text, delayUs, retryAtUs: host.clock.nowUs() + delayUs });
     }
   }
+}
+
+function bytesOf(objects: readonly { readonly bytes: number }[]): number {
+  return objects.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+function objectCounts(catalogue: TierWork['catalogue']): ObjectCounts {
+  const objects = catalogue.ranges.flatMap(({ object }) => object ?? []);
+  const inheritedObjects = catalogue.keys().filter((key) => !catalogue.owns(key)).length;
+  return { remoteBytes: bytesOf(objects), objects: objects.length, inheritedObjects };
 }
 
 /** Polls, so that a stop or a hand-over does not wait for the bucket. */

@@ -114,7 +114,10 @@ it('uploads nothing to a bucket that lacks its objects, and refuses to start wit
   machine.bucket.objects.clear();
   await machine.start();
   await machine.fill(160, 120);
-  assert.match(machine.shard.health().detail, /lacks the objects of this data directory.*check --tier-url/);
+  assert.match(
+    machine.shard.health().tier?.problem ?? '',
+    /lacks the objects of this data directory.*check --tier-url/,
+  );
   assert.deepEqual([...machine.bucket.objects.keys()], []);
   await machine.stop();
 

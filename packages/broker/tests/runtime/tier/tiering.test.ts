@@ -84,7 +84,7 @@ describe('a broker with a bucket', () => {
       await machine.fill(160, 120);
       await machine.pass(30);
       assert.equal(machine.shard.health().state, 'healthy');
-      assert.match(machine.shard.health().detail, /bucket cannot be read.*|uploads to the bucket fail/);
+      assert.match(machine.shard.health().tier?.problem ?? '', /bucket cannot be read.*|uploads to the bucket fail/);
       const { reloads, damagedReads, tierFailing, tierUploadLagSeconds } = machine.shard.metrics();
       assert.deepEqual([reloads, damagedReads, tierFailing, tierUploadLagSeconds > 30], [0, 0, 1, true]);
       const objects = machine.liveKeys().length;
@@ -117,7 +117,7 @@ describe('a broker with a bucket', () => {
       await machine.pass(60);
       assert.equal(machine.errors.length, 1);
       assert.match(machine.errors[0], new RegExp(`no permission to ${action}`));
-      assert.match(machine.shard.health().detail, new RegExp(`no permission to ${action}`));
+      assert.match(machine.shard.health().tier?.problem ?? '', new RegExp(`no permission to ${action}`));
       machine.bucket.denied.clear();
       await machine.pass(20);
       assert.equal(machine.shard.health().detail, '');

@@ -42,7 +42,9 @@ export class LaneAudit {
       // Pops without a lease know no limit of leases, and time goes on between the two decisions.
       const hasEnded = standing.reasons.some(
         ({ kind, untilUs }) =>
-          (kind === 'leased_partitions' && request.commitOnDelivery) || (untilUs > 0 && untilUs <= moment.nowUs),
+          (kind === 'leased_partitions' && request.commitOnDelivery) ||
+          kind === 'bucket_unreadable' ||
+          (untilUs > 0 && untilUs <= moment.nowUs),
       );
       // A pop that waits may be woken in the same turn, by an ack that came after the answer.
       ensure(saysReady(standing) || hasEnded || request.wait, `a group gets records that are said to wait: ${got}`);
