@@ -74,9 +74,17 @@ export class Uploads {
       if (files.length > 0 && !fitsObject([...files, file])) return files;
       files.push(file);
       if (catalogue.isBoundary(file.end, file.endSequence)) return files;
-      if (!leader.hasFollowers && sum(files, ({ blockBytes }) => blockBytes) >= cutBytes) return files;
+      const isFull = !leader.hasFollowers && sum(files, ({ blockBytes }) => blockBytes) >= cutBytes;
+      if (isFull && !this.#endsSoon(sealed.slice(first + files.length))) return files;
     }
     return [];
+  }
+
+  /** Cuts come a little late. What lies before one is not left for a small object of its own. */
+  #endsSoon(files: readonly StoredSegment[]): boolean {
+    const { catalogue, cutBytes } = this.#work;
+    const last = files.findIndex(({ end, endSequence }) => catalogue.isBoundary(end, endSequence));
+    return last >= 0 && sum(files.slice(0, last + 1), ({ blockBytes }) => blockBytes) < cutBytes / 2;
   }
 
   /** Blocks within the catalogue are local if their object is inherited or lost. */

@@ -63,7 +63,7 @@ export class TierMachine extends PackMachine {
   async filled(): Promise<this> {
     await this.start();
     await this.fill();
-    assert.ok(this.liveKeys().length >= 4);
+    assert.ok(this.liveKeys().length >= 2);
     return this;
   }
 
