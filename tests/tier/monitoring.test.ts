@@ -69,6 +69,6 @@ it('shows the budget and the cause in the dashboard', { skip: withoutBrowser }, 
     await page.getByRole('link', { name: 'Tiered storage' }).click();
     const section = page.getByRole('region', { name: 'Tiered storage' });
     await section.getByText('AccessDenied').first().waitFor();
-    assert.match(await section.innerText(), /Local\s+.* of 6\d/i);
+    await section.getByText('of 64.0 MiB').waitFor();
   });
 });

@@ -32,12 +32,16 @@ interface Page {
   readonly id: string;
   readonly key: string;
   readonly path: string;
+  /** The page before it was cached when it was requested. */
+  readonly isSequential: boolean;
   /** Null once the page is in its file. */
   bytes: Promise<Uint8Array> | null;
 }
 
-/** A sweep needs two pages for each object that it spans, so a small cache has smaller pages. */
-const pageLimits = { bytesMin: 64 * 1024, bytesMax: 1024 * 1024, count: 64 } as const;
+/** A sweep needs a page or two for each object that it spans, so a small cache has smaller pages. */
+const pageLimits = { bytesMin: 128 * 1024, bytesMax: 1024 * 1024, count: 256 } as const;
+/** With fewer pages than this for each cached object, only the last quarter of a page starts a read-ahead. */
+const roomyPagesPerObject = 3;
 const requestsMax = 16;
 const patienceMs = 3000;
 /** An object that was refused or missing is not asked for again for this long. */
@@ -48,6 +52,9 @@ const unstoredMax = 16;
 export class ObjectCache {
   readonly #host: CacheHost;
   readonly #pageBytes: number;
+  readonly #pagesMax: number;
+  /** The number of cached pages of each object. */
+  readonly #objects = new Map<string, number>();
   readonly #requests = new Room(requestsMax);
   /** Least recently used first. */
   readonly #pages = new Map<string, Page>();
@@ -64,6 +71,7 @@ export class ObjectCache {
     this.#host = host;
     const fitting = 2 ** Math.floor(Math.log2(host.cacheBytes / pageLimits.count));
     this.#pageBytes = Math.min(Math.max(fitting, pageLimits.bytesMin), pageLimits.bytesMax);
+    this.#pagesMax = Math.max(2, host.cacheBytes / this.#pageBytes);
     void this.#change(() => clearCache(host.disk));
   }
 
@@ -111,8 +119,10 @@ export class ObjectCache {
     const page = this.#pages.get(id(number)) ?? this.#fetch(object, number);
     this.#pages.delete(page.id);
     this.#pages.set(page.id, page);
-    const isSequential = this.#pages.has(id(number - 1)) && (number + 1) * this.#pageBytes < object.bytes;
-    if (isSequential && obstacle === undefined && !this.#pages.has(id(number + 1))) this.#fetch(object, number + 1);
+    const isRoomy = this.#objects.size * roomyPagesPerObject <= this.#pagesMax;
+    const isDue = page.isSequential && (isRoomy || from + target.length > 0.75 * this.#pageBytes);
+    const isNextMissing = (number + 1) * this.#pageBytes < object.bytes && !this.#pages.has(id(number + 1));
+    if (isDue && isNextMissing && obstacle === undefined) this.#fetch(object, number + 1);
     if (page.bytes !== null) target.set((await page.bytes).subarray(from, from + target.length));
     else if (!(await this.#readFile(page.path, target, from))) {
       this.#evict(page);
@@ -136,7 +146,9 @@ export class ObjectCache {
 
   #fetch(object: CachedObject, number: number): Page {
     const { key } = object;
-    const page: Page = { id: `${number} ${key}`, key, path: `${cacheFolder}/${this.#files++}`, bytes: null };
+    const isSequential = this.#pages.has(`${number - 1} ${key}`);
+    const path = `${cacheFolder}/${this.#files++}`;
+    const page: Page = { id: `${number} ${key}`, key, path, isSequential, bytes: null };
     page.bytes = new Promise((resolve, reject) => {
       let isOverdue = false;
       const cancel = this.#host.scheduler.after(patienceMs, () => {
@@ -164,8 +176,9 @@ export class ObjectCache {
     // Nobody may wait for a page that is read ahead.
     page.bytes.catch(() => undefined);
     this.#pages.set(page.id, page);
+    this.#objects.set(key, (this.#objects.get(key) ?? 0) + 1);
     const [oldest] = this.#pages.values();
-    if (this.#pages.size > Math.max(2, this.#host.cacheBytes / this.#pageBytes)) this.#evict(oldest);
+    if (this.#pages.size > this.#pagesMax) this.#evict(oldest);
     return page;
   }
 
@@ -215,6 +228,9 @@ export class ObjectCache {
   #evict(page: Page | undefined): void {
     if (page === undefined || this.#pages.get(page.id) !== page) return;
     this.#pages.delete(page.id);
+    const left = (this.#objects.get(page.key) ?? 1) - 1;
+    if (left === 0) this.#objects.delete(page.key);
+    else this.#objects.set(page.key, left);
     void this.#change(() => this.#host.disk.remove(page.path));
   }
 
