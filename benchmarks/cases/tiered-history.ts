@@ -25,6 +25,10 @@ const latencyMs = 30;
 const miB = 1024 * 1024;
 const budgetMiB = 64;
 const segmentArgs = ['--segment-bytes', '4MiB'];
+/** Scaled like the budget. A new member replays a shared log that was never trimmed, and copies a directory otherwise. */
+const keepArgs = ['--cluster-keep-bytes', '8MiB'];
+/** The leader trims the shared log once a minute. */
+const trimMsMax = 70_000;
 const itemsPerPush = 1000;
 const samples = 5;
 /** Background work is over when no file has come or gone for this long. */
@@ -36,7 +40,7 @@ const large = { bytes: 64 * 1024, perPush: 16, partitions: 100, perOrderEvent: 1
 export const tieredHistory: BenchCase = {
   id: 'tier',
   async run(options) {
-    const messages = options.messages ?? 1_000_000;
+    const messages = options.messages ?? 500_000;
     const partitions = Math.min(options.partitions ?? 20_000, messages);
     const isChosen = (name: string): boolean => options.only.length === 0 || options.only.includes(name);
     const bucket = new SlowBucket(latencyMs);
@@ -198,9 +202,14 @@ async function joinMs(cluster: BenchCluster, leader: LaneClient): Promise<number
   return tookMs;
 }
 
+async function sharedLogMiB({ admin }: LaneClient): Promise<number> {
+  const { http } = await admin.metrics();
+  return (http as { clusterStreamBytes: number }).clusterStreamBytes / miB;
+}
+
 async function joinResults(options: BenchOptions, messages: number): Promise<Results[]> {
   const folder = mkdtempSync(join(options.folder, 'cluster-'));
-  const cluster = await BenchCluster.start(options, folder);
+  const cluster = await BenchCluster.start({ ...options, brokerArgs: [...keepArgs, ...options.brokerArgs] }, folder);
   const client = new LaneClient(cluster.owner.url);
   const { self } = await client.admin.getClusterMembers();
   const results: Results[] = [];
@@ -215,10 +224,14 @@ async function joinResults(options: BenchOptions, messages: number): Promise<Res
         await client.queue('files').pushMany(items);
       }
     });
+    const historyMiB = (total * large.bytes) / miB;
+    const endMs = performance.now() + trimMsMax;
+    while ((await sharedLogMiB(client)) >= historyMiB && performance.now() < endMs) await sleep(500);
+    const shared = { 'shared log MiB': await sharedLogMiB(client) };
     const times: number[] = [];
     while (times.length < samples) times.push(await joinMs(cluster, client));
     const remote = await remoteResults(client);
-    results.push({ 'history MiB': (total * large.bytes) / miB, ...disk, ...remote, 'join ms': median(times) });
+    results.push({ 'history MiB': historyMiB, ...disk, ...remote, ...shared, 'join ms': median(times) });
   }
   await client.close();
   await cluster.end();
