@@ -99,7 +99,7 @@ function diskMiB(folder: string): number {
 async function settled(folder: string): Promise<void> {
   const files = (): string => readdirSync(join(folder, 'segments')).join();
   const endMs = performance.now() + waitMsMax;
-  for (let before = ''; before !== files() || before.includes('.tmp'); await sleep(quietMs)) {
+  for (let before = ''; before !== files() || before.includes('pack.tmp'); await sleep(quietMs)) {
     if (performance.now() > endMs) throw new Error('packing and uploads do not catch up');
     before = files();
   }
