@@ -26,6 +26,7 @@ import type { NodeDisk } from '../../platform/system/node-disk.ts';
 import { callerFor, type Shard } from '../../runtime/mod.ts';
 import { reportSync } from '../../storage/backup/replica-sync.ts';
 import { fingerprintOf } from '../key-check.ts';
+import { housekeepingOptions } from '../shards/shard-options.ts';
 import { ClusterNodes } from './cluster-nodes.ts';
 import { FolderLender } from './lent-folder.ts';
 import { openPeers } from './open-peers.ts';
@@ -118,7 +119,7 @@ export class ClusterSide implements ClusterView {
         leaseMs: config.clusterLeaseMs,
         key: fingerprintOf(config.encryptionKey),
         snapshotLogBytes: config.snapshotLogBytes,
-        housekeeping: { eraseWithinUs: config.eraseWithinMs * 1000 },
+        housekeeping: housekeepingOptions(config),
       },
       copyFolder: (url, member) =>
         copyFromCluster(url, {

@@ -14,7 +14,7 @@ import { AesCipher } from '../../platform/system/aes-cipher.ts';
 import { connectionsThatFit } from '../../platform/system/open-files.ts';
 import { SystemMemory } from '../../platform/system/system-memory.ts';
 import { zlibCompression } from '../../platform/system/zlib-compression.ts';
-import type { ShardOptions } from '../../runtime/mod.ts';
+import type { HousekeepingOptions, ShardOptions } from '../../runtime/mod.ts';
 import type { KeptFolderParts } from '../../storage/folder/kept-folder.ts';
 import { routes } from '../routes.ts';
 
@@ -76,10 +76,19 @@ export function shardOptions(config: BrokerConfig, shards: () => number): ShardO
       queueLength: config.ephemeralQueueLength,
       idleSeconds: config.ephemeralIdleSeconds,
     },
-    housekeeping: {
-      cleanupUs: config.partitionCleanupDays * 86_400_000_000,
-      eraseWithinUs: config.eraseWithinMs * 1000,
-    },
+    housekeeping: housekeepingOptions(config),
+  };
+}
+
+/** A smaller disk budget would be overrun between the usual passes. */
+const smallBudget = { bytes: 4 * 1024 ** 3, intervalMs: 1000 } as const;
+
+export function housekeepingOptions(config: BrokerConfig): Partial<HousekeepingOptions> {
+  const isSmall = config.tierUrl !== '' && config.tierLocalBytes / config.shards < smallBudget.bytes;
+  return {
+    cleanupUs: config.partitionCleanupDays * 86_400_000_000,
+    eraseWithinUs: config.eraseWithinMs * 1000,
+    ...(isSmall ? { intervalMs: smallBudget.intervalMs } : {}),
   };
 }
 

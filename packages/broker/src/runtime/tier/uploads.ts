@@ -56,6 +56,7 @@ export class Uploads {
   async next(): Promise<boolean> {
     const files = this.#nextFiles();
     if (files.length === 0 || !areCovered(this.#work, files)) return false;
+    if (files.some(({ object }) => object !== null)) throw new Error('the catalogue lacks the object of a head');
     const range = await this.upload(files);
     if (range === null) return false;
     this.pending.push(range);

@@ -69,7 +69,7 @@ export class FolderTier implements TierStore {
   async localBytes(): Promise<number> {
     const { disk } = this.#host;
     const sizes = new Map<string, number>();
-    let sum = this.options.localBytes * cacheShare + this.#host.reserveBytes();
+    let sum = this.options.localBytes * cacheShare + this.#host.reserveBytes() + (await this.#sizeOf('series'));
     for (const folder of [segmentFolder, snapshotFolder]) {
       for (const name of await disk.list(folder)) {
         const path = `${folder}/${name}`;

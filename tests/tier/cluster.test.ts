@@ -1,0 +1,129 @@
+/** Three real brokers hold ten times their budget in a real SeaweedFS, while the leader and the store are killed. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { it } from 'node:test';
+import { LaneClient } from '@lanemq/client';
+import { Seaweed, withoutSeaweed } from '../../scripts/lib/seaweed.ts';
+import { BrokerCluster } from '../cluster/broker-cluster.ts';
+import { ClusterLoad } from '../cluster/cluster-load.ts';
+import { lanemq } from '../cluster/lanemq-command.ts';
+import { withoutNats } from '../cluster/nats-servers.ts';
+import { chooseSeed } from '../crash/seeded-random.ts';
+import { eventually, passed } from '../e2e/clock.ts';
+import { assertHistory, customers, diskBytes, pushRound } from './history.ts';
+
+const miB = 1024 * 1024;
+const budget = 8 * miB;
+const bytes = 128 * 1024;
+const rounds = (10 * budget) / bytes / customers.length;
+const patienceMs = 300_000;
+
+/** Passes connections on to the store, and tells when a request for a pack begins. */
+async function watchRequests(target: URL) {
+  let waiting: { method: string; resolve(): void } | null = null;
+  const server = createServer((client) => {
+    const store = connect(Number(target.port), target.hostname);
+    for (const socket of [client, store]) socket.on('error', () => [client, store].map((each) => each.destroy()));
+    client.pipe(store).pipe(client);
+    client.on('data', (chunk) => {
+      if (waiting && new RegExp(`^${waiting.method} \\S+\\.pack `).test(chunk.toString('latin1', 0, 300)))
+        waiting.resolve();
+    });
+  }).unref();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${target.pathname}/cluster`,
+    next: (method: string): Promise<void> =>
+      new Promise((resolve, reject) => {
+        waiting = { method, resolve };
+        setTimeout(() => reject(new Error(`no ${method} within ${patienceMs} ms`)), patienceMs).unref();
+      }),
+  };
+}
+
+it('a cluster keeps one cold copy through kills of its leader and its store', {
+  skip: withoutNats || withoutSeaweed(),
+}, async (t) => {
+  const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
+  t.diagnostic(`LANEMQ_CLUSTER_SEED=${seed}`);
+  const store = await Seaweed.start();
+  t.after(() => store.dispose());
+  const requests = await watchRequests(new URL(store.url));
+  const tier = ['--tier-url', requests.url, '--tier-local-bytes', `${budget}`, '--tier-keep-ms', '3000'];
+  const args = [...tier, '--segment-bytes', '1MiB', '--erase-within-ms', '30000'];
+  const cluster = await BrokerCluster.start({ shards: 1, args, env: store.environment });
+  t.after(() => cluster.dispose());
+  const client = new LaneClient({ urls: cluster.brokers.map(({ url }) => url), handleSignals: false });
+  t.after(() => client.close());
+  const until = (look: () => Promise<boolean>, what: string): Promise<void> =>
+    eventually(async () => (await look()) || passed(500).then(() => false), patienceMs, what);
+  const killLeaderAt = async (method: string): Promise<void> => {
+    await requests.next(method);
+    await (await cluster.owner()).kill();
+    await cluster.mend();
+  };
+  const killStoreAt = async (method: string): Promise<void> => {
+    await requests.next(method);
+    await store.restart();
+  };
+  const pushRounds = async (from: number, to: number): Promise<void> => {
+    for (let round = from; round < to; round++) {
+      await until(
+        () =>
+          pushRound(client, 'history', round, bytes).then(
+            () => true,
+            () => false,
+          ),
+        'a push',
+      );
+      await passed(100);
+    }
+  };
+
+  let load = await ClusterLoad.begin(cluster, 'uploads', seed);
+  try {
+    await pushRound(client, 'doomed', 0, 100);
+    await Promise.all([pushRounds(0, rounds / 2), killLeaderAt('PUT')]);
+    await Promise.all([pushRounds(rounds / 2, rounds), killStoreAt('PUT')]);
+    await load.audit();
+
+    load = await ClusterLoad.begin(cluster, 'deletes', seed + 1);
+    await client.queue('doomed').delete({ force: true });
+    await killLeaderAt('DELETE');
+    await pushRound(client, 'doomed', 0, 100);
+    await killStoreAt('DELETE');
+    await load.goesOn();
+    await load.audit();
+
+    const leader = await cluster.owner();
+    await until(async () => {
+      const { tierRemoteBytes, tierFailing } = await leader.operator.metrics();
+      const stored = [...(await store.list())].filter(([key]) => key.endsWith('.pack'));
+      return tierFailing === 0 && stored.reduce((sum, [, size]) => sum + size, 0) === tierRemoteBytes;
+    }, 'the bucket holds the live objects and no others');
+    await until(
+      async () => cluster.brokers.every(({ dataFolder }) => diskBytes(dataFolder) <= budget),
+      'all are within the budget',
+    );
+
+    await leader.stop();
+    const fresh = await cluster.addBroker();
+    await leader.launch();
+    await assertHistory(client, 'history', rounds, bytes);
+    await until(
+      async () => diskBytes(fresh.dataFolder) > 0 && (await fresh.client.request('GET', '/health')).status === 200,
+      'the new member serves',
+    );
+    await leader.stop();
+    const verified = await lanemq(
+      ['verify', '--data', leader.dataFolder, '--tier-url', requests.url],
+      store.environment,
+    );
+    assert.equal(verified.code, 0, verified.output);
+  } catch (error) {
+    load.abandon();
+    const said = cluster.brokers.map(({ output }, at) => `b${at + 1}:\n${output.slice(-5000)}`);
+    throw new Error([(error as Error).message, ...said].join('\n'), { cause: error });
+  }
+});

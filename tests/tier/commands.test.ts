@@ -1,0 +1,204 @@
+/** A real broker with two shards and a bucket, and the commands that work on its data directory. */
+import assert from 'node:assert/strict';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { inflateRawSync } from 'node:zlib';
+import { LaneClient } from '@lanemq/client';
+import { S3Mock } from '../../scripts/lib/s3-mock.ts';
+import { lanemq } from '../cluster/lanemq-command.ts';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import { passed, until } from '../e2e/clock.ts';
+import { assertHistory, pushRound, textOf } from './history.ts';
+
+const [rounds, bytes] = [150, 4000];
+const root = mkdtempSync(join(tmpdir(), 'lanemq-tier-'));
+const original = join(root, 'original');
+let bucket: S3Mock;
+let env: Record<string, string>;
+let url: string[];
+let folders = 0;
+
+const fresh = (): string => join(root, `folder-${folders++}`);
+const packs = (): string[] => [...bucket.objects.keys()].filter((key) => key.endsWith('.pack'));
+const tierArgs = (): string[] => [...url, '--tier-local-bytes', '1MiB'];
+
+function prepare(
+  dataFolder: string,
+  args: readonly string[],
+  nodeArgs: readonly string[] = [],
+): Promise<BrokerProcess> {
+  return BrokerProcess.prepare({
+    dataFolder,
+    env,
+    nodeArgs,
+    args: ['--shards', '2', '--segment-bytes', '64KiB', ...args],
+  });
+}
+
+async function serving(
+  folder: string,
+  args: readonly string[],
+  use: (client: LaneClient, broker: BrokerProcess) => Promise<void>,
+) {
+  const broker = await prepare(folder, args);
+  await broker.launch();
+  const client = new LaneClient({ url: broker.url, handleSignals: false });
+  try {
+    await use(client, broker);
+  } finally {
+    await client.close();
+    await broker.dispose();
+  }
+}
+
+async function assertWhole(client: LaneClient): Promise<void> {
+  await assertHistory(client, 'orders', rounds, bytes);
+  await assertHistory(client, 'secrets', 10, 400);
+  assert.deepEqual((await client.timers.get(client.queue('reminders'), 'later'))?.value, { note: 'kept' });
+}
+
+async function run(...args: string[]): Promise<string> {
+  const { code, output } = await lanemq(args, env);
+  assert.equal(code, 0, output);
+  return output;
+}
+
+function copyOfOriginal(): string {
+  const folder = fresh();
+  cpSync(original, folder, { recursive: true, filter: (path) => !path.endsWith('/lock') });
+  return folder;
+}
+
+function isHead(path: string): boolean {
+  try {
+    return path.endsWith('.pack') && readFileSync(path)[4] === 3;
+  } catch {
+    // The broker has replaced it.
+    return false;
+  }
+}
+
+/** The content of all frames of an object. */
+function inflated(object: Buffer): Buffer {
+  const parts: Buffer[] = [];
+  for (let at = 128; at < object.length; at += object.readUInt32LE(at + 12)) {
+    const stored = object.subarray(at + 32, at + object.readUInt32LE(at + 12));
+    parts.push(object[at + 17] === 0 ? stored : inflateRawSync(stored));
+  }
+  return Buffer.concat(parts);
+}
+
+describe('a tiered data directory', () => {
+  before(async () => {
+    bucket = await S3Mock.start();
+    url = ['--tier-url', `${bucket.url}/lanemq`];
+    env = { ...bucket.environment, LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) };
+    await serving(original, tierArgs(), async (client) => {
+      await client.queue('orders').configure({ spread: true });
+      await client.queue('secrets').configure({ encryptionEnabled: true });
+      await client.timers.schedule(client.queue('reminders'), 'later', { note: 'kept' }, { delay: '1d' });
+      for (let round = 0; round < 10; round++) await pushRound(client, 'secrets', round, 400);
+      for (let round = 0; round < rounds; round++) await pushRound(client, 'orders', round, bytes);
+      const hasHead = (shard: string): boolean =>
+        readdirSync(join(original, shard, 'segments')).some((name) => isHead(join(original, shard, 'segments', name)));
+      await until(() => passed(200).then(() => hasHead('') && hasHead('shards/1')), 'both shards have an object');
+    });
+  });
+  after(async () => {
+    await bucket.down();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('serves all its messages, keeps encrypted payloads encrypted, and logs no credentials', async () => {
+    const stored = Buffer.concat(packs().map((key) => inflated(bucket.objects.get(key) as Buffer)));
+    assert.ok(stored.includes(textOf('anna', 0, bytes)));
+    assert.ok(!stored.includes(`"${textOf('anna', 0, 400)}"`));
+    await serving(original, tierArgs(), async (client, broker) => {
+      await assertWhole(client);
+      const again = await client.queue('orders').partition('ben').push({}, { transactionId: 'm3' });
+      assert.equal(again[0].status, 'duplicate');
+      assert.ok(!broker.output.includes(bucket.credentials.secretAccessKey));
+    });
+  });
+
+  it('is refused without its bucket', async () => {
+    const { code, output } = await (await prepare(original, [])).launchToExit();
+    assert.equal(code, 1);
+    assert.match(output, /are in a bucket: pass its --tier-url, or bring them back with `lanemq recall`/);
+  });
+
+  it('is restored from a backup without a download, and deletes inherited objects only after a take-over', async () => {
+    const backup = fresh();
+    const served = bucket.bytesServed;
+    assert.match(await run('backup', '--data', original, '--to', backup), /needs \d+ objects in the bucket/);
+    for (const flags of [[], ['--take-over']]) {
+      const restored = fresh();
+      await run('restore', '--from', backup, '--data', restored, ...flags);
+      if (flags.length === 0) assert.equal(bucket.bytesServed, served);
+      const marks = (): number => [...bucket.objects.keys()].filter((key) => key.endsWith('/owner')).length;
+      const before = marks();
+      await serving(restored, tierArgs(), async (client, broker) => {
+        await assertWhole(client);
+        await until(async () => marks() === before + 2, 'both shards have a new history');
+        assert.equal(/never deleted.*--tier-take-over/.test(broker.output), flags.length === 0, broker.output);
+      });
+    }
+  });
+
+  it('needs no bucket after a full backup or a recall, and then loads no S3 code', async () => {
+    const [backup, restored, recalled] = [fresh(), fresh(), copyOfOriginal()];
+    await run('backup', '--data', original, '--to', backup, '--full', ...url);
+    await run('restore', '--from', backup, '--data', restored);
+    assert.match(await run('recall', '--data', recalled, ...url), /objects downloaded: [1-9]/);
+    assert.doesNotMatch(await run('verify', '--data', recalled), /bucket/);
+    for (const folder of [restored, recalled]) await serving(folder, [], assertWhole);
+
+    const report = `import { createRequire } from 'node:module';
+      process.on('exit', () => console.log('aws4:', Object.keys(createRequire('/').cache).some((path) => path.includes('aws4'))));`;
+    for (const args of [[], ['--tier-url', `${bucket.url}/other`]]) {
+      const broker = await prepare(fresh(), args, ['--import', `data:text/javascript,${encodeURIComponent(report)}`]);
+      await broker.launch();
+      await broker.dispose();
+      assert.ok(broker.output.includes(`aws4: ${args.length > 0}`), broker.output);
+    }
+  });
+
+  it('has its objects checked by verify, and a lost one reported and replaced by repair', async () => {
+    assert.match(await run('verify', '--data', original), /objects in the bucket: \d+, not checked/);
+    assert.match(await run('verify', '--data', original, ...url), /objects in the bucket: \d+, checked/);
+    const key = packs().find((each) => each.includes('/1/0000000000000000-')) ?? assert.fail();
+    const object = bucket.objects.get(key) as Buffer;
+    bucket.objects.delete(key);
+    const verified = await lanemq(['verify', '--data', original, ...url], env);
+    assert.equal(verified.code, 1);
+    assert.match(verified.output, /shard 1: DAMAGE.*its object .* is missing/);
+    const repaired = fresh();
+    const report = await run('repair', '--data', original, '--to', repaired, ...url);
+    const lost = [...report.matchAll(/lost: offsets 0 to (\d+) of queue "orders", partition "(\w+)"/g)];
+    assert.ok(lost.length > 0, report);
+    await run('verify', '--data', repaired, ...url);
+    await serving(
+      repaired,
+      [...tierArgs(), '--tier-take-over', new Date(Date.now() + 50_000).toISOString()],
+      async (client, broker) => {
+        await assertHistory(client, 'secrets', 10, 400);
+        await pushRound(client, 'orders', rounds, bytes);
+        const messages = await client.queue('orders').partition(lost[0][2]).group('g').subscriptionMode('all').pop();
+        assert.equal(messages[0].offset, Number(lost[0][1]) + 1);
+        assert.doesNotMatch(broker.output, /damaged|missing/);
+      },
+    );
+    bucket.objects.set(key, object);
+  });
+
+  it('loses nothing with a head, which repair takes from the bucket', async () => {
+    const [damaged, repaired] = [copyOfOriginal(), fresh()];
+    const segments = join(damaged, 'shards/1/segments');
+    rmSync(join(segments, readdirSync(segments).filter((name) => name.endsWith('.pack'))[0]));
+    assert.match((await lanemq(['repair', '--data', damaged], env)).output, /pass its --tier-url/);
+    assert.match(await run('repair', '--data', damaged, '--to', repaired, ...url), /nothing is lost/);
+    await serving(repaired, tierArgs(), assertWhole);
+  });
+});
