@@ -118,8 +118,28 @@ describe('a tiered data directory', () => {
     await serving(original, tierArgs(), async (client, broker) => {
       await assertWhole(client);
       const again = await client.queue('orders').partition('ben').push({}, { transactionId: 'm3' });
-      assert.equal(again[0].status, 'duplicate');
+      assert.equal(again.status, 'duplicate');
       assert.ok(!broker.output.includes(bucket.credentials.secretAccessKey));
+    });
+  });
+
+  it('holds up no merged push for a duplicate that only the bucket can confirm', async () => {
+    await bucket.down();
+    await serving(original, tierArgs(), async (client, broker) => {
+      const secrets = client.queue('secrets');
+      const duplicate = secrets.partition('ben').push({}, { transactionId: 'm3' });
+      const others = ['eve', 'finn'].map((name) => secrets.partition(name).push({}));
+      assert.deepEqual(
+        (await Promise.all(others)).map(({ status }) => status),
+        ['queued', 'queued'],
+      );
+      const item = { queue: 'secrets', partition: 'ben', transactionId: 'm3', payload: {} };
+      const refused = await broker.operator.request<{ code: string }>('POST', '/api/v1/push', {
+        json: { items: [item] },
+      });
+      assert.deepEqual([refused.status, refused.body.code], [503, 'tier_unavailable']);
+      await bucket.up();
+      assert.equal((await duplicate).status, 'duplicate');
     });
   });
 

@@ -156,6 +156,7 @@ const nothingDone: readonly string[] = [
   'retry',
   'stopping',
   'memory_pressure',
+  'tier_unavailable',
   'storage_full',
   'no_leader',
   'owner_moved',

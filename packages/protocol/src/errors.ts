@@ -233,6 +233,11 @@ export const errorTable = {
     retriable: true,
     meaning: 'The request would add more state than fits into memory. Pops, acks and deletes still work.',
   },
+  tier_unavailable: {
+    status: 503,
+    retriable: true,
+    meaning: 'The request needs messages from a bucket that cannot be read now. Nothing was changed.',
+  },
   stopping: { status: 503, retriable: true, meaning: 'The broker is shutting down; nothing was done.' },
   storage_full: { status: 507, retriable: true, meaning: 'The disk is over its watermark; nothing was stored.' },
 } as const satisfies Record<string, ErrorFacts>;

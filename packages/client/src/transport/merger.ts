@@ -73,7 +73,7 @@ const pipelinedCallsMin = 32;
 /** Bounds the search for calls that can overtake blocked ones. */
 const skippedMax = 2048;
 /** Codes of retriable refusals that a part of the request might not get. */
-const capacityCodes: readonly string[] = ['queue_full', 'too_many_due', 'memory_pressure'];
+const capacityCodes: readonly string[] = ['queue_full', 'too_many_due', 'memory_pressure', 'tier_unavailable'];
 const none: readonly string[] = [];
 
 export class Merger<Item, Result extends object> {

@@ -66,7 +66,7 @@ export interface Call {
   readonly consumes?: boolean;
   /** Replaces the client's `parse` option. */
   readonly parse?: ClientSettings['parse'];
-  /** Returns false for a 429 or `memory_pressure` that the caller wants at once, without retries. */
+  /** Returns false for a 429, `memory_pressure` or `tier_unavailable` that the caller wants at once, without retries. */
   readonly retriesRefusal?: (error: LaneError) => boolean;
   /** Subject of the call, for the choice of an address. */
   readonly affinityKey?: string;
@@ -229,8 +229,9 @@ export class Transport {
           await this.#pause(this.#refusalPauseMillis(refusals, error.retryAfterSeconds), call.signal);
           continue;
         }
-        if (error.code === 'memory_pressure' && call.retriesRefusal?.(error) === false) throw error;
-        const isAnswerless = error.code !== 'no_token';
+        const lacksBucket = error.code === 'tier_unavailable';
+        if ((lacksBucket || error.code === 'memory_pressure') && call.retriesRefusal?.(error) === false) throw error;
+        const isAnswerless = error.code !== 'no_token' && !lacksBucket;
         if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
         if (call.repeatable === false && error.outcomeUnknown) throw error;
         at += 1;

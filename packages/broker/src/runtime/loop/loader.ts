@@ -3,7 +3,7 @@
  * for pops. The loop goes on meanwhile; afterwards the operation is decided again.
  *
  *   damaged data       the operation is refused, or the partition is not given out; all others go on
- *   bucket unreadable  the operation gets `retry`, or the partition is held for a while; all others go on
+ *   bucket unreadable  the operation is refused, or the partition is held for a while; all others go on
  *   removed meanwhile  the operation is decided on the data that is there now
  *   error of the disk  the session ends and the folder is opened again, see shard.ts
  */

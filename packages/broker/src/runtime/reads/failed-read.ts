@@ -19,7 +19,7 @@ export function damageRefusal({ host, tally }: Session, error: StoreDamage): Ref
 /** For a request that needs data from a bucket that cannot be read now. The cause, with its URL, is for the operator. */
 export const bucketUnreadable: Refusal = {
   ok: false,
-  code: 'retry',
+  code: 'tier_unavailable',
   message: 'this needs older messages from the bucket, which cannot be read now',
   retryAfterSeconds: 1,
 };
