@@ -155,7 +155,7 @@ describe('a tiered data directory', () => {
     assert.match(await run('backup', '--data', original, '--to', backup), /needs \d+ objects in the bucket/);
     for (const flags of [[], ['--take-over']]) {
       const restored = fresh();
-      await run('restore', '--from', backup, '--data', restored, ...flags);
+      assert.match(await run('restore', '--from', backup, '--data', restored, ...flags), /serve --data \S+ --tier-url/);
       if (flags.length === 0) assert.equal(bucket.bytesServed, served);
       const marks = (): number => [...bucket.objects.keys()].filter((key) => key.endsWith('/owner')).length;
       const before = marks();
@@ -188,6 +188,9 @@ describe('a tiered data directory', () => {
   it('has its objects checked by verify, and a lost one reported and replaced by repair', async () => {
     assert.match(await run('verify', '--data', original), /objects in the bucket: \d+, not checked/);
     assert.match(await run('verify', '--data', original, ...url), /objects in the bucket: \d+, checked/);
+    assert.match(await run('repair', '--data', original), /bucket were not checked/);
+    const mistyped = await lanemq(['repair', '--data', original, '--tier-url', `${bucket.url}/typo`], env);
+    assert.match(mistyped.output, /note: no object of this shard is intact: check --tier-url/);
     const key = packs().find((each) => each.includes('/1/0000000000000000-')) ?? assert.fail();
     const object = bucket.objects.get(key) as Buffer;
     bucket.objects.delete(key);

@@ -110,7 +110,12 @@ export async function restore(
   const { '--from': from = '', '--data': dataFolder = '' } = Object.fromEntries(flags.values);
   return watched('restore', `${dataFolder} is unchanged`, terminal, async (watcher) => {
     const facts = await restoreBackup(from, dataFolder, watcher, flags.values.has('--take-over'));
-    terminal.out(`${dataFolder} holds ${reach(facts)}; all of it was checked`);
-    terminal.out(`Start a broker on it: lanemq serve --data ${dataFolder}`);
+    const data = `--data ${dataFolder}${facts.objects === undefined ? '' : ' --tier-url URL'}`;
+    if (facts.objects === undefined) terminal.out(`${dataFolder} holds ${reach(facts)}; all of it was checked`);
+    else {
+      terminal.out(`${dataFolder} holds ${reach(facts)}, and needs ${facts.objects} objects in the bucket`);
+      terminal.out(`If the backup is older than --tier-keep-ms, check that they exist: lanemq verify ${data}`);
+    }
+    terminal.out(`Start a broker on it: lanemq serve ${data}`);
   });
 }

@@ -36,9 +36,13 @@ function* shardLines({ damage, corrected, droppedTail, lost, notes }: ShardRepai
   else yield `lost messages: ${droppedTail === null ? '' : 'at least '}${count}`;
 }
 
-function* reportLines({ shards, isClusterMember }: RepairReport, target: string | undefined): Generator<string> {
+function* reportLines(
+  { shards, isClusterMember, hasUncheckedObjects }: RepairReport,
+  target: string | undefined,
+): Generator<string> {
   if (shards.length === 0) {
     yield 'Nothing is damaged, and nothing was written.';
+    if (hasUncheckedObjects) yield 'The objects in the bucket were not checked: add --tier-url.';
     return;
   }
   for (const each of shards) {

@@ -3,6 +3,7 @@
  * period it rewrites those with any dead block. Dead blocks are found in the heads, without a download.
  */
 import { isLive, type TierRange } from '../../core/mod.ts';
+import { ObjectStoreError } from '../../platform/ports/mod.ts';
 import type { StoredSegment } from '../store/store.ts';
 import { StoreDamage } from '../store/store-access.ts';
 import { needsAdoption, stretchesOf } from './adoption.ts';
@@ -76,8 +77,8 @@ export class ObjectSweep {
         isRewritten = group !== null;
         if (group !== null && !(await this.#rewrite(group))) return false;
       } catch (error) {
-        if (!(error instanceof StoreDamage)) throw error;
-        host.noteDamage(error);
+        if (error instanceof StoreDamage) host.noteDamage(error);
+        else if (!(error instanceof ObjectStoreError && error.fault === 'missing')) throw error;
         sweep.isComplete = false;
       }
       sweep.address = file.end;

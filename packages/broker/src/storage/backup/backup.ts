@@ -153,7 +153,7 @@ export async function restoreBackup(
   takesOver = false,
 ): Promise<CopyFacts> {
   const source = resolve(from);
-  const { shards: others = [], tokens } = await requireBackup(source, watcher);
+  const { shards: others = [], tokens, beganAt } = await requireBackup(source, watcher);
   const shards = [0, ...others];
   for (const shard of others) await requireBackup(shardLocation(source, shard), watcher);
   const hasher = await createHasher(0, 0);
@@ -176,12 +176,13 @@ export async function restoreBackup(
       await forkHistory(disk, takesOver);
       heads += await countHeads(disk);
     }
-    if (heads > 0)
-      watcher.warn(`${heads} objects in the bucket were not checked: start the broker with its --tier-url`);
+    if (takesOver) {
+      watcher.warn(`objects that the original uploaded after ${beganAt} are unknown to it: delete them yourself`);
+    }
     if (tokens !== undefined && (await ledgers.restore(copy.location, tokens)) > 0) {
       watcher.warn('built-in tokens are restored, including any revoked after the backup: check lanemq token list');
     }
-    return facts;
+    return heads === 0 ? facts : { ...facts, objects: heads };
   });
 }
 

@@ -37,6 +37,8 @@ export interface CopyFacts {
   readonly bytes: number;
   /** Part of `bytes` in files that the copy shares with an earlier backup. */
   readonly sharedBytes: number;
+  /** Of a restore: the objects in a bucket that the directory needs. Missing = none. */
+  readonly objects?: number;
 }
 
 /** An earlier backup whose files can be linked. */

@@ -41,6 +41,8 @@ export interface RepairReport {
   /** Empty when nothing is damaged; nothing is written then. */
   readonly shards: readonly ShardRepair[];
   readonly isClusterMember: boolean;
+  /** Present when nothing is damaged locally, and the bucket was not given. */
+  readonly hasUncheckedObjects?: true;
 }
 
 interface ShardPlan {
@@ -66,9 +68,13 @@ function damageOf({ log, problems }: Findings): string[] {
   ];
 }
 
+function headsOf({ log }: Findings): string[] {
+  return log.segments.filter(({ isTiered }) => isTiered).map(({ path }) => path);
+}
+
 async function planShard(location: string, findings: Findings, objects: ObjectStore | undefined): Promise<ShardPlan> {
   const { shard } = findings;
-  if (objects === undefined && findings.log.segments.some(({ isTiered }) => isTiered)) {
+  if (objects === undefined && headsOf(findings).length > 0) {
     throw new RepairError('older messages are in a bucket, and a repair must read them: pass its --tier-url');
   }
   const damagedPaths = findings.log.damage.map(({ segment }) => segment);
@@ -86,7 +92,12 @@ async function planShard(location: string, findings: Findings, objects: ObjectSt
   // A write that a crash cut short was never acknowledged.
   const isTorn = findings.log.unfinishedBytes > 0 && findings.log.tail === salvaged.address;
   const droppedTail = isTorn ? null : await describeTail(log, salvaged, lost);
-  const report = { shard, damage: damageOf(findings), corrected: log.correctedAddresses, droppedTail, lost, notes: [] };
+  const heads = headsOf(findings);
+  const isNoneFound = heads.length > 0 && heads.every((path) => damagedPaths.includes(path));
+  const notes = isNoneFound
+    ? ['no object of this shard is intact: check --tier-url before you accept these losses']
+    : [];
+  const report = { shard, damage: damageOf(findings), corrected: log.correctedAddresses, droppedTail, lost, notes };
   return { log, salvaged, files, report };
 }
 
@@ -150,7 +161,10 @@ export async function repairDataFolder(
     const membership = await readMembership(source);
     const isClusterMember = membership !== null && membership.isForked !== true;
     const findings = await verifyShards(source.location, objects);
-    if (findings.flatMap(damageOf).length === 0) return { shards: [], isClusterMember };
+    if (findings.flatMap(damageOf).length === 0) {
+      const isUnchecked = objects === undefined && findings.some((each) => headsOf(each).length > 0);
+      return { shards: [], isClusterMember, ...(isUnchecked ? { hasUncheckedObjects: true as const } : {}) };
+    }
     const plans: ShardPlan[] = [];
     for (const each of findings) {
       if (each.log.tail > 0 || damageOf(each).length > 0) plans.push(await planShard(source.location, each, objects));

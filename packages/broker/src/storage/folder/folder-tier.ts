@@ -58,7 +58,6 @@ export class FolderTier implements TierStore {
       bucket: this.bucket,
       cacheBytes: options.localBytes * cacheShare,
       isLive: (key) => state.tier.ranges.some(({ object }) => object?.key === key),
-      log,
     });
   }
 

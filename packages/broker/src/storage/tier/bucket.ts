@@ -34,6 +34,8 @@ export function fileOf(bytes: Uint8Array): ReadableFile {
 
 export class Bucket {
   readonly counts = { tierGets: 0, tierPuts: 0, tierDeletes: 0, tierErrors: 0 };
+  /** Keys of live objects that were not found at the last attempt. */
+  readonly missing = new Set<string>();
   readonly #host: BucketHost;
   /** The last error of each kind of request, until one succeeds. */
   readonly #faults = new Map<Action, ObjectStoreError>();
@@ -54,9 +56,23 @@ export class Bucket {
     return this.#host.objects.location;
   }
 
-  /** '' = the last request of each kind succeeded. */
+  /** '' = the last request of each kind succeeded, and no object is missing. */
   get problem(): string {
-    return [...this.#faults].map(([action, { message }]) => `${failureOf[action]}: ${message}`).join('; ');
+    const [key] = this.missing;
+    const faults = [...this.#faults].map(([action, { message }]) => `${failureOf[action]}: ${message}`);
+    return [...faults, ...(key === undefined ? [] : [this.#missingText(key)])].join('; ');
+  }
+
+  noteMissing(key: string): void {
+    if (this.missing.size === 0) this.#host.log('error', this.#missingText(key));
+    this.missing.add(key);
+  }
+
+  #missingText(key: string): string {
+    return (
+      `the object ${key} is missing in ${this.location}, so partitions that need it wait: check --tier-url. If the ` +
+      'object was deleted, or the directory comes from a backup older than --tier-keep-ms, see `lanemq repair`'
+    );
   }
 
   faultOf(action: Action): ObjectStoreError | undefined {

@@ -19,7 +19,6 @@ export interface CacheHost {
   readonly cacheBytes: number;
   /** False once the object was replaced: its successor will soon be in use. */
   isLive(key: string): boolean;
-  log(level: 'error', text: string): void;
 }
 
 /** An object, up to the end of the part that is read. */
@@ -75,32 +74,27 @@ export class ObjectCache {
     void this.#change(() => clearCache(host.disk));
   }
 
-  /** Reads whole frames, like `DiskFile.read`. A missing object reads as empty. Rejects with ObjectStoreError. */
+  /** Reads whole frames, like `DiskFile.read`. Rejects with ObjectStoreError. */
   async read(object: CachedObject, target: Uint8Array, position: number): Promise<number> {
     const size = this.#pageBytes;
     const first = Math.floor(position / size);
     const numbers = Array.from({ length: Math.ceil((position + target.length) / size) - first }, (_, i) => first + i);
-    try {
-      // A bad checksum may come from the cache or the network.
-      for (let attempt = 0; attempt < 2; attempt++) {
-        for (const number of numbers) {
-          const at = number * size - position;
-          await this.#copy(object, number, target.subarray(Math.max(0, at), at + size), Math.max(0, -at));
-        }
-        if (areFrames(target, this.#host.checksum)) break;
-        if (attempt === 0) for (const number of numbers) this.#evict(this.#pages.get(`${number} ${object.key}`));
+    // A bad checksum may come from the cache or the network.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      for (const number of numbers) {
+        const at = number * size - position;
+        await this.#copy(object, number, target.subarray(Math.max(0, at), at + size), Math.max(0, -at));
       }
-      return target.length;
-    } catch (error) {
-      if (!(error instanceof ObjectStoreError) || error.fault !== 'missing') throw error;
-      if (this.#host.isLive(object.key)) return 0;
-      throw new ObjectStoreError('unavailable', `the object ${object.key} is being replaced`);
+      if (areFrames(target, this.#host.checksum)) break;
+      if (attempt === 0) for (const number of numbers) this.#evict(this.#pages.get(`${number} ${object.key}`));
     }
+    return target.length;
   }
 
   /** Removes the pages of an object that is no longer read. */
   forget(key: string): Promise<void> {
     this.#failures.delete(key);
+    this.#host.bucket.missing.delete(key);
     for (const page of this.#pages.values()) if (page.key === key) this.#evict(page);
     return this.#changes;
   }
@@ -191,12 +185,11 @@ export class ObjectCache {
       if (fault?.fault === 'unavailable') throw fault;
       const bytes = new Uint8Array(Math.min(this.#pageBytes, end - position));
       await bucket.get(key, bytes, position);
+      bucket.missing.delete(key);
       return bytes;
     } catch (error) {
       if (!(error instanceof ObjectStoreError) || error.fault === 'unavailable') throw error;
-      if (error.fault === 'missing' && !this.#failures.has(key) && this.#host.isLive(key)) {
-        this.#host.log('error', `the object ${key} is missing in ${bucket.location}: check --tier-url`);
-      }
+      if (error.fault === 'missing' && this.#host.isLive(key)) bucket.noteMissing(key);
       this.#failures.set(key, { error, untilUs: clock.elapsedUs() + failureUs });
       throw error;
     } finally {

@@ -141,14 +141,24 @@ describe('a broker with a bucket', () => {
       await machine.pushRounds(['other'], 0, 200);
       await machine.pass(20);
       const [key] = machine.liveKeys();
+      const object = machine.bucket.objects.get(key) as Uint8Array;
       if (fault === 'missing') machine.bucket.objects.delete(key);
-      else machine.bucket.objects.get(key)?.fill(7, 150, 160);
+      else object.fill(7, 150, 160);
       await machine.restart();
       const ids = await machine.drain('g');
       assert.equal(ids.filter((id) => id.startsWith('other:')).length, 200);
       assert.ok(!ids.some((id) => id.startsWith('p0:')));
-      assert.ok(machine.shard.metrics()['damagedReads'] > 0);
-      if (fault === 'missing') assert.match(machine.errors[0], /object .* is missing in https:\/\/bucket/);
+      assert.equal(machine.shard.metrics()['damagedReads'] > 0, fault === 'damaged');
+      if (fault === 'damaged') return;
+      assert.match(
+        machine.errors.join('\n'),
+        /^error: the object .* is missing in https:\/\/bucket.*check --tier-url[^\n]*$/,
+      );
+      assert.equal(machine.shard.metrics()['tierFailing'], 1);
+      machine.bucket.objects.set(key, object);
+      await machine.pass(20);
+      assert.equal(ids.length + (await machine.drain('g')).length, 1400);
+      assert.equal(machine.shard.metrics()['tierFailing'], 0);
     });
   }
 
