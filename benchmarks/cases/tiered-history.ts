@@ -25,10 +25,6 @@ const latencyMs = 30;
 const miB = 1024 * 1024;
 const budgetMiB = 64;
 const segmentArgs = ['--segment-bytes', '4MiB'];
-/** Scaled like the budget. A new member replays a shared log that was never trimmed, and copies a directory otherwise. */
-const keepArgs = ['--cluster-keep-bytes', '8MiB'];
-/** The leader trims the shared log once a minute. */
-const trimMsMax = 70_000;
 const itemsPerPush = 1000;
 const samples = 5;
 /** Background work is over when no file has come or gone for this long. */
@@ -209,7 +205,7 @@ async function sharedLogMiB({ admin }: LaneClient): Promise<number> {
 
 async function joinResults(options: BenchOptions, messages: number): Promise<Results[]> {
   const folder = mkdtempSync(join(options.folder, 'cluster-'));
-  const cluster = await BenchCluster.start({ ...options, brokerArgs: [...keepArgs, ...options.brokerArgs] }, folder);
+  const cluster = await BenchCluster.start({ ...options, brokerArgs: [...options.brokerArgs] }, folder);
   const client = new LaneClient(cluster.owner.url);
   const { self } = await client.admin.getClusterMembers();
   const results: Results[] = [];
@@ -225,8 +221,6 @@ async function joinResults(options: BenchOptions, messages: number): Promise<Res
       }
     });
     const historyMiB = (total * large.bytes) / miB;
-    const endMs = performance.now() + trimMsMax;
-    while ((await sharedLogMiB(client)) >= historyMiB && performance.now() < endMs) await sleep(500);
     const shared = { 'shared log MiB': await sharedLogMiB(client) };
     const times: number[] = [];
     while (times.length < samples) times.push(await joinMs(cluster, client));

@@ -107,15 +107,12 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
       'all are within the budget',
     );
 
-    await leader.stop();
     const fresh = await cluster.addBroker();
-    await leader.launch();
-    await assertHistory(client, 'history', rounds, bytes);
-    await until(
-      async () => diskBytes(fresh.dataFolder) > 0 && (await fresh.client.request('GET', '/health')).status === 200,
-      'the new member serves',
-    );
+    await until(async () => fresh.output.includes('the data directory is a copy of'), 'the new member has joined');
+    assert.ok(diskBytes(fresh.dataFolder) <= budget);
     await leader.stop();
+    await cluster.successorOf(leader);
+    await assertHistory(client, 'history', rounds, bytes);
     const verified = await lanemq(
       ['verify', '--data', leader.dataFolder, '--tier-url', requests.url],
       store.environment,

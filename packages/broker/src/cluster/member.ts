@@ -42,6 +42,8 @@ export interface MemberOptions {
   readonly key: string;
   readonly snapshotLogBytes: number;
   readonly housekeeping: Partial<HousekeepingOptions>;
+  /** A new member copies a peer rather than replay more of the shared log than this. Missing = no limit. */
+  readonly replayBytesMax?: number;
 }
 
 export interface MemberParts extends ClusterHost {
@@ -329,12 +331,24 @@ export class ClusterMember {
     } else if (isWhole) {
       if ((await disk.list('segments')).length > 0)
         throw new NoMember(`${disk.location} holds the data of a standalone broker`);
-      const begun = first === 1 ? await this.#begin() : null;
+      const begun = first === 1 ? ((await this.#copyInstead(ends)) ?? (await this.#begin())) : null;
       if (begun !== null) return begun;
     }
     const copied = await this.#parts.copyFolder(await this.#findPeer(ends, known), known?.member ?? drawName(random));
     this.#hasDiverged = false;
     return copied;
+  }
+
+  /** A peer's directory lacks what is in the bucket, so it is smaller than a long log. Null = the log is replayed. */
+  async #copyInstead(ends: SharedLogEnds): Promise<Membership | null> {
+    const { options, disk, random } = this.#parts;
+    if (ends.bytes <= (options.replayBytesMax ?? Number.POSITIVE_INFINITY)) return null;
+    try {
+      return await this.#parts.copyFolder(await this.#findPeer(ends, null), drawName(random));
+    } catch (error) {
+      if (error instanceof OwnerMoved || (await disk.list('')).includes(unfinishedCopy)) throw error;
+      return null;
+    }
   }
 
   /** Rejects when this broker leaves: a log that cannot be read must not block its shutdown. */

@@ -120,6 +120,7 @@ export class ClusterSide implements ClusterView {
         key: fingerprintOf(config.encryptionKey),
         snapshotLogBytes: config.snapshotLogBytes,
         housekeeping: housekeepingOptions(config),
+        ...(config.tierUrl === '' ? {} : { replayBytesMax: config.segmentBytes }),
       },
       copyFolder: (url, member) =>
         copyFromCluster(url, {

@@ -59,6 +59,13 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
     const members = await withPeer(url, order, (peer) => peer.members(self)).catch(() => []);
     urls.push(...members.filter(isSource).map((node) => node.url));
   }
+  // A directory that is still empty can be filled from the shared log instead.
+  if (
+    (await disk.list(segmentFolder)).length + (await disk.list(snapshotFolder)).length === 0 &&
+    (await readMembership(disk)) === null
+  ) {
+    await rm(join(disk.location, unfinishedCopy), { recursive: true, force: true });
+  }
   throw new Error(failures.join('; '));
 }
 
