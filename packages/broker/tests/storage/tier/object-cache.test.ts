@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { it } from 'node:test';
-import { createHasher } from '../../src/codec/mod.ts';
-import { zlibCompression } from '../../src/platform/system/zlib-compression.ts';
-import { encodeFrame, frameKind } from '../../src/storage/packs/frames.ts';
-import { Bucket } from '../../src/storage/tier/bucket.ts';
-import { ObjectCache } from '../../src/storage/tier/object-cache.ts';
-import { SimulatedBucket } from '../simulation/host/simulated-bucket.ts';
-import { SimulatedDisk } from '../simulation/host/simulated-disk.ts';
-import { SimulatedScheduler } from '../simulation/host/simulated-scheduler.ts';
+import { createHasher } from '../../../src/codec/mod.ts';
+import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
+import { encodeFrame, frameKind } from '../../../src/storage/packs/frames.ts';
+import { Bucket } from '../../../src/storage/tier/bucket.ts';
+import { ObjectCache } from '../../../src/storage/tier/object-cache.ts';
+import { SimulatedBucket } from '../../simulation/host/simulated-bucket.ts';
+import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
+import { SimulatedScheduler } from '../../simulation/host/simulated-scheduler.ts';
 
 const pageBytes = 128 * 1024;
 const cachedPages = 16;
