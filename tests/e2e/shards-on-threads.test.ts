@@ -205,15 +205,16 @@ describe('a broker with several shards', () => {
     const slow = await RawConnection.open(broker.client.port);
     slow.write(
       `POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nx-queen-tenant: ${nameOf(1)}\r\n` +
-        `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body.slice(0, 10)}`,
+        `Expect: 100-continue\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n`,
     );
-    await sharded.push(2);
+    // The broker asks for the body once it has found the tenant.
+    assert.equal((await slow.nextAnswer())?.status, 100);
     const headers = { 'x-queen-tenant': nameOf(1) };
     const deleted = await broker.client.request('DELETE', '/api/v1/resources/tenant', { json: { tenant: nameOf(1) } });
     assert.equal(deleted.status, 200, JSON.stringify(deleted.body));
     // It comes back in another shard, where the push must not follow it, nor stay where it was.
     for (const tenant of [3, 1]) await sharded.push(tenant);
-    slow.write(body.slice(10));
+    slow.write(body);
     // Another thread than the main one knows only that something has changed.
     assert.match(await slow.untilClosed(), /^HTTP\/1.1 (?:404 .*the tenant was deleted|503 .*nothing was done)/s);
     const { body: list } = await broker.client.request<{ queues: unknown[] }>('GET', '/api/v1/resources/queues', {

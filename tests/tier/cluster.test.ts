@@ -19,24 +19,29 @@ const bytes = 128 * 1024;
 const rounds = (10 * budget) / bytes / customers.length;
 const patienceMs = 300_000;
 
-/** Passes connections on to the store, and tells when a request for a pack begins. */
+/** Passes connections on to the store. `during` runs a fault while the response to a request for a pack is withheld. */
 async function watchRequests(target: URL) {
-  let waiting: { method: string; resolve(): void } | null = null;
+  const traps: { method: string; spring(): Promise<void> }[] = [];
   const server = createServer((client) => {
     const store = connect(Number(target.port), target.hostname);
-    for (const socket of [client, store]) socket.on('error', () => [client, store].map((each) => each.destroy()));
+    const cut = (): void => {
+      client.destroy();
+      store.destroy();
+    };
+    for (const socket of [client, store]) socket.on('error', cut);
     client.pipe(store).pipe(client);
     client.on('data', (chunk) => {
-      if (waiting && new RegExp(`^${waiting.method} \\S+\\.pack `).test(chunk.toString('latin1', 0, 300)))
-        waiting.resolve();
+      if (!traps[0] || !new RegExp(`^${traps[0].method} \\S+\\.pack `).test(chunk.toString('latin1', 0, 300))) return;
+      store.unpipe(client);
+      void traps.shift()?.spring().then(cut);
     });
   }).unref();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${target.pathname}/cluster`,
-    next: (method: string): Promise<void> =>
+    during: (method: string, fault: () => Promise<void>): Promise<void> =>
       new Promise((resolve, reject) => {
-        waiting = { method, resolve };
+        traps.push({ method, spring: () => fault().then(resolve, reject) });
         setTimeout(() => reject(new Error(`no ${method} within ${patienceMs} ms`)), patienceMs).unref();
       }),
   };
@@ -58,15 +63,12 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
   t.after(() => client.close());
   const until = (look: () => Promise<boolean>, what: string): Promise<void> =>
     eventually(async () => (await look()) || passed(500).then(() => false), patienceMs, what);
-  const killLeaderAt = async (method: string): Promise<void> => {
-    await requests.next(method);
-    await (await cluster.owner()).kill();
-    await cluster.mend();
-  };
-  const killStoreAt = async (method: string): Promise<void> => {
-    await requests.next(method);
-    await store.restart();
-  };
+  const killLeaderAt = (method: string): Promise<void> =>
+    requests.during(method, async () => {
+      await (await cluster.owner()).kill();
+      await cluster.mend();
+    });
+  const killStoreAt = (method: string): Promise<void> => requests.during(method, () => store.restart());
   const pushRounds = async (from: number, to: number): Promise<void> => {
     for (let round = from; round < to; round++) {
       await until(
@@ -89,10 +91,8 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
     await load.audit();
 
     load = await ClusterLoad.begin(cluster, 'deletes', seed + 1);
-    await client.queue('doomed').delete({ force: true });
-    await killLeaderAt('DELETE');
-    await pushRound(client, 'doomed', 0, 100);
-    await killStoreAt('DELETE');
+    // The killed leader never learns that its delete succeeded, so the next one repeats it.
+    await Promise.all([killLeaderAt('DELETE'), killStoreAt('DELETE'), client.queue('doomed').delete({ force: true })]);
     await load.goesOn();
     await load.audit();
 
