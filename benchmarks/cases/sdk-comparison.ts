@@ -1,42 +1,52 @@
-/** The README's calls beside BullMQ and GroupMQ on Redis with `appendfsync always`, in alternating rounds. */
+/** The README's calls beside other clients and servers, in alternating rounds. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Round } from '../application/app.ts';
-import { type SystemName, systems } from '../application/systems.ts';
+import { baselineBroker, broker, cluster, floor, redis, type StartServer } from '../application/servers.ts';
+import type { SystemName } from '../application/systems.ts';
 import { workloads } from '../application/workloads.ts';
 import type { BenchOptions } from '../options.ts';
-import { BenchBroker } from '../support/bench-broker.ts';
-import { hasRedis, RedisServer } from '../support/redis-server.ts';
 import type { CaseFigures } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
 
 type Results = Record<string, number | null>;
 
+interface Pairing {
+  readonly client: SystemName;
+  readonly server: StartServer;
+  /** Default: all. */
+  readonly workloads?: readonly string[];
+}
+
 interface Contender {
-  readonly system: SystemName;
+  readonly system: string;
+  readonly pairing: Pairing;
   round(workload: string, messages: number): Promise<Results>;
   end(): Promise<void>;
 }
 
-const warmUpRounds = 2;
-const rounds = 3;
 /** Each round is sized by the rate of the one before, so that fast and slow systems run equally long. */
-const roundSeconds = 1.5;
+const warmUpSeconds = [1, 2];
+const roundSeconds = [5, 5, 5];
 
-async function start(system: SystemName, options: BenchOptions): Promise<Contender> {
+const lonePush = ['push, one at a time'];
+const laneMq: Pairing = { client: 'LaneMQ', server: broker };
+
+async function start(system: string, pairing: Pairing, options: BenchOptions): Promise<Contender> {
   const folder = mkdtempSync(join(options.folder, 'sdk-'));
-  const server = await (system === 'LaneMQ' ? BenchBroker.start({ ...options, folder }) : RedisServer.start(folder));
-  const app = fork(new URL('../application/app.js', import.meta.url));
+  const server = await pairing.server({ ...options, folder });
+  const app = fork(new URL('../application/app.js', import.meta.url), [options.baseline ?? '']);
   app.once('exit', (code) => {
     if (code !== 0) throw new Error(`the ${system} application exited with code ${code}`);
   });
-  const { payloadBytes } = options;
+  const target = { system: pairing.client, port: server.port, serverPids: server.pids };
   return {
     system,
+    pairing,
     async round(workload, messages) {
-      app.send({ system, port: server.port, serverPid: server.pid, workload, messages, payloadBytes } satisfies Round);
+      app.send({ ...target, workload, messages, payloadBytes: options.payloadBytes } satisfies Round);
       return (await once(app, 'message'))[0];
     },
     async end() {
@@ -53,38 +63,65 @@ function medians(all: readonly Results[]): Record<string, number | string> {
 }
 
 /** The names that contain one of the words; all names when none does. */
-function chosen<Name extends string>(names: Name[], words: readonly string[]): Name[] {
+function chosen(names: string[], words: readonly string[]): string[] {
   const found = names.filter((name) => words.some((word) => name.includes(word)));
   return found.length > 0 ? found : names;
 }
 
+async function compare(name: string, pairings: Record<string, Pairing>, options: BenchOptions): Promise<CaseFigures> {
+  const names = chosen(Object.keys(pairings), options.only);
+  const all = await Promise.all(names.map((system) => start(system, pairings[system], options)));
+  const table: Record<string, number | string>[] = [];
+  for (const workload of chosen(Object.keys(workloads), options.only)) {
+    const contenders = all.filter(({ pairing }) => pairing.workloads?.includes(workload) ?? true);
+    const results = contenders.map((): Results[] => []);
+    for (const seconds of [...warmUpSeconds, ...roundSeconds]) {
+      for (const [i, contender] of contenders.entries()) {
+        const messages = options.messages ?? Math.ceil((results[i].at(-1)?.['msg/s'] ?? 3000) * seconds);
+        results[i].push(await contender.round(workload, messages));
+      }
+    }
+    const measured = results.map((each) => medians(each.slice(warmUpSeconds.length)));
+    table.push(...contenders.map(({ system }, i) => ({ workload, system, ...measured[i] })));
+  }
+  for (const contender of all) await contender.end();
+  const { messages, payloadBytes } = options;
+  return {
+    name,
+    question: 'public clients with default settings, median of the rounds',
+    shape: { messages: messages ?? `for ${roundSeconds[0]} s`, payloadBytes, rounds: roundSeconds.length },
+    phases: [],
+    table,
+    facts: {},
+  };
+}
+
 export const sdkComparison: BenchCase = {
   id: 'sdk',
-  async run(options: BenchOptions): Promise<CaseFigures> {
-    if (!hasRedis) throw new Error('this case needs redis-server in PATH');
-    const names = chosen(Object.keys(systems) as SystemName[], options.only);
-    const contenders = await Promise.all(names.map((system) => start(system, options)));
-    const table: Record<string, number | string>[] = [];
-    for (const workload of chosen(Object.keys(workloads), options.only)) {
-      const results = contenders.map((): Results[] => []);
-      for (let round = 0; round < warmUpRounds + rounds; round++) {
-        for (const [i, contender] of contenders.entries()) {
-          const messages = options.messages ?? Math.ceil((results[i].at(-1)?.['msg/s'] ?? 2000) * roundSeconds);
-          results[i].push(await contender.round(workload, messages));
-        }
-      }
-      table.push(
-        ...contenders.map(({ system }, i) => ({ workload, system, ...medians(results[i].slice(warmUpRounds)) })),
-      );
-    }
-    for (const contender of contenders) await contender.end();
-    return {
-      name: 'sdk',
-      question: 'public clients with default settings, median of the rounds',
-      shape: { messages: options.messages ?? `for ${roundSeconds} s`, payloadBytes: options.payloadBytes, rounds },
-      phases: [],
-      table,
-      facts: {},
+  run: (options) =>
+    compare(
+      'sdk',
+      {
+        LaneMQ: laneMq,
+        ...(options.baseline !== null && { baseline: { client: 'baseline', server: baselineBroker } }),
+        BullMQ: { client: 'BullMQ', server: redis },
+        GroupMQ: { client: 'GroupMQ', server: redis },
+        'socket, broker': { client: 'socket', server: broker, workloads: lonePush },
+        'socket, floor': { client: 'socket', server: floor('pool'), workloads: lonePush },
+        'socket, floor with writeSync': { client: 'socket', server: floor('sync'), workloads: lonePush },
+      },
+      options,
+    ),
+};
+
+export const sdkOnCluster: BenchCase = {
+  id: 'sdk-cluster',
+  run(options) {
+    const some = ['push, 100 in flight', ...lonePush, 'consume, empty handler'];
+    const pairings = {
+      LaneMQ: { ...laneMq, workloads: some },
+      cluster: { ...laneMq, server: cluster, workloads: some },
     };
+    return compare('sdk-cluster', pairings, options);
   },
 };

@@ -73,7 +73,7 @@ let last: Promise<void> = Promise.resolve();
 port.on('message', (job: Job) => {
   const run = async (): Promise<void> => {
     port.postMessage(await work(job));
-    // The memory budget has room for one copy of the state, and the next snapshot may follow at once.
+    // The memory budget allows one copy of the state, and the next snapshot may follow at once.
     if (job.kind === 'snapshot') collectGarbage();
   };
   if (job.kind === 'pack') void run();

@@ -55,6 +55,14 @@ export class TierCatalogue {
     return [...this.ranges.flatMap(({ object }) => object?.key ?? []), ...this.retired.keys()];
   }
 
+  isLive(key: string): boolean {
+    return this.ranges.some(({ object }) => object?.key === key);
+  }
+
+  get inheritedCount(): number {
+    return this.keys().filter((key) => !this.owns(key)).length;
+  }
+
   /** False for an object that another data directory may need. */
   owns(key: string): boolean {
     return this.ownership.owned.includes(historyOf(key));

@@ -37,7 +37,7 @@ function responseText(status: number, rawHeaders: readonly string[], pieces: rea
   return `{"status":${status},${seconds > 0 ? `"retryAfterSeconds":${seconds},` : ''}"body":${body}}`;
 }
 
-/** Its transactions draw on the budgets of pushes, so the batch must not: it would hold the room that they wait for. */
+/** Its transactions draw on the budgets of pushes, so the batch must not: it would hold the memory that they wait for. */
 class BatchExchange extends SmallBodyExchange {
   protected readonly bodyName = 'bad transaction batch';
   readonly #texts: string[] = [];

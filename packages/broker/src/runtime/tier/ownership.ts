@@ -63,8 +63,9 @@ export class Ownership {
   /** Without a mark, the URL may be wrong, or the bucket was emptied after a recall. Rejects if its objects are needed. */
   async #findsObjects(): Promise<boolean> {
     const { host, tier, catalogue, watcher } = this.#work;
-    const isLive = (key: string): boolean => catalogue.ranges.some(({ object }) => object?.key === key);
-    const needed = host.store.segments.sealed().findLast(({ object }) => object !== null && isLive(object.key))?.object;
+    const needed = host.store.segments
+      .sealed()
+      .findLast(({ object }) => object !== null && catalogue.isLive(object.key))?.object;
     const object =
       needed ?? catalogue.ranges.findLast((range) => range.object !== null && !range.object.isLost)?.object;
     if (!object || (await watcher.until(tier.readMark(object.key))) !== null) return true;
@@ -86,7 +87,7 @@ export class Ownership {
     const claimed = { history, tokens: [...earlier, token], takesOver };
     await steps.decide(() => leader.context.journal.tierClaimed({ ...claimed, stampUs: leader.context.nowUs }));
     this.#token = token;
-    const inherited = catalogue.keys().filter((key) => !catalogue.owns(key)).length;
+    const inherited = catalogue.inheritedCount;
     if (inherited === 0) return;
     const now = new Date(Math.ceil(host.store.state.timeline.timeOf(host.clock.nowUs()) / 1000)).toISOString();
     host.log(

@@ -226,8 +226,7 @@ function bytesOf(objects: readonly { readonly bytes: number }[]): number {
 
 function objectCounts(catalogue: TierWork['catalogue']): ObjectCounts {
   const objects = catalogue.ranges.flatMap(({ object }) => object ?? []);
-  const inheritedObjects = catalogue.keys().filter((key) => !catalogue.owns(key)).length;
-  return { remoteBytes: bytesOf(objects), objects: objects.length, inheritedObjects };
+  return { remoteBytes: bytesOf(objects), objects: objects.length, inheritedObjects: catalogue.inheritedCount };
 }
 
 /** Polls, so that a stop or a hand-over does not wait for the bucket. */

@@ -57,7 +57,7 @@ export class FolderTier implements TierStore {
       ...host,
       bucket: this.bucket,
       cacheBytes: options.localBytes * cacheShare,
-      isLive: (key) => state.tier.ranges.some(({ object }) => object?.key === key),
+      isLive: (key) => state.tier.isLive(key),
     });
   }
 
