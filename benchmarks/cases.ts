@@ -22,7 +22,7 @@ import { pendingTimers } from './cases/pending-timers.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { repeatedImport } from './cases/repeated-import.ts';
 import { scatteredPushes } from './cases/scattered-pushes.ts';
-import { sdkComparison } from './cases/sdk-comparison.ts';
+import { sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
 import { sdkOverhead } from './cases/sdk-overhead.ts';
 import { severalShards } from './cases/several-shards.ts';
 import { singlePushes } from './cases/single-pushes.ts';
@@ -36,6 +36,7 @@ import { waitingPop } from './cases/waiting-pop.ts';
 
 export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
+  { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
   {
     ...batchedPushes,
     name: 'batched-push',

@@ -3,7 +3,9 @@ import { readFileSync } from 'node:fs';
 import type { CaseFigures } from './support/report.ts';
 
 const { cases } = JSON.parse(readFileSync(process.argv[2], 'utf8')) as { cases: CaseFigures[] };
-const rows = cases.find(({ name }) => name === 'sdk')?.table?.filter((row) => row['p50 ms'] === '');
+const rows = cases
+  .find(({ name }) => name === 'sdk')
+  ?.table?.filter((row) => row['p50 ms'] === '' && String(row['system']).endsWith('MQ'));
 if (rows === undefined) throw new Error(`${process.argv[2]} has no results of the case sdk`);
 
 const barLeft = 190;

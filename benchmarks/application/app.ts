@@ -1,12 +1,12 @@
 /** The application process of one system. It runs a round for each message from its parent, and replies with the results. */
-import { processUsage } from '../support/process-usage.ts';
+import { type ProcessUsage, processUsage } from '../support/process-usage.ts';
 import { type SystemName, systems } from './systems.ts';
 import { workloads } from './workloads.ts';
 
 export interface Round {
   readonly system: SystemName;
   readonly port: number;
-  readonly serverPid: number;
+  readonly serverPids: readonly number[];
   readonly workload: string;
   readonly messages: number;
   readonly payloadBytes: number;
@@ -14,16 +14,24 @@ export interface Round {
 
 let rounds = 0;
 
-async function measure({ system, port, serverPid, workload, messages, payloadBytes }: Round): Promise<object> {
+function usageOf(pids: readonly number[]): Pick<ProcessUsage, 'cpuUs' | 'rssBytes'> {
+  const all = pids.map(processUsage);
+  return {
+    cpuUs: all.reduce((sum, { cpuUs }) => sum + cpuUs, 0),
+    rssBytes: all.reduce((sum, { rssBytes }) => sum + rssBytes, 0),
+  };
+}
+
+async function measure({ system, port, serverPids, workload, messages, payloadBytes }: Round): Promise<object> {
   const queue = await systems[system](port, `round-${rounds++}`);
   const text = 'x'.repeat(payloadBytes - JSON.stringify({ sentAtMs: performance.now(), text: '' }).length);
   const run = await workloads[workload]({ queue, messages, payload: () => ({ sentAtMs: performance.now(), text }) });
-  const [appBefore, serverBefore] = [process.pid, serverPid].map(processUsage);
+  const [appBefore, serverBefore] = [[process.pid], serverPids].map(usageOf);
   const startedAtMs = performance.now();
   const work = await run();
   const seconds = (performance.now() - startedAtMs) / 1000;
   await work.stop?.();
-  const [app, server] = [process.pid, serverPid].map(processUsage);
+  const [app, server] = [[process.pid], serverPids].map(usageOf);
   await queue.close();
   const latency = work.latency?.figures();
   return {

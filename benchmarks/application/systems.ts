@@ -1,4 +1,7 @@
 /** One interface over the public clients of LaneMQ, BullMQ and GroupMQ, each with its default settings. */
+import { randomUUID } from 'node:crypto';
+import { resolve } from 'node:path';
+import { expectStatus, RawConnection, requestHead } from '../support/raw-connection.ts';
 
 export interface Payload {
   readonly sentAtMs: number;
@@ -18,44 +21,68 @@ export interface BenchQueue {
 
 const host = '127.0.0.1';
 
+function laneQueue({ LaneClient }: typeof import('@lanemq/client'), port: number, name: string): BenchQueue {
+  const client = new LaneClient(`http://${host}:${port}`);
+  const [queue, next] = [name, `${name}-next`].map((each) => client.queue<Payload>(each));
+  const worker =
+    (forwards: boolean): StartWorker =>
+    (concurrency, handler) => {
+      const stop = new AbortController();
+      const workers = queue.group('workers').subscriptionMode('all').concurrency(concurrency).each();
+      const running = Promise.resolve(
+        workers.consume(
+          async (message) => {
+            if (forwards) {
+              await client
+                .transaction()
+                .ack(message)
+                .push(next.partition(message.partition), message.data, {
+                  transactionId: `of-${message.transactionId}`,
+                })
+                .commit({ onDuplicate: 'ack' });
+            }
+            await handler(message.data);
+          },
+          { signal: stop.signal },
+        ),
+      );
+      return async () => {
+        stop.abort();
+        await running;
+      };
+    };
+  return {
+    push: async (partition, payload) => await queue.partition(partition).push(payload),
+    consume: worker(false),
+    forward: worker(true),
+    close: () => client.close(),
+  };
+}
+
 /** Each client is imported on use, so that a process holds only one of them. */
 export const systems = {
-  async LaneMQ(port: number, name: string): Promise<BenchQueue> {
-    const { LaneClient } = await import('@lanemq/client');
-    const client = new LaneClient(`http://${host}:${port}`);
-    const [queue, next] = [name, `${name}-next`].map((each) => client.queue<Payload>(each));
-    const worker =
-      (forwards: boolean): StartWorker =>
-      (concurrency, handler) => {
-        const stop = new AbortController();
-        const workers = queue.group('workers').subscriptionMode('all').concurrency(concurrency).each();
-        const running = Promise.resolve(
-          workers.consume(
-            async (message) => {
-              if (forwards) {
-                await client
-                  .transaction()
-                  .ack(message)
-                  .push(next.partition(message.partition), message.data, {
-                    transactionId: `of-${message.transactionId}`,
-                  })
-                  .commit({ onDuplicate: 'ack' });
-              }
-              await handler(message.data);
-            },
-            { signal: stop.signal },
-          ),
-        );
-        return async () => {
-          stop.abort();
-          await running;
-        };
-      };
+  LaneMQ: async (port: number, name: string): Promise<BenchQueue> =>
+    laneQueue(await import('@lanemq/client'), port, name),
+
+  /** The SDK of the checkout that the process got as its argument. */
+  baseline: async (port: number, name: string): Promise<BenchQueue> =>
+    laneQueue(await import(resolve(process.argv[2], 'packages/broker/client/index.js')), port, name),
+
+  /** Writes the SDK's request to a socket, one at a time, and reads only the status of the response. */
+  async socket(port: number, queue: string): Promise<BenchQueue> {
+    const connection = await RawConnection.open(port);
+    const consume = (): never => {
+      throw new Error('the bare socket only pushes');
+    };
     return {
-      push: async (partition, payload) => await queue.partition(partition).push(payload),
-      consume: worker(false),
-      forward: worker(true),
-      close: () => client.close(),
+      async push(partition, payload) {
+        const body = JSON.stringify({ items: [{ queue, partition, transactionId: randomUUID(), payload }] });
+        const request = Buffer.from(requestHead('POST', '/api/v1/push', body.length) + body, 'latin1');
+        expectStatus(await connection.request(request), 201);
+      },
+      consume,
+      forward: consume,
+      close: async () => connection.close(),
     };
   },
 

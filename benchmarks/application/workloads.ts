@@ -20,7 +20,7 @@ export interface Load {
 type Workload = (load: Load) => Promise<() => Promise<Work>>;
 
 const concurrency = 100;
-const pacedSeconds = 2;
+const pacedSeconds = 5;
 
 async function push({ queue, messages, payload }: Load, inFlight: number, partitions = messages): Promise<Work> {
   let next = 0;

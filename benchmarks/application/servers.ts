@@ -1,0 +1,50 @@
+/** The servers that the clients of `systems.ts` call. Each gets an empty directory. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join, resolve } from 'node:path';
+import type { BenchOptions } from '../options.ts';
+import { BenchBroker } from '../support/bench-broker.ts';
+import { BenchCluster } from '../support/bench-cluster.ts';
+import { hasRedis, RedisServer } from '../support/redis-server.ts';
+
+export interface Server {
+  readonly port: number;
+  /** The processes whose CPU and memory count. */
+  readonly pids: readonly number[];
+  end(): Promise<void>;
+}
+
+export type StartServer = (options: BenchOptions) => Promise<Server>;
+
+function single(server: BenchBroker | RedisServer): Server {
+  return { port: server.port, pids: [server.pid], end: () => server.end() };
+}
+
+export const broker: StartServer = async (options) => single(await BenchBroker.start(options));
+
+export const baselineBroker: StartServer = async (options) =>
+  single(await BenchBroker.start({ ...options, entry: resolve(options.baseline ?? '', 'bin/lanemq.js') }));
+
+export const redis: StartServer = async ({ folder }) => {
+  if (!hasRedis) throw new Error('this case needs redis-server in PATH');
+  return single(await RedisServer.start(folder));
+};
+
+export const cluster: StartServer = async (options) => {
+  const started = await BenchCluster.start(options, options.folder);
+  const { owner, followers, nats } = started;
+  return {
+    port: owner.port,
+    pids: [owner.pid, ...followers.map(({ pid }) => pid), ...nats.pids],
+    end: () => started.end(),
+  };
+};
+
+/** Writes through the thread pool, or with `writeSync`. */
+export function floor(mode: 'pool' | 'sync'): StartServer {
+  return async ({ folder }) => {
+    const child = fork(new URL('floor-server.js', import.meta.url), [join(folder, 'log'), mode]);
+    const [port] = await once(child, 'message');
+    return { port, pids: [child.pid ?? 0], end: async () => child.disconnect() };
+  };
+}
