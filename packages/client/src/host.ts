@@ -31,6 +31,21 @@ interface BuiltinModules {
 /** Missing in browsers, and in Node before 20.16. */
 export const builtinModule = (hostProcess as BuiltinModules | undefined)?.getBuiltinModule;
 
+/** The used part of Node's `Buffer`. */
+export interface NodeBuffer extends Uint8Array {
+  toString(encoding?: 'latin1', from?: number, to?: number): string;
+  write(text: string, at: number, encoding: 'latin1' | 'utf8'): number;
+}
+
+interface NodeBuffers {
+  allocUnsafe(bytes: number): NodeBuffer;
+  from(bytes: Uint8Array): NodeBuffer;
+  byteLength(text: string): number;
+}
+
+/** Only for code that runs where `builtinModule` exists. */
+export const buffers = (builtinModule?.('node:buffer') as { Buffer: NodeBuffers } | undefined)?.Buffer as NodeBuffers;
+
 /** Name of this program for people, `host:process`, as far as the host tells. */
 export function programName(): string {
   const os = builtinModule?.('node:os');

@@ -37,8 +37,11 @@ class PushBody {
 
   constructor(items: readonly OutgoingItem[]) {
     // Room for texts in ASCII; others need more.
-    const bytes = items.reduce((sum, { item, payloadText }) => sum + item.transactionId.length + payloadText.length, 0);
-    this.#bytes = new Uint8Array(bytes + items.length * 8 + 1024);
+    let bytes = 1024;
+    for (const { item, payloadText } of items) {
+      bytes += item.queue.length + item.partition.length + item.transactionId.length + payloadText.length + 14;
+    }
+    this.#bytes = new Uint8Array(bytes + 2 * items[items.length - 1].payloadText.length);
     this.#view = new DataView(this.#bytes.buffer);
     this.#bytes.set(head);
   }
@@ -75,10 +78,10 @@ class PushBody {
   #text(text: string, lengthBytes: 2 | 4): boolean {
     this.#ensure(lengthBytes + text.length);
     const at = this.#length + lengthBytes;
-    let { read, written } = encoder.encodeInto(text, this.#bytes.subarray(at));
-    if (read < text.length) {
+    let written = lengthBytes === 2 ? this.#ascii(text, at) : 0;
+    if (written < text.length) {
       this.#ensure(lengthBytes + text.length * 3);
-      ({ read, written } = encoder.encodeInto(text, this.#bytes.subarray(at)));
+      written = encoder.encodeInto(text, this.#bytes.subarray(at)).written;
     }
     // A name with half of a surrogate pair has no UTF-8. The broker refuses it, which its JSON form shows.
     if (lengthBytes === 2 && written > text.length && /\p{Surrogate}/u.test(text)) return false;
@@ -87,6 +90,14 @@ class PushBody {
     else return false;
     this.#length = at + written;
     return true;
+  }
+
+  /** Copies up to the first character beyond ASCII, and returns how many. For a name this beats a call of the encoder. */
+  #ascii(text: string, at: number): number {
+    const bytes = this.#bytes;
+    let count = 0;
+    for (; count < text.length && text.charCodeAt(count) < 0x80; count++) bytes[at + count] = text.charCodeAt(count);
+    return count;
   }
 
   #ensure(count: number): void {

@@ -5,7 +5,7 @@ import type { Tracing } from '../tracing.ts';
 import { arrayIn } from '../transport/answers.ts';
 import { sendInBestForm } from '../transport/binary-fallback.ts';
 import { type MergedCall, Merger, type RequestOptions } from '../transport/merger.ts';
-import type { Call, Transport } from '../transport/transport.ts';
+import type { Answer, Call, Transport } from '../transport/transport.ts';
 import { binaryPush, readPushed } from './binary-push.ts';
 import { itemText, type OutgoingItem } from './push.ts';
 
@@ -86,7 +86,8 @@ export class Producer {
   ): Promise<PushResult[]> {
     const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
     try {
-      const results = unsent.length === 0 ? [] : await this.#post(unsent, options);
+      const answer = unsent.length === 0 ? null : await this.#post(unsent, options);
+      const results = answer === null ? [] : arrayIn<PushResult>(answer, answer.body, unsent.length);
       if (unsent.length === items.length) return results;
       let next = 0;
       return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
@@ -103,20 +104,22 @@ export class Producer {
     }
   }
 
-  async #post(
+  #post(
     items: readonly OutgoingItem[],
-    options: RequestOptions & Pick<Call, 'callerRepeats'>,
-  ): Promise<PushResult[]> {
+    { signal, retriesRefusal, callerRepeats }: RequestOptions & Pick<Call, 'callerRepeats'>,
+  ): Promise<Answer> {
     const affinityKey = `${items[0].item.queue}:${commonPartition(items) ?? '*'}:__QUEUE_MODE__`;
-    const call = { method: 'POST', path: '/api/v1/push', affinityKey, ...options } as const;
+    const path = '/api/v1/push';
     const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
     const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
+    const bodyText = bodyBytes === null ? json() : undefined;
+    const call = { method: 'POST', path, affinityKey, signal, retriesRefusal, callerRepeats, bodyText } as const;
+    if (bodyBytes === null) return this.#transport.send(call);
     const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
-    const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
-    const answer = await sendInBestForm(this.#transport, call, binary, json, () => {
+    const binary = { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
+    return sendInBestForm(this.#transport, call, binary, json, () => {
       this.#usesBinary = false;
     });
-    return arrayIn<PushResult>(answer, answer.body, items.length);
   }
 }
 

@@ -71,6 +71,8 @@ export interface PushCallbacks {
   onError?: (items: readonly PushedItem[], error: LaneError) => unknown;
 }
 
+const settled = Promise.resolve();
+
 /**
  * A push in progress: a promise, with callbacks declared on the same expression.
  *
@@ -85,13 +87,16 @@ export class PushOperation<Result> extends Promise<Result> {
 
   /** @internal `run` is called a microtask later, when the callbacks are known. */
   constructor(run: (callbacks: PushCallbacks) => Promise<Result>) {
-    let resolve!: (result: Promise<Result>) => void;
-    super((resolver) => {
+    let resolve!: (result: Result) => void;
+    let reject!: (error: unknown) => void;
+    super((resolver, rejecter) => {
       resolve = resolver;
+      reject = rejecter;
     });
     const callbacks: PushCallbacks = {};
     this.#callbacks = callbacks;
-    queueMicrotask(() => resolve(run(callbacks)));
+    // Cheaper than `queueMicrotask`, which makes an async resource.
+    void settled.then(() => run(callbacks).then(resolve, reject));
   }
 
   /** `then` returns a plain promise. */
@@ -161,16 +166,16 @@ export function outgoingItem(
   payload: unknown,
   { transactionId, traceId, headers, delayMs, dueAt }: MessageOptions,
 ): OutgoingItem {
-  const item: SentItem = {
+  const item: { -readonly [Name in keyof SentItem]: SentItem[Name] } = {
     queue,
     partition,
     transactionId: transactionId === undefined ? newTransactionId() : transactionId,
     payload,
-    ...(traceId === undefined ? {} : { traceId }),
-    ...(headers === undefined ? {} : { headers: snapshot(headers) }),
-    ...(delayMs === undefined ? {} : { delayMs }),
-    ...(dueAt === undefined ? {} : { dueAt: snapshot(dueAt) }),
   };
+  if (traceId !== undefined) item.traceId = traceId;
+  if (headers !== undefined) item.headers = snapshot(headers);
+  if (delayMs !== undefined) item.delayMs = delayMs;
+  if (dueAt !== undefined) item.dueAt = snapshot(dueAt);
   const payloadText = jsonOf(payload, 'the pushed value');
   if (payloadText !== undefined) return { item, payloadText, hasGeneratedId: transactionId === undefined };
   throw badArgument(`the pushed value is not JSON-serializable: ${typeof payload}`);
@@ -187,10 +192,9 @@ export function validateOutgoing(
 
 /** An item as it travels. */
 export function itemText({ item, payloadText }: OutgoingItem, traceHeaders: MessageHeaders | null): string {
-  const { payload: _, ...facts } = item;
-  const text = JSON.stringify(
-    traceHeaders === null ? facts : { ...facts, headers: { ...traceHeaders, ...item.headers } },
-  );
+  const { queue, partition, transactionId, traceId, delayMs, dueAt } = item;
+  const headers = traceHeaders === null ? item.headers : { ...traceHeaders, ...item.headers };
+  const text = JSON.stringify({ queue, partition, transactionId, traceId, headers, delayMs, dueAt });
   return `${text.slice(0, -1)},"payload":${payloadText}}`;
 }
 
@@ -212,7 +216,8 @@ export async function runPush(
     await callbacks.onError(items, error);
     return null;
   }
-  const refusal = await report(items, results, callbacks);
+  const hasCallbacks = (callbacks.onSuccess ?? callbacks.onDuplicate ?? callbacks.onError) !== undefined;
+  const refusal = hasCallbacks ? await report(items, results, callbacks) : refusalOf(results);
   if (refusal !== null && callbacks.onError === undefined) throw refusal;
   return results;
 }

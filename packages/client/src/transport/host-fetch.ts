@@ -6,6 +6,7 @@
 import { builtinModule } from '../host.ts';
 import { badArgument } from './answers.ts';
 import { decoded } from './content-encoding.ts';
+import type { RequestStop } from './request-stop.ts';
 
 interface NodeResponse {
   readonly statusCode?: number;
@@ -34,7 +35,7 @@ export interface FetchInit {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
-  readonly signal: AbortSignal;
+  readonly stop: RequestStop;
 }
 
 /** @throws LaneError `bad_argument` where there is no such HTTP client: in browsers, and in Node before 20.16. */
@@ -44,13 +45,13 @@ export function hostFetch(): (url: string, init: FetchInit) => Promise<Response>
   return (url, init) => send(getModule(url.startsWith('https:') ? 'node:https' : 'node:http') as NodeHttp, url, init);
 }
 
-function send(http: NodeHttp, url: string, { method, headers, body, signal }: FetchInit): Promise<Response> {
+function send(http: NodeHttp, url: string, { method, headers, body, stop }: FetchInit): Promise<Response> {
   return new Promise((resolve, reject) => {
     const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body;
     const length = bytes === undefined ? {} : { 'content-length': String(bytes.length) };
     const options = { method, headers: { 'accept-encoding': 'identity', ...headers, ...length } };
     const request = http.request(url, options, (response) => resolve(responseOf(response)));
-    signal.addEventListener('abort', () => request.destroy(new Error('aborted')), { once: true });
+    stop.onAbort = () => request.destroy(new Error('aborted'));
     // As with fetch, the cause holds the details of the failure.
     request.on('error', (error) => reject(new TypeError('fetch failed', { cause: error })));
     request.end(bytes);

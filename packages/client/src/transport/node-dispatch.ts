@@ -1,56 +1,56 @@
 /**
- * Sends requests straight to the undici dispatcher behind Node's `fetch`, skipping the web streams that make up most of
- * the cost of `fetch`. Proxies, CAs and mocks installed with `setGlobalDispatcher` apply, as does undici instrumentation.
+ * Sends requests without the web streams that make up most of the cost of `fetch`: straight to a socket, or to the undici
+ * dispatcher behind `fetch` for HTTPS and wherever an application has installed a proxy, a mock or instrumentation.
  */
 
 import { isProcess } from '../host.ts';
 import { decoded } from './content-encoding.ts';
+import {
+  globalDispatcher,
+  type HeaderField,
+  hasNodeFetch,
+  mayBypassUndici,
+  type ResponseHandler,
+} from './dispatcher.ts';
 import type { FetchInit } from './host-fetch.ts';
+import type { RequestStop } from './request-stop.ts';
+import { socketDispatcher } from './socket-dispatcher.ts';
 
 /** The part of `Response` that the client reads. */
-export interface HttpResponse extends Pick<Response, 'status' | 'ok' | 'text' | 'arrayBuffer'> {
+export interface HttpResponse extends Pick<Response, 'status' | 'ok' | 'arrayBuffer'> {
   readonly headers: Pick<Headers, 'get'>;
   readonly body?: unknown;
+  text(): string | Promise<string>;
 }
 
-type NodeBuffer = Uint8Array & { toString(encoding: 'latin1'): string };
-
-/** Version 1 of undici's dispatcher API, which all copies of undici in a process share under `dispatcherKey`. */
-interface Dispatcher {
-  dispatch(
-    request: { origin: string; path: string; method: string; headers: object; body: string | Uint8Array | null },
-    handler: {
-      onConnect(abort: (reason: unknown) => void): void;
-      onHeaders(status: number, fields: readonly NodeBuffer[]): boolean;
-      onData(chunk: Uint8Array): boolean;
-      onComplete(): void;
-      onError(error: unknown): void;
-    },
-  ): unknown;
+interface Target {
+  readonly origin: string;
+  readonly path: string;
+  readonly isPlainHttp: boolean;
+  readonly hasCredentials: boolean;
 }
 
-const dispatcherKey = Symbol.for('undici.globalDispatcher.1');
-/** Request headers that `fetch` acts on or removes. */
-const fetchHeaders: readonly string[] = ['accept-encoding', 'host'];
 const decoder = new TextDecoder();
-let inspected: unknown;
-let isNodeFetch = false;
+const targetsMax = 100;
+/** By URL. Most calls repeat one of a few. */
+const targets = new Map<string, Target>();
 
-/** Undefined outside Node, and when the application has replaced the global `fetch`. */
-function nodeDispatcher(): Dispatcher | undefined {
-  if (inspected !== fetch) {
-    inspected = fetch;
-    // The source identifies Node's function even if it was replaced before this module was loaded.
-    isNodeFetch = /internal\/deps\/undici|lazyUndici\(/.test(Function.prototype.toString.call(fetch));
-    // Node creates the dispatcher when one of the fetch classes is first used.
-    if (isNodeFetch) new Headers();
+function targetOf(url: string): Target {
+  let target = targets.get(url);
+  if (target === undefined) {
+    const { origin, protocol, pathname, search, username, password } = new URL(url);
+    const hasCredentials = username !== '' || password !== '';
+    target = { origin, path: pathname + search, isPlainHttp: protocol === 'http:', hasCredentials };
+    if (targets.size >= targetsMax) targets.clear();
+    targets.set(url, target);
   }
-  return isNodeFetch ? (globalThis as { [dispatcherKey]?: Dispatcher })[dispatcherKey] : undefined;
+  return target;
 }
 
 /** Leaves redirects to the caller, except in a browser, which hides their target. */
-export function plainFetch(url: string, init: FetchInit): Promise<HttpResponse> {
-  return fetch(url, isProcess && !('document' in globalThis) ? { ...init, redirect: 'manual' } : init);
+export function plainFetch(url: string, { stop, ...init }: FetchInit): Promise<HttpResponse> {
+  const redirect = isProcess && !('document' in globalThis) ? 'manual' : 'follow';
+  return fetch(url, { ...init, signal: stop.signal, redirect });
 }
 
 /**
@@ -58,77 +58,91 @@ export function plainFetch(url: string, init: FetchInit): Promise<HttpResponse> 
  * must be in lower case.
  */
 export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
-  const dispatcher = nodeDispatcher();
-  if (dispatcher === undefined || fetchHeaders.some((name) => name in init.headers)) return plainFetch(url, init);
-  const { origin, pathname, search, username, password } = new URL(url);
-  if (username !== '' || password !== '') return plainFetch(url, init);
-  const headers = { accept: '*/*', 'accept-encoding': 'identity', 'user-agent': 'node', ...init.headers };
-  const { method, body = null, signal } = init;
+  // `fetch` acts on these headers, or removes them.
+  if (!hasNodeFetch() || 'accept-encoding' in init.headers || 'host' in init.headers) return plainFetch(url, init);
+  const { origin, path, isPlainHttp, hasCredentials } = targetOf(url);
+  const isDirect = isPlainHttp && !('connection' in init.headers) && mayBypassUndici();
+  const dispatcher = isDirect ? socketDispatcher : globalDispatcher();
+  if (dispatcher === undefined || hasCredentials) return plainFetch(url, init);
+  const headers: Record<string, string> = { accept: '*/*', 'accept-encoding': 'identity', 'user-agent': 'node' };
+  for (const name of Object.keys(init.headers)) headers[name] = init.headers[name];
+  const { method, body = null, stop } = init;
   return new Promise((resolve, reject) => {
-    let response: BufferedResponse | undefined;
-    let abortRequest: ((reason: unknown) => void) | undefined;
-    const onError = (cause: unknown) => {
-      const error = new TypeError('fetch failed', { cause });
-      response?.end(error);
-      reject(error);
-    };
-    signal.addEventListener('abort', () => {
-      abortRequest?.(signal.reason);
-      onError(signal.reason);
-    });
-    dispatcher.dispatch(
-      { origin, path: pathname + search, method, headers, body },
-      {
-        onConnect(abort) {
-          abortRequest = abort;
-          if (signal.aborted) abort(signal.reason);
-        },
-        onHeaders(status, fields) {
-          if (status < 200) return true;
-          response = new BufferedResponse(status, fields);
-          resolve(response);
-          return true;
-        },
-        onData(chunk) {
-          response?.chunks.push(chunk);
-          return true;
-        },
-        onComplete: () => response?.end(null),
-        onError,
-      },
-    );
+    const response = new BufferedResponse(stop, resolve, reject);
+    dispatcher.dispatch({ origin, path, method, headers, body }, response);
   });
 }
 
-class BufferedResponse implements HttpResponse {
-  readonly status: number;
-  readonly ok: boolean;
-  readonly headers: HttpResponse['headers'];
-  readonly chunks: Uint8Array[] = [];
-  end!: (error: Error | null) => void;
-  readonly #ended = new Promise<Error | null>((resolve) => {
-    this.end = resolve;
-  });
+/** Collects a response, and is handed out as soon as its head has arrived. */
+class BufferedResponse implements HttpResponse, ResponseHandler {
+  status = 0;
+  ok = false;
+  readonly headers = new FieldList();
+  readonly #chunks: Uint8Array[] = [];
+  readonly #stop: RequestStop;
+  readonly #resolve: (response: HttpResponse) => void;
+  readonly #reject: (error: Error) => void;
+  #abortRequest: ((reason: Error) => void) | null = null;
+  /** Undefined until the response has ended; null if it is complete. */
+  #error: Error | null | undefined;
+  #onEnd: (() => void) | null = null;
 
-  constructor(status: number, fields: readonly NodeBuffer[]) {
-    this.status = status;
-    this.ok = status < 300;
-    this.headers = { get: (name) => headerOf(fields, name) };
+  constructor(stop: RequestStop, resolve: (response: HttpResponse) => void, reject: (error: Error) => void) {
+    this.#stop = stop;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    stop.onAbort = () => {
+      this.#abortRequest?.(stop.signal.reason);
+      this.onError(stop.signal.reason);
+    };
   }
 
-  async text(): Promise<string> {
-    const error = await this.#ended;
-    if (error !== null) throw error;
-    const isPlain = this.chunks.length === 1 && this.headers.get('content-encoding') === null;
-    return decoder.decode(isPlain ? this.chunks[0] : await this.arrayBuffer());
+  onConnect(abort: (reason: Error) => void): void {
+    this.#abortRequest = abort;
+    if (this.#stop.isAborted) abort(this.#stop.signal.reason);
+  }
+
+  onHeaders(status: number, fields: readonly HeaderField[]): boolean {
+    if (status < 200) return true;
+    this.status = status;
+    this.ok = status < 300;
+    this.headers.fields = fields;
+    this.#resolve(this);
+    return true;
+  }
+
+  onData(chunk: Uint8Array): boolean {
+    this.#chunks.push(chunk);
+    return true;
+  }
+
+  onComplete(): void {
+    this.#error ??= null;
+    this.#onEnd?.();
+  }
+
+  onError(cause: unknown): void {
+    if (this.#error !== undefined) return;
+    this.#error = new TypeError('fetch failed', { cause });
+    this.#onEnd?.();
+    this.#reject(this.#error);
+  }
+
+  text(): string | Promise<string> {
+    const isPlain = this.#error === null && this.#chunks.length === 1 && this.headers.get('content-encoding') === null;
+    return isPlain ? decoder.decode(this.#chunks[0]) : this.arrayBuffer().then((bytes) => decoder.decode(bytes));
   }
 
   async arrayBuffer(): Promise<ArrayBuffer> {
-    const error = await this.#ended;
-    if (error !== null) throw error;
-    const bytes = new Uint8Array(this.chunks.reduce((sum, { length }) => sum + length, 0));
+    if (this.#error === undefined) {
+      await new Promise<void>((resolve) => {
+        this.#onEnd = resolve;
+      });
+    }
+    if (this.#error) throw this.#error;
+    const bytes = new Uint8Array(this.#chunks.reduce((sum, { length }) => sum + length, 0));
     let at = 0;
-    for (const chunk of this.chunks) {
+    for (const chunk of this.#chunks) {
       bytes.set(chunk, at);
       at += chunk.length;
     }
@@ -138,13 +152,19 @@ class BufferedResponse implements HttpResponse {
   }
 }
 
-/** `fields` alternates names and values; `name` is in lower case. Repeated headers are joined, as in `fetch`. */
-function headerOf(fields: readonly NodeBuffer[], name: string): string | null {
-  let found: string | null = null;
-  for (let at = 0; at < fields.length; at += 2) {
-    if (fields[at].length !== name.length || fields[at].toString('latin1').toLowerCase() !== name) continue;
-    const value = fields[at + 1].toString('latin1');
-    found = found === null ? value : `${found}, ${value}`;
+class FieldList {
+  /** Names and values in turn. */
+  fields: readonly HeaderField[] = [];
+
+  /** `name` is in lower case. Repeated headers are joined, as in `fetch`. */
+  get(name: string): string | null {
+    const { fields } = this;
+    let found: string | null = null;
+    for (let at = 0; at < fields.length; at += 2) {
+      if (fields[at].length !== name.length || fields[at].toString('latin1').toLowerCase() !== name) continue;
+      const value = fields[at + 1].toString('latin1');
+      found = found === null ? value : `${found}, ${value}`;
+    }
+    return found;
   }
-  return found;
 }

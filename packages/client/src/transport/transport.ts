@@ -25,6 +25,7 @@ import { type FetchInit, hostFetch } from './host-fetch.ts';
 import { type LongPoll, LongPolls } from './long-poll.ts';
 import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
+import { RequestStop } from './request-stop.ts';
 import { jsonOf } from './snapshot.ts';
 
 /** A binary form of an answer. */
@@ -44,7 +45,7 @@ export interface Call {
   /** Body, sent as JSON. */
   readonly body?: unknown;
   /** Body as JSON text, for numbers that `JSON.stringify` cannot write. */
-  readonly bodyText?: string;
+  readonly bodyText?: string | undefined;
   /** Body in a binary form, whose type is in `headers`. */
   readonly bodyBytes?: Uint8Array<ArrayBuffer>;
   /** A binary form in which the answer may come; else it is JSON. */
@@ -58,7 +59,7 @@ export interface Call {
   /** Number of tries instead of the client's. */
   readonly attempts?: number;
   /** The caller repeats the call by itself, and hears of a failure after a few tries. */
-  readonly callerRepeats?: boolean;
+  readonly callerRepeats?: boolean | undefined;
   /** True for a long poll, which repeats 429 without limit. */
   readonly waiting?: boolean;
   readonly longPoll?: LongPoll;
@@ -67,7 +68,7 @@ export interface Call {
   /** Replaces the client's `parse` option. */
   readonly parse?: ClientSettings['parse'];
   /** Returns false for a 429, `memory_pressure` or `tier_unavailable` that the caller wants at once, without retries. */
-  readonly retriesRefusal?: (error: LaneError) => boolean;
+  readonly retriesRefusal?: ((error: LaneError) => boolean) | undefined;
   /** Subject of the call, for the choice of an address. */
   readonly affinityKey?: string;
   /** True for an answer without an end: its body is the stream itself, and the signal ends it. */
@@ -130,13 +131,13 @@ export class Transport {
   /**
    * Requests and pauses under way, each with its own controller: one signal for all would collect a listener for each.
    */
-  readonly #active = new Set<AbortController>();
+  readonly #active = new Set<RequestStop>();
   readonly #addressCheck: AddressCheck | null;
   /** Warnings of the broker that were logged. */
   readonly #warnings = new Set<string>();
   #isClosed = false;
   /** The requests of `#active` that consume. */
-  readonly #consuming = new Set<AbortController>();
+  readonly #consuming = new Set<RequestStop>();
   #consumes = true;
   /** The client's headers, once a request has checked them. */
   #headers: Readonly<Record<string, string>> | undefined;
@@ -294,7 +295,7 @@ export class Transport {
   }
 
   async #pause(millis: number, signal: AbortSignal | undefined): Promise<void> {
-    const stop = new AbortController();
+    const stop = new RequestStop();
     const onAbort = () => stop.abort();
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#active.add(stop);
@@ -317,7 +318,7 @@ export class Transport {
   async #awaitToken(work: Promise<string>, signal: AbortSignal | undefined): Promise<string> {
     const { timeoutMillis } = this.#settings;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const stop = new AbortController();
+    const stop = new RequestStop();
     const onAbort = () => stop.abort();
     const ended = new Promise<never>((_, reject) => {
       timer = startTimer(() => {
@@ -342,14 +343,13 @@ export class Transport {
     this.#throwIfEnded(call.signal);
     if (call.consumes && !this.#consumes) throw closedError();
     const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
-    const stop = new AbortController();
+    const stop = new RequestStop();
     let late = false;
     const giveUp = () => {
       late = this.#active.has(stop);
       if (late) stop.abort();
     };
-    // After a blocked event loop, timers run before a response that has arrived is read.
-    const timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
+    let timer: ReturnType<typeof setTimeout> | undefined;
     const onAbort = () => stop.abort();
     const cut = call.cut ?? call.signal;
     cut?.addEventListener('abort', onAbort, { once: true });
@@ -359,8 +359,11 @@ export class Transport {
     try {
       const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
       const url = endpoint.url + call.path;
-      const init = this.#requestOf(call, body, endpoint.url, token, stop.signal);
-      let response = await send(url, init);
+      const init = this.#requestOf(call, body, endpoint.url, token, stop);
+      const sent = send(url, init);
+      // After a blocked event loop, timers run before a response that has arrived is read.
+      timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
+      let response = await sent;
       if (isRedirect(response)) response = await follow(send, url, init, response);
       isStreaming = call.isStream === true && response.ok;
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
@@ -399,24 +402,30 @@ export class Transport {
   #headersWith(url: string, token: string | null): Record<string, string> {
     this.#headers ??= checkedHeaders(this.#settings.headers);
     const authorization = token === null ? this.#settings.basicAuth.get(url) : `Bearer ${token}`;
-    return authorization === undefined ? { ...this.#headers } : { ...this.#headers, authorization };
+    const headers: Record<string, string> = {};
+    // Adding to a spread copy is several times slower.
+    for (const name of Object.keys(this.#headers)) headers[name] = this.#headers[name];
+    if (authorization !== undefined) headers['authorization'] = authorization;
+    return headers;
   }
 
-  #requestOf(call: Call, body: FetchInit['body'], url: string, token: string | null, signal: AbortSignal): FetchInit {
-    const headers = { ...this.#headersWith(url, token), ...call.headers };
+  #requestOf(call: Call, body: FetchInit['body'], url: string, token: string | null, stop: RequestStop): FetchInit {
+    const headers = this.#headersWith(url, token);
+    if (call.headers !== undefined) Object.assign(headers, call.headers);
     if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
-    if (body === undefined) return { method: call.method, headers, signal };
+    if (body === undefined) return { method: call.method, headers, stop };
     if (typeof body === 'string') headers['content-type'] = 'application/json';
-    return { method: call.method, headers, body, signal };
+    return { method: call.method, headers, body, stop };
   }
 
   /** The body of `/health`; null when the broker is not healthy or does not answer. */
   async #health(url: string): Promise<{ readonly instance?: string } | null> {
     try {
-      const signal = AbortSignal.timeout(probeTimeoutMillis);
+      const stop = new RequestStop();
+      AbortSignal.timeout(probeTimeoutMillis).addEventListener('abort', () => stop.abort());
       // A gateway may ask for the token here, too.
       const headers = this.#headersWith(url, this.#token.held);
-      const init = { method: 'GET', headers, signal };
+      const init = { method: 'GET', headers, stop };
       const response = await follow(this.#fetch, `${url}/health`, init, await this.#fetch(`${url}/health`, init));
       const text = await response.text();
       return response.ok

@@ -1,0 +1,84 @@
+/** Version 1 of undici's dispatcher API, and the dispatcher that an application's `fetch` would use. */
+import { builtinModule } from '../host.ts';
+
+/** A header name or value: a string, or a Node `Buffer`. */
+export interface HeaderField {
+  readonly length: number;
+  toString(encoding: 'latin1'): string;
+}
+
+export interface DispatchedRequest {
+  readonly origin: string;
+  readonly path: string;
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | Uint8Array | null;
+}
+
+export interface ResponseHandler {
+  onConnect(abort: (reason: Error) => void): void;
+  /** `fields` alternates names and values. */
+  onHeaders(status: number, fields: readonly HeaderField[]): boolean;
+  onData(chunk: Uint8Array): boolean;
+  onComplete(): void;
+  onError(error: unknown): void;
+}
+
+export interface Dispatcher {
+  dispatch(request: DispatchedRequest, handler: ResponseHandler): unknown;
+}
+
+interface Diagnostics {
+  channel(name: string): { readonly hasSubscribers: boolean };
+}
+
+/** All copies of undici in a process share it. Node sets it on the first use of a fetch class. */
+const dispatcherKey = Symbol.for('undici.globalDispatcher.1');
+const holder = globalThis as { [dispatcherKey]?: Dispatcher };
+
+const diagnostics = builtinModule?.('node:diagnostics_channel') as Diagnostics | undefined;
+const events = ['request:create', 'request:headers', 'request:trailers', 'request:error', 'client:sendHeaders'];
+const channels = diagnostics && events.map((event) => diagnostics.channel(`undici:${event}`));
+
+let inspectedFetch: unknown;
+let isNodeFetch = false;
+let inspectedDispatcher: unknown;
+/** The `dispatch` method of that dispatcher, if it is an `Agent` without options. */
+let plainDispatch: unknown;
+
+/** False outside Node, and when the application has replaced the global `fetch`. */
+export function hasNodeFetch(): boolean {
+  if (inspectedFetch !== fetch) {
+    inspectedFetch = fetch;
+    // The source identifies Node's function even if it was replaced before this module was loaded.
+    isNodeFetch = /internal\/deps\/undici|lazyUndici\(/.test(Function.prototype.toString.call(fetch));
+  }
+  return isNodeFetch;
+}
+
+export function globalDispatcher(): Dispatcher | undefined {
+  if (holder[dispatcherKey] === undefined) new Headers();
+  return holder[dispatcherKey];
+}
+
+/** True when no proxy, mock, option or instrumentation would notice that a request bypasses undici. */
+export function mayBypassUndici(): boolean {
+  if (channels === undefined || channels.some((channel) => channel.hasSubscribers)) return false;
+  const dispatcher = holder[dispatcherKey];
+  if (dispatcher === undefined) return true;
+  if (inspectedDispatcher !== dispatcher) {
+    inspectedDispatcher = dispatcher;
+    plainDispatch = isPlainAgent(dispatcher) ? Object.getPrototypeOf(dispatcher).dispatch : undefined;
+  }
+  return dispatcher.dispatch === plainDispatch;
+}
+
+/** Reads private fields of undici. If a later version renames them, every request goes through undici. */
+function isPlainAgent(dispatcher: Dispatcher): boolean {
+  const symbols = Object.getOwnPropertySymbols(dispatcher);
+  const { factory, options } = Object.fromEntries(
+    symbols.map((symbol) => [symbol.description, Reflect.get(dispatcher, symbol)]),
+  );
+  if (dispatcher.constructor?.name !== 'Agent' || factory?.name !== 'defaultFactory' || !options) return false;
+  return Object.values(options).every((value) => value === undefined || value === Number.POSITIVE_INFINITY);
+}
