@@ -142,9 +142,11 @@ interface LockSocket {
   readonly identity: BigIntStats;
 }
 
+/** Runs after every write of the log, so it avoids big integers where numbers are exact. */
 function isSocketInPlace(location: string, { path, identity }: LockSocket): boolean {
-  const found = statSync(join(location, path), { bigint: true, throwIfNoEntry: false });
-  return found !== undefined && isSameFile(found, identity);
+  const bigint = identity.ino > Number.MAX_SAFE_INTEGER || identity.dev > Number.MAX_SAFE_INTEGER;
+  const found = statSync(`${location}/${path}`, { bigint, throwIfNoEntry: false });
+  return found !== undefined && BigInt(found.ino) === identity.ino && BigInt(found.dev) === identity.dev;
 }
 
 function assertHeld(location: string, folder: BigIntStats, socket: LockSocket): void {

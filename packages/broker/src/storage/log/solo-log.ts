@@ -152,6 +152,8 @@ export class SoloLog implements Log {
   /** The part of the recovery that changes files; null once it is done. */
   #finishRecovery: RecoveredLog['finish'] | null;
   #busy = false;
+  /** False while entries come one at a time, so that waiting for more would only delay them. */
+  #hasCompany = true;
   /** A sealed segment of which `onSegmentSealed` was not told yet. */
   #unreported: Segment | null = null;
   #failure: Error | null = null;
@@ -616,8 +618,13 @@ export class SoloLog implements Log {
   async #writeAll(): Promise<void> {
     try {
       while (this.#durable < this.#writable) {
-        await this.#gather();
+        const before = this.#durableSequence;
+        if (this.#options.gatherMs > 0) await this.#gatherLong();
+        else if (this.#hasCompany) await this.#gather();
+        // The turn that sealed the entry ends first.
+        else await null;
         await this.#writeGroup();
+        this.#hasCompany = this.#sequence > before + 1;
       }
     } catch (error) {
       this.#failure = error as Error;
@@ -634,7 +641,6 @@ export class SoloLog implements Log {
    * much as about ten records, and a busy loop serves other requests meanwhile; an idle loop writes at once.
    */
   async #gather(): Promise<void> {
-    if (this.#options.gatherMs > 0) return this.#gatherLong();
     let sealed = -1;
     for (let rounds = 0; rounds < gatherRoundsMax && sealed !== this.#sealed; rounds++) {
       if (this.#sealed - this.#durable >= gatherBytesMax) return;
