@@ -10,9 +10,9 @@ export type Role = (typeof roles)[number];
  * `read-only` cannot push.
  */
 export const rolesByAccess = {
-  /** Everybody, also without a token. */
+  /** No token needed. */
   public: null,
-  /** Everybody with a valid token. */
+  /** Any valid token. */
   identified: roles,
   /** To store messages. */
   'write-only': ['write-only', 'read-write', 'admin'],
@@ -27,21 +27,21 @@ export const rolesByAccess = {
 /** Right that a route asks for. */
 export type Access = keyof typeof rolesByAccess;
 
-/** Answer of `GET /api/v1/whoami`. */
+/** Response to `GET /api/v1/whoami`. */
 export interface WhoAmI {
   /** Version of the broker. */
   readonly version: string;
-  /** False when the broker asks nobody for a token: everybody is an admin. */
+  /** False if authentication is off, which makes every caller an admin. */
   readonly authentication: boolean;
   /** The token's `sub`; null when it has none, and without authentication. */
   readonly subject: string | null;
   /** Tenant that the token names; null = the default tenant. */
   readonly tenant: string | null;
   readonly roles: readonly Role[];
-  /** Rights that the roles give. */
+  /** Access levels that the roles grant. */
   readonly access: readonly Access[];
-  /** End of the token, as ISO time; null = it does not end. */
+  /** ISO time at which the token expires; null = never. */
   readonly expiresAt: string | null;
-  /** Where people see a trace, with `{traceId}` in place of its id; null = the broker does not know. */
+  /** URL template for traces, with `{traceId}` as a placeholder; null if none is configured. */
   readonly traceUrl: string | null;
 }

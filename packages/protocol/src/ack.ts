@@ -3,39 +3,39 @@
 /** Statuses of an ack. */
 export type AckStatus = 'completed' | 'failed' | 'retry' | 'dlq';
 
-/** One acknowledgement as sent. */
+/** One ack or nack. */
 export interface AckItem {
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
-  /** Id of the lease; absent or empty: none is checked. */
+  /** ID of the lease. If absent or empty, the lease is not checked. */
   readonly leaseId?: string;
   /** What to do with the message. */
   readonly status: AckStatus;
   /** Why the message failed; kept with it when it becomes a dead letter. */
   readonly error?: string;
-  /** With `retry`: no handler has begun with the message, so its delivery does not count. */
+  /** With `retry`: no handler has started on the message, so its delivery is not counted. */
   readonly unhandled?: true;
   /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
   readonly delayMs?: number;
 }
 
-/** The body of an ack. The fields of a single item may also stand beside `consumerGroup`. */
+/** The body of an ack. The fields of a single item may also be at the top level. */
 export interface AckBody {
-  /** Missing or null: queue mode. */
+  /** Missing or null: the default group. */
   readonly consumerGroup?: string | null;
-  /** Items of one partition and lease are settled together or not at all. */
+  /** Items with the same partition and lease apply atomically. */
   readonly acknowledgments: readonly AckItem[];
   /** `counts`: the response is `{count, success, failed, error}` instead of a result per item. */
   readonly answer?: 'counts';
 }
 
-/** The broker's result for one ack item. The answer to an ack is a list of these. */
+/** The result of one ack item. The response to an ack is a list of these. */
 export interface AckResult {
   /** Position in the call, from 0. */
   readonly index: number;
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
   /** True on success. */
   readonly success: boolean;
@@ -43,9 +43,9 @@ export interface AckResult {
   readonly error: string | null;
   /** True: the lease of the message's partition ended with this ack. */
   readonly leaseReleased: boolean;
-  /** True: this ack made the message a dead letter. */
+  /** True: this ack dead-lettered the message. */
   readonly dlq: boolean;
-  /** True: the message had been settled before. */
+  /** True: the message was already acked. */
   readonly noop: boolean;
 }
 
@@ -55,23 +55,23 @@ export interface ExtendBody {
   readonly seconds?: number;
 }
 
-/** Answer to a lease extension. By the contract it names the new end three times. */
+/** Response to a lease extension. The Queen MQ API has three names for the new expiry. */
 export interface ExtendResult {
   /** The lease, as it was sent. */
   readonly leaseId: string;
-  /** False: no live lease has this id. */
+  /** False: no live lease has this ID. */
   readonly success: boolean;
   /** Partitions whose lease was extended. */
   readonly renewed: number;
-  /** The earliest new end as an ISO time; null when nothing was extended. */
+  /** The earliest new expiry as an ISO time; null if nothing was extended. */
   readonly newExpiresAt: string | null;
   /** As `newExpiresAt`. */
   readonly expiresAt?: string | null;
   /** As `newExpiresAt`. */
   readonly lease_expires_at?: string | null;
-  /** Milliseconds until the new end; absent: the broker does not say. */
+  /** Milliseconds until the new expiry. Not every broker sends it. */
   readonly leaseMs?: number;
-  /** Partitions that are still under the lease; absent: the broker does not say. */
+  /** Partitions that are still leased. Not every broker sends it. */
   readonly partitionIds?: readonly string[];
   /** Why nothing was extended. */
   readonly error?: string;

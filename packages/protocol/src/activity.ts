@@ -1,11 +1,11 @@
-/** `GET /api/v1/activity`: a sample of what happens in the lanes, recorded while somebody asks for it. */
+/** `GET /api/v1/activity`: a sample of recent events, recorded only while a client polls for it. */
 
-/** `failed`: settled as failed, and delivered again. `dead`: given up. */
+/** `failed`: nacked, and redelivered. `dead`: dead-lettered. */
 export type ActivityKind = 'pushed' | 'leased' | 'completed' | 'failed' | 'dead';
 
-/** Something that happened to messages that lie next to each other in a lane. */
+/** An event that concerns consecutive messages of a partition. */
 export interface ActivityEvent {
-  /** Rises from event to event. */
+  /** Increases with each event. */
   readonly sequence: number;
   /** ISO time. */
   readonly at: string;
@@ -20,9 +20,11 @@ export interface ActivityEvent {
   readonly count: number;
 }
 
-/** Events since the last call: at most 50 for each second, of the last ten seconds. */
+/** Events since the last call: at most 50 per second, from the last ten seconds. */
 export interface Activity {
-  /** Oldest first. Empty in the first answer: recording begins with it, and ends ten seconds after the last call. */
+  /**
+   * Oldest first. Empty in the first response, which starts the recording. It stops ten seconds after the last call.
+   */
   readonly events: readonly ActivityEvent[];
   /** `after` of the next call. */
   readonly next: number;

@@ -1,6 +1,7 @@
 /**
- * `/api/v1/analytics/…`: figures in the shapes of Queen's consoles. Figures that are not measured are null, because 0 would
- * be a value. `from` and `to` are ISO times; buckets are 1, 5, 15, 60 or 360 minutes long, by the length of the range.
+ * `/api/v1/analytics/…`: metrics in the shapes of Queen's consoles. Metrics that are not measured are null, because 0
+ * would be a value. `from` and `to` are ISO times; buckets are 1, 5, 15, 60 or 360 minutes long, by the length of the
+ * range.
  */
 
 interface Range {
@@ -8,7 +9,7 @@ interface Range {
   readonly bucketMinutes: number;
 }
 
-/** `analytics/queue-lag`: how late messages were delivered. */
+/** `analytics/queue-lag`: the time from push to delivery. */
 export interface QueueLagRow {
   readonly queueName: string;
   /** Messages delivered. */
@@ -41,7 +42,7 @@ export interface QueueOperationsRow {
   readonly popPerSecond: number;
   readonly ackPerSecond: number;
   readonly emptyPerSecond: null;
-  /** Pops that waited at the end of the bucket. */
+  /** Long polls that were open at the end of the bucket. */
   readonly parkedCount: number;
 }
 
@@ -52,7 +53,7 @@ export interface QueueOperations extends Range {
   readonly queues: readonly string[];
 }
 
-/** `analytics/queue-parked-replicas`: pops that wait, by process. */
+/** `analytics/queue-parked-replicas`: long polls by process. */
 export interface ParkedPops extends Range {
   readonly series: readonly {
     readonly bucket: string;
@@ -110,7 +111,7 @@ export interface WorkloadRow {
     readonly avgLagMs: readonly (number | null)[];
     readonly maxLagMs: readonly number[];
   };
-  /** Figures of this moment. */
+  /** Current values. */
   readonly now: {
     readonly pending: number;
     readonly processing: number;
@@ -133,14 +134,14 @@ export interface Workload extends Range {
   readonly tenant: null;
 }
 
-/** `analytics/dlq-signatures`: why messages of a queue became dead letters. */
+/** `analytics/dlq-signatures`: the most common errors in a queue's dead letters. */
 export interface DeadLetterCauses {
   readonly queue: string;
   /** Dead letters of the queue. */
   readonly rowsNow: number;
-  /** Dead letters that were examined: the newest ones, at most `limit`. All figures below are of these. */
+  /** Dead letters examined: the newest, at most `limit`. The other counts refer to these. */
   readonly sample: number;
-  /** Number of dead letters by the failures charged to them. */
+  /** Number of dead letters by their failure count. */
   readonly retryCounts: Readonly<Record<string, number>>;
   /** Number of dead letters by group. */
   readonly groups: Readonly<Record<string, number>>;
@@ -150,13 +151,13 @@ export interface DeadLetterCauses {
   /** Bytes of a payload, on average; null: not measured. */
   readonly avgBytes: number | null;
   /**
-   * The eight most frequent error texts, in which ids, dates and numbers are replaced by `<id>`, `<date>` and `<n>`.
-   * `example` is one of the texts as it was, to be used as the filter `error`.
+   * The eight most frequent errors, with IDs, dates and numbers replaced by `<id>`, `<date>` and `<n>`. `example` is
+   * one original error, which can be used as the filter `error`.
    */
   readonly signatures: readonly {
     readonly text: string;
     readonly n: number;
-    /** Part of the sample, from 0 to 1. */
+    /** Fraction of the sample, from 0 to 1. */
     readonly share: number;
     readonly example: string;
   }[];
@@ -164,7 +165,7 @@ export interface DeadLetterCauses {
   readonly byDay: Readonly<Record<string, number>>;
 }
 
-/** `analytics/partition-liveness`: how many partitions were written to lately. */
+/** `analytics/partition-liveness`: counts of recently written partitions. */
 export interface PartitionLiveness {
   readonly capturedAt: string;
   /** Queues with the most partitions first. */
@@ -184,7 +185,7 @@ export interface PartitionLiveness {
   }[];
 }
 
-/** A figure over the samples of a bucket. */
+/** A metric over the samples of a bucket. */
 interface Gauge {
   readonly avg: number;
   readonly min: number;
@@ -192,7 +193,7 @@ interface Gauge {
   readonly last: number;
 }
 
-/** `analytics/system-metrics`: processor and memory of the process at this moment. */
+/** `analytics/system-metrics`: current CPU and memory use of the process. */
 export interface SystemMetrics extends Range {
   readonly replicaCount: number;
   readonly pointCount: number;
@@ -216,7 +217,7 @@ export interface SystemMetrics extends Range {
   }[];
 }
 
-/** `analytics/worker-metrics`: what the broker did, over all queues. */
+/** `analytics/worker-metrics`: the broker's traffic over all queues. */
 export interface WorkerMetrics extends Range {
   readonly pointCount: number;
   /** Newest first. */

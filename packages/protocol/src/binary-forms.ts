@@ -1,23 +1,23 @@
 /**
- * Binary forms of large requests and answers. A client names the form that it reads in `Accept`, and gets JSON from a broker that does not
+ * Binary forms of large requests and responses. A client names the form that it reads in `Accept`, and gets JSON from a broker that does not
  * know it, or where the form has no place for something.
  *
- * Numbers are little-endian. A text is a u16 length and so many bytes of UTF-8. An id is the 16 bytes of a UUID; the ids of messages that
- * stand together count up in their last 20 bits.
+ * Numbers are little-endian. A string is a u16 length and its UTF-8 bytes. An ID is the 16 bytes of a UUID; the IDs of
+ * consecutive messages count up in their last 20 bits.
  */
 export const binaryForms = {
-  /** Body of a push, as the contract has it: "QPB1". */
+  /** Body of a push, as the Queen MQ API has it: "QPB1". */
   push: 'application/x-queen-push',
   /**
-   * Answer of a push. Items that were stored one behind the other make a run:
+   * Response to a push. Items with consecutive offsets make a run:
    *
    *   "LPR1" | u32 runs | per run: u32 items | u8 0 = queued, 1 = duplicate | u64 first offset | first id
    */
   pushed: 'application/x-lanemq-pushed',
   /**
-   * Answer of a pop. Records are as the broker stores them, and `end` counts from the first record of the block:
+   * Response to a pop. Records are as the broker stores them, and `end` counts from the first record of the block:
    *
-   *   "LPB1" | u32 n, JSON object with the members of the answer apart from its messages | u32 claims
+   *   "LPB1" | u32 n, JSON object with the members of the response apart from its messages | u32 claims
    *   claim:  u64 partitionId | partition | u32 delivery attempt | u8 1 = redriven, else 0 | u32 blocks
    *   block:  u64 first offset | u64 creation time, µs | first id | u32 records | per record: u32 end | records
    *   record: u8 flags | [transactionId, 1; without it, the id's text] | [16 bytes traceId, 2] | [producerSub, 4]
@@ -25,13 +25,13 @@ export const binaryForms = {
    */
   popped: 'application/x-lanemq-popped',
   /**
-   * Body of an ack with which messages of one lease are completed. An item settles its message and those before it in the partition:
+   * Body of an ack with which messages of one lease are completed. An item acks its message and those before it in the partition:
    *
-   *   "LAB1" | consumerGroup, empty in queue mode | leaseId | per item: u64 partitionId | u64 offset
+   *   "LAB1" | consumerGroup, empty for the default group | leaseId | per item: u64 partitionId | u64 offset
    */
   ack: 'application/x-lanemq-ack',
   /**
-   * Answer of an ack without refusals and dead letters:
+   * Response to an ack without refusals and dead letters:
    *
    *   "LAR1" | per item: u8, 1 = leaseReleased, 2 = noop
    */

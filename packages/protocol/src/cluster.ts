@@ -5,19 +5,19 @@ export interface ClusterNodeRow {
   /** Name of the broker. */
   readonly nodeId: string;
   readonly hostname: string;
-  /** Always null: brokers talk over HTTP. */
+  /** Always null: brokers communicate over HTTP. */
   readonly raftAddr: null;
-  /** URL at which the other brokers reach it; null = it runs alone. */
+  /** URL at which the other brokers reach it; null for a standalone broker. */
   readonly httpAddr: string | null;
   readonly role: 'voter';
-  /** `leader`: it decides. `follower`: it passes requests on. `unreachable`: nothing was heard of it for some seconds. */
+  /** `leader` executes requests, and `follower` forwards them. `unreachable`: no heartbeat for several seconds. */
   readonly state: 'leader' | 'follower' | 'unreachable';
-  /** True for the broker that answers. */
+  /** True for the responding broker. */
   readonly local: boolean;
   readonly reachable: boolean;
-  /** Name of the broker that decides; null = none does. */
+  /** Name of the leader; null if there is none. */
   readonly leaderId: string | null;
-  /** Rises whenever a broker takes over. */
+  /** Increases with each change of leader. */
   readonly term: number;
   readonly lastLogIndex: number;
   readonly committedIndex: number;
@@ -27,24 +27,24 @@ export interface ClusterNodeRow {
   readonly version: string;
   readonly uptimeSeconds: number;
   readonly host: { readonly disk: { readonly usedPct: number; readonly writesRefused: boolean } };
-  /** False: it was removed, and takes over from no other broker. */
+  /** False: it was removed, and cannot become leader. */
   readonly mayLead: boolean;
-  /** Why it does not follow; null = it does. */
+  /** Why it is not replicating; null if it is. */
   readonly error: string | null;
 }
 
-/** A shard of a cluster, which has a log of its own, and a broker that decides. */
+/** A shard of a cluster, with its own log and leader. */
 export interface ClusterShardRow {
   readonly shard: number;
-  /** Name of the broker that decides; null = none does. */
+  /** Name of the leader; null if there is none. */
   readonly leaderId: string | null;
   readonly term: number;
 }
 
-/** Answer of `GET /api/v1/raft/status`. */
+/** Response to `GET /api/v1/raft/status`. */
 export interface ClusterStatus extends ClusterNodeRow {
   readonly engine: 'raft';
-  /** Name of the cluster; null = the broker runs alone. */
+  /** Name of the cluster; null for a standalone broker. */
   readonly clusterId: string | null;
   readonly self: string;
   /** Names of all brokers. */
@@ -56,7 +56,7 @@ export interface ClusterStatus extends ClusterNodeRow {
 
 export interface ClusterMemberRow extends ClusterNodeRow {
   readonly matchIndex: number;
-  /** Time since the broker that answers has heard of it. */
+  /** Time since the responding broker last heard from it. */
   readonly heartbeatAgeMs: number;
   /** Entries that it has not applied yet. */
   readonly lagEntries: number;
@@ -81,7 +81,7 @@ export interface TierStatus {
   readonly alerts: readonly string[];
 }
 
-/** Answer of `GET /api/v1/raft/members`. */
+/** Response to `GET /api/v1/raft/members`. */
 export interface ClusterMembers extends Pick<ClusterStatus, 'engine' | 'clusterId' | 'self' | 'voters'> {
   readonly leaderId: string | null;
   readonly term: number;
@@ -94,24 +94,24 @@ export interface ClusterMembers extends Pick<ClusterStatus, 'engine' | 'clusterI
 
 /** Body of `POST /api/v1/raft/hand-over`. */
 export interface HandOverBody {
-  /** Name of the broker that is to decide. Missing: whoever comes first. */
+  /** Name of the next leader. Default: any broker. */
   readonly to?: string;
   /** Number of the shard. Default: 0, the first one. */
   readonly shard?: number;
 }
 
-/** Its answer. */
+/** Response to a leadership transfer. */
 export interface HandOverResult {
-  /** Name of the broker that decided before. The same as `to`: nothing had to change. */
+  /** Name of the previous leader. Equal to `to` if nothing changed. */
   readonly from: string;
   readonly to: string;
-  /** Time in which nobody decided, and requests waited. */
+  /** Milliseconds without a leader, during which requests waited. */
   readonly tookMs: number;
 }
 
-/** Answer of `DELETE /api/v1/raft/members/{node}`. */
+/** Response to `DELETE /api/v1/raft/members/{node}`. */
 export interface RemovedNode {
   readonly removed: string;
-  /** Name of the broker that decides now, for the first shard. */
+  /** Name of the current leader of the first shard. */
   readonly leaderId: string | null;
 }

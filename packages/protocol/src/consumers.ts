@@ -7,11 +7,11 @@ export interface ConsumerRow extends WorkerName {
   readonly queue: string;
   /** Name of the group; `__QUEUE_MODE__` for pops without a group. */
   readonly group: string;
-  /** ISO time of the worker's oldest lease, or since when it waits for messages. */
+  /** ISO time of the worker's oldest lease, or at which it started polling. */
   readonly since: string;
-  /** Pops of the worker that wait for messages at this moment. */
+  /** The worker's open long polls. */
   readonly waiting: number;
-  /** Lanes under a live lease of the worker. */
+  /** Partitions that the worker has leased. */
   readonly leasedLanes: number;
   /** The oldest of these leases, at most ten. */
   readonly lanes: readonly {
@@ -25,11 +25,11 @@ export interface ConsumerRow extends WorkerName {
   }[];
 }
 
-/** Workers that wait for messages or hold a lease. Those with the most leases come first. */
+/** Workers that are polling or hold a lease, those with the most leases first. */
 export interface ConsumerList {
   readonly consumers: readonly ConsumerRow[];
-  /** Number of all that match, not only of those in `consumers`. */
+  /** Number of all matches, including those not in `consumers`. */
   readonly total: number;
-  /** Live leases that were taken before the last start of the broker: whose they are is not known. */
+  /** Live leases from before the broker's last start, whose workers are unknown. */
   readonly leasesNotKnown: number;
 }

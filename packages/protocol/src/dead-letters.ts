@@ -1,7 +1,7 @@
 /** `/api/v1/dlq…`: dead letters. */
 import type { MessageHeaders, PushResult } from './push.ts';
 
-/** One dead letter: a copy of the message and why a group gave up on it. */
+/** A dead letter: the message, and the error with which a group failed it. */
 export interface DeadLetter<T = unknown> {
   /** A UUID of version 7. */
   readonly id: string;
@@ -9,7 +9,7 @@ export interface DeadLetter<T = unknown> {
   readonly queue: string;
   /** Name of the partition. */
   readonly partition: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
   /** When the message was stored: ISO time, microseconds. */
   readonly createdAt: string;
@@ -21,7 +21,7 @@ export interface DeadLetter<T = unknown> {
   readonly messageId: string;
   /** Headers of the push; absent when there were none. */
   readonly headers?: MessageHeaders;
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
   /** The payload. */
   readonly data: T;
@@ -29,9 +29,9 @@ export interface DeadLetter<T = unknown> {
   readonly payload?: T;
   /** Error text of the last failed delivery. */
   readonly errorMessage: string;
-  /** Failed deliveries charged before the message became a dead letter. */
+  /** Failures counted before the message was dead-lettered. */
   readonly retryCount: number;
-  /** When the message became a dead letter: ISO time. */
+  /** ISO time at which the message was dead-lettered. */
   readonly failedAt: string;
 }
 
@@ -51,13 +51,13 @@ export interface ReplayBody {
   readonly queue?: string | null;
   /** Another partition. */
   readonly partition?: string | null;
-  /** False: only the group that gave the message up gets it again. Default true. */
+  /** False: only the group that failed the message receives it. Default true. */
   readonly toAllGroups?: boolean | null;
 }
 
 /** Result of replaying one dead letter. */
 export interface ReplayResult {
-  /** Always true; a replay that was refused is answered with an error. */
+  /** Always true; a refused replay gets an error response. */
   readonly success?: boolean;
   /** `duplicate`: the destination has it already, and the dead letter stays. */
   readonly result: 'moved' | 'duplicate';
@@ -67,7 +67,7 @@ export interface ReplayResult {
   readonly partition: string;
   /** The group. */
   readonly consumerGroup: string;
-  /** Id of the dead letter. */
+  /** ID of the dead letter. */
   readonly dlqId: string;
   /** transactionId of the dead letter. */
   readonly originalTransactionId: string;
@@ -85,14 +85,14 @@ export interface RedriveBody {
   readonly partition?: string | null;
   /** Only dead letters of this group. Default: of all groups. */
   readonly consumerGroup?: string | null;
-  /** Part of the error text. */
+  /** A substring of the error. */
   readonly error?: string | null;
   /** Bounds of the time of failure, inclusive: ISO times. */
   readonly from?: string | null;
   readonly to?: string | null;
-  /** Most messages to move, from 1. */
+  /** Maximum messages to replay, at least 1. */
   readonly max?: number | null;
-  /** Messages per second, from 1. Default: as fast as it goes. */
+  /** Messages per second, at least 1. Default: unlimited. */
   readonly perSecond?: number | null;
   /** Default: the queue and partition of each message. */
   readonly destination?: { readonly queue?: string | null; readonly partition?: string | null } | null;
@@ -102,7 +102,7 @@ export interface RedriveBody {
   readonly dryRun?: boolean;
 }
 
-/** The request of a redrive, repeated in its answers; null: not given. */
+/** The request of a redrive, repeated in its responses; null: not given. */
 interface RedriveRequest {
   readonly queue?: string;
   readonly partition?: string | null;
@@ -139,7 +139,7 @@ export interface Redrive extends RedriveRequest {
   readonly lastError: string | null;
 }
 
-/** Answer that shows one redrive. */
+/** A response with one redrive. */
 export interface ShownRedrive {
   /** Always true. */
   readonly success: true;
@@ -147,7 +147,7 @@ export interface ShownRedrive {
   readonly redrive: Redrive;
 }
 
-/** Answer of a redrive, or of deleting dead letters, with `dryRun`. */
+/** Response to a redrive or purge with `dryRun`. */
 export interface DeadLetterCount {
   /** Always true. */
   readonly success: true;
@@ -157,10 +157,7 @@ export interface DeadLetterCount {
   readonly matched: number;
 }
 
-/**
- * Answer of deleting the dead letters of a message, of a queue or of a group. Names that were not given are absent or
- * null.
- */
+/** Response to deleting the dead letters of a message, queue or group. Names that were not given are absent or null. */
 export interface DeletedDeadLetters {
   /** Always true. */
   readonly success: true;

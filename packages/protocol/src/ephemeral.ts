@@ -6,7 +6,7 @@
 /** What to do with a push that does not fit into the queue. */
 export type EphemeralPolicy = 'reject' | 'dropOldest';
 
-/** A pop that waits may linger for up to `ms` milliseconds until `count` messages are there. */
+/** A long poll lingers for up to `ms` milliseconds until `count` messages are available. */
 export interface EphemeralWindow {
   readonly ms: number;
   readonly count: number;
@@ -14,27 +14,30 @@ export interface EphemeralWindow {
 
 /** Options of an ephemeral queue. Missing ones have the defaults of the broker. */
 export interface EphemeralOptions {
-  /** Most payload bytes that the queue holds; default and ceiling: `--ephemeral-queue-bytes`. */
+  /** Maximum payload bytes. The default and upper limit is `--ephemeral-queue-bytes`. */
   readonly maxBytes?: number;
-  /** Most messages that the queue holds; default and ceiling: `--ephemeral-queue-length`. */
+  /** Maximum number of messages. The default and upper limit is `--ephemeral-queue-length`. */
   readonly maxLength?: number;
-  /** Default `reject`: the push is refused with `queue_full`. `dropOldest`: the oldest messages make room. */
+  /**
+   * When the queue is full, `reject` (the default) refuses the push with `queue_full`, and `dropOldest` drops the
+   * oldest messages.
+   */
   readonly policy?: EphemeralPolicy;
   /** Seconds after which a message is dropped, consumed or not; 0 (the default) = never. */
   readonly ttlSeconds?: number;
-  /** Seconds after which a message that was popped and not acked comes again; default 30, at most 86,400. */
+  /** Visibility timeout in seconds; default 30, at most 86,400. */
   readonly leaseSeconds?: number;
   /** Redeliveries after which a message is dropped; default 5, at most 1,000. */
   readonly retryLimit?: number;
-  /** Missing = a pop is answered with the first message. */
+  /** If missing, a long poll returns with the first message. */
   readonly windowBuffer?: EphemeralWindow;
 }
 
-/** Options in force; without `windowBuffer` there is none. */
+/** The options in effect. `windowBuffer` is absent if it is off. */
 export type EphemeralOptionsInForce = Required<Omit<EphemeralOptions, 'windowBuffer'>> &
   Pick<EphemeralOptions, 'windowBuffer'>;
 
-/** Body of `POST /api/v1/ephemeral/push`. All of its messages are taken, or none. */
+/** Body of `POST /api/v1/ephemeral/push`. Its messages are stored atomically. */
 export interface EphemeralPushBody {
   /** 1 to 512 bytes without control characters, like the partition. */
   readonly queue: string;
@@ -48,7 +51,7 @@ export interface EphemeralPushed {
 }
 
 export interface EphemeralMessage<T = unknown> {
-  /** Names the message in an ack, and the place behind which a follower goes on. */
+  /** Identifies the message in an ack, and the position after which a subscriber resumes. */
   readonly id: string;
   readonly partition: string;
   /** Earlier deliveries to this group; 0 for the first. */
@@ -56,14 +59,14 @@ export interface EphemeralMessage<T = unknown> {
   readonly payload: T;
 }
 
-/** Answer of `GET /api/v1/ephemeral/pop`. */
+/** Response to `GET /api/v1/ephemeral/pop`. */
 export interface EphemeralPopped<T = unknown> {
   readonly queue: string;
   /** Empty when there is nothing. */
   readonly messages: readonly EphemeralMessage<T>[];
 }
 
-/** `completed` settles a message; after `failed` and `retry` it comes again at once. */
+/** `completed` acks a message; `failed` and `retry` redeliver it at once. */
 export type EphemeralAckStatus = 'completed' | 'failed' | 'retry';
 
 /** Body of `POST /api/v1/ephemeral/ack`. */
@@ -77,10 +80,10 @@ export interface EphemeralAckBody {
 /**
  * What became of an acked message.
  *
- *   acked        it is settled for the group
+ *   acked        the group is done with it
  *   redelivered  it comes again, or was dropped because its retries are used up
  *   stale        it belongs to contents that are gone: the broker was restarted, or the queue reset
- *   unknown      the group has no such message leased: it was settled before, dropped, or its lease has ended
+ *   unknown      the group has no such message leased: it was acked before, dropped, or its lease has ended
  */
 export type EphemeralAckOutcome = 'acked' | 'redelivered' | 'stale' | 'unknown';
 
@@ -89,7 +92,7 @@ export interface EphemeralAcked {
   readonly results: readonly { readonly id: string; readonly outcome: EphemeralAckOutcome }[];
 }
 
-/** Answer of `POST /api/v1/ephemeral/configure`, with the options as they were sent. */
+/** Response to `POST /api/v1/ephemeral/configure`, with the options as they were sent. */
 export interface EphemeralConfigured {
   readonly queue: string;
   readonly options: EphemeralOptions;
@@ -110,43 +113,43 @@ export interface EphemeralDeletion {
   readonly declared: boolean;
 }
 
-/** Messages that were dropped: for the bounds of the queue, for their age, after their last retry. */
+/** Dropped messages by cause: the queue's limits, their age, or exhausted retries. */
 export interface EphemeralDrops {
   readonly bounds: number;
   readonly ttl: number;
   readonly retry: number;
 }
 
-/** `declared`: it was configured, and comes back empty after a restart. `implicit`: the first push, pop or follower made it. */
+/** `declared`: it was configured, and comes back empty after a restart. `implicit`: the first push, pop or subscriber created it. */
 export type EphemeralTier = 'declared' | 'implicit';
 
 export interface EphemeralQueueRow {
   readonly queue: string;
   readonly tier: EphemeralTier;
-  /** Messages that a group still has to settle, or that wait for the first group. */
+  /** Messages that some group has not acked, or that wait for the first group. */
   readonly depth: number;
-  /** Payload bytes in memory, those included that are only kept for followers. */
+  /** Payload bytes in memory, including those kept only for subscribers. */
   readonly bytes: number;
   readonly partitions: number;
   readonly groups: number;
-  /** Requests that follow the queue at this moment. */
+  /** Open event streams on the queue. */
   readonly followers: number;
   readonly drops: EphemeralDrops;
   readonly options: EphemeralOptionsInForce;
 }
 
-/** Answer of `GET /api/v1/ephemeral/queues`. */
+/** Response to `GET /api/v1/ephemeral/queues`. */
 export interface EphemeralQueueList {
   readonly queues: readonly EphemeralQueueRow[];
   readonly count: number;
-  /** Memory that the ephemeral queues of all tenants take on this broker. */
+  /** Memory used by the ephemeral queues of all tenants on this broker. */
   readonly cellBytes: number;
 }
 
-/** Answer of `GET /api/v1/ephemeral/queues/{queue}/depth`. */
+/** Response to `GET /api/v1/ephemeral/queues/{queue}/depth`. */
 export interface EphemeralDepth {
   readonly queue: string;
-  /** The group that the figures are about; null = all. */
+  /** The group that the counts refer to; null = all. */
   readonly group: string | null;
   readonly tier: EphemeralTier;
   readonly pending: number;
@@ -156,17 +159,17 @@ export interface EphemeralDepth {
   readonly groups: readonly {
     readonly group: string;
     readonly pending: number;
-    /** Messages that were dropped before the group had got them. */
+    /** Messages that were dropped before the group received them. */
     readonly skipped: number;
   }[];
 }
 
-/** Answer of `GET /api/v1/system/ephemeral`. */
+/** Response to `GET /api/v1/system/ephemeral`. */
 export interface EphemeralSwitch {
   readonly ephemeralEnabled: boolean;
 }
 
-/** Data of an event `message` of a followed ephemeral queue. Its id is the event's. */
+/** Data of an event `message` of a followed ephemeral queue. Its ID is the event's. */
 export interface EphemeralEvent<T = unknown> {
   readonly partition: string;
   readonly payload: T;
@@ -175,7 +178,7 @@ export interface EphemeralEvent<T = unknown> {
 /**
  * Data of an event `missed`: messages between the last event and the next are not in memory any more, or not in the log.
  *
- *   dropped    the follower was slower than the queue keeps messages, or was away for longer
+ *   dropped    the queue dropped messages before the subscriber read them
  *   restarted  the broker was restarted, or the queue reset: what was before is gone
  *   removed    retention has removed messages of the lane
  */

@@ -1,6 +1,6 @@
 /** One row of the error table. */
 export interface ErrorFacts {
-  /** HTTP status of an answer that carries the code. */
+  /** HTTP status of a response that carries the code. */
   readonly status: number;
   /** True: the same request may be sent again unchanged and may then succeed. */
   readonly retriable: boolean;
@@ -8,7 +8,7 @@ export interface ErrorFacts {
 }
 
 /**
- * Every code the broker answers with. Statuses, client errors and docs/reference/errors.md derive from this table.
+ * Every code the broker returns. Statuses, client errors and docs/reference/errors.md derive from this table.
  * A code keeps its meaning for ever; a retired one is never used again.
  */
 export const errorTable = {
@@ -246,11 +246,11 @@ export type ErrorCode = keyof typeof errorTable;
 
 /** The body of a refusal, but for those of {@link ErrorBodyV1}. Some routes say more in it. */
 export interface ErrorBody {
-  /** For people. */
+  /** A human-readable message. */
   readonly error: string;
-  /** For programs. */
+  /** The stable error code. */
   readonly code: ErrorCode;
-  /** There where the answers of a route have `success`. */
+  /** Present on routes whose responses have `success`. */
   readonly success?: false;
   readonly [fact: string]: unknown;
 }
@@ -263,6 +263,6 @@ export interface ErrorBodyV1 {
   readonly status: number;
   /** The name of that status. */
   readonly error: string;
-  /** For people. */
+  /** A human-readable message. */
   readonly message: string;
 }

@@ -19,14 +19,14 @@ interface Registration extends FilteredGroup {
   readonly queuePaused: boolean;
 }
 
-/** Lanes on which a group fails: the next message of each has failed three times, or is tried in vain for a minute. */
+/** Partitions in which a group's next message has failed three times, or has been failing for a minute. */
 export interface FailingLanes {
   readonly lanes: number;
-  /** ISO time since which the message that has failed for longest is tried; null: not known. */
+  /** ISO time since which the longest-failing message has been attempted; null if unknown. */
   readonly since: string | null;
-  /** The error that most of the lanes have; null: not known. */
+  /** The most common error of these partitions; null if unknown. */
   readonly lastError: string | null;
-  /** All of it in a sentence. */
+  /** A one-sentence summary. */
   readonly text: string;
 }
 
@@ -38,21 +38,21 @@ export interface GroupRow extends Registration {
   readonly topics: readonly string[];
   /** The queue. */
   readonly queueName: string;
-  /** Leased partitions and waiting pops; not a number of workers, of which each may have several. */
+  /** Leased partitions plus long polls. One worker may count several times. */
   readonly members: number;
   /** Partitions in which the group has a position. */
   readonly partitionCursors: number;
-  /** Partitions with unsettled messages. */
+  /** Partitions with unacked messages. */
   readonly partitionsWithLag: number;
-  /** Unsettled messages, leased ones included. */
+  /** Unacked messages, including leased ones. */
   readonly totalLag: number;
-  /** Messages among these that the group gets again, although its position is behind them. */
+  /** The part of the lag that comes from redrives and bounded replays. */
   readonly replayPending: number;
   /** False: partitions in which the group has no position yet may hold more. */
   readonly lagIsExact: boolean;
-  /** Age in seconds of the oldest unsettled message. */
+  /** Age in seconds of the oldest unacked message. */
   readonly maxTimeLag: number;
-  /** Null: the group fails on no lane. */
+  /** Null if no partition is failing. */
   readonly failing: FailingLanes | null;
   /** `Dead` without members, else `Lagging` above 300 seconds, else `Stable`. */
   readonly state: 'Stable' | 'Lagging' | 'Dead';
@@ -66,9 +66,9 @@ export interface GroupRow extends Registration {
 export interface GroupPartition {
   /** Name of the partition. */
   readonly partition: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
-  /** Id of the live lease; null: none. */
+  /** ID of the live lease; null: none. */
   readonly workerId: string | null;
   /** Always null: not recorded. */
   readonly lastConsumedAt: null;
@@ -76,9 +76,9 @@ export interface GroupPartition {
   readonly totalConsumed: number;
   /** Offset of the next message to read; null: the group has no position there yet. */
   readonly nextOffset: number | null;
-  /** Messages that the group has still to consume. */
+  /** Messages that the group has not acked. */
   readonly offsetLag: number;
-  /** Messages among these that the group gets again. */
+  /** The part of the lag that comes from redrives and bounded replays. */
   readonly replayPending: number;
   /** Age of the group's next message. */
   readonly timeLagSeconds: number;
@@ -100,7 +100,7 @@ export interface GroupOnQueue extends Registration {
   readonly partitions: readonly GroupPartition[];
   /** Partitions of the queue. */
   readonly partitionsTotal: number;
-  /** True when more follow behind the page. */
+  /** True if there are more queues after this page. */
   readonly partitionsTruncated: boolean;
 }
 
@@ -114,11 +114,11 @@ export interface LaggingPartition {
   readonly partition_name: string;
   /** A UUID. */
   readonly partition_id: string;
-  /** Id of the live lease; null: none. */
+  /** ID of the live lease; null: none. */
   readonly worker_id: string | null;
   /** Always `queen`. */
   readonly kind: string;
-  /** Messages that the group has still to consume. */
+  /** Messages that the group has not acked. */
   readonly offset_lag: number;
   /** Age of the group's next message. */
   readonly time_lag_seconds: number;
@@ -148,41 +148,42 @@ export interface GroupPosition {
   readonly partition: string;
   /** Offset of the next message to read; null: no position. */
   readonly offset: number | null;
-  /** Text that was stored with the position by a transaction; null: none. */
+  /** Metadata that a transaction stored with the position, or null. */
   readonly metadata: string | null;
 }
 
-/** Answer to a request for positions. */
+/** Response to a request for positions. */
 export interface GroupPositions {
   /** The group. */
   readonly consumerGroup: string;
   /** In the order of the request. */
   readonly entries: readonly GroupPosition[];
-  /** True when there are more than one answer holds. */
+  /** True if the list was truncated. */
   readonly truncated: boolean;
 }
 
 /** The body of a seek: one target, and with `until` the end of a replay. Without a body it is `toEnd`. */
 export interface SeekBody {
-  /** The next message is the first one that is pushed from now on. */
+  /** Seeks to the next message that is pushed. */
   readonly toEnd?: boolean | null;
-  /** The next message is the oldest that is kept. */
+  /** Seeks to the oldest retained message. */
   readonly toBeginning?: boolean | null;
-  /** ISO time: the next message is the first one of that time or later. */
+  /** ISO time: seeks to the first message at or after it. */
   readonly timestamp?: string | null;
   /** Offset of the next message. */
   readonly offset?: number | null;
   /** ISO time: messages pushed at that time or later are not repeated. */
   readonly until?: string | null;
   /**
-   * With `until`: `resume` goes on where the group was, `end` with messages pushed after the seek. Default `resume`.
+   * With `until`: `resume` returns to the group's previous position, and `end` continues with messages pushed after the
+   * seek. Default `resume`.
    */
   readonly afterwards?: 'resume' | 'end' | null;
   /** True: only count what the seek would do. Default false. */
   readonly dryRun?: boolean;
 }
 
-/** Answer of a seek with `dryRun`; nothing was changed. */
+/** Response to a seek with `dryRun`; nothing was changed. */
 export interface SeekCount {
   /** Always true. */
   readonly success: true;
@@ -192,15 +193,15 @@ export interface SeekCount {
   readonly queueName: string;
   /** The partition; null: all. */
   readonly partitionName: string | null;
-  /** Partitions in which the seek would move the group. */
+  /** Partitions that the seek would affect. */
   readonly partitions: number;
-  /** Messages that the group has settled and would get again. */
+  /** Acked messages that would be redelivered. */
   readonly repeated: number;
-  /** Messages that the group has not settled and would never get. */
+  /** Unacked messages that would be skipped. */
   readonly skipped: number;
 }
 
-/** Answer of a seek. */
+/** Response to a seek. */
 export interface SeekResult {
   /** True on success. */
   readonly success: boolean;
@@ -213,23 +214,23 @@ export interface SeekResult {
   /** The target, as it was sent. */
   readonly seekToEnd?: boolean;
   readonly seekToBeginning?: boolean;
-  /** ISO time; null: the target was no time. */
+  /** ISO time; null if the target was not a time. */
   readonly targetTimestamp?: string | null;
-  /** Null: the target was no offset. */
+  /** Null if the target was not an offset. */
   readonly targetOffset?: number | null;
-  /** Number of partitions in which the group was moved. */
+  /** Number of partitions that the seek affected. */
   readonly partitionsUpdated: number;
   /** ISO time at which the replay ends; null or absent: no end. */
   readonly until?: string | null;
-  /** With `until`: where the group goes on after the replay. */
+  /** With `until`: where the group continues after the replay. */
   readonly afterwards?: 'resume' | 'end';
-  /** With `until`: number of kept messages that the group gets once more. */
+  /** With `until`: number of retained messages that are redelivered. */
   readonly messages?: number;
   /** Always true. */
   readonly updated?: boolean;
 }
 
-/** Answer of deleting a group, whether or not it existed. */
+/** Response to deleting a group, whether or not it existed. */
 export interface GroupDeletion {
   /** True on success. */
   readonly success: boolean;
@@ -245,7 +246,7 @@ export interface GroupDeletion {
   readonly queues: readonly string[];
 }
 
-/** Answer of deleting a group with `dryRun`; nothing was changed. */
+/** Response to deleting a group with `dryRun`; nothing was changed. */
 export interface GroupDeletionCount {
   /** Always true. */
   readonly success: true;
@@ -258,17 +259,17 @@ export interface GroupDeletionCount {
   readonly queues: readonly string[];
   /** Positions that would be removed. */
   readonly partitions: number;
-  /** Messages that the group has not settled. */
+  /** Messages that the group has not acked. */
   readonly unread: number;
 }
 
-/** The body that moves the start of a group. */
+/** The body that changes the start of a group. */
 export interface GroupStartBody {
   /** ISO time. */
   readonly subscriptionTimestamp: string;
 }
 
-/** Answer of moving the start of a group. */
+/** Response to changing the start of a group. */
 export interface GroupStart {
   /** True on success. */
   readonly success: boolean;
@@ -284,13 +285,13 @@ export interface GroupStart {
 export interface PauseBody {
   /** ISO time at which the pause ends by itself. Default: never. */
   readonly until?: string | null;
-  /** Who pauses, at most 128 bytes. */
+  /** The operator's name, at most 128 bytes. */
   readonly by?: string | null;
   /** Why, at most 200 bytes. */
   readonly reason?: string | null;
 }
 
-/** Answer of pausing or resuming a queue, a partition of it, or a group on it. */
+/** Response to pausing or resuming a queue, partition or group. */
 export interface PauseResult {
   /** True on success. */
   readonly success: boolean;
@@ -306,18 +307,18 @@ export interface PauseResult {
   readonly pausedAt: string | null;
   /** ISO time at which the pause ends by itself; null: never, or not paused. */
   readonly until: string | null;
-  /** Who paused, and why; null: not told, or not paused. */
+  /** The operator's name and reason; null if not given, or not paused. */
   readonly by: string | null;
   readonly reason: string | null;
   /** False when the state was the same before. */
   readonly changed: boolean;
 }
 
-/** How far a group has come in a queue. */
+/** A group's watermark in a queue. */
 export interface GroupProgress {
   readonly consumerGroup: string;
   readonly queue: string;
-  /** ISO time: every message that was stored before it is settled, but for those of the partitions in `behind`. */
+  /** ISO time. Every message stored before it is acked, except in the partitions in `behind`. */
   readonly through: string;
   /** The partitions whose next message is the oldest, up to 1000. */
   readonly behind: readonly {

@@ -3,35 +3,34 @@
 /** State of the broker. */
 export interface Health {
   /**
-   * `healthy` while the broker takes writes, `settling` while it opens its log again, `stopping`, or `failed`; `partial` while some of its shards
-   * do not take writes.
+   * `healthy` while the broker accepts writes, `settling` while it reopens its log, `stopping`, or `failed`; `partial`
+   * while some shards reject writes.
    */
   readonly status: string;
   /** Identifies a broker of this API for clients; says nothing about how the broker replicates. */
   readonly engine?: string;
-  /** Version of the contract that clients know this API under. */
+  /** The version of the Queen MQ API that the broker implements. */
   readonly version?: string;
   /** Version of the broker. */
   readonly lanemq?: string;
-  /** Drawn when the process starts: two addresses that show different values at the same time are two brokers. */
+  /**
+   * A random ID of the process, or of the cluster. Addresses that report different values lead to unrelated brokers.
+   */
   readonly instance?: string;
-  /** Description of a problem, for people; empty: none. */
+  /** A human-readable description of a problem, or empty. */
   readonly detail?: string;
-  /** Those of several shards that do not take writes; missing: all do. */
+  /** Shards that reject writes; absent if there are none. */
   readonly failingShards?: readonly { readonly shard: number; readonly status: string; readonly detail: string }[];
-  /** Where groups start whose first pop does not say: `all` or `new`. */
+  /** The default start of a new group: `all` or `new`. */
   readonly defaultSubscriptionMode?: string;
-  /** The certificate of a broker that speaks TLS. */
+  /** The TLS certificate, if the broker has one. */
   readonly certificate?: {
     /** ISO 8601. */
     readonly expiresAt: string;
-    /** True while its files have changed and cannot be used: the broker's log says why. */
+    /** True while the certificate files have changed and cannot be loaded. The broker's log has the cause. */
     readonly stale: boolean;
   };
-  /**
-   * For clients that expect these fields. `term` counts the openings of the log; `applied`, `commit` and `lag` are
-   * numbers of entries.
-   */
+  /** For Queen MQ clients. `term` counts how often the log was opened; `applied`, `commit` and `lag` count entries. */
   readonly raft?: {
     readonly role: string;
     readonly leader: boolean;

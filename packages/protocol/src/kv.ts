@@ -3,7 +3,7 @@
 /** Names of the operations on keys. */
 export type KvOperationName = 'get' | 'getMany' | 'getPrefix' | 'put' | 'putIfAbsent' | 'delete' | 'incr' | 'check';
 
-/** A namespace that belongs to one partition of an existing queue. Its keys are deleted with the queue. */
+/** A namespace that belongs to one partition of an existing queue. Its keys are deleted with either. */
 export interface KvScopedNamespace {
   /** Follows the rules of a tenant-wide namespace. */
   readonly name: string;
@@ -11,7 +11,7 @@ export interface KvScopedNamespace {
   readonly partition: string;
 }
 
-/** One operation on keys, as the body of a call has it. Which fields an operation takes stands in docs/reference/http. */
+/** One key operation. docs/reference/http/kv-and-locks.md lists the fields of each. */
 export interface KvOperationBody {
   /** Name of the operation. */
   readonly op: KvOperationName;
@@ -19,29 +19,29 @@ export interface KvOperationBody {
   readonly ns: string | KvScopedNamespace;
   /** 1 to 512 bytes. */
   readonly key?: string;
-  /** Of `getMany`. */
+  /** For `getMany`. */
   readonly keys?: readonly string[];
-  /** Of `getPrefix`: the prefix of the keys, at least one character. */
+  /** For `getPrefix`: the prefix of the keys, at least one character. */
   readonly prefix?: string;
-  /** Of `getPrefix`: only keys behind this one. */
+  /** For `getPrefix`: only keys after this one. */
   readonly after?: string | null;
-  /** Of `getPrefix`: rows of the page, by default 100, at most 1000. */
+  /** For `getPrefix`: page size. Default 100, at most 1000. */
   readonly limit?: number;
-  /** Of `getPrefix`: the rows have no values. */
+  /** For `getPrefix`: omits the values. */
   readonly keysOnly?: boolean;
   /** Any JSON value, at most 64 KiB. */
   readonly value?: unknown;
-  /** Seconds after which the key is gone. Writes of a value take this or `forever`. */
+  /** Time to live in seconds. A write of a value needs this or `forever`. */
   readonly ttlSeconds?: number;
   /** The key stays until it is deleted. */
   readonly forever?: true;
   /** The version that the key must have; 0 = it must not exist. */
   readonly expect?: number;
-  /** The whole call is undone when the operation does not apply. */
+  /** If the condition fails, the whole call is aborted. */
   readonly required?: boolean;
-  /** Of `incr`: a whole number. */
+  /** For `incr`: an integer. */
   readonly delta?: number;
-  /** Of `incr`: least and greatest value that the sum may have. */
+  /** For `incr`: lower and upper bound of the result. */
   readonly min?: number;
   readonly max?: number;
 }
@@ -54,7 +54,7 @@ export interface KvRow {
   readonly value?: unknown;
   /** Greater than that of every earlier write. */
   readonly version: number;
-  /** ISO time at which the key is gone; null = it stays. */
+  /** ISO time at which the key expires; null = never. */
   readonly expiresAt: string | null;
   /** ISO time of its last write. */
   readonly updatedAt: string;
@@ -62,7 +62,7 @@ export interface KvRow {
 
 /** Result of `get`. */
 export interface KvGetResult extends Partial<KvRow> {
-  /** Place of the operation in the call, from 0. */
+  /** Index of the operation in the call, from 0. */
   readonly index: number;
   readonly op: 'get';
   /** False: the key does not exist, and there are no more fields. */
@@ -78,7 +78,7 @@ export interface KvGetManyResult {
   readonly rows: readonly KvRow[];
   /** The keys that do not exist. */
   readonly missing: readonly string[];
-  /** True when the answer became too large: keys that stand in neither list have to be read again. */
+  /** True if the response reached its size limit. Read the keys that are in neither list again. */
   readonly truncated: boolean;
 }
 
@@ -106,7 +106,7 @@ export interface KvWriteResult {
   readonly key: string;
   /** Present only when the operation did not apply. */
   readonly reason?: KvReason;
-  /** Value of the key now. Missing when the key does not exist, and when a check held. */
+  /** Current value of the key. Missing if the key does not exist, and after a successful check. */
   readonly value?: unknown;
   /** Version of that value, or of the deletion. Missing when the key did not exist. */
   readonly version?: number;
@@ -115,17 +115,17 @@ export interface KvWriteResult {
 /** Result of one operation. */
 export type KvResult = KvGetResult | KvGetManyResult | KvGetPrefixResult | KvWriteResult;
 
-/** Answer to `POST /api/v1/kv`. */
+/** Response to `POST /api/v1/kv`. */
 export interface KvResults {
   /** One for each operation, in the same order. */
   readonly results: readonly KvResult[];
 }
 
-/** Answer to a call of which nothing was done, because a required operation did not apply. */
+/** Response to a call that was aborted because a required operation did not apply. */
 export interface KvPreconditionLost {
   readonly ok: false;
   readonly reason: 'kv_precondition';
-  /** Place of that operation in the call, from 0. */
+  /** Index of that operation in the call, from 0. */
   readonly failedIndex: number;
   readonly kvReason: KvReason;
   /** Value of the key. Missing when the key does not exist. */
@@ -139,7 +139,7 @@ export interface KvWatchBody {
   readonly key?: string;
   /** Prefix of the keys, at least one character. */
   readonly prefix?: string;
-  /** Changes with a greater version are wanted; missing = only the present version is. */
+  /** Returns changes with a greater version. If missing, returns only the current version. */
   readonly after?: number | null;
   /** How long to wait for a change: by default 30,000, at most 60,000. */
   readonly waitMs?: number;
@@ -153,9 +153,9 @@ export interface KvDeletion {
   readonly deleted: true;
 }
 
-/** Answer to it. */
+/** Response to a watch. */
 export interface KvChanges {
-  /** Present values of the changed keys, in the order of their versions; each key once. */
+  /** Current values of the changed keys, in version order; each key once. */
   readonly changes: readonly (KvRow | KvDeletion)[];
   /** `after` of the next watch. */
   readonly next: number;
@@ -181,14 +181,14 @@ export type KvRefusalReason =
   | 'kv_value_too_large'
   | 'kv_key_too_large';
 
-/** Answer to `GET /api/v1/resources/kv/namespaces`. */
+/** Response to `GET /api/v1/resources/kv/namespaces`. */
 export interface KvNamespaces {
   /** In the order of their names. */
   readonly namespaces: readonly {
     readonly namespace: string;
     /** Number of keys; expired ones count for some seconds longer. */
     readonly keys: number;
-    /** Memory that the keys take. */
+    /** Memory used by the keys. */
     readonly bytes: number;
   }[];
 }
@@ -202,15 +202,15 @@ export interface KvListBody {
   /** By default 100, at most 1000. */
   readonly limit?: number;
   readonly keysOnly?: boolean;
-  /** With keys that have expired and are still in memory. */
+  /** Includes expired keys that are still in memory. */
   readonly includeExpired?: boolean;
 }
 
-/** Answer to it. */
+/** Response to a watch. */
 export interface KvList {
   readonly rows: readonly (KvRow & { readonly expired: boolean })[];
   readonly truncated: boolean;
   readonly nextAfter: string | null;
-  /** Of the keys and values in the rows. */
+  /** Bytes of the keys and values in the rows. */
   readonly bytes: number;
 }

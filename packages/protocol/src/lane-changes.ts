@@ -1,27 +1,27 @@
-/** `…/partitions/{partition}/give-up` and `…/try-now`: help for a group that does not get on in a lane. */
+/** `…/partitions/{partition}/give-up` and `…/try-now`: unblocking a stuck partition. */
 
 /** The body of a give-up. */
 export interface GiveUpBody {
-  /** Offset of the message to give up, `head` in the answer to `why`. Another one is refused: the group has moved on. */
+  /** Offset of the message to dead-letter: `head` in the response of `why`. Refused if the head has moved. */
   readonly offset: number;
-  /** Error text of the dead letter. Default: the text of the last failure, if one is known. */
+  /** Error of the dead letter. Default: that of the last failure, if known. */
   readonly reason?: string | null;
 }
 
-/** Answer of a give-up: the message is a dead letter, and the group goes on behind it. */
+/** Response to `give-up`: the message is dead-lettered, and the group continues after it. */
 export interface GiveUpResult {
   /** Always true. */
   readonly success: true;
   readonly consumerGroup: string;
   readonly queueName: string;
   readonly partitionName: string;
-  /** The message that was given up. */
+  /** The message that was dead-lettered. */
   readonly offset: number;
   /** Offset of the group's next message. */
   readonly nextOffset: number;
 }
 
-/** Answer of `try-now`: no lease, hold or failure count is left, and the next pop gets the message. */
+/** Response to `try-now`: the lease, retry delay and failure count are cleared, and the next pop gets the message. */
 export interface TryNowResult {
   /** Always true. */
   readonly success: true;
@@ -30,16 +30,16 @@ export interface TryNowResult {
   readonly partitionName: string;
   /** Offset of the group's next message. */
   readonly nextOffset: number;
-  /** True: a worker had the message under a lease, and may still be at it. */
+  /** True: a worker had leased the message, and may still be processing it. */
   readonly endedLease: boolean;
 }
 
-/** Answer of `try-now` for all lanes of a queue. */
+/** Response to `try-now` for all partitions of a queue. */
 export interface TryAllNowResult {
   /** Always true. */
   readonly success: true;
   readonly consumerGroup: string;
   readonly queueName: string;
-  /** Lanes whose next message waited for a retry, and does not any more. */
+  /** Partitions whose retry delay was ended. */
   readonly lanes: number;
 }

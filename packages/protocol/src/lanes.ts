@@ -7,42 +7,42 @@ import type { LaneStanding } from './why.ts';
  */
 export type LaneSort = 'stuck' | 'leased' | 'waiting' | 'name';
 
-/** A lane, and how one group stands there. */
+/** A partition, with the state of one group in it. */
 export interface RankedLane {
   /** Name of the queue. */
   readonly queue: string;
-  /** Name of the lane. */
+  /** Name of the partition. */
   readonly partition: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
-  /** The group with the most trouble, or the one that was asked for; null: no group reads the queue. */
+  /** The requested group, or else the one in the worst state; null if no group reads the queue. */
   readonly standing: LaneStanding | null;
 }
 
-/** The first lanes of a ranking, or those with a prefix. */
+/** The top partitions of a ranking, or those with a prefix. */
 export interface LaneRanking {
   /** Name of the queue. */
   readonly queue: string;
   readonly sort: LaneSort;
   /** At most 100. */
   readonly lanes: readonly RankedLane[];
-  /** Number of all lanes that match, not only of those in `lanes`. */
+  /** Number of all matching partitions, including those not in `lanes`. */
   readonly total: number;
   /** False: the search ended early, and there are at least `total`. */
   readonly totalIsExact: boolean;
 }
 
-/** What a text names. Each list has at most 20 rows. */
+/** Search results. Each list has at most 20 rows. */
 export interface Found {
-  /** The text, as it was asked for. */
+  /** The search string. */
   readonly text: string;
-  /** Queues whose name contains the text. */
+  /** Queues whose name contains the search string. */
   readonly queues: readonly string[];
-  /** Groups whose name contains the text, with their queue. */
+  /** Groups whose name contains the search string, with their queue. */
   readonly groups: readonly { readonly group: string; readonly queue: string }[];
-  /** Lanes of exactly this name, in all queues. */
+  /** Partitions with exactly this name, in all queues. */
   readonly lanes: readonly { readonly queue: string; readonly partition: string; readonly partitionId: string }[];
-  /** The message with this id; null: none. A transactionId is found within its lane only, by `messages`. */
+  /** The message with this ID, or null. To find a `transactionId`, use `GET /api/v1/messages`. */
   readonly message: {
     readonly queue: string;
     readonly partition: string;
@@ -50,6 +50,6 @@ export interface Found {
     readonly transactionId: string;
     readonly offset: number;
   } | null;
-  /** False: a list was cut. */
+  /** False: a list was truncated. */
   readonly isComplete: boolean;
 }

@@ -1,5 +1,6 @@
 /**
- * Limits of the contract, each with its own error. Sizes are bytes, times milliseconds, unless the name says otherwise.
+ * Limits of the API, each with its own error. Sizes are bytes, times milliseconds, unless the name says
+ * otherwise.
  */
 export const limits = {
   /** Largest request body, after decompression. */
@@ -39,14 +40,14 @@ export const limits = {
   popPartitionsMax: 64,
   popTimeoutMsDefault: 30_000,
   popTimeoutMsMax: 60_000,
-  /** Payload bytes of one pop answer; the first message is always delivered. */
+  /** Payload bytes of one pop response; the first message is always delivered. */
   popBytesMax: 32 * 1024 * 1024,
   conflatedMessagesMax: 64,
   /** Bytes of the name that a worker gives itself in its pops, and of the name of whoever pauses. */
   consumerBytesMax: 128,
   /** Bytes of the reason of a pause. */
   pauseReasonBytesMax: 200,
-  /** A lane whose next message is tried for longer than this, and is not settled, counts as stuck. */
+  /** A partition whose next message has been attempted for longer than this counts as stuck. */
   stuckAfterSeconds: 300,
   /** A group fails on a lane whose next message has failed so often, or failed and is tried for longer than these seconds. */
   failingAfterFailures: 3,
@@ -54,23 +55,20 @@ export const limits = {
   /** Lanes of one ranking, by default and at most. */
   lanesPageDefault: 20,
   lanesPageMax: 100,
-  /** Workers in one answer. */
+  /** Workers in one response. */
   consumersPageMax: 1000,
-  /** Queues in the answer of `partition-liveness`. */
+  /** Queues in the response of `partition-liveness`. */
   livenessPageDefault: 20,
   livenessPageMax: 200,
-  /** Rows of each list in the answer of a search. */
+  /** Rows of each list in the response of a search. */
   foundRowsMax: 20,
   leaseSecondsDefault: 60,
   leaseSecondsMax: 7 * 24 * 3600,
   /** Under the retry policy `backoff`: the longest wait of a failed message, unless `retryDelay` is longer. */
   backoffWaitMsMax: 60_000,
-  /** Under `backoff`: retries of a message before it is given up, unless `retryLimit` was set. */
+  /** Under `backoff`: retries of a message before it is dead-lettered, unless `retryLimit` was set. */
   backoffRetriesMax: 20,
-  /**
-   * Under `backoff`: a message's leases that may end without an answer before it is given up, unless `maxDeliveries`
-   * was set.
-   */
+  /** Under `backoff`: expired leases before a message is dead-lettered, unless `maxDeliveries` was set. */
   lostLeasesMax: 10,
   deadLetterPageMax: 1000,
   deadLetterPageDefault: 100,
@@ -86,16 +84,16 @@ export const limits = {
   errorTextBytesMax: 4096,
   /** Single partitions that may be paused at the same time, in all queues together. */
   pausedPartitionsMax: 10_000,
-  /** Rows of one answer about groups, by default and at most. */
+  /** Rows of one response about groups, by default and at most. */
   groupPartitionsDefault: 1000,
   groupPartitionsMax: 5000,
   /** Partitions per queue that the list of groups examines for the oldest message. */
   groupListPartitionsMax: 100_000,
-  /** Positions that one request may name, and one answer may list. */
+  /** Positions that one request may name, and one response may list. */
   positionsMax: 65_536,
   /** Nesting of arrays and objects in a body. */
   jsonDepthMax: 1000,
-  /** How far ahead the time of a due message may lie: 366 days. */
+  /** How far ahead a message may be delayed: 366 days. */
   dueDelayMsMax: 366 * 24 * 3600 * 1000,
   /** Messages that wait for their time, in all queues together. */
   dueMessagesMax: 1_000_000,
@@ -119,7 +117,9 @@ export const limits = {
   fetchEntryBytesMax: 8 * 1024 * 1024,
   fetchRecordsMax: 10_000,
   fetchWaitMsMax: 30_000,
-  /** Bytes after which the answer of a fetch or a list of changed partitions ends, as if its own limit were reached. */
+  /**
+   * Bytes after which the response of a fetch or a list of changed partitions ends, as if its own limit were reached.
+   */
   fetchAnswerBytesMax: 32 * 1024 * 1024,
   /** Waiting fetches, and the entries of all of them; above either a fetch that would wait is refused with `retry`. */
   parkedFetchesMax: 16_384,
@@ -130,7 +130,7 @@ export const limits = {
   /** Queues of one listing. */
   queuesPageMax: 10_000,
   queuesPageDefault: 10_000,
-  /** Namespaces, tasks or queues of one page of figures. */
+  /** Namespaces, tasks or queues of one page of metrics. */
   labelsPageMax: 1000,
   labelsPageDefault: 1000,
   /** Partitions of one page of a queue's detail, depth or sizes. */
@@ -147,7 +147,7 @@ export const limits = {
   messagesPageBytes: 8 * 1024 * 1024,
   peekPageMax: 1000,
   peekPageDefault: 100,
-  /** Groups in the answer of a peek. */
+  /** Groups in the response of a peek. */
   peekGroupsMax: 100,
   /** Traces that are kept, and their bytes in memory; the oldest are removed first. */
   tracesMax: 100_000,

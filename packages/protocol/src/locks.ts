@@ -4,23 +4,25 @@ import type { KvOperationBody } from './kv.ts';
 /** Names of the operations on locks. */
 export type LockOperationName = 'acquire' | 'renew' | 'release' | 'get';
 
-/** One operation on a lock, as the body of a call has it. Which fields an operation takes stands in docs/reference/http. */
+/** One lock operation. docs/reference/http/kv-and-locks.md lists the fields of each. */
 export interface LockOperationBody {
   /** Name of the operation. */
   readonly op: LockOperationName;
   /** Name of the lock: 1 to 256 bytes, without control characters and `#`. */
   readonly name: string;
-  /** Who acquires or renews: at most 256 bytes. An owner that acquires again gets the slot that it has. */
+  /** The holder's name, at most 256 bytes. An owner that acquires again keeps its slot. */
   readonly owner?: string;
-  /** Of `acquire` and `renew`: seconds after which the slot is free again. */
+  /** For `acquire` and `renew`: time to live in seconds. */
   readonly ttlSeconds?: number;
-  /** Of `acquire`: number of holders at the same time, 1 to 1,024, by default 1. All who use a name give the same. */
+  /**
+   * For `acquire`: number of concurrent holders, 1 to 1,024. Default 1. All users of a name must pass the same value.
+   */
   readonly limit?: number;
-  /** Of `acquire`, when it is the only operation of its call: how long to wait for a slot, at most 60,000; by default 0. */
+  /** For an `acquire` that is alone in its call: milliseconds to wait for a slot, at most 60,000. Default 0. */
   readonly waitMs?: number;
-  /** Of `renew` and `release`: the slot that is held, by default 0. */
+  /** For `renew` and `release`: the slot that is held. Default 0. */
   readonly slot?: number;
-  /** Of `renew` and `release`: the token that the last `acquire` or `renew` gave. */
+  /** For `renew` and `release`: the token from the last `acquire` or `renew`. */
   readonly token?: number;
 }
 
@@ -36,7 +38,7 @@ export interface LockHolderDetail extends LockHolder {
   readonly token: number;
   /** ISO time at which the slot was acquired. */
   readonly since: string;
-  /** ISO time at which the slot is free unless it is renewed; null = it was written by hand, and stays. */
+  /** ISO time at which the slot expires unless it is renewed; null if its key was written directly, without a TTL. */
   readonly expiresAt: string | null;
   /** ISO time of the last renewal, or of the acquisition. */
   readonly renewedAt: string;
@@ -44,7 +46,7 @@ export interface LockHolderDetail extends LockHolder {
 
 /** What all results have. */
 interface LockResultPlace {
-  /** Place of the operation in the call, from 0. */
+  /** Index of the operation in the call, from 0. */
   readonly index: number;
   readonly name: string;
 }
@@ -55,7 +57,7 @@ export interface LockGrant {
   readonly slot: number;
   /** Fencing token: greater than all tokens that the slot had before. */
   readonly token: number;
-  /** Operation on keys that fails a transaction, or a call on keys, unless the slot is still held with this token. */
+  /** A key operation that aborts a transaction or key call unless the slot is still held with this token. */
   readonly guard: KvOperationBody;
 }
 
@@ -69,7 +71,7 @@ export type LockAcquireResult = LockResultPlace & { readonly op: 'acquire' } & (
       } & LockGrant)
     | {
         readonly acquired: false;
-        /** Queen brokers also say `contended`, when others were quicker several times. */
+        /** Queen MQ brokers also return `contended`, after losing several races. */
         readonly reason: 'held' | 'contended';
         readonly holders: readonly LockHolder[];
       }
@@ -106,13 +108,13 @@ export interface LockGetResult extends LockResultPlace {
 /** Result of one operation. */
 export type LockResult = LockAcquireResult | LockRenewResult | LockReleaseResult | LockGetResult;
 
-/** Answer to `POST /api/v1/locks`. */
+/** Response to `POST /api/v1/locks`. */
 export interface LockResults {
   /** One for each operation, in the same order. */
   readonly results: readonly LockResult[];
 }
 
-/** Answer to `GET /api/v1/resources/locks`. */
+/** Response to `GET /api/v1/resources/locks`. */
 export interface LockList {
   /** Slots that are held, by the names of their locks. */
   readonly locks: readonly ({ readonly name: string } & LockHolderDetail)[];

@@ -3,8 +3,8 @@ import type { MessageHeaders } from './push.ts';
 import type { Block, ShownOptions } from './queues.ts';
 
 /**
- * `dead_letter` when a group gave the message up, else `completed` when queue mode has consumed it, else `processing`
- * under a live lease of any group, else `pending`.
+ * `dead_letter` if a group dead-lettered the message, else `completed` if the default group acked it, else
+ * `processing` under a live lease of any group, else `pending`.
  */
 export type MessageStatus = 'pending' | 'processing' | 'completed' | 'dead_letter';
 
@@ -12,11 +12,11 @@ export type MessageStatus = 'pending' | 'processing' | 'completed' | 'dead_lette
 interface MessageFacts {
   /** A UUID of version 7. */
   readonly id: string;
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
   /** A UUID, or null. */
   readonly traceId?: string | null;
-  /** User who pushed the message, where the broker knows users; else null. */
+  /** Subject of the token that pushed the message, or null. */
   readonly producerSub?: string | null;
   /** Headers of the push; absent when there were none. */
   readonly headers?: MessageHeaders;
@@ -24,17 +24,17 @@ interface MessageFacts {
   readonly createdAt: string;
   /** Position in the partition, from 0. */
   readonly offset?: number;
-  /** The payload; null when it is encrypted and the broker has no key that fits. */
+  /** The payload; null if it is encrypted and the broker lacks its key. */
   readonly data: unknown;
   /** As `data`. */
   readonly payload?: unknown;
-  /** False: the payload is encrypted, and the broker has no key that fits. */
+  /** False: the payload is encrypted, and the broker lacks its key. */
   readonly payloadAvailable?: boolean;
   /** True: the payload is stored encrypted. */
   readonly isEncrypted?: boolean;
-  /** Due time, while the message waits for it; otherwise absent. */
+  /** The delivery time while the message is delayed; otherwise absent. */
   readonly dueAt?: string;
-  /** True when the message was cancelled before its due time; otherwise absent. */
+  /** True if the message was cancelled; otherwise absent. */
   readonly cancelled?: true;
 }
 
@@ -50,7 +50,7 @@ export interface MessageRow extends MessageFacts {
   readonly partitionId: string;
   /** State of the message. */
   readonly status: MessageStatus;
-  /** Status in queue mode; null when nobody consumes the queue without a group. */
+  /** Status in the default group; null if that group does not consume the queue. */
   readonly queueStatus?: MessageStatus | null;
   /** Number of named groups that have consumed the message, and of all named groups. */
   readonly busStatus?: { readonly consumedBy: number; readonly totalGroups: number };
@@ -68,9 +68,9 @@ export interface MessageRow extends MessageFacts {
   readonly segment?: { readonly seq: number; readonly frameIdx: number };
 }
 
-/** How a queue is consumed: without a group, by named ones, by both or by nobody. */
+/** How a queue is consumed: by the default group, by named groups, by both or by none. */
 export interface ConsumptionMode {
-  /** True when the queue is consumed without a group. */
+  /** True if the default group consumes the queue. */
   readonly hasQueueMode: boolean;
   /** Number of named groups. */
   readonly busGroupsCount: number;
@@ -78,7 +78,7 @@ export interface ConsumptionMode {
   readonly type: 'hybrid' | 'queue' | 'bus' | 'none';
 }
 
-/** Fields behind the rows of a page of messages. */
+/** Fields after the rows of a page of messages. */
 export interface MessageListEnd {
   /** Number of all matches. */
   readonly total: number;
@@ -98,9 +98,9 @@ export interface MessageList extends MessageListEnd {
 
 /** One message with its state in every group. */
 export interface MessageDetail extends MessageRow {
-  /** Error text of the dead letter; null: the message is none. */
+  /** Error of the dead letter; null if the message is not one. */
   readonly errorMessage: string | null;
-  /** Failed deliveries charged. */
+  /** Failures counted. */
   readonly retryCount: number;
   /** Options of the queue. */
   readonly queueConfig: ShownOptions;
@@ -117,7 +117,7 @@ export interface MessageDetail extends MessageRow {
 
 /**
  * State of a message in one group. `dead`: it is a dead letter of the group; `held`: behind a failed message that waits for its retry; `delayed`: held by
- * `delayedProcessing` or `windowBuffer` of the queue, or because a message up to this one waits for its due time.
+ * `delayedProcessing` or `windowBuffer` of the queue, or because a message up to this one is delayed.
  */
 export type PeekState = 'consumed' | 'dead' | 'leased' | 'held' | 'delayed' | 'cancelled' | 'ready';
 
@@ -135,13 +135,13 @@ export interface PeekGroup {
     readonly to: number;
     readonly expiresAt: string;
   } | null;
-  /** Failures charged to the group's next message. */
+  /** Failures counted for the group's next message. */
   readonly retryCount: number;
-  /** Failures after which the next one makes the group give the message up; null: nothing is counted. */
+  /** Retries before the message is dead-lettered; null if failures are not counted. */
   readonly retryLimit: number | null;
   /** Deliveries of the group's next message. */
   readonly deliveryAttempts: number;
-  /** Leases of the group's next message that ended without an answer, under the retry policy `backoff`. */
+  /** Expired leases of the group's next message, under the retry policy `backoff`. */
   readonly lostLeases: number;
   /** Messages up to this offset are delivered one by one; null: none are. */
   readonly oneByOneThrough: number | null;
@@ -155,7 +155,7 @@ export interface PeekGroup {
 
 /** A message of a peek. */
 export interface PeekRecord extends MessageFacts {
-  /** True when a group gave the message up. */
+  /** True if a group has dead-lettered the message. */
   readonly deadLetter: boolean;
   /** State of the message in each group; `until` is the earliest ISO time at which the state ends, or null. */
   readonly states: readonly { readonly group: string; readonly state: PeekState; readonly until: string | null }[];
@@ -167,11 +167,11 @@ export interface PeekHead {
   readonly queue: string;
   /** Name of the partition. */
   readonly partition: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
   /** UUID of the partition. */
   readonly id: string;
-  /** Oldest offset that is kept. */
+  /** Oldest retained offset. */
   readonly logStart: number;
   /** Offset of the next record that will be written. */
   readonly nextOffset: number;
@@ -183,7 +183,7 @@ export interface PeekHead {
   readonly groups: readonly PeekGroup[];
 }
 
-/** A look into one partition. */
+/** A page of one partition's messages, with their state in each group. */
 export interface Peek extends PeekHead {
   /** In the order of their offsets. */
   readonly records: readonly PeekRecord[];

@@ -1,4 +1,4 @@
-/** The contract between broker and clients: tables of errors, limits and options, and the JSON of requests and answers. */
+/** Shared by broker and clients: tables of errors, limits and options, and the JSON of requests and responses. */
 
 export { type Access, type Role, roles, rolesByAccess, type WhoAmI } from './access.ts';
 export type { AckBody, AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from './ack.ts';

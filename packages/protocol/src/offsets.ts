@@ -1,7 +1,7 @@
 /** Reads by offset: `POST /api/v1/fetch`, `/api/v1/fetch/offsets` and `/api/v1/partitions/changed`. */
 import type { MessageHeaders } from './push.ts';
 
-/** Why an entry has no answer. */
+/** Why an entry has no result. */
 export type EntryError =
   | 'UNKNOWN_TOPIC_OR_PARTITION'
   | 'OFFSET_OUT_OF_RANGE'
@@ -11,29 +11,29 @@ export type EntryError =
 
 /** The body of a fetch. */
 export interface FetchBody {
-  /** Each entry is answered separately, in the order of the request. */
+  /** Each entry has its own result, in the order of the request. */
   readonly entries: readonly {
     readonly queue: string;
     /** Default `Default`. */
     readonly partition?: string;
     /** Offset of the first record to read. Default 0. */
     readonly offset?: number;
-    /** Most payload and header bytes of the entry; its first record is returned whatever its size. Default 1 MiB. */
+    /** Maximum payload and header bytes of the entry; its first record is returned whatever its size. Default 1 MiB. */
     readonly maxBytes?: number;
   }[];
   /** Milliseconds to wait for `minBytes`. Default 0. */
   readonly maxWaitMs?: number;
   /** Default 1. */
   readonly minBytes?: number;
-  /** Most payload and header bytes of the whole answer. Default: no bound. */
+  /** Maximum payload and header bytes of the whole response, which never exceeds 32 MiB. */
   readonly maxBytes?: number;
 }
 
-/** A record as reads by offset return it. */
+/** A message, as reads by offset return it. */
 export interface FetchedRecord<T = unknown> {
   /** Position in the partition, from 0. */
   readonly offset: number;
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
   /** The stored payload. */
   readonly payload: T;
@@ -41,9 +41,9 @@ export interface FetchedRecord<T = unknown> {
   readonly headers?: MessageHeaders;
   /** ISO time with microseconds of the push that stored it. */
   readonly ts: string;
-  /** Due time, while the record waits for it; otherwise absent. */
+  /** The delivery time while the message is delayed; otherwise absent. */
   readonly dueAt?: string;
-  /** True when the message was cancelled before its due time; otherwise absent. */
+  /** True if the message was cancelled; otherwise absent. */
   readonly cancelled?: true;
 }
 
@@ -55,9 +55,9 @@ interface Bounds {
   readonly partition: string;
   /** Offset of the next record that will be written. */
   readonly highWatermark: number;
-  /** Oldest offset that is kept. */
+  /** Oldest retained offset. */
   readonly logStartOffset: number;
-  /** Absent when the entry was answered. */
+  /** Absent if the entry succeeded. */
   readonly error?: EntryError | (string & {});
 }
 
@@ -80,7 +80,7 @@ export interface OffsetsBody {
 
 /** The first record of a partition at or after a time. */
 export interface FoundOffset extends Bounds {
-  /** null: no record is as young as the time. */
+  /** Null if all records are older than the time. */
   readonly offset: number | null;
   /** ISO time of the record; null: there is none. */
   readonly ts: string | null;
@@ -90,9 +90,9 @@ export interface FoundOffset extends Bounds {
 export interface ChangedBody {
   readonly entries: readonly {
     readonly queue: string;
-    /** The `safeTime` of the answer before. Default: all partitions. */
+    /** The `safeTime` of the previous response. Default: all partitions. */
     readonly since?: string | null;
-    /** The `next` of the page before. */
+    /** The `next` of the previous page. */
     readonly after?: string | null;
     /** Size of the page, 1 to 1,000. Default 1,000. */
     readonly limit?: number;
@@ -107,7 +107,7 @@ export interface ChangedPartition {
   readonly id: string;
   /** Offset of the newest record; −1 when none was ever written. */
   readonly lastOffset: number;
-  /** Oldest offset that is kept. */
+  /** Oldest retained offset. */
   readonly logStart: number;
   /** ISO time of the newest record. */
   readonly lastWriteAt: string;
@@ -121,11 +121,11 @@ export interface ChangedEntry {
   readonly partitions?: readonly ChangedPartition[];
   /** `after` of the next page; null on the last one. */
   readonly next?: string | null;
-  /** Absent when the entry was answered. */
+  /** Absent if the entry succeeded. */
   readonly error?: EntryError | (string & {});
 }
 
-/** Answer to a request for changed partitions. */
+/** Response to a request for changed partitions. */
 export interface ChangedPage {
   /** The next `since`: no write is missed between the two. */
   readonly safeTime: string;

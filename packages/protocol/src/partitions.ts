@@ -25,7 +25,9 @@ export interface PartitionRateBody {
 
 /** The rate limit of one partition. */
 export interface PartitionRate {
+  /** Name of the queue. */
   readonly queue: string;
+  /** Name of the partition. */
   readonly partition: string;
   /** The limit in effect, in messages per second for each group; 0 = no limit. */
   readonly maxPerSecond: number;
@@ -35,8 +37,11 @@ export interface PartitionRate {
 
 /** The result of cancelling a message. */
 export interface MessageCancellation {
+  /** Name of the queue. */
   readonly queue: string;
+  /** Name of the partition. */
   readonly partition: string;
+  /** Offset of the message. */
   readonly offset: number;
   /** False if the message was already cancelled; the lists are then empty. */
   readonly changed: boolean;

@@ -1,29 +1,29 @@
-/** `GET /api/v1/pop…`: answers of pops. Without messages the answer is a 204 without a body. */
+/** `GET /api/v1/pop…`: responses of pops. Without messages the response is a 204 without a body. */
 import type { MessageHeaders } from './push.ts';
 
 /** A message as a pop delivers it. */
 export interface WireMessage {
   /** A UUID of version 7. */
   readonly id: string;
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
   /** A UUID, or null. */
   readonly traceId: string | null;
   /** The payload. */
   readonly data: unknown;
-  /** Texts that travel with the message beside its payload; absent: none. */
+  /** String headers of the message; absent if there are none. */
   readonly headers?: MessageHeaders;
-  /** User who pushed the message, where the broker knows users; else null. */
+  /** Subject of the token that pushed the message, or null. */
   readonly producerSub: string | null;
   /** When the message was stored: ISO time, microseconds. */
   readonly createdAt: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
   /** Name of the partition. */
   readonly partition: string;
-  /** Id of the lease; empty with commit on delivery. */
+  /** ID of the lease; empty with `autoAck`. */
   readonly leaseId: string;
-  /** The group; null: queue mode. */
+  /** The group; null for the default group. */
   readonly consumerGroup: string | null;
   /** 1 at the first delivery. */
   readonly deliveryAttempt: number;
@@ -33,7 +33,7 @@ export interface WireMessage {
   readonly redriven?: true;
 }
 
-/** The answer of a pop. `partition` and `partitionId` are those of the first message, and empty without one. */
+/** Response to a pop. `partition` and `partitionId` are those of the first message, or empty if there is none. */
 export interface Delivery {
   /** The group has a filter. */
   readonly filtered?: true;
@@ -43,24 +43,24 @@ export interface Delivery {
   readonly queue: string;
   /** Name of the partition. */
   readonly partition: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
-  /** Id of the lease, which covers all partitions of the answer; empty: none. */
+  /** ID of the lease, which covers all partitions of the response; empty: none. */
   readonly leaseId: string;
   /** The group. */
   readonly consumerGroup: string;
-  /** Messages of one partition stand together, in order of their offsets. */
+  /** Grouped by partition, in offset order. */
   readonly messages: readonly WireMessage[];
   /** Number of partitions of the messages. */
   readonly partitionsClaimed: number;
-  /** Length of the lease in milliseconds, from the delivery on. Absent unless the pop had `tellLease`. */
+  /** Lease duration in milliseconds from the delivery. Absent unless the pop had `tellLease`. */
   readonly leaseMs?: number;
   /** True: leases of the only message expired repeatedly, so it may crash its worker. Absent unless the pop had `tellLease`. */
   readonly suspect?: true;
   /** True: the group gets the newest message of each partition only. */
   readonly conflation?: true;
-  /** True: conflation was asked for, and the group was registered without it. */
+  /** True: the pop asked for conflation, but the group was registered without it. */
   readonly conflationConflict?: true;
-  /** Values that the broker chose, where the pop left them open. */
+  /** Values that the broker chose for omitted parameters. */
   readonly autopilot?: { readonly partitions: number; readonly batch: number };
 }

@@ -1,6 +1,6 @@
 import { limits } from './limits.ts';
 
-/** One option of a queue: its type, default and bounds as the contract gives them. */
+/** One option of a queue: its type, default and bounds as the Queen MQ API gives them. */
 export interface QueueOptionFacts {
   /** `list`: of integers, each between `min` and `max`. */
   readonly type: 'integer' | 'number' | 'boolean' | 'text' | 'list';
@@ -16,7 +16,7 @@ export type QueueOptionValue = number | boolean | string | readonly number[];
 
 const secondsMax = 10 * 365 * 24 * 3600;
 
-/** In the order in which answers list them. `maxQueueSize` is a second name of `maxSize`. */
+/** In the order in which responses list them. `maxQueueSize` is a second name of `maxSize`. */
 export const queueOptionTable = {
   priority: {
     type: 'integer',
@@ -31,8 +31,8 @@ export const queueOptionTable = {
     min: 0,
     max: 7 * 24 * 3600,
     meaning:
-      'Default lease duration (visibility timeout) in seconds, at least 1. Unless set, it is 60 for an ' +
-      'unconfigured queue and under the backoff retry policy.',
+      'Lease duration (visibility timeout) in seconds, at least 1. Unless set, it is 60, or 300 for a configured ' +
+      'queue under the immediate retry policy.',
   },
   retryLimit: {
     type: 'integer',
@@ -41,7 +41,7 @@ export const queueOptionTable = {
     max: 1_000_000,
     meaning:
       'Retries after a nack before a message is dead-lettered or dropped. Unless set, it is 20 under the backoff ' +
-      'retry policy.',
+      'retry policy and 3 under immediate.',
   },
   retryDelay: {
     type: 'integer',
@@ -64,7 +64,7 @@ export const queueOptionTable = {
     default: 3600,
     min: 0,
     max: secondsMax,
-    meaning: 'Seconds after which an undelivered message is skipped; 0 = never. Applies only if set explicitly.',
+    meaning: 'Seconds after which an undelivered message is skipped; 0 = never. Off unless set.',
   },
   deadLetterQueue: {
     type: 'boolean',
@@ -138,14 +138,14 @@ export const queueOptionTable = {
   retentionSinkHold: {
     type: 'text',
     default: '',
-    meaning: 'Stored for Queen MQ clients, and has no effect; [A-Za-z0-9._-], at most 64.',
+    meaning: 'Has no effect, and does not delay retention. Stored for Queen MQ clients; up to 64 of [A-Za-z0-9._-].',
   },
   retentionSinkHoldMaxSeconds: {
     type: 'integer',
     default: 604_800,
     min: 0,
     max: 31_536_000,
-    meaning: 'Stored for Queen MQ clients, and has no effect; 60 or more, or 0.',
+    meaning: 'Has no effect. Stored for Queen MQ clients; 0, or at least 60.',
   },
   maxLeaseSeconds: {
     type: 'integer',
@@ -221,7 +221,7 @@ export const queueOptionTable = {
   },
 } as const satisfies Record<string, QueueOptionFacts>;
 
-/** Options that responses leave out while they have their default, and that release 1a8a4eaa ignores. */
+/** Options that responses leave out while they have their default, and that release 0.3 ignores. */
 export const sparseQueueOptions = [
   'retryPolicy',
   'retrySchedule',
@@ -273,7 +273,8 @@ export type ReadQueueOption =
   | { readonly ok: false; readonly message: string };
 
 /**
- * Reads the value that a client sent for an option: checked against the table, and clamped where the contract clamps.
+ * Reads the value that a client sent for an option: checked against the table, and clamped where the Queen MQ API
+ * clamps.
  */
 export function readQueueOption(name: QueueOptionName, value: unknown): ReadQueueOption {
   const refuse = (what: string): ReadQueueOption => ({ ok: false, message: `${name} ${what}` });

@@ -59,7 +59,7 @@ export interface QueueV1List {
 
 /** Messages of one partition. */
 export interface PartitionDepthV1<Long = number | string> {
-  /** The partition, from 0 on. */
+  /** The partition, from 0. */
   readonly partition: number;
   /** Number of messages. */
   readonly depth: number;
@@ -83,9 +83,9 @@ export interface QueueV1Depth<Long = number | string> extends QueueV1Description
 
 /** A message to enqueue. */
 export interface NewMessageV1<Long = number | string> {
-  /** Decides the partition and is not stored: messages of one key are in one partition. */
+  /** Selects the partition, and is not stored. */
   readonly key: string;
-  /** The message's place in its partition. */
+  /** Sort key within the partition. */
   readonly seq: Long;
   /** Any JSON value, byte for byte. Default null. */
   readonly value?: unknown;
@@ -93,14 +93,14 @@ export interface NewMessageV1<Long = number | string> {
   readonly dedupId?: string;
 }
 
-/** The body of an enqueue: up to 1,000 messages, stored together or not at all. */
+/** The body of an enqueue: up to 1,000 messages, stored atomically. */
 export interface EnqueueV1Body<Long = number | string> {
   readonly messages: readonly NewMessageV1<Long>[];
 }
 
 /** The broker's result for one message. */
 export interface EnqueueResult {
-  /** The partition that holds the message, from 0 on. */
+  /** The partition that holds the message, from 0. */
   readonly partition: number;
   /** A ULID; with `DUPLICATE` the one of the message stored first. */
   readonly id: string;
@@ -108,7 +108,7 @@ export interface EnqueueResult {
   readonly status: 'CREATED' | 'DUPLICATE' | (string & {});
 }
 
-/** Answer to an enqueue. */
+/** Response to an enqueue. */
 export interface EnqueuedV1 {
   /** Messages that were stored by this request. */
   readonly accepted: number;
@@ -118,9 +118,9 @@ export interface EnqueuedV1 {
 
 /** A message of a partition. */
 export interface MessageV1<T = unknown, Long = number | string> {
-  /** The partition, from 0 on. */
+  /** The partition, from 0. */
   readonly partition: number;
-  /** A ULID; tells messages of one seq apart. */
+  /** A ULID, which distinguishes messages with the same seq. */
   readonly id: string;
   /** The producer's number. */
   readonly seq: Long;
@@ -136,29 +136,29 @@ export interface PageV1<T = unknown, Long = number | string> {
   readonly offset: Long | null;
   /** True when more messages follow in the requested range. */
   readonly hasNext: boolean;
-  /** For the commit of this page, which then spares messages that arrived later. */
+  /** Pass it to the commit of this page, so that later arrivals are not deleted. */
   readonly watermark: string;
 }
 
-/** Answer to a poll. */
+/** Response to a poll. */
 export interface PolledPageV1<T = unknown, Long = number | string> extends PageV1<T, Long> {
-  /** After a poll that began behind a message: the id behind which the next poll begins. Otherwise absent. */
+  /** For a poll with `after`: the ID after which the next poll begins. Otherwise absent. */
   readonly lastId?: string;
 }
 
-/** Answer to a commit. */
+/** Response to a commit. */
 export interface CommittedV1 {
   /** Namespace of the queue. */
   readonly namespace: string;
   /** Name of the queue. */
   readonly queue: string;
-  /** The partition, from 0 on. */
+  /** The partition, from 0. */
   readonly partition: number;
   /** Messages that were removed. */
   readonly committed: number;
 }
 
-/** Answer to a purge. */
+/** Response to a purge. */
 export interface PurgedV1 {
   /** Namespace of the queue. */
   readonly namespace: string;

@@ -1,8 +1,8 @@
-/** `POST /api/v1/configure` and `/api/v1/resources/queues…`: queues, their partitions, and their figures. */
+/** `POST /api/v1/configure` and `/api/v1/resources/queues…`: queues, their partitions, and their metrics. */
 import type { QueueOptionChanges, QueueOptions } from './queue-options.ts';
 import type { FilteredGroup, QueueRoute, ReadingOptions } from './reading-queues.ts';
 
-/** The body of configure. Options may also stand beside `queue`. */
+/** The body of configure. Options may also be at the top level. */
 export interface ConfigureBody {
   /** Name of the queue, which is created when it does not exist. */
   readonly queue: string;
@@ -15,10 +15,10 @@ export interface ConfigureBody {
   readonly options?: QueueOptionChanges & ReadingOptions;
 }
 
-/** All options of a queue. `maxQueueSize` is another name of `maxSize`, for clients that read it. */
+/** All options of a queue. `maxQueueSize` is an alias of `maxSize`. */
 export type ShownOptions = QueueOptions & { readonly maxQueueSize?: number };
 
-/** Answer to a configure: the queue after the change. */
+/** Response to a configure: the queue after the change. */
 export interface QueueConfiguration {
   /** Present if the queue reads others, is read, or has messages that are linked to. */
   readonly route?: QueueRoute;
@@ -41,16 +41,15 @@ export interface QueueConfiguration {
   /** All options of the queue. */
   readonly options: ShownOptions;
   /**
-   * Names of the options that a client set. Others may have another value in force: docs/reference/http/queues.md.
+   * Names of the options that were set explicitly. The others may have another value in effect: see
+   * docs/reference/options.md.
    */
   readonly setOptions?: readonly string[];
-  /**
-   * Warnings about options that will hardly do what they were meant to; absent or empty: none. The client logs each.
-   */
+  /** Warnings about options that are unlikely to have the intended effect. The SDK logs each. */
   readonly warnings?: readonly string[];
 }
 
-/** Answer to a delete; deleting a missing queue is no error. */
+/** Response to deleting a queue. A missing queue is not an error. */
 export interface QueueDeletion {
   /** True when something was removed. */
   readonly deleted: boolean;
@@ -58,11 +57,11 @@ export interface QueueDeletion {
   readonly existed: boolean;
   /** Name of the queue. */
   readonly queue: string;
-  /** For people; absent when the queue was deleted. */
+  /** A human-readable message; absent if the queue was deleted. */
   readonly message?: string;
 }
 
-/** Answer of deleting a queue with `dryRun`; nothing was changed. */
+/** Response to deleting a queue with `dryRun`; nothing was changed. */
 export interface QueueDeletionCount {
   /** Always true. */
   readonly dryRun: true;
@@ -70,30 +69,30 @@ export interface QueueDeletionCount {
   readonly existed: boolean;
   readonly queue: string;
   readonly partitions: number;
-  /** Kept messages. */
+  /** Retained messages. */
   readonly messages: number;
   readonly deadLetters: number;
-  /** The groups, and how many messages each has not settled. */
+  /** The groups, each with its number of unacked messages. */
   readonly groups: readonly { readonly group: string; readonly unread: number }[];
   /** Queues that read this one or link to it, and would lose its messages. If present, the deletion needs `force`. */
   readonly readers?: readonly { readonly queue: string }[];
 }
 
-/** Messages by state, counted for the named group that is furthest behind, or for queue mode when there is none. */
+/** Messages by state, for the named group with the highest lag, or for the default group if there is none. */
 export interface MessageCounts {
-  /** All kept messages. */
+  /** All retained messages. */
   readonly total: number;
-  /** Messages neither leased nor settled. */
+  /** Messages neither leased nor acked. */
   readonly pending: number;
   /** Leased messages. */
   readonly processing: number;
-  /** Settled messages. */
+  /** Acked messages. */
   readonly completed: number;
   /** Dead letters. */
   readonly deadLetter: number;
 }
 
-/** A queue in the cheap list: `?stats=lanes`. */
+/** A queue as listed with `?stats=lanes`. */
 export interface LaneRow {
   /** A UUID of version 7. */
   readonly id: string;
@@ -125,12 +124,13 @@ interface QueueFacts {
   readonly storage?: string;
   /** Segments of the whole log, and messages of the queue. */
   readonly segments?: { readonly segments: number; readonly messages: number };
-  /** Bytes of kept payloads. */
+  /** Bytes of retained payloads. */
   readonly retainedBytes: number;
   /** All options of the queue. */
   readonly options: ShownOptions;
   /**
-   * Names of the options that a client set. Others may have another value in force: docs/reference/http/queues.md.
+   * Names of the options that were set explicitly. The others may have another value in effect: see
+   * docs/reference/options.md.
    */
   readonly setOptions?: readonly string[];
   /** When it was created: ISO time, microseconds. */
@@ -149,18 +149,18 @@ export interface QueueRow extends QueueFacts {
   readonly messages: MessageCounts;
 }
 
-/** Fields behind the rows of a list of queues. */
+/** Fields after the rows of a list of queues. */
 export interface QueueListEnd {
   /** Number of all queues. */
   readonly total: number;
-  /** True when more follow behind the page. */
+  /** True if there are more queues after this page. */
   readonly queuesTruncated: boolean;
-  /** `lanes` in the cheap list; otherwise absent. */
+  /** `lanes` with `stats=lanes`; otherwise absent. */
   readonly stats?: string;
-  /** Number of keys, and the memory that they take; absent in the cheap list. */
+  /** Number of keys, and their memory; absent with `stats=lanes`. */
   readonly kvRows?: number;
   readonly kvBytes?: number;
-  /** Number of timers, and the memory that they take; absent in the cheap list. */
+  /** Number of timers, and their memory; absent with `stats=lanes`. */
   readonly timerRows?: number;
   readonly timerBytes?: number;
 }
@@ -179,7 +179,7 @@ export interface PartitionRow {
   readonly name: string;
   /** When it was created: ISO time, microseconds. */
   readonly createdAt: string;
-  /** Number of kept messages. */
+  /** Number of retained messages. */
   readonly messages: number;
   /** Messages by state; failed ones are not counted. */
   readonly stats: MessageCounts & { readonly failed: null };
@@ -187,11 +187,11 @@ export interface PartitionRow {
   readonly cursor: { readonly totalConsumed: number; readonly batchesConsumed: number };
   /** ISO time of the newest message; null: there was never one. */
   readonly lastActivity: string | null;
-  /** ISO time of the oldest kept message; null: none. */
+  /** ISO time of the oldest retained message; null: none. */
   readonly oldestMessage: string | null;
   /** As `lastActivity`. */
   readonly newestMessage: string | null;
-  /** Bytes of kept payloads. */
+  /** Bytes of retained payloads. */
   readonly retainedBytes: number;
   /** True while deliveries are paused. */
   readonly paused: boolean;
@@ -216,25 +216,25 @@ export interface QueueDetail extends QueueFacts {
 /** Reasons why a group gets no messages, or no more, although some are ready. */
 export type Block = 'queue_paused' | 'group_paused' | 'partition_paused' | 'leased_partitions' | 'rate';
 
-/** Leases and rate of a group in a queue, against its limits. */
+/** A group's leases and rate in a queue, with their limits. */
 export interface GroupBounds {
-  /** Partitions that the group has under lease. */
+  /** Partitions that the group has leased. */
   readonly leasedPartitions: number;
-  /** 0 = no bound. */
+  /** 0 = no limit. */
   readonly maxLeasedPartitions: number;
-  /** Messages per second; 0 = no bound. */
+  /** Messages per second; 0 = no limit. */
   readonly maxPerSecond: number;
   /** Messages that the rate allows at this moment; null = no limit. */
   readonly allowedNow: number | null;
 }
 
-/** Messages that a group has still to consume on a queue. */
+/** A group's backlog in a queue. */
 export interface QueueDepth extends FilteredGroup {
   /** Name of the queue. */
   readonly queue: string;
   /** The group. */
   readonly group: string | null;
-  /** Messages neither settled nor leased. */
+  /** Messages neither acked nor leased. */
   readonly pending: number;
   /** Leased messages. */
   readonly processing: number;
@@ -269,7 +269,7 @@ export interface QueueDepth extends FilteredGroup {
   readonly partitionsNext?: string | null;
 }
 
-/** Bytes of kept payloads. */
+/** Bytes of retained payloads. */
 export interface QueueSizes {
   /** Name of the queue. */
   readonly queue: string;

@@ -17,7 +17,7 @@ export interface ReadingOptions {
 export interface RouteSource {
   /** Name of the source. */
   readonly queue: string;
-  /** The filter in effect, as text; null = all messages. */
+  /** The filter in effect, as a string; null = all messages. */
   readonly where: string | null;
   /** The same filter as an array. */
   readonly conditions: readonly FilterCondition[];
@@ -66,7 +66,7 @@ export interface QueueRoute {
 export interface FilteredGroup {
   /** Absent for a group without a filter. */
   readonly filtered?: true;
-  /** The filter, as text. */
+  /** The filter, as a string. */
   readonly where?: string;
   /** Retained matches are still being added, so lag is incomplete. */
   readonly catchingUp?: boolean;

@@ -1,4 +1,4 @@
-/** `/api/v1/resources/overview`, `…/namespaces`, `…/tasks` and `/api/v1/status…`: figures over queues and over time. */
+/** `/api/v1/resources/overview`, `…/namespaces`, `…/tasks` and `/api/v1/status…`: metrics over queues and over time. */
 import type { MessageCounts, QueueDetail, ShownOptions } from './queues.ts';
 
 /** Messages by state; failed ones are not counted separately. */
@@ -21,9 +21,9 @@ export interface Overview {
   readonly messages: AllCounts;
   /** Pending messages per queue. Their age is not measured, and null. */
   readonly lag: { readonly time: { readonly [Name in keyof Spread]: null }; readonly offset: Spread };
-  /** ISO time of the answer. */
+  /** ISO time of the response. */
   readonly timestamp: string;
-  /** Always 0: figures are fresh. */
+  /** Always 0: statistics are always current. */
   readonly statsAge: number;
 }
 
@@ -48,13 +48,13 @@ export interface TaskList {
   readonly total: number;
 }
 
-/** Figures of one bucket of minutes. Figures that are not measured are null, because 0 would be a value. */
+/** Metrics of one time bucket. Those that are not measured are null, not 0. */
 export interface BucketFigures {
   /** ISO time at which the bucket begins. */
   readonly timestamp: string;
   /** Messages pushed. */
   readonly ingested: number;
-  /** Messages settled. */
+  /** Messages acked. */
   readonly processed: number;
   /** Messages delivered. */
   readonly popMessages: number;
@@ -68,7 +68,7 @@ export interface BucketFigures {
   readonly minFreeSlots: null;
   readonly dbErrors: 0;
   readonly ackFailed: null;
-  /** Messages that became dead letters. */
+  /** Messages dead-lettered. */
   readonly dlqCount: number;
   readonly queenCpuUserPct: null;
   readonly queenCpuSysPct: null;
@@ -78,7 +78,7 @@ export interface BucketFigures {
   readonly dbPoolSize: null;
 }
 
-/** Time range of the figures. */
+/** Time range of the metrics. */
 interface Series {
   /** ISO times. */
   readonly timeRange: { readonly from: string; readonly to: string };
@@ -86,18 +86,18 @@ interface Series {
   readonly bucketMinutes: number;
   /** Number of buckets with any activity; the others are left out. */
   readonly pointCount: number;
-  /** ISO time at which the process began to count; null: not yet. */
+  /** ISO time at which the process started counting; null: not yet. */
   readonly countedSince: string | null;
 }
 
-/** Figures by kind of request; null when queues were selected, because requests are not counted by queue. */
+/** Metrics by kind of request; null if queues were selected, because requests are not counted per queue. */
 interface ByRequest {
   readonly push: number | null;
   readonly pop: number | null;
   readonly ack: number | null;
 }
 
-/** Figures for the status page of consoles. */
+/** Metrics for the status page of Queen MQ's console. */
 export interface StatusPage extends Series {
   /** Identifies a broker of this API for clients. */
   readonly engine: string;
@@ -130,11 +130,11 @@ export interface StatusPage extends Series {
   /** Always empty. */
   readonly workers: readonly never[];
   readonly errors: { readonly dbErrors: number; readonly ackFailed: number; readonly dlqMessages: number };
-  /** Always 0: figures are fresh. */
+  /** Always 0: statistics are always current. */
   readonly statsAge: number;
 }
 
-/** Figures over time, with their sums. */
+/** Metrics over time, with their totals. */
 export interface AnalyticsPage extends Series {
   /** Messages pushed per `interval`, oldest first, between `from` and `to`. */
   readonly dataPoints: readonly { readonly timestamp: string; readonly messages: number }[];
@@ -151,7 +151,7 @@ export interface AnalyticsPage extends Series {
   };
 }
 
-/** A queue in the figures of all queues. */
+/** The counts of one queue. */
 export interface QueueFigures {
   readonly id: string;
   readonly name: string;
@@ -163,13 +163,13 @@ export interface QueueFigures {
   readonly messages: MessageCounts;
 }
 
-/** Figures of all queues, newest first. */
+/** The counts of all queues, newest first. */
 export interface QueueFiguresPage {
   readonly queues: readonly QueueFigures[];
   readonly pagination: { readonly limit: number; readonly offset: number; readonly total: number };
 }
 
-/** Figures of one queue. */
+/** Metrics of one queue. */
 export interface QueueFiguresDetail extends QueueDetail {
   /** As `options`. */
   readonly config: ShownOptions;

@@ -1,4 +1,4 @@
-/** `/streams/v1`: queries of programs that fold messages into a state. */
+/** `/streams/v1`: the queries and state of stream processors. */
 
 /** Body of `POST /streams/v1/queries`. */
 export interface StreamBody {
@@ -8,11 +8,11 @@ export interface StreamBody {
   readonly source_queue: string;
   /** Queue to which it pushes. */
   readonly sink_queue?: string | null;
-  /** Consumer group with which it reads: nobody can move it while there is the query. Default `streams.` and the name. */
+  /** The query's consumer group, which cannot be rewound while the query exists. Default `streams.<name>`. */
   readonly consumer_group?: string | null;
-  /** Hash of its steps: another one means that the stored state does not fit. */
+  /** Hash of the query's operators. A different hash means that the stored state is incompatible. */
   readonly config_hash: string;
-  /** Deletes the state when the steps have changed. Default false. */
+  /** Deletes the state if `config_hash` has changed. Default false. */
   readonly reset?: boolean;
   /** The query regroups, joins or repartitions, so a spread source is refused. Default false. */
   readonly crosses_partitions?: boolean;
@@ -20,7 +20,7 @@ export interface StreamBody {
   readonly joined_queue?: string | null;
 }
 
-/** Answer of a registration. */
+/** Response to a registration. */
 export interface StreamRegistration {
   readonly success: true;
   /** Names the query in the other calls. */
@@ -38,19 +38,19 @@ export interface StreamRegistration {
 /** Body of `POST /streams/v1/state/get`. All conditions must hold. */
 export interface StreamStateBody {
   readonly query_id: string;
-  /** The partition whose rows are wanted, by its number or its UUID. Missing: the rows of the whole query. */
+  /** The partition whose rows are meant, by its number or UUID. If missing, the rows of the whole query. */
   readonly partition_id?: string | null;
   /** Instead of `partition_id`, on a spread source: the rows that the partitions of this shard share. */
   readonly shard?: number | null;
   /** Missing or empty: all. */
   readonly keys?: readonly string[] | null;
-  /** Beginning of the keys. */
+  /** Prefix of the keys. */
   readonly key_prefix?: string | null;
   /** Greatest key. */
   readonly key_through?: string | null;
   /** Only rows whose value has a number up to this one as `windowEnd`. */
   readonly ripe_at_or_before?: number | null;
-  /** Most rows. */
+  /** Maximum number of rows. */
   readonly limit?: number | null;
 }
 
@@ -74,27 +74,27 @@ export interface StreamState {
 export interface StreamStateChange {
   readonly type: 'upsert' | 'delete';
   readonly key: string;
-  /** Of `upsert`: any JSON value. */
+  /** For `upsert`: any JSON value. */
   readonly value?: unknown;
-  /** The version that the row must have, 0 for none: else nothing of the cycle is done. */
+  /** The version that the row must have, or 0 for a missing row. Otherwise the cycle is rolled back. */
   readonly expect?: number;
-  /** Of `upsert`: seconds after which the row is gone. */
+  /** For `upsert`: time to live in seconds. */
   readonly ttlSeconds?: number;
 }
 
 /** Why a cycle was not done. */
 export type StreamCycleReason = 'rejected_ack' | 'state_changed' | 'duplicate' | 'too_large' | 'bad_request';
 
-/** Answer of a cycle that was not done. Nothing of it was stored. */
+/** Response to a cycle that was rolled back. */
 export interface StreamCycleRefused {
   readonly success: false;
   readonly reason: StreamCycleReason;
   readonly error: string;
-  /** With `state_changed`: place of the change in `state_ops`. */
+  /** With `state_changed`: index of the change in `state_ops`. */
   readonly failed_index?: number;
 }
 
-/** Answer of a cycle. */
+/** Response to a cycle. */
 export interface StreamCycleDone {
   readonly success: true;
   readonly query_id: string;
@@ -117,7 +117,7 @@ export interface StreamCycleDone {
     readonly lease_released: boolean;
     readonly dlq: boolean;
   } | null;
-  /** True: the cycle had been done before, and was not done again. The results are empty. */
+  /** True: the cycle was already committed, and was not repeated. The results are empty. */
   readonly alreadyDone?: true;
 }
 
@@ -134,7 +134,7 @@ export interface StreamRow {
   readonly late_events?: number;
 }
 
-/** Answer of the deletion of a query. */
+/** Response to deleting a query. */
 export interface StreamDeletion {
   readonly success: true;
   readonly name: string;
@@ -145,7 +145,7 @@ export interface StreamDeletion {
 /** A page of queries, in the order of their names. */
 export interface StreamPage {
   readonly queries: readonly StreamRow[];
-  /** Name behind which the next page begins; null: this is the last one. */
+  /** `after` of the next page; null on the last one. */
   readonly next: string | null;
 }
 

@@ -2,7 +2,7 @@
 
 /** What one tenant may use. 0 = no limit. */
 export interface TenantQuota {
-  /** Messages stored per second, on average. A tenant that paused may store two seconds' worth at once. */
+  /** Average messages stored per second, with a two-second burst. */
   readonly maxMessagesPerSecond: number;
   /** Bytes of stored messages and edges. */
   readonly maxBytes: number;
@@ -14,13 +14,13 @@ export interface TenantQuota {
   readonly maxGroups: number;
   /** Positions of groups in partitions: a group that consumes a whole queue has one in each of its partitions. */
   readonly maxPositions: number;
-  /** Requests that wait for messages or changes at the same time. */
+  /** Concurrent long polls and watches. */
   readonly maxParkedPolls: number;
-  /** Memory of keys with their values. */
+  /** Memory in the key-value store. */
   readonly maxKeyBytes: number;
   /** Timers that have not fired yet. */
   readonly maxTimers: number;
-  /** Memory of ephemeral queues. Less than a kilobyte leaves no room for any: the tenant has no ephemeral queues. */
+  /** Memory of ephemeral queues. Less than 1 KiB disables them. */
   readonly maxEphemeralBytes: number;
   /** Ephemeral queues, declared ones and those in memory. */
   readonly maxEphemeralQueues: number;
@@ -55,16 +55,16 @@ export interface TenantRow {
   /** Null for the default tenant. */
   readonly createdAt: string | null;
   readonly use: TenantUse;
-  /** The quota that holds: exceptions of the tenant, else the defaults of the broker. 0 = no limit. */
+  /** The quota in effect: the tenant's overrides, or else the broker's defaults. 0 = no limit. */
   readonly quota: TenantQuota;
-  /** Names of the quotas that are exceptions of this tenant. */
+  /** Names of the quotas that are overridden for this tenant. */
   readonly exceptions: readonly QuotaName[];
 }
 
 /** GET /api/v1/resources/tenants */
 export interface TenantPage {
   readonly tenants: readonly TenantRow[];
-  /** Name behind which the next page begins (parameter `after`); null = there are no more. */
+  /** `after` of the next page; null on the last one. */
   readonly nextAfter: string | null;
 }
 
@@ -82,24 +82,24 @@ export interface TenantDeletion {
 }
 
 /**
- * One line of the audit log: a request that changed or destroyed something, or was refused when it tried to; a command about tokens; or
- * requests that were refused for lack of a token or a right.
+ * An entry of the audit log: an administrative request and its outcome, a token command, or requests that were denied
+ * for a missing token or role.
  */
 export interface AuditEntry {
   readonly id: string;
   readonly at: string;
-  /** What was asked for, such as `queue.delete`. */
+  /** The requested action, such as `queue.delete`. */
   readonly action: string;
-  /** That of HTTP; `command` for a command at the data folder, `file` for a change of its files without one. */
+  /** The HTTP method; `command` for a command run on the data directory, `file` for a direct change of its files. */
   readonly method: string;
   readonly path: string;
-  /** Beginning of the request's body; null = it had none. */
+  /** Start of the request body; null if there was none. */
   readonly request: string | null;
-  /** Subject of the token; for a command the user of the machine. Null = not known. */
+  /** Subject of the token, or the operating system user of a command. Null if unknown. */
   readonly subject: string | null;
-  /** Address that the connection came from; for a command that of the user's SSH connection, else the name of the machine. */
+  /** The client's address. For a command, that of the user's SSH connection, or else the hostname. */
   readonly address: string | null;
-  /** `done`, or the code of the refusal. */
+  /** `done`, or the error code. */
   readonly outcome: string;
   /** Why it was refused; null = it was not. */
   readonly reason: string | null;
@@ -110,6 +110,6 @@ export interface AuditEntry {
 /** GET /api/v1/audit: newest first. */
 export interface AuditPage {
   readonly entries: readonly AuditEntry[];
-  /** Id behind which the next page begins (parameter `before`); null = there are no more. */
+  /** `before` of the next page; null on the last one. */
   readonly nextBefore: string | null;
 }

@@ -7,37 +7,36 @@ export type TimerOperationName = 'schedule' | 'reschedule' | 'cancel';
 /** What becomes of the runs of a timer whose time passed while the broker could not fire: see `missed` below. */
 export type TimerMissedRuns = 'skip' | 'once' | 'all';
 
-/** One operation on a timer, as the body of a call has it. A timer is named by its queue and its key. */
+/** One timer operation. A timer is identified by its queue and key. */
 export interface TimerOperationBody {
   readonly op: TimerOperationName;
-  /** Name of the queue that gets the message. Made when the timer fires, if it does not exist. */
+  /** The queue that receives the message. It is created when the timer fires, if needed. */
   readonly queue: string;
   /** Names the timer within the queue: 1 to 512 bytes. */
   readonly timerKey: string;
-  /** Whole milliseconds from now on; 0 or less = at once. To schedule takes this, `dueAt`, `everyMs` or `cron`. */
+  /** Whole milliseconds from now; 0 or less = at once. Scheduling needs this, `dueAt`, `everyMs` or `cron`. */
   readonly delayMs?: number;
   /** ISO time, or milliseconds since 1970; a time that has passed = at once. Instead of `delayMs`. */
   readonly dueAt?: string | number;
-  /** The timer runs again and again, with this many milliseconds between two runs: at least 1,000. */
+  /** Repeats the timer at this interval in milliseconds, at least 1,000. */
   readonly everyMs?: number;
   /** The timer runs at the times of this cron expression: five fields, or six with seconds first. */
   readonly cron?: string;
   /** Time zone of `cron`, such as `Europe/Rome`. Default: `UTC`. */
   readonly timeZone?: string;
   /**
-   * For timers that run again: what becomes of the runs that the broker could not fire in time. `skip`: a run that is more than
-   * a minute late is left out. `once`, the default: one message stands for all of them. `all`: each has its message.
+   * What a repeating timer does with missed runs. `skip` omits runs that are more than a minute late. `once`, the
+   * default, pushes one message for all of them. `all` pushes one for each.
    */
   readonly missed?: TimerMissedRuns;
   /**
-   * transactionId of the message. If its partition holds a message with it when the timer fires, no second one is stored. Of a
-   * timer that runs again, each message has it with `@` and the time of its run, in milliseconds since 1970. Default: the id that
-   * the message will have.
+   * The message's `transactionId`, by which it is deduplicated when the timer fires. A repeating timer appends `@` and
+   * the time of the run in milliseconds since 1970. Default: the message ID.
    */
   readonly txn?: string;
-  /** The payload, a JSON text, in base64; at most 1 MiB of text. */
+  /** The JSON payload in base64; at most 1 MiB of JSON. */
   readonly payload?: string;
-  /** True: `payload` is the base64 of the JSON text as zstd data, which the broker unpacks. Default: false. */
+  /** True: `payload` is the base64 of zstd-compressed JSON. Default false. */
   readonly payloadZstd?: boolean;
   /** Name of the partition; missing = `Default`. */
   readonly partition?: string;
@@ -50,21 +49,21 @@ export interface TimerResult {
   /** False only for `absent`. */
   readonly ok: boolean;
   /**
-   * `scheduled`: the timer is new. `rescheduled`: it took the place of another with the same queue and key. `cancelled`: it will
-   * not fire. `absent`: there was no such timer; it may have fired before.
+   * `scheduled`: the timer is new. `rescheduled`: it replaced one with the same queue and key. `cancelled`: it will not
+   * fire. `absent`: there is no such timer; it may have fired already.
    */
   readonly status: 'scheduled' | 'rescheduled' | 'cancelled' | 'absent';
   readonly queue: string;
   readonly timerKey: string;
   /** transactionId of the message; of an absent timer the one that was sent, if any. */
   readonly txn?: string;
-  /** Id that the message will have; for a timer that runs again, that of the next message. */
+  /** ID that the message will have; for a repeating timer, that of the next message. */
   readonly messageId?: string;
   /** ISO time before which the timer does not fire. */
   readonly deliverAt?: string;
 }
 
-/** Answer to `POST /api/v1/timers`. */
+/** Response to `POST /api/v1/timers`. */
 export interface TimerResults {
   /** One for each operation, in the same order. */
   readonly results: readonly TimerResult[];
@@ -79,17 +78,17 @@ export interface TimerRow {
   /** ISO time before which it does not fire. */
   readonly deliverAt: string;
   readonly txn: string;
-  /** Null for the later runs of a timer that runs again: their messages get ids when they are stored. */
+  /** Null for later runs of a repeating timer, whose messages get their IDs when they are stored. */
   readonly messageId: string | null;
-  /** Failed tries to fire. */
+  /** Failed attempts to fire. */
   readonly attempts: number;
-  /** Why the last try failed. */
+  /** The error of the last attempt. */
   readonly lastError: string | null;
   /** True: the payload is stored encrypted. */
   readonly encrypted: boolean;
-  /** Always false: the broker unpacks payloads before it stores them. */
+  /** Always false: the broker decompresses payloads before it stores them. */
   readonly payloadZstd: false;
-  /** Who scheduled the timer, by its token; null without one. The message will have it, too. */
+  /** Subject of the token that scheduled the timer, or null. The message inherits it. */
   readonly producerSub: string | null;
   /** Always false: a timer fires in one step. */
   readonly claimed: false;
@@ -97,14 +96,14 @@ export interface TimerRow {
   readonly updatedAt: string;
   /** Headers of the message; absent when there are none. */
   readonly headers?: MessageHeaders;
-  /** Present when the timer runs again and again. */
+  /** Present for a repeating timer. */
   readonly everyMs?: number;
   readonly cron?: string;
   readonly timeZone?: string;
   readonly missed?: TimerMissedRuns;
 }
 
-/** Answer to `GET /api/v1/timers/{queue}/{timerKey}`. */
+/** Response to `GET /api/v1/timers/{queue}/{timerKey}`. */
 export type TimerPeek =
   | { readonly found: false }
   | ({
@@ -113,7 +112,7 @@ export type TimerPeek =
       readonly payload: string;
     } & TimerRow);
 
-/** Answer to `GET /api/v1/timers/{queue}`: timers in the order of their keys' bytes. */
+/** Response to `GET /api/v1/timers/{queue}`: timers in the order of their keys' bytes. */
 export interface TimerPage {
   readonly rows: readonly TimerRow[];
   /** True when more timers follow. */
@@ -122,14 +121,14 @@ export interface TimerPage {
   readonly nextAfter: string | null;
 }
 
-/** Answer to `GET /api/v1/timers`: timers of all queues, those that fire first in front. */
+/** Response to `GET /api/v1/timers`: timers of all queues, earliest first. */
 export interface TimerAgenda {
   readonly rows: readonly TimerRow[];
   /** `after` of the next page; null on the last one. */
   readonly next: string | null;
 }
 
-/** Answer to `GET /api/v1/timers/{queue}?mode=count`. */
+/** Response to `GET /api/v1/timers/{queue}?mode=count`. */
 export interface TimerCount {
   readonly count: number;
 }
@@ -157,15 +156,15 @@ export type TimerRefusalReason =
   | 'timers_count_takes_no_page'
   | 'timers_read_mode_unknown';
 
-/** Answer to `GET /api/v1/system/kv-timers`: features that an operator can switch off for everybody. */
+/** Response to `GET /api/v1/system/kv-timers`: features that an operator can disable for all tenants. */
 export interface FeatureSwitches {
-  /** Calls about keys and values. */
+  /** The key-value store, including locks. */
   readonly kvEnabled: boolean;
   /** Scheduling of timers. Cancelling always works. */
   readonly timersScheduleEnabled: boolean;
-  /** Firing. While it is off, timers wait; they fire late when it is on again. */
+  /** Firing of timers. While it is off, timers wait, and then fire late. */
   readonly timersFireEnabled: boolean;
-  /** Quotas of tenants: there are none. */
+  /** Always 0; for Queen MQ clients. */
   readonly quotaTenants: 0;
   readonly quotaAgeMs: null;
   readonly quotaHot: 0;

@@ -2,33 +2,33 @@
 
 /** The body of a trace. */
 export interface TraceBody {
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
-  /** Number of the partition, as text, or its UUID. */
+  /** The partition's number as a string, or its UUID. */
   readonly partitionId?: string | null;
   /** The group. */
   readonly consumerGroup?: string | null;
-  /** Names under which the trace is found; `names` is read as well. */
+  /** Names under which the event is found; `names` is an alias. */
   readonly traceNames?: readonly string[] | string;
   readonly names?: readonly string[] | string;
-  /** Kind of the note; `type` is read as well. Default `event`. */
+  /** Type of the event; `type` is an alias. Default `event`. */
   readonly eventType?: string | null;
   readonly type?: string | null;
   /** Any JSON value, at most 64 KiB. */
   readonly data?: unknown;
-  /** Name of the worker that wrote the note. */
+  /** Name of the worker that recorded the event. */
   readonly worker?: string | null;
-  /** Default: the id of the trace. */
+  /** Default: the ID of the trace. */
   readonly traceId?: string | null;
   /** UUID of the message. */
   readonly messageId?: string | null;
 }
 
-/** Answer to a trace. */
+/** Response to recording a trace event. */
 export interface RecordedTrace {
   /** Always true. */
   readonly success: true;
-  /** As it was sent, or the id of the trace. */
+  /** As it was sent, or the ID of the trace. */
   readonly traceId: string;
 }
 
@@ -40,12 +40,12 @@ export interface TraceRow {
   readonly trace_id: string;
   readonly transactionId: string;
   readonly transaction_id: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string | null;
   readonly partition_id: string | null;
   readonly eventType: string;
   readonly event_type: string;
-  /** The content of the note. */
+  /** The data of the event. */
   readonly data: unknown;
   readonly consumerGroup: string | null;
   readonly consumer_group: string | null;
@@ -68,7 +68,7 @@ export interface TraceRow {
   readonly trace_names: readonly string[];
 }
 
-/** Fields behind the rows of a page of traces. */
+/** Fields after the rows of a page of traces. */
 export interface TraceListEnd {
   /** Number of all matches. */
   readonly total: number;

@@ -6,14 +6,14 @@ import type { NewMessage } from './push.ts';
 import type { LinkOperation, LinkResult } from './reading-queues.ts';
 import type { TimerOperationBody, TimerResult } from './timers.ts';
 
-/** Settles a delivered message, in the group that its delivery was for. */
+/** Acks or nacks a delivered message, in the group that it was delivered to. */
 export interface TransactionAck extends AckItem {
   readonly type: 'ack';
-  /** Missing or null: queue mode. */
+  /** Missing or null: the default group. */
   readonly consumerGroup?: string | null;
 }
 
-/** Stores messages. The fields of a single one may also stand in the operation itself. */
+/** Stores messages. The fields of a single item may also be in the operation itself. */
 export interface TransactionPush {
   readonly type: 'push';
   readonly items: readonly NewMessage[];
@@ -22,17 +22,17 @@ export interface TransactionPush {
 /** The body of a transaction. */
 export interface TransactionBody {
   readonly operations: readonly (TransactionAck | TransactionPush | LinkOperation)[];
-  /** Ids of leases: nothing is done unless each of them is live. An ack without a lease gets the only one that is named. */
+  /** Lease IDs that must be live. If the transaction names only one lease, acks without `leaseId` use it. */
   readonly requiredLeases?: readonly string[];
-  /** At most 64 operations on 256 keys. `getPrefix` is not among them. */
+  /** At most 64 operations on 256 keys, except `getPrefix`. */
   readonly kv?: readonly KvOperationBody[];
-  /** At most 256 operations, each on another timer. */
+  /** At most 256 operations, each on a different timer. */
   readonly timers?: readonly TimerOperationBody[];
   /** Positions of groups that read by offset. */
   readonly positions?: readonly TransactionPosition[];
 }
 
-/** Moves a group in one partition; a lease that it has there ends. */
+/** Sets a group's position in one partition, and ends its lease there. */
 export interface TransactionPosition {
   /** Name of the queue, which must exist. */
   readonly queue: string;
@@ -40,40 +40,40 @@ export interface TransactionPosition {
   readonly partition?: string | null;
   /** The group. */
   readonly consumerGroup: string;
-  /** The next message that the group is to get. Outside of the partition it counts as its start or end. Null removes the position. */
+  /** Offset of the group's next message, clamped to the partition. Null removes the position. */
   readonly offset: number | null;
-  /** Text of at most 4096 bytes, shown with the position until the group moves on; missing or null: none. */
+  /** A string of at most 4096 bytes, shown with the position until the group advances; missing or null: none. */
   readonly metadata?: string | null;
 }
 
-/** Result of one acknowledgement in a transaction that was done. */
+/** Result of one ack in a committed transaction. */
 export interface TransactionAckResult {
   /** Position among all results, from 0. */
   readonly index: number;
   readonly type: 'ack';
   readonly success: true;
-  /** Names the message in its partition. */
+  /** Identifies the message in its partition. */
   readonly transactionId: string;
   readonly error: null;
-  /** This ack made the message a dead letter. */
+  /** This ack dead-lettered the message. */
   readonly dlq: boolean;
-  /** The lease of the message's partition is gone after this ack; absent: the broker does not say. */
+  /** This ack ended the lease of the message's partition. Not every broker sends it. */
   readonly leaseReleased?: boolean;
 }
 
-/** Result of one pushed item in a transaction that was done. */
+/** Result of one pushed item in a committed transaction. */
 export interface TransactionPushResult {
   /** Position among all results, from 0. */
   readonly index: number;
   readonly type: 'push';
   readonly success: true;
-  /** As it was sent, or the message id. */
+  /** As it was sent, or the message ID. */
   readonly transactionId: string;
   /** UUID of the message. */
   readonly messageId: string;
   /** The queue. */
   readonly queueName: string;
-  /** Position in the partition; absent: the broker does not say. */
+  /** Offset in the partition. Not every broker sends it. */
   readonly offset?: number;
   /** An earlier item of the transaction has the same transactionId and partition: there is one message. */
   readonly duplicate?: true;
@@ -82,7 +82,7 @@ export interface TransactionPushResult {
 /** The result of an operation on keys. `index` counts all results. */
 export type TransactionKvResult = KvResult & {
   readonly type: 'kv';
-  /** Place of the operation in `kv`, from 0. */
+  /** Index of the operation in `kv`, from 0. */
   readonly opIndex: number;
 };
 
@@ -91,7 +91,7 @@ export type TransactionTimerResult = TimerResult & {
   /** Position among all results, from 0. */
   readonly index: number;
   readonly type: 'timer';
-  /** Place of the operation in `timers`, from 0. */
+  /** Index of the operation in `timers`, from 0. */
   readonly opIndex: number;
 };
 
@@ -100,12 +100,12 @@ export interface TransactionPositionResult {
   /** Position among all results, from 0. */
   readonly index: number;
   readonly type: 'position';
-  /** Place in `positions`, from 0. */
+  /** Index in `positions`, from 0. */
   readonly opIndex: number;
   readonly success: true;
 }
 
-/** Answer to a transaction that was done. */
+/** Response to a committed transaction. */
 export interface TransactionDone {
   /** UUID of this call. */
   readonly transactionId: string;
@@ -124,7 +124,7 @@ export interface TransactionDone {
 /**
  * Reason why nothing was done.
  *
- *   rejected_ack    a message cannot be settled: its lease is over, or it was settled before; or a required lease is over
+ *   rejected_ack    a message cannot be acked: its lease has ended, or it was acked before; or a required lease has ended
  *   duplicate       a partition holds a message with a pushed transactionId: most likely an earlier try was done
  *   kv_precondition  a required operation on a key did not apply
  *   queue_not_found  there is no such queue to have a position in
@@ -149,21 +149,22 @@ export type RollbackReason =
   | 'timer_horizon_exceeded'
   | 'bad_request';
 
-/** Answer to a transaction of which nothing was done; its status is 200 all the same. */
+/** Response to a transaction that was rolled back. Its status is also 200. */
 export interface TransactionRolledBack extends Partial<Omit<KvPreconditionLost, 'reason' | 'failedIndex'>> {
   /** UUID of this call. */
   readonly transactionId: string;
   readonly success: false;
   readonly reason: RollbackReason | (string & {});
-  /** For people. */
+  /** A human-readable message. */
   readonly error: string;
   /**
-   * The messages that the transaction pushes are stored, and those that it acknowledges are settled. Most likely an earlier try was done. Absent: it is not, or the broker does not say.
+   * The transaction's messages are already stored and its acks applied, most likely by an earlier attempt. Otherwise
+   * absent. Not every broker sends it.
    */
   readonly alreadyDone?: true;
   /**
-   * With the reason `duplicate`: all messages that the transaction pushes are stored, whether those that it acknowledges are
-   * settled or not. Absent: some are not, or the broker does not say.
+   * With the reason `duplicate`: all of the transaction's messages are already stored, whether or not its acks were
+   * applied. Otherwise absent. Not every broker sends it.
    */
   readonly alreadyPushed?: true;
   /** `index` of the result that the refused item would have had; absent when no single item is the reason. */

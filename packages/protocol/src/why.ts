@@ -1,40 +1,42 @@
-/** `GET /api/v1/why`: why a group gets nothing of a lane, and who has it. */
+/** `GET /api/v1/why`: why a group gets nothing from a partition, and which worker holds it. */
 import type { FilteredGroup } from './reading-queues.ts';
 
 /**
- * `caught_up`: the group has settled every message. `moving`: a worker has the next message, or takes it as soon as it
- * asks. `waits`: something holds the next message and ends by itself. `stuck`: the lane goes on only when somebody does
- * something, or its next message has been tried for longer than `stuckAfterSeconds`.
+ * `caught_up`: the group has acked every message. `moving`: a worker has the next message, or takes it as soon as it
+ * asks. `waits`: something holds the next message and ends by itself. `stuck`: the partition needs an operator or a
+ * worker, or its next message has been tried for longer than `stuckAfterSeconds`.
  */
 export type Verdict = 'caught_up' | 'moving' | 'waits' | 'stuck';
 
 /** Who asked for messages. All of it is kept in memory only: after a restart of the broker it is null, "not known". */
 export interface WorkerName {
-  /** Name that the worker gave itself, `consumer` of its pops: at most 128 bytes. Null: none, or not known. */
+  /**
+   * The worker's name, from the `consumer` parameter of its pops: at most 128 bytes. Null if it has none or is unknown.
+   */
   readonly consumer: string | null;
   /** Network address of the worker; null: not known. */
   readonly address: string | null;
 }
 
 interface ReasonFacts {
-  /** ISO time since when this holds; null: not known. */
+  /** ISO time since which this applies; null if unknown. */
   readonly since: string | null;
-  /** ISO time at which it ends by itself; null: it has no end, or none that is known. */
+  /** ISO time at which it ends by itself; null if it has no known end. */
   readonly until: string | null;
   /** The reason as a sentence in English. */
   readonly text: string;
 }
 
-/** Somebody paused the queue, the group on it, or the lane. */
+/** The queue, the group or the partition is paused. */
 export interface PauseReason extends ReasonFacts {
   readonly kind: 'queue_paused' | 'group_paused' | 'partition_paused';
-  /** Who paused; null: not told. */
+  /** The operator's name, or null. */
   readonly by: string | null;
-  /** Why; null: not told. */
+  /** The reason for the pause, or null. */
   readonly reason: string | null;
 }
 
-/** A worker has the next message. `since` is the delivery, `until` the end of the lease. */
+/** A worker has leased the next message. `since` is the delivery, and `until` the expiry of the lease. */
 export interface LeasedReason extends ReasonFacts, WorkerName {
   readonly kind: 'leased';
   /** First and last offset under the lease. */
@@ -42,35 +44,35 @@ export interface LeasedReason extends ReasonFacts, WorkerName {
   readonly to: number;
   /** Number of this delivery of the first message, from 1; null: not counted. */
   readonly attempt: number | null;
-  /** Error text of the delivery before, at most 200 bytes; null: none, or not known. */
+  /** Error of the previous delivery, at most 200 bytes; null if there is none or it is unknown. */
   readonly lastError: string | null;
 }
 
-/** The next message failed, or its lease ended without an answer. `since` is the first failure, `until` the next try. */
+/** The next message failed, or its lease expired. `since` is the first failure, and `until` the next attempt. */
 export interface RetryingReason extends ReasonFacts, WorkerName {
   readonly kind: 'retrying';
   /** The message that failed. */
   readonly offset: number;
   /** Failed deliveries so far. */
   readonly failures: number;
-  /** Failures after which the group gives the message up; null: never. */
+  /** Failures after which the message is dead-lettered; null: never. */
   readonly failuresMax: number | null;
-  /** Error text of the last failure, at most 200 bytes; null: the lease ended without an answer, or not known. */
+  /** Error of the last failure, at most 200 bytes; null if the lease expired, or if it is unknown. */
   readonly lastError: string | null;
 }
 
-/** The next message was pushed with a due time, or an option of the queue holds it until `until`. */
+/** The next message is delayed until `until`, by its push or by a queue option. */
 export interface DelayReason extends ReasonFacts {
   readonly kind: 'due' | 'delayed';
   /** The message that waits. */
   readonly offset: number;
-  /** The option that holds it; null: its own due time does. */
+  /** The queue option that delays it; null if it was pushed with a delay. */
   readonly option: 'delayedProcessing' | 'windowBuffer' | null;
 }
 
 /**
- * The next messages are damaged on disk: the block that holds them fails its checksum. The lane goes on when the group is moved behind
- * them, or the broker is started on a whole copy of its data. `since`: when a worker was to get them.
+ * The next messages are corrupt: their block fails its checksum. The partition resumes after a seek past them, or when
+ * the broker is started on an intact copy of its data. `since` is the first attempt to deliver them.
  */
 export interface DamagedReason extends ReasonFacts {
   readonly kind: 'damaged';
@@ -79,7 +81,7 @@ export interface DamagedReason extends ReasonFacts {
   readonly to: number;
 }
 
-/** The next message is in the bucket of tiered storage, which cannot be read now. The lane resumes by itself. */
+/** The next message is in the bucket of tiered storage, which cannot be read now. The partition resumes by itself. */
 export interface BucketReason extends ReasonFacts {
   readonly kind: 'bucket_unreadable';
   /** The message that waits. */
@@ -89,9 +91,9 @@ export interface BucketReason extends ReasonFacts {
 /** The group has reached a limit that the queue sets for each group. */
 export interface LimitReason extends ReasonFacts {
   readonly kind: 'leased_partitions' | 'rate';
-  /** The limit: leased lanes, or messages per second. */
+  /** The limit: leased partitions, or messages per second. */
   readonly limit: number;
-  /** Lanes that the group has leased; null for `rate`. */
+  /** Partitions that the group has leased; null for `rate`. */
   readonly used: number | null;
 }
 
@@ -111,19 +113,19 @@ export interface ThrottledReason extends ReasonFacts {
   readonly limit: number;
 }
 
-/** Messages are ready, and no worker of the group asks for them. `since` is the last time that one did. */
+/** Messages are ready, but no worker of the group is polling. `since` is the last poll. */
 export interface NoWorkerReason extends ReasonFacts {
   readonly kind: 'no_worker';
 }
 
-/** Messages are ready, and the workers of the group take other lanes first. `since` is not known. */
+/** Messages are ready, but the group's workers get other partitions first. `since` is unknown. */
 export interface InLineReason extends ReasonFacts {
   readonly kind: 'in_line';
-  /** At most so many lanes come first. */
+  /** At most this many partitions come first. */
   readonly lanesBefore: number;
 }
 
-/** A reason why the next message of a lane has not been settled yet. `kind` tells which, and which fields there are. */
+/** A reason why the next message of a partition has not been acked yet. `kind` tells which, and which fields there are. */
 export type WaitReason =
   | PauseReason
   | LeasedReason
@@ -140,7 +142,7 @@ export type WaitReason =
 /** Names of all reasons. */
 export type WaitReasonKind = WaitReason['kind'];
 
-/** How a group stands in a lane. */
+/** The state of a group in a partition. */
 export interface LaneStanding extends FilteredGroup {
   /**
    * Present when messages of the sources do not reach the group. `sources_deleted`: the queue, or all that it reads from, has no
@@ -152,23 +154,23 @@ export interface LaneStanding extends FilteredGroup {
   /** Name of the group; `__QUEUE_MODE__` for pops without a group. */
   readonly group: string;
   readonly verdict: Verdict;
-  /** The answer as a sentence in English: the one to show. */
+  /** A human-readable summary. */
   readonly text: string;
-  /** The reason to clear first is the first. Empty when the group has caught up. */
+  /** In the order to resolve them. Empty if the group has caught up. */
   readonly reasons: readonly WaitReason[];
-  /** Offset of the first message that the group has not settled: the head; null: there is none. */
+  /** Offset of the group's first unacked message, or null. */
   readonly head: number | null;
-  /** Unsettled messages behind the head. */
+  /** Unacked messages after the head. */
   readonly behind: number;
   /** When the head was pushed: ISO time; null: caught up, or not in memory. */
   readonly oldestAt: string | null;
   /** Age of the head in seconds; null: as `oldestAt`. */
   readonly oldestAgeSeconds: number | null;
-  /** Messages of the lane that the group has given up and that are kept as dead letters. */
+  /** The group's dead letters in this partition. */
   readonly deadLetters: number;
 }
 
-/** Answer to `why`. */
+/** Response to `why`. */
 export interface Why {
   /** The partition's rate limit, in messages per second for each group; absent if it has none and no override. */
   readonly rate?: { readonly maxPerSecond: number; readonly overridden: boolean };
@@ -176,13 +178,13 @@ export interface Why {
   readonly unmatched?: readonly (FilteredGroup & { readonly group: string })[];
   /** Name of the queue. */
   readonly queue: string;
-  /** Name of the lane. */
+  /** Name of the partition. */
   readonly partition: string;
-  /** Number of the partition, as text. */
+  /** ID of the partition, as a string. */
   readonly partitionId: string;
-  /** Oldest offset that is kept, and offset of the next message that is pushed. */
+  /** Oldest retained offset, and offset of the next message that is pushed. */
   readonly logStart: number;
   readonly nextOffset: number;
-  /** The groups of the queue, or the one that was asked for, with the most trouble first; at most 100. */
+  /** The requested group, or up to 100 groups of the queue, those in the worst state first. */
   readonly groups: readonly LaneStanding[];
 }
