@@ -3,7 +3,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { importsGoOneWay } from './tidy/cycle-rules.ts';
-import { dependenciesAreExplained, flagsExist, linksResolve, namedSourcesExist } from './tidy/document-rules.ts';
+import {
+  apiUsesStandardTerms,
+  dependenciesAreExplained,
+  flagsExist,
+  linksResolve,
+  namedSourcesExist,
+} from './tidy/document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './tidy/file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './tidy/import-rules.ts';
 import { noMachineIsMentioned, nothingIsLeftForLater, pureFoldersStayPure } from './tidy/source-rules.ts';
@@ -22,6 +28,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'links between documents resolve': linksResolve,
   'sources named in documents exist': namedSourcesExist,
   'flags in documents exist': flagsExist,
+  'the OpenAPI document uses standard terms': apiUsesStandardTerms,
   'every dependency is explained, and nothing else': dependenciesAreExplained,
 };
 

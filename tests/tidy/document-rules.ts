@@ -1,4 +1,4 @@
-/** Rules for documents: links, flags, dependencies and source paths that they name must exist. */
+/** Rules for documents: links, flags, dependencies and source paths that they name must exist, and terms be standard. */
 import { packageFile } from './import-rules.ts';
 import { type Finding, lineAt, type Rule, type Tree } from './tree.ts';
 
@@ -135,6 +135,38 @@ export const dependenciesAreExplained: Rule = (tree) => {
     if (used.has(name)) continue;
     const message = `${name} is in no package.json: remove its section`;
     findings.push({ path: dependenciesPage, line: 0, message });
+  }
+  return findings;
+};
+
+const openApiDocument = 'packages/broker/openapi.json';
+
+/** Paraphrases, each with the term that readers search for. */
+const paraphrases: readonly (readonly [RegExp, string])[] = [
+  [/\banswer(s|ed)?\b/i, 'response'],
+  [/\b(broker|nobody) (that )?decide[sd]\b/i, 'leader'],
+  [/\bfigures?\b/i, 'metrics'],
+  [/\b(un)?settle[sd]?\b/i, 'ack'],
+  [/\b(gives?|gave|given) (\w+ ){0,2}up\b/i, 'dead-letter'],
+  [/\b(furthest|further|far) behind\b/i, 'lag'],
+  [/\bdue (time|message)s?\b/i, 'delayed message'],
+  [/\bfolders?\b/i, 'data directory'],
+  [/\bthe contract\b/i, 'the Queen MQ API'],
+  [/\bqueue mode\b/i, 'the default group'],
+];
+
+/** The descriptions in the OpenAPI document use standard terms. Names between backticks are exempt. */
+export const apiUsesStandardTerms: Rule = (tree) => {
+  const findings: Finding[] = [];
+  const text = tree.get(openApiDocument) ?? '';
+  for (const match of text.matchAll(/"(?:description|summary)": ?"((?:[^"\\]|\\.)*)"/g)) {
+    const prose = match[1].replace(/`[^`]*`/g, '');
+    for (const [pattern, term] of paraphrases) {
+      const [found] = pattern.exec(prose) ?? [];
+      if (found === undefined) continue;
+      const message = `write "${term}" for "${found}" in packages/protocol/src or scripts/openapi, and generate the docs`;
+      findings.push({ path: openApiDocument, line: lineAt(text, match.index), message });
+    }
   }
   return findings;
 };

@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { importsGoOneWay } from './cycle-rules.ts';
-import { anchorOf, dependenciesAreExplained, flagsExist, linksResolve, namedSourcesExist } from './document-rules.ts';
+import {
+  anchorOf,
+  apiUsesStandardTerms,
+  dependenciesAreExplained,
+  flagsExist,
+  linksResolve,
+  namedSourcesExist,
+} from './document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './import-rules.ts';
 import { noMachineIsMentioned, nothingIsLeftForLater, pureFoldersStayPure } from './source-rules.ts';
@@ -269,6 +276,15 @@ describe('the rules on documents', () => {
       { ...files, 'docs/b.md': '\n`core/pull.ts`\n' },
       /docs\/b\.md:2 there is no core\/pull\.ts/,
     );
+  });
+
+  it('catches paraphrases in the descriptions of the API, but not in its names', () => {
+    const described = (description: string) => ({
+      'packages/broker/openapi.json': JSON.stringify({ answer: { description } }, null, 2),
+    });
+    assertNone(apiUsesStandardTerms, described('The response to `"answer":"counts"` and `give-up`.'));
+    assertOne(apiUsesStandardTerms, described('The "first" answer.'), /json:3 write "response" for "answer"/);
+    assertOne(apiUsesStandardTerms, described('A group gave the message up.'), /write "dead-letter"/);
   });
 
   it('catches flags that no program has', () => {
