@@ -13,6 +13,7 @@ import { withApiReference } from '../dist/scripts/openapi/mod.js';
 import { routes } from '../packages/broker/dist/src/app/routes.js';
 import { flagText, meaningText, operandsText } from '../packages/broker/dist/src/cli/arguments.js';
 import { commands } from '../packages/broker/dist/src/cli/commands.js';
+import { effectiveOptions } from '../packages/broker/dist/src/cli/effective-options.js';
 import { optionsMarkdown } from '../packages/broker/dist/src/platform/config/mod.js';
 import { version } from '../packages/broker/dist/src/platform/config/version.js';
 import { errorTable, limits, queueOptionTable, roles, rolesByAccess } from '../packages/protocol/dist/mod.js';
@@ -50,28 +51,92 @@ ${table(['Code', 'Status', 'Retry?', 'Meaning'], rows)}
 `;
 }
 
-function defaultOf({ type, default: value }) {
-  if (type === 'list') return `\`${JSON.stringify(value)}\``;
-  return type === 'text' && value === '' ? '`""`' : `\`${value}\``;
-}
-
 function valuesOf({ type, min, max, choices }) {
   if (choices !== undefined) return choices.map((choice) => `\`${choice}\``).join(' or ');
   if (min === undefined) return type === 'boolean' ? 'true or false' : 'string';
   return `${type === 'list' ? 'list of ' : ''}${min} to ${max}`;
 }
 
+const count = (value) => value.toLocaleString('en-US');
+const days = (ms) => `${ms / 86_400_000} days`;
+
+function size(bytes) {
+  const power = [3, 2, 1].find((each) => bytes % 1024 ** each === 0) ?? 0;
+  return `${count(bytes / 1024 ** power)} ${['bytes', 'KiB', 'MiB', 'GiB'][power]}`;
+}
+
+/** The limits that an application can run into, each with its format and meaning. */
+const explainedLimits = {
+  nameBudgetBytes: [
+    size,
+    `A queue's name, plus the longer of its partition and group names, plus ${limits.tenantBytes} bytes for the tenant. More gets \`name_too_long\`.`,
+  ],
+  transactionIdBytesMax: [size, 'A deduplication key.'],
+  headersBytesMax: [size, "A message's headers, as JSON."],
+  jsonDepthMax: [count, 'Levels of nesting in a request body, including those around the payload.'],
+  pushPartitionItemsMax: [count, 'Messages for one partition in one push, which are stored atomically.'],
+  popBatchMax: [count, 'Messages in one pop. A larger `batch` is clamped.'],
+  popPartitionsMax: [count, 'Partitions in one pop. A larger `partitions` is clamped.'],
+  popBytesMax: [size, 'Payloads in one pop. The first message is delivered whatever its size.'],
+  leaseSecondsMax: [(seconds) => days(seconds * 1000), 'The duration of a lease or of one extension.'],
+  ackItemsMax: [count, 'Messages in one ack request.'],
+  errorTextBytesMax: [size, 'The error of a nack or dead letter. A longer one is truncated.'],
+  transactionItemsMax: [count, 'Acks in one transaction, and as many pushed messages.'],
+  transactionGroupsMax: [count, 'Consumer groups whose messages one transaction acks.'],
+  kvTransactionOperationsMax: [count, 'Key operations in one transaction.'],
+  retryScheduleLengthMax: [count, "Delays in a queue's `retrySchedule`."],
+  dueDelayMsMax: [days, 'The delay of a message or of a retry.'],
+  dueMessagesMax: [count, 'Delayed messages in total. Further ones get `too_many_due`.'],
+  cancelledMessagesMax: [
+    count,
+    'Cancelled messages that are still retained, in total. Further ones get `too_many_due`.',
+  ],
+  pausedPartitionsMax: [count, 'Individually paused partitions in total. Further ones get `too_many_paused`.'],
+  redrivesRunningMax: [count, "A tenant's concurrent redrives. Further ones get `retry`."],
+  readsAtOnceMax: [count, 'Concurrent lists and searches. Further ones get `retry`.'],
+  parkedFetchesMax: [count, 'Concurrent fetches that wait for messages. Further ones get `retry`.'],
+  kvKeyBytesMax: [size, 'A key of the key-value store.'],
+  kvValueBytesMax: [size, 'A value of the key-value store, as JSON.'],
+  kvBytesMax: [size, 'Memory of all keys, values, locks and stream state. Further writes get `kv_quota_exceeded`.'],
+  streamValueBytesMax: [size, "A stream's state for one key."],
+  lockSlotsMax: [count, 'Concurrent holders of a semaphore.'],
+  timerPayloadBytesMax: [size, "A timer's payload, unless it is scheduled in a transaction."],
+  timerHorizonMsMax: [days, "The time until a timer's first run; 100 years in a transaction."],
+  timerBytesMax: [size, 'Memory of all timers, without their payloads. Further ones get `timers_quota_exceeded`.'],
+  ephemeralBatchMax: [count, 'Messages in one push, pop or ack of an ephemeral queue.'],
+  ephemeralGroupsMax: [count, 'Groups of one ephemeral queue. Subscribers do not count.'],
+  ephemeralQueuesMax: [count, 'Ephemeral queues in total.'],
+  tracesMax: [count, 'Trace events that are kept. The oldest are dropped first.'],
+};
+
 function optionsPage() {
-  const queueRows = Object.entries(queueOptionTable).map(([name, facts]) => [
+  const limitRows = Object.entries(explainedLimits).map(([name, [format, meaning]]) => [
     `\`${name}\``,
-    valuesOf(facts),
-    defaultOf(facts),
-    facts.meaning,
+    format(limits[name]),
+    meaning,
   ]);
-  const limitRows = Object.entries(limits).map(([name, value]) => [`\`${name}\``, value]);
+  const nominal = Object.fromEntries(Object.entries(queueOptionTable).map(([name, facts]) => [name, facts.default]));
+  const queueRows = effectiveOptions(nominal, []).map(({ option, value }) => [
+    `\`${option}\``,
+    valuesOf(queueOptionTable[option]),
+    `\`${typeof value === 'string' && value !== '' ? value : JSON.stringify(value)}\``,
+    queueOptionTable[option].meaning,
+  ]);
   return `${notice}
 
 # Options
+
+## Queue options
+
+Set them with \`lanemq configure\`, \`queue.configure()\` or [HTTP](http/queues.md#configure). \`null\` restores the default.
+\`maxQueueSize\` is an alias of \`maxSize\`.
+
+The defaults below are those in effect with \`LaneClient\`, which uses the \`backoff\`
+[retry policy](http/messages.md#retry-policies). Plain HTTP and Queen MQ clients use \`immediate\`: ${nominal.retryLimit} retries without
+delay, and ${nominal.leaseTime}-second leases on a configured queue. HTTP responses show
+[nominal values](http/queues.md#effective-defaults) for unset options; \`lanemq configure QUEUE\` shows those in effect.
+
+${table(['Option', 'Values', 'Default', 'Meaning'], queueRows)}
 
 ## Broker options
 
@@ -79,19 +144,13 @@ Options of \`lanemq serve\`. A flag overrides its environment variables, which a
 out-of-range values are refused. Sizes and durations accept [units](input-formats.md).
 
 ${optionsMarkdown()}
-## Queue options
-
-Set them with \`lanemq configure\`, \`queue.configure()\` or [HTTP](http/queues.md#configure). \`null\` restores the default.
-For leases, retries and \`ttl\`, see the [effective defaults](http/queues.md#effective-defaults). \`maxQueueSize\` is an alias
-of \`maxSize\`.
-
-${table(['Option', 'Values', 'Default', 'Meaning'], queueRows)}
-
 ## Fixed limits
 
-Where a broker option changes a limit, this is its default.
+No option changes these. The names are those of \`limits\` in \`@lanemq/protocol\`, and some error messages cite them. Totals
+apply per shard, and [tenants share them](http/administration.md#quotas). The [HTTP reference](http/README.md) has page sizes
+and timeouts, and the [filter guide](../guides/filters.md) the limits of filters.
 
-${table(['Limit', 'Value'], limitRows)}
+${table(['Limit', 'Value', 'Meaning'], limitRows)}
 `;
 }
 
@@ -128,7 +187,7 @@ ${table(['Route', 'Access', 'Action'], rows)}
 `;
 }
 
-function commandSection({ name, summary, details, operands, flags }) {
+function commandSection({ name, summary, details, operands, flags, optionsHelp }) {
   const rows = [
     ...operands.map((operand) => [`\`${operand.name}\``, operand.meaning]),
     ...flags
@@ -137,6 +196,8 @@ function commandSection({ name, summary, details, operands, flags }) {
   ];
   const text =
     `### ${name}\n\n\`lanemq ${name}${operandsText(operands)}\`\n\n${summary} ${details.replaceAll('\n', ' ')}`.trimEnd();
+  if (name === 'serve') return `${text} See [all options](options.md#broker-options).`;
+  if (optionsHelp !== undefined) return `${text}\n\n\`\`\`\n${optionsHelp().trimEnd()}\n\`\`\``;
   return rows.length === 0 ? text : `${text}\n\n${table(['Argument', 'Meaning'], rows)}`;
 }
 

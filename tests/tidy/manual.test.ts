@@ -1,4 +1,4 @@
-/** A reader who starts at the README finds each feature under its usual name. */
+/** A reader who starts at the README finds each feature under its usual name, and the true defaults. */
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
 import { describe, it } from 'node:test';
@@ -47,5 +47,24 @@ describe('within two links of the README', () => {
     const reached = new Set(links.map(({ target }) => target));
     const missing = [...tree.keys()].filter((path) => /^docs\/.*\.md$/.test(path) && !reached.has(path));
     assert.deepEqual(missing, [], 'link these pages from the README.md of their directory');
+  });
+});
+
+describe('the options page', () => {
+  const page = tree.get('docs/reference/options.md') ?? '';
+  const cellsOf = (name: string) => new RegExp(`^\\| \`${name}\` \\| (.*) \\|$`, 'm').exec(page)?.[1].split(' | ');
+
+  it('gives the defaults that are in effect, not the nominal ones of the Queen MQ API', () => {
+    const defaults = ['ttl', 'retryLimit', 'leaseTime'].map((name) => cellsOf(name)?.[1]);
+    assert.deepEqual(defaults, ['`0`', '`20`', '`60`']);
+  });
+
+  it('explains every limit that a message of the broker cites by name', () => {
+    const cited = [...tree]
+      .filter(([path]) => path.startsWith('packages/broker/src/'))
+      .flatMap(([, text]) => [...text.matchAll(/\b(?:the limit|limited by) ([a-z]\w+Max)\b/g)].map(([, name]) => name));
+    assert.notEqual(cited.length, 0);
+    const missing = cited.filter((name) => cellsOf(name) === undefined);
+    assert.deepEqual(missing, [], 'add these to explainedLimits in scripts/generate-docs.mjs');
   });
 });

@@ -48,9 +48,8 @@ export function optionsMarkdown(): string {
   const lines = ['| Option | Variable | Values | Default | Meaning |', '|---|---|---|---|---|'];
   for (const [, facts] of optionRows) {
     const variables = variablesText(facts, code);
-    lines.push(
-      `| ${code(facts.flag)} | ${variables} | ${boundsText(facts)} | ${code(defaultText(facts))} | ${facts.meaning} |`,
-    );
+    const values = boundsText(facts).replace(/^a (whole number|number of bytes) from |^a non-empty /, '');
+    lines.push(`| ${code(facts.flag)} | ${variables} | ${values} | ${code(defaultText(facts))} | ${facts.meaning} |`);
   }
   return `${lines.join('\n')}\n`;
 }

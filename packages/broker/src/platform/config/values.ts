@@ -100,6 +100,13 @@ export function boundsText(facts: OptionFacts): string {
   }
 }
 
+/** Only a duration needs its unit. */
+function integerText(value: number, unit: string): string {
+  if (!(unit in unitMs)) return String(value);
+  const days = value / unitMs['days'];
+  return unit === 'ms' && days > 0 && Number.isInteger(days) ? `${days}d` : `${value} ${unit}`;
+}
+
 /** The default as shown in help and documents. */
 export function defaultText(facts: OptionFacts): string {
   switch (facts.kind) {
@@ -112,7 +119,7 @@ export function defaultText(facts: OptionFacts): string {
     case 'content':
       return 'none';
     case 'integer':
-      return facts.unit === 'port' ? String(facts.default) : `${facts.default} ${facts.unit}`;
+      return integerText(facts.default, facts.unit);
     case 'text':
       return facts.default === '' ? 'none' : facts.default;
     case 'share':
