@@ -43,7 +43,7 @@ export const cluster: StartServer = async (options) => {
 /** Writes through the thread pool, or with `writeSync`. */
 export function floor(mode: 'pool' | 'sync'): StartServer {
   return async ({ folder }) => {
-    const child = fork(new URL('floor-server.js', import.meta.url), [join(folder, 'log'), mode]);
+    const child = fork(new URL('./floor-server.js', import.meta.url), [join(folder, 'log'), mode]);
     const [port] = await once(child, 'message');
     return { port, pids: [child.pid ?? 0], end: async () => child.disconnect() };
   };

@@ -32,6 +32,22 @@ describe('lane controls in the dashboard', { skip: withoutBrowser }, () => {
       assert.deepEqual([options.maxPerSecondPerPartition, options.retryPolicy], [2.5, 'backoff']);
     }));
 
+  it('shows the defaults in effect, and sets and resets a value that equals a nominal one', () =>
+    stage.show('#/queues/hooks', async (page) => {
+      const ttl = page.getByLabel('ttl', { exact: true });
+      const row = page.getByRole('table', { name: 'Configured options' }).getByText('3600', { exact: true });
+      await page.getByRole('button', { name: 'Edit …' }).click();
+      assert.deepEqual([await ttl.inputValue(), await ttl.getAttribute('placeholder')], ['', '0 (default)']);
+      await ttl.fill('3600');
+      await page.getByRole('button', { name: 'Save' }).click();
+      await row.waitFor();
+      await page.getByRole('button', { name: 'Edit …' }).click();
+      await ttl.fill('');
+      await page.getByRole('button', { name: 'Save' }).click();
+      await row.waitFor({ state: 'detached' });
+      assert.ok(!(await stage.client.admin.getQueue('hooks')).setOptions.includes('ttl'));
+    }));
+
   it('limits the rate, cancels a message and deletes the lane', () =>
     stage.show('#/queues/hooks/lanes/anna', async (page) => {
       const messages = page.getByRole('table', { name: 'Messages' });

@@ -44,6 +44,7 @@ export type {
   ShownRedrive,
 } from './dead-letters.ts';
 export type { DueBody, DueChange, DueMessage, DuePage } from './due.ts';
+export { effectiveOptions } from './effective-options.ts';
 export type {
   EphemeralAckBody,
   EphemeralAcked,

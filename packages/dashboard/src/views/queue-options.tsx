@@ -2,6 +2,7 @@
 
 import type { QueueOptionChanges } from '@lanemq/client';
 import {
+  effectiveOptions,
   parseDuration,
   type QueueDetail,
   type QueueOptionName,
@@ -21,6 +22,18 @@ function optionOf({ options }: QueueDetail, name: QueueOptionName): QueueOptionV
   return options[name] ?? queueOptionTable[name].default;
 }
 
+/** Null for an option that is not set. */
+function setValueOf(detail: QueueDetail, name: QueueOptionName): QueueOptionValue | null {
+  return detail.setOptions?.includes(name) === false ? null : optionOf(detail, name);
+}
+
+/** A number that is not set has an empty field, because the API lists some with a value that has no effect. */
+function shownValueOf(detail: QueueDetail, name: QueueOptionName): QueueOptionValue | null {
+  return ['integer', 'number'].includes(queueOptionTable[name].type)
+    ? setValueOf(detail, name)
+    : optionOf(detail, name);
+}
+
 /** Milliseconds in `1m,10m,1h` or `60000, 600000`. */
 function durationsIn(name: string, text: string): number[] {
   if (text.trim() === '') return [];
@@ -29,25 +42,27 @@ function durationsIn(name: string, text: string): number[] {
   throw new Error(`${name} must be a list of durations, such as 1m,10m,1h`);
 }
 
-function fieldValue(fields: FormData, name: QueueOptionName): QueueOptionValue {
+function fieldValue(fields: FormData, name: QueueOptionName): QueueOptionValue | null {
   const { type } = queueOptionTable[name];
   const text = String(fields.get(name) ?? '');
   if (type === 'boolean') return fields.has(name);
   if (type === 'list') return durationsIn(name, text);
-  return type === 'text' ? text : Number(text);
+  if (type === 'text') return text;
+  return text === '' ? null : Number(text);
 }
 
 function changesIn(fields: FormData, detail: QueueDetail): QueueOptionChanges {
-  const changes: Record<string, QueueOptionValue> = {};
+  const changes: Record<string, QueueOptionValue | null> = {};
   for (const name of names) {
     const value = fieldValue(fields, name);
-    if (String(value) !== String(optionOf(detail, name))) changes[name] = value;
+    if (String(value) !== String(shownValueOf(detail, name))) changes[name] = value;
   }
   return changes as QueueOptionChanges;
 }
 
 function edit(detail: QueueDetail): void {
-  const { name: queue, options } = detail;
+  const { name: queue, options, setOptions = [] } = detail;
+  const effective = new Map(effectiveOptions(options, setOptions).map(({ option, value }) => [option, value]));
   ask({
     title: `Options of ${queue}`,
     button: 'Save',
@@ -55,7 +70,7 @@ function edit(detail: QueueDetail): void {
       <div class="options">
         {names.map((name) => {
           const facts = queueOptionTable[name];
-          const value = optionOf(detail, name);
+          const value = shownValueOf(detail, name);
           return (
             <div key={name}>
               <label for={`option-${name}`}>
@@ -77,8 +92,8 @@ function edit(detail: QueueDetail): void {
                   step={facts.type === 'number' ? 'any' : 1}
                   min={facts.min}
                   max={facts.max}
-                  value={Number(value)}
-                  required
+                  value={String(value ?? '')}
+                  placeholder={value === null ? `${effective.get(name)} (default)` : ''}
                 />
               ) : (
                 <input
@@ -97,7 +112,7 @@ function edit(detail: QueueDetail): void {
     run: async (fields) => {
       const changes = changesIn(fields, detail);
       const before = Object.fromEntries(
-        Object.keys(changes).map((name) => [name, options[name as QueueOptionName] ?? null]),
+        Object.keys(changes).map((name) => [name, setValueOf(detail, name as QueueOptionName)]),
       );
       if (Object.keys(changes).length === 0) return true;
       return act(

@@ -1,7 +1,7 @@
 /** Queues and groups: list, configure, delete. */
 
 import { type ConsumerList, type GroupRow, LaneError, type QueueOptionChanges, type QueueRow } from '@lanemq/client';
-import { closestName, parseBoolean, type QueueOptionValue, queueOptionTable } from '@lanemq/protocol';
+import { closestName, effectiveOptions, parseBoolean, type QueueOptionValue, queueOptionTable } from '@lanemq/protocol';
 import { parseInUnit } from '../../platform/config/mod.ts';
 import {
   type Call,
@@ -13,7 +13,6 @@ import {
   limitFlag,
   queueOperand,
 } from '../call.ts';
-import { effectiveOptions } from '../effective-options.ts';
 import { count, lengthText } from '../printer.ts';
 import { readingOptionNames, routeLines, sourcesIn } from '../queue-route.ts';
 import { UsageError } from '../values.ts';

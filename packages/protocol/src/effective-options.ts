@@ -1,12 +1,7 @@
 /** Queue options as they apply. The API lists Queen MQ's defaults, some of which have no effect until they are set. */
 
-import {
-  limits,
-  type QueueOptionName,
-  type QueueOptions,
-  queueOptionTable,
-  sparseQueueOptions,
-} from '@lanemq/protocol';
+import { limits } from './limits.ts';
+import { type QueueOptionName, type QueueOptions, queueOptionTable, sparseQueueOptions } from './queue-options.ts';
 
 export interface EffectiveOption {
   readonly option: string;
