@@ -36,6 +36,8 @@ export interface ClusterSettings {
   readonly args?: readonly string[];
   /** Further environment variables of every broker. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Brokers reach each other without `fromBrokers`, which accepts connections for a dead broker too. */
+  readonly isDirect?: boolean;
   /** Folder of a broker that ran alone, with which the first broker begins. */
   readonly dataFolder?: string;
 }
@@ -56,6 +58,7 @@ export class BrokerCluster {
   readonly #args: readonly string[];
   #shards: number;
   #main = brokerMain;
+  #isDirect = false;
   /** Variables of every broker at its next start. */
   readonly #env: Record<string, string> = {};
 
@@ -75,6 +78,7 @@ export class BrokerCluster {
     await writeFile(join(folder, 'token'), '5'.repeat(32));
     const cluster = new BrokerCluster(servers, folder, args, shards);
     cluster.#main = settings.main ?? brokerMain;
+    cluster.#isDirect = settings.isDirect ?? false;
     Object.assign(cluster.#env, settings.env);
     try {
       const data = dataFolder === undefined ? [] : ['--data', dataFolder];
@@ -108,7 +112,7 @@ export class BrokerCluster {
       ...(dataFolder === undefined ? {} : { dataFolder }),
       args: [
         ...['--cluster', servers, '--node', `b${this.brokers.length + 1}`],
-        ...['--advertise', `http://${fromBrokers.address}`],
+        ...['--advertise', `http://${this.#isDirect ? `127.0.0.1:${port}` : fromBrokers.address}`],
         ...['--cluster-token-file', join(this.#folder, 'token'), ...this.#args],
       ],
     });

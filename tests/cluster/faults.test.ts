@@ -64,7 +64,10 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
   }
 
   it('goes on when the broker that decides is killed', async () => {
-    await survives('owner killed', (_, owner) => owner.kill());
+    await survives('owner killed', async (_, owner) => {
+      await owner.kill();
+      cluster.networksOf(owner).fromBrokers.refuse();
+    });
   });
 
   it('goes on when the NATS server that leads the log dies with it', async () => {
@@ -117,9 +120,17 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
     });
   });
 
-  for (const direction of ['to server', 'from server'] as const) {
-    it(`goes on when nothing gets through any more between the broker that decides and the log, ${direction}`, async () => {
+  // A leader that seems dead is replaced early, while its clients still reach it.
+  const cuts = [
+    ['to server', 'dead'],
+    ['from server', 'alive'],
+    ['to server', 'alive'],
+    ['from server', 'dead'],
+  ] as const;
+  for (const [direction, seems] of cuts.slice(0, sized(2, 4))) {
+    it(`goes on when nothing gets through any more between the log and a leader that seems ${seems}, ${direction}`, async () => {
       await survives(`log cut off ${direction}`, async (_, owner) => {
+        if (seems === 'dead') cluster.networksOf(owner).fromBrokers.refuse();
         for (const network of cluster.networksOf(owner).toLog) network.hold(direction);
         await Promise.all([passed(outageMs), cluster.successorOf(owner)]);
       });

@@ -1,6 +1,7 @@
 /** The network in front of one server: a TCP proxy that cuts connections, holds back what goes through them, and slows it down. */
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { passed } from '../e2e/clock.ts';
 
 export type Direction = 'to server' | 'from server';
@@ -8,6 +9,7 @@ export type Direction = 'to server' | 'from server';
 export class FaultyNetwork {
   readonly #server: Server;
   readonly #port: number;
+  readonly #ownPort: number;
   readonly #pipes = new Set<Pipe>();
   readonly #held = new Set<Direction>();
   #delayMs = 0;
@@ -15,13 +17,15 @@ export class FaultyNetwork {
 
   /** @param port port of the server on this machine */
   static async start(port: number): Promise<FaultyNetwork> {
-    const network = new FaultyNetwork(port);
-    network.#server.listen(0, '127.0.0.1');
+    const [ownPort] = await freePorts(1);
+    const network = new FaultyNetwork(port, ownPort);
+    network.#server.listen(ownPort, '127.0.0.1');
     await once(network.#server, 'listening');
     return network;
   }
 
-  private constructor(port: number) {
+  private constructor(port: number, ownPort: number) {
+    this.#ownPort = ownPort;
     this.#port = port;
     this.#server = createServer({ noDelay: true }, (client) => {
       const server = connect({ port: this.#port, host: '127.0.0.1', noDelay: true });
@@ -33,12 +37,18 @@ export class FaultyNetwork {
 
   /** Host and port at which the server is reached through this network. */
   get address(): string {
-    return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    return `127.0.0.1:${this.#ownPort}`;
   }
 
   /** Ends all connections. New ones are accepted. */
   cut(): void {
     for (const { from } of this.#pipes) from.destroy();
+  }
+
+  /** Ends all connections and refuses new ones, as a machine does whose server has died, or a firewall. */
+  refuse(): void {
+    this.#server.close();
+    this.cut();
   }
 
   /** Lets nothing through any more, in one direction or in both. Connections stay open, also new ones. */
@@ -49,6 +59,7 @@ export class FaultyNetwork {
 
   /** Lets everything through again, first what was held back. */
   release(): void {
+    if (!this.#server.listening) this.#server.listen(this.#ownPort, '127.0.0.1');
     this.#held.clear();
     for (const { from } of this.#pipes) from.resume();
   }

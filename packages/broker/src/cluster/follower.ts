@@ -6,6 +6,9 @@
  * It claims when the owner was silent for its whole lease, when the owner has stopped or handed over, and when the owner ran on this very
  * folder: the folder's lock proves that that process is dead. Silence counts from the newest frame that it received, and only
  * while the shared log answers: nobody is deposed because the log was away. The claim counts when it comes back as a frame.
+ *
+ * If the owner's address refuses connections, the owner's short read lease is waited for instead. The refusal proves nothing, and need not:
+ * an owner that still runs answers nothing that it has decided after that time.
  */
 
 import { entryHeader, readU64 } from '../codec/format.ts';
@@ -106,6 +109,8 @@ export class Follower {
   /** What the newest owner told. */
   #told: ToldTime;
   #spreadMs = 0;
+  /** The owner's address refused a connection while the newest frame was at this place. */
+  #refusedAt = -1;
   readonly #loss: LossWatch;
   #hasEnded = false;
   #stopReading: () => void = () => undefined;
@@ -357,11 +362,28 @@ export class Follower {
   // Claiming
 
   #armLook(): void {
-    this.#cancelLook = this.#parts.host.scheduler.after(followerLimits.lookMs, () => {
+    const leftMs = Math.ceil(this.#readLeaseLeftMs);
+    const delayMs = leftMs > 0 ? Math.min(leftMs, followerLimits.lookMs) : followerLimits.lookMs;
+    this.#cancelLook = this.#parts.host.scheduler.after(delayMs, () => {
+      // Not awaited: a connection that times out must not delay the claim at the end of the lease.
+      if (this.#readLeaseLeftMs <= 0) this.#probeOwner().catch(() => undefined);
       void this.#look().then(() => {
         if (!this.#hasEnded) this.#armLook();
       });
     });
+  }
+
+  get #readLeaseLeftMs(): number {
+    const silentMs = (this.#parts.host.clock.elapsedUs() - this.#heardUs) / 1000;
+    return (this.#owner?.readLeaseMs ?? Number.POSITIVE_INFINITY) - silentMs;
+  }
+
+  async #probeOwner(): Promise<void> {
+    const { place } = this.#rule;
+    if (this.#owner === null || this.#vacancy().reason !== 'silent') return;
+    if (!(await this.#parts.host.refusesConnections(this.#owner.url)) || this.#hasEnded) return;
+    this.#refusedAt = place;
+    await this.#look();
   }
 
   async #look(): Promise<void> {
@@ -404,6 +426,8 @@ export class Follower {
     }
     // The folder is locked by this process: an earlier one that used it is dead.
     if (owner === null || owner.member === codec.self.member) return { afterMs: 0, reason: 'restarted' };
+    if (owner.readLeaseMs !== undefined && this.#refusedAt === this.#rule.place)
+      return { afterMs: owner.readLeaseMs, reason: 'gone' };
     return { afterMs: owner.leaseMs + this.#spreadMs, reason: 'silent' };
   }
 

@@ -12,6 +12,8 @@ export interface ClusterHost {
   readonly random: Random;
   /** Hashes without a seed. */
   readonly plain: Hasher;
+  /** True when nothing listens at a broker's URL. It may be running all the same, for example behind a firewall. */
+  refusesConnections(url: string): Promise<boolean>;
   log(level: 'info' | 'warn' | 'error', text: string): void;
 }
 

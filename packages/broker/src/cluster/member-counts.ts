@@ -10,6 +10,8 @@ export class MemberCounts {
     released: 0,
     /** Another broker was silent for its whole lease. */
     silent: 0,
+    /** Another broker was silent for its read lease, and its address refused connections. */
+    gone: 0,
     /** This broker had decided before its restart, or none had ever. */
     restarted: 0,
     /** This broker decided, and the shared log had not confirmed a frame. */

@@ -22,7 +22,7 @@ import { type ClusterHost, FrameCodec } from './frame-codec.ts';
 import { beginHistory } from './history.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
 import { MemberCounts } from './member-counts.ts';
-import { OwnerLog } from './owner-log.ts';
+import { OwnerLog, ownerLimits } from './owner-log.ts';
 import { divergedText, HistoryDiverged } from './prefix-check.ts';
 import { readThrough } from './read-through.ts';
 
@@ -144,6 +144,7 @@ export class ClusterMember {
         node: options.node,
         url: options.url,
         leaseMs: options.leaseMs,
+        readLeaseMs: ownerLimits.readLeaseMs,
         key: options.key,
         member: membership.member,
         run: drawName(random),

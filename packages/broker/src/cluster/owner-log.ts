@@ -12,7 +12,9 @@
  *   2. It appends a claim of its own at the end. When that is there, whatever is still on its way cannot count any more.
  *   3. Entries that are not in the log are sent again.
  *
- * Reads are answered only while no other broker can have claimed: for 80 % of the lease after the newest confirmed frame was sent.
+ * An answer must have been decided while no other broker can have claimed: up to 80 % of the read lease after the newest confirmed frame
+ * was sent. Otherwise it waits for a later frame. It also leaves within 80 % of the lease, so that a broker that was frozen delivers no
+ * messages whose leases have long ended.
  */
 
 import { Fifo } from '../platform/base/fifo.ts';
@@ -31,7 +33,9 @@ export const ownerLimits = {
   framesInFlight: 4,
   /** Time between two signs of life. */
   aliveMs: 500,
-  /** Share of the lease for which reads are answered after the newest confirmed frame was sent. Clocks may differ by 10 %. */
+  /** Silence after which a follower may claim if this broker's address refuses connections. Its `readShare` outlasts `aliveMs`. */
+  readLeaseMs: 750,
+  /** Share of a lease for which reads are answered after the newest confirmed frame was sent. Clocks may differ by 10 %. */
   readShare: 0.8,
   /** Pause before an unknown outcome is looked into again. */
   resolveAgainMs: 200,
@@ -79,8 +83,8 @@ export class OwnerLog implements Log {
   #place: number;
   #number: number;
   #phase: 'owning' | 'resolving' | 'ended' = 'owning';
-  /** Until then reads may be answered, by `Clock.elapsedUs`. */
-  #readUntilUs: number;
+  /** When the newest confirmed frame was sent, by `Clock.elapsedUs`. */
+  #renewedUs: number;
   #asksAgain = false;
   #cancelAlive: () => void = () => undefined;
   #cancelAway: () => void = () => undefined;
@@ -103,7 +107,7 @@ export class OwnerLog implements Log {
     this.#number = mark.number;
     this.#confirmed = { sequence: local.nextSequence - 1, end: local.tail };
     this.#cutter = new EntryCutter(local.tail);
-    this.#readUntilUs = this.#readableUntil(sentUs);
+    this.#renewedUs = sentUs;
     local.hold();
     local.onDurable = () => this.onDurable(this.durableSequence);
     local.onFailure = (error) => this.#fail(error);
@@ -131,10 +135,13 @@ export class OwnerLog implements Log {
     return this.#local.storedSequence;
   }
 
-  mayAnswer(): boolean {
-    if (this.#phase === 'owning' && this.#host.clock.elapsedUs() < this.#readUntilUs) return true;
+  mayAnswer(decidedUs: number): boolean {
+    if (this.#phase !== 'owning') return false;
+    const { leaseMs } = this.#codec.self;
+    if (this.#isWithin(ownerLimits.readLeaseMs, decidedUs) && this.#isWithin(leaseMs, this.#host.clock.elapsedUs()))
+      return true;
     // One sign of life serves all reads that wait.
-    if (this.#phase === 'owning' && !this.#asksAgain) {
+    if (!this.#asksAgain) {
       this.#asksAgain = true;
       this.#append(frameKind.alive, this.#codec.presentSelf(), null);
     }
@@ -226,7 +233,7 @@ export class OwnerLog implements Log {
   }
 
   #confirm({ last, sentUs }: SentFrame): void {
-    this.#readUntilUs = this.#readableUntil(sentUs);
+    this.#renewedUs = sentUs;
     this.#asksAgain = false;
     if (last === null) return;
     this.#confirmed = last;
@@ -245,8 +252,8 @@ export class OwnerLog implements Log {
     }
   }
 
-  #readableUntil(sentUs: number): number {
-    return sentUs + this.#codec.self.leaseMs * 1000 * ownerLimits.readShare;
+  #isWithin(leaseMs: number, atUs: number): boolean {
+    return atUs < this.#renewedUs + leaseMs * 1000 * ownerLimits.readShare;
   }
 
   #armAlive(): void {
@@ -343,7 +350,7 @@ export class OwnerLog implements Log {
     this.#inFlight = new Fifo();
     this.#place = place;
     this.#number = number;
-    this.#readUntilUs = this.#readableUntil(sentUs);
+    this.#renewedUs = sentUs;
     this.#asksAgain = false;
     this.#cutter.restart(this.#confirmed.end);
     this.#phase = 'owning';

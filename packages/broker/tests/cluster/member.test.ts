@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
+import { decodeFacts, decodeFrame, encodeFacts, encodeFrame, frameKind } from '../../src/cluster/frame.ts';
 import { beginHistory } from '../../src/cluster/history.ts';
 import { createHasher, type Hasher, scanPushBody } from '../../src/codec/mod.ts';
 import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
+import { runKeys } from '../../src/features/kv/operations.ts';
 import { forceDelete } from '../../src/features/queues/operations.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
+import type { Owner } from '../../src/storage/folder/membership.ts';
 import { hashState } from '../../src/storage/folder/snapshots.ts';
 import { filesWith } from '../runtime/upkeep/pack-machine.ts';
 import { SimulatedDisk } from '../simulation/host/simulated-disk.ts';
@@ -27,6 +30,8 @@ class Cluster {
   readonly disks: SimulatedDisk[];
   readonly processes: SimulatedProcess[] = [];
   readonly lines: string[] = [];
+  /** Whether connections to brokers are refused, running or not. */
+  isRefusing = false;
   #pushed = 0;
   #starts = 0;
   readonly #host: Partial<ProcessHost>;
@@ -52,7 +57,13 @@ class Cluster {
       snapshotLogBytes: 20_000,
       turnDelayMsMax: 0,
       hooks: {},
-      cluster: { log: this.log, node: `node-${i}`, plain, diskOf: (url) => this.disks[Number(url.at(-1))] },
+      cluster: {
+        log: this.log,
+        node: `node-${i}`,
+        plain,
+        diskOf: (url) => this.disks[Number(url.at(-1))],
+        refuses: () => this.isRefusing,
+      },
       wallUs: () => 1_700_000_000_000_000 + i * 60_000_000 + scheduler.nowMs * 1000,
       log: (level, text) => this.lines.push(`${scheduler.nowMs} ${level} ${text}`),
       fatal: (error) => assert.fail(error),
@@ -90,6 +101,21 @@ class Cluster {
       };
       process.shard?.push(scanned.items, reply as never);
     });
+  }
+
+  read({ shard }: SimulatedProcess): Promise<Answer> {
+    return new Promise((resolve) =>
+      shard?.run(runKeys, [{ op: 'get', namespace: 'a', key: 'k' }], {
+        caller: defaultCaller,
+        encode: () => undefined,
+        send: (failure) => resolve(failure?.code ?? 'done'),
+      }),
+    );
+  }
+
+  /** Successful claims of all brokers, by reason. */
+  claims(reason: 'gone' | 'silent'): number {
+    return this.processes.reduce((sum, { member }) => sum + (member?.counts.claims[reason] ?? 0), 0);
   }
 
   run<Result>(promise: Promise<Result>): Promise<Result> {
@@ -284,4 +310,84 @@ describe('members of a cluster', () => {
     assert.equal(hashes.length, 3);
     assert.equal(new Set(hashes).size, 1, hashes.join('\n'));
   });
+});
+
+describe('a leader whose address refuses connections', () => {
+  async function begin(): Promise<{ readonly cluster: Cluster; readonly leader: SimulatedProcess }> {
+    const cluster = new Cluster(3);
+    cluster.isRefusing = true;
+    const leader = await cluster.ownerWithin(2000);
+    assert.equal(await cluster.run(cluster.push(leader)), 'done');
+    return { cluster, leader };
+  }
+
+  it('is replaced within a second of its death', async () => {
+    const { cluster, leader } = await begin();
+    leader.die();
+    await cluster.ownerWithin(1000);
+    assert.deepEqual([cluster.claims('gone'), cluster.claims('silent')], [1, 0]);
+  });
+
+  it('stays while its heartbeats arrive', async () => {
+    const { cluster, leader } = await begin();
+    await cluster.scheduler.advance(10_000);
+    assert.deepEqual([cluster.owners[0] === leader, cluster.claims('gone')], [true, 0]);
+  });
+
+  it('gets its lease in a later pause, when the address accepts connections again', async () => {
+    const { cluster, leader } = await begin();
+    // One follower sees a refusal, and the next heartbeat arrives before it can claim.
+    const [follower, other] = cluster.processes.filter((process) => process !== leader);
+    other.die();
+    assert.ok(follower.connection);
+    follower.connection.isCutOut = true;
+    leader.freeze(1400);
+    await cluster.scheduler.advance(3000);
+    follower.connection.isCutOut = false;
+    cluster.isRefusing = false;
+    leader.freeze(1800);
+    await cluster.scheduler.advance(5000);
+    assert.deepEqual([cluster.claims('gone'), cluster.claims('silent')], [0, 0]);
+  });
+
+  it('serves no read once it is replaced, although it still runs and its lease has not ended', async () => {
+    const { cluster, leader } = await begin();
+    leader.freeze(1000);
+    await cluster.scheduler.advance(900);
+    const next = cluster.owners.find((process) => process !== leader);
+    assert.ok(next);
+    assert.equal(await cluster.run(cluster.push(next)), 'done');
+    const stale = new Promise((resolve) => leader.run(() => resolve(cluster.read(leader))));
+    assert.notEqual(await cluster.run(stale), 'done');
+  });
+
+  it('gets its lease if it is of a release without a read lease', async () => {
+    const { cluster, leader } = await begin();
+    const store = cluster.log.store.bind(cluster.log);
+    cluster.log.store = (after, bytes) => {
+      const frame = decodeFrame(bytes, plain);
+      if (frame.kind !== frameKind.alive) return store(after, bytes);
+      const { readLeaseMs: _, ...owner } = decodeFacts<Owner>(frame);
+      return store(after, encodeFrame({ ...frame, body: encodeFacts(owner) }, plain));
+    };
+    await cluster.scheduler.advance(1000);
+    leader.die();
+    await cluster.ownerWithin(4000);
+    assert.deepEqual([cluster.claims('gone'), cluster.claims('silent')], [0, 1]);
+  });
+});
+
+it('a leader serves reads and writes when every append takes longer than its read lease', async () => {
+  const cluster = new Cluster(1);
+  const leader = await cluster.ownerWithin(2000);
+  const { connection } = leader;
+  assert.ok(connection);
+  const append = connection.append.bind(connection);
+  connection.append = (after, frame) =>
+    append(after, frame).then(() => new Promise((resolve) => cluster.scheduler.after(900, resolve)));
+  await cluster.scheduler.advance(3000);
+  const answers: Answer[] = [];
+  for (const answer of [cluster.read(leader), cluster.push(leader)]) void answer.then((each) => answers.push(each));
+  await cluster.scheduler.advance(1000);
+  assert.deepEqual(answers, ['done', 'done']);
 });

@@ -5,6 +5,7 @@
 
 import { hostname } from 'node:os';
 import { ClusterMember, type MemberParts } from '../../cluster/member.ts';
+import { refusesConnections } from '../../cluster/transport/peer/refuses-connections.ts';
 import { FrameAges, type TrimRule, trimBefore } from '../../cluster/trimming.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type {
@@ -62,7 +63,8 @@ export function nodeName({ node }: BrokerConfig): string {
   return node || hostname();
 }
 
-export interface ClusterParts extends Omit<MemberParts, 'options' | 'mayClaim' | 'maySort' | 'copyFolder'> {
+export interface ClusterParts
+  extends Omit<MemberParts, 'options' | 'mayClaim' | 'maySort' | 'copyFolder' | 'refusesConnections'> {
   /** Number of the shard. */
   readonly shard: number;
   /** The data folder, with its place on this machine. */
@@ -132,6 +134,7 @@ export class ClusterSide implements ClusterView {
           signal: this.#leaving.signal,
           log: parts.log,
         }),
+      refusesConnections,
       maySort: () => allMembersHave(this, 'sorted-packs'),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
     });

@@ -577,7 +577,8 @@ export const optionTable = {
     default: 2500,
     min: 1500,
     max: 60_000,
-    meaning: "How long the leader can be silent before failover. The leader's value applies to the whole cluster.",
+    meaning:
+      "How long the leader can be silent before failover, unless its address refuses connections. The leader's value applies to the whole cluster.",
   },
   clusterHoldMs: {
     kind: 'integer',

@@ -45,6 +45,8 @@ const usPerSecond = 1_000_000;
 
 interface Held {
   readonly sequence: number;
+  /** By `Clock.elapsedUs`. */
+  readonly decidedUs: number;
   readonly operation: Operation;
   /** True when the operation wrote something; its answer then says what is in the log for ever. */
   readonly hasWritten: boolean;
@@ -257,7 +259,8 @@ export class Turns {
   /** Keeps the answer of an operation that was just decided until everything that it shows is durable. */
   hold(operation: Operation, hasWritten = true): void {
     const { log } = this.#session.store;
-    this.#held.push({ sequence: log.draftHasRecords ? log.nextSequence : log.nextSequence - 1, operation, hasWritten });
+    const sequence = log.draftHasRecords ? log.nextSequence : log.nextSequence - 1;
+    this.#held.push({ sequence, decidedUs: this.#session.host.clock.elapsedUs(), operation, hasWritten });
   }
 
   #seal(): void {
@@ -276,8 +279,8 @@ export class Turns {
     snapshots.durableMoved();
     const durable = store.log.durableSequence;
     this.#timeCommits(durable);
-    const released = this.#held.size > 0 && store.log.mayAnswer() ? durable : 0;
-    for (let held = this.#held.oldest; held !== null && held.sequence <= released; held = this.#held.oldest) {
+    for (let held = this.#held.oldest; held !== null && held.sequence <= durable; held = this.#held.oldest) {
+      if (!store.log.mayAnswer(held.decidedUs)) break;
       this.#held.shift();
       const { audit } = held.operation.caller;
       if (audit !== undefined) tellNoted(this.#session, audit);

@@ -24,6 +24,8 @@ export interface Owner {
   readonly run: string;
   /** Milliseconds of silence after which another broker may claim. */
   readonly leaseMs: number;
+  /** The same, if its address refuses connections. Missing in earlier releases, which serve reads throughout `leaseMs`. */
+  readonly readLeaseMs?: number;
   /** Fingerprint of its key for encrypted queues; '' = it has none. */
   readonly key: string;
   /** Its stamp when it wrote the frame: whoever takes over continues from there. 0 = it did not decide yet. */

@@ -1,7 +1,7 @@
 /** Bugs that are put into the brokers of a cluster on purpose: a simulation that does not catch them proves nothing. */
 
 import { encodeFrame, type Frame, frameKind } from '../../../src/cluster/frame.ts';
-import { ownerLimits } from '../../../src/cluster/owner-log.ts';
+import { OwnerLog, ownerLimits } from '../../../src/cluster/owner-log.ts';
 import type { Hasher } from '../../../src/codec/mod.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
 import type { Owner } from '../../../src/storage/folder/membership.ts';
@@ -36,6 +36,7 @@ function shortWorld(fault: keyof ClusterFaults, more: Partial<ClusterOptions>): 
     brokers: 2,
     durationMs: 10_000,
     faultEveryMs: 2000,
+    freezeMsMax: 30_000,
     delayMsMax: 30,
     lossShare: 0,
     lateShare: 0,
@@ -43,6 +44,7 @@ function shortWorld(fault: keyof ClusterFaults, more: Partial<ClusterOptions>): 
     gatherMs: 1000,
     largeBytes: 0,
     talks: false,
+    refusing: 'none',
     keepBytes: null,
     senders: 1,
     workers: 1,
@@ -54,6 +56,9 @@ function shortWorld(fault: keyof ClusterFaults, more: Partial<ClusterOptions>): 
 
 /** Many frames are on their way when another broker claims. */
 const crossedFrames = shortWorld('stalls', { delayMsMax: 300, senders: 8 });
+
+/** Owners are replaced while they run, and wake up before their lease has ended. */
+const falseRefusals = shortWorld('freezes', { refusing: 'all', freezeMsMax: 1800, faultEveryMs: 1000, workers: 0 });
 
 export function worldOf({ world }: ClusterBug, seed: number): ClusterOptions {
   return { ...drawCluster(seed), ...world };
@@ -153,8 +158,8 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
       ),
   },
   'an owner answers reads for too long': {
-    seeds: [9],
-    world: shortWorld('freezes', { workers: 0 }),
+    seeds: [5],
+    world: shortWorld('freezes', { workers: 0, freezeMsMax: 6000 }),
     plant: () => {
       const limits = ownerLimits as { readShare: number };
       const { readShare } = limits;
@@ -168,6 +173,24 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
     seeds: [1],
     world: shortWorld('freezes', { workers: 3 }),
     plant: reading((frame) => withOwner(frame, (owner) => ({ ...owner, leaseMs: 1 }))),
+  },
+  'an owner that seems gone answers reads for its whole lease': {
+    seeds: [3],
+    world: falseRefusals,
+    plant: () =>
+      replaced(
+        OwnerLog.prototype,
+        'mayAnswer',
+        (mayAnswer) =>
+          function (this: OwnerLog) {
+            return mayAnswer.call(this, 0);
+          },
+      ),
+  },
+  'a follower does not wait for the end of the read lease': {
+    seeds: [1],
+    world: falseRefusals,
+    plant: reading((frame) => withOwner(frame, (owner) => ({ ...owner, readLeaseMs: 1 }))),
   },
   'entries are in the folder before the shared log has them': {
     seeds: [4],

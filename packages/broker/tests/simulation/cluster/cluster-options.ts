@@ -21,6 +21,7 @@ export interface ClusterOptions {
   readonly brokers: number;
   readonly durationMs: number;
   readonly faultEveryMs: number;
+  readonly freezeMsMax: number;
   readonly delayMsMax: number;
   readonly lossShare: number;
   readonly lateShare: number;
@@ -38,6 +39,8 @@ export interface ClusterOptions {
   readonly largeBytes: number;
   /** Brokers reach each other, and tell who decides. */
   readonly talks: boolean;
+  /** Addresses that refuse connections: that of a broker whose process has ended, or also those of running ones. */
+  readonly refusing: 'none' | 'dead' | 'all';
   /** If present, partition-client.ts runs too. */
   readonly partitionRoundEnded?: () => void;
   /** Bytes that stay in the shared log when it is trimmed; null = it never is. */
@@ -79,5 +82,7 @@ export function drawCluster(seed: number): ClusterOptions {
       outages: often(),
     },
     gatherMs: one(0, 300, 1000, 1000),
+    refusing: one('none', 'dead', 'all'),
+    freezeMsMax: one(2000, 30_000, 30_000),
   };
 }

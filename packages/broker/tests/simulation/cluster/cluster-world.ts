@@ -183,7 +183,7 @@ class ClusterWorld {
   // Brokers
 
   #start(i: number): void {
-    const { segmentBytes, snapshotLogBytes, gatherMs, seed, tier } = this.#options;
+    const { segmentBytes, snapshotLogBytes, gatherMs, seed, tier, refusing } = this.#options;
     const process: SimulatedProcess = new SimulatedProcess({
       disk: this.#disks[i],
       scheduler: this.#scheduler,
@@ -204,7 +204,13 @@ class ClusterWorld {
       packPauseMs: 100,
       turnDelayMsMax: 0,
       hooks: {},
-      cluster: { log: this.#log, node: `node-${i}`, plain: this.#plain, diskOf: (url) => this.#diskOf(url) },
+      cluster: {
+        log: this.#log,
+        node: `node-${i}`,
+        plain: this.#plain,
+        diskOf: (url) => this.#diskOf(url),
+        refuses: (url) => refusing === 'all' || (refusing === 'dead' && !this.#processes[Number(url.at(-1))].isAlive),
+      },
       wallUs: () => this.#wallUs(i),
       machineStarts: () => this.#machineStarts[i],
       log: (level, text) => {
@@ -235,7 +241,10 @@ class ClusterWorld {
     };
     const look = (): void => {
       const store = this.#newest?.store;
-      const isCurrent = store?.log.mayAnswer() === true && this.#newest?.answers && this.#newest.shard?.isServing;
+      const isCurrent =
+        store?.log.mayAnswer(this.#newest?.clock.elapsedUs() ?? 0) === true &&
+        this.#newest?.answers &&
+        this.#newest.shard?.isServing;
       if (store && isCurrent) this.#guarded(() => this.#tierAudit.see(store.state, this.#scheduler.nowMs));
       if (this.#isHealed) Object.assign(bucket, { condition: 'up', failing: {} });
       else if (bucket.condition !== 'up') bucket.condition = this.#random.chance(0.2) ? 'up' : bucket.condition;
@@ -344,7 +353,7 @@ class ClusterWorld {
         );
         return;
       case 'freezes':
-        process.freeze(this.#random.integer(30_000));
+        process.freeze(this.#random.integer(this.#options.freezeMsMax));
         return;
       case 'cuts': {
         const { connection } = process;

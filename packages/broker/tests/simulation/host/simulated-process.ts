@@ -79,6 +79,8 @@ export interface ProcessHost {
     readonly plain: Hasher;
     /** The disk of the broker with this URL. Throws when the broker does not answer. */
     diskOf(url: string): ReadableDisk;
+    /** True when a connection to this URL is refused; missing = none is. */
+    refuses?(url: string): boolean;
   };
   /** The machine's wall clock, microseconds; it may jump. */
   wallUs(): number;
@@ -154,7 +156,7 @@ export class SimulatedProcess {
   }
 
   #memberOf(
-    { node, plain, diskOf }: NonNullable<ProcessHost['cluster']>,
+    { node, plain, diskOf, refuses }: NonNullable<ProcessHost['cluster']>,
     shared: SharedLog,
     disk: Disk,
   ): ClusterMember {
@@ -177,6 +179,8 @@ export class SimulatedProcess {
       },
       beginsAs: null,
       copyFolder: async (url, member) => copySimulatedFolder(disk, diskOf(url), member),
+      refusesConnections: (url) =>
+        new Promise((resolve) => this.#scheduler.after(1, () => resolve(refuses?.(url) === true))),
       mayClaim: () => true,
       maySort: () => true,
       fatal: (error) => this.#fatal(error),
