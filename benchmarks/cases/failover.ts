@@ -47,11 +47,11 @@ const faults: readonly Fault[] = [
       await delay(11_000);
     },
   },
-  { name: 'leader killed', targetMs: 5000, inject: ({ owner }) => owner.kill() },
-  { name: 'three shards: leader of shard 0 killed', targetMs: 5000, shards: 3, inject: ({ owner }) => owner.kill() },
+  { name: 'leader killed', targetMs: 1000, inject: ({ owner }) => owner.kill() },
+  { name: 'three shards: leader of shard 0 killed', targetMs: 1000, shards: 3, inject: ({ owner }) => owner.kill() },
   {
     name: 'three shards: another leader killed',
-    targetMs: 5000,
+    targetMs: 1000,
     shards: 3,
     inject: ({ followers }) => followers[0].kill(),
   },
