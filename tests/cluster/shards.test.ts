@@ -53,7 +53,7 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
 
   before(async () => {
-    // An unplanned failover on a loaded machine would end long polls.
+    // On a loaded machine, a deposed leader of shard 0 would refuse the requests of its own clients.
     const lease = ['--cluster-lease-ms', '8000', '--cluster-hold-ms', '25000'];
     cluster = await BrokerCluster.start({ shards, args: ['--trust-tenant-header', 'true', ...lease] });
   });
@@ -113,16 +113,18 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
   });
 
   it('lets a consumer wait on when its shard is handed over, by the command', async () => {
-    const [tenant, queue] = [5, 'awaited'];
+    // A change of leader in shard 0 ends long polls, so the tenant must be in another one.
+    const [tenant, queue] = [4, 'awaited'];
     assert.equal((await push(cluster.brokers[0] as BrokerProcess, tenant, queue, 'first')).status, 201);
-    assert.deepEqual(await read(cluster.brokers[0], tenant, queue, 'g'), ['first']);
+    const first = `/api/v1/pop/queue/${queue}?consumerGroup=g&subscriptionMode=all&autoAck=true`;
+    assert.equal(shardOf((await send<PopBody>(cluster.brokers[0], tenant, 'GET', first)).body.partitionId), 1);
     const query = 'consumerGroup=g&partitions=1&wait=true&timeout=60000';
     const waiting = cluster.brokers.map((broker) =>
       send<PopBody>(broker, tenant, 'GET', `/api/v1/pop/queue/${queue}?${query}`),
     );
     const all = Promise.race(waiting);
     assert.ok(await isOpenAfter(all, 500));
-    for (let shard = 1; shard < shards; shard++) {
+    for (const shard of [1, 0]) {
       const { url } = cluster.brokers[shard] as BrokerProcess;
       const told = await cluster.command('hand-over', '--url', url, '--shard', String(shard));
       const { from, to } = JSON.parse(told) as HandOverResult;
