@@ -5,16 +5,7 @@
  * the workspace packages that it depends on, so that no install asks a registry for one of them.
  */
 import { execFileSync, execSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -35,14 +26,9 @@ function build() {
       inRoot,
     );
   }
-  node(compiler, '-b', 'packages/broker/src/cli');
-  node('packages/dashboard/build.mjs');
-  for (const library of ['packages/protocol', 'packages/client']) {
-    const output = join(root, library, 'dist/commonjs');
-    rmSync(output, { recursive: true, force: true });
-    node(compiler, '-p', `${library}/src/tsconfig.commonjs.json`);
-    writeFileSync(join(output, 'package.json'), '{"type":"commonjs"}\n');
-  }
+  node(compiler, '-b', '--noCheck', 'packages/broker/src/cli');
+  for (const script of ['scripts/bundle.mjs', 'scripts/package-files.mjs', 'packages/dashboard/build.mjs'])
+    node(script);
 }
 
 /** npm bundles only what is in a package's own node_modules, and links workspaces only into that of the root. */

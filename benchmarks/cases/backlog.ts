@@ -88,7 +88,7 @@ class LaneRun {
 
   /** @param baseline another built checkout, which is not expected to pack */
   static async start(options: BenchOptions, baseline: string | null): Promise<LaneRun> {
-    const entry = baseline === null ? {} : { entry: resolve(baseline, 'packages/broker/dist/src/cli/main.js') };
+    const entry = baseline === null ? {} : { entry: resolve(baseline, 'packages/broker/bin/lanemq.js') };
     return new LaneRun(await BenchBroker.start({ ...options, ...entry }), baseline !== null);
   }
 

@@ -31,8 +31,7 @@ export const baseline: BenchCase = {
 
 async function compare(options: BenchOptions, load: (typeof loads)[number], shards: number): Promise<number[]> {
   const folder = mkdtempSync(join(options.folder, 'baseline-'));
-  const other =
-    options.baseline === null ? brokerEntry : resolve(options.baseline, 'packages/broker/dist/src/cli/main.js');
+  const other = options.baseline === null ? brokerEntry : resolve(options.baseline, 'packages/broker/bin/lanemq.js');
   const args = ['--shards', String(shards), ...options.brokerArgs];
   const sides = await Promise.all(
     [brokerEntry, other].map(async (entry, i) => {

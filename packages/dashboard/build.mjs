@@ -40,6 +40,19 @@ function pageOf(outputs) {
     .replace('icon.svg', named(/^icon-.*\.svg$/)[0]);
 }
 
+/**
+ * The licences of the third-party packages among the inputs.
+ * @type {(inputs: object) => string}
+ */
+function licensesOf(inputs) {
+  const folders = Object.keys(inputs).flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []);
+  return [...new Set(folders)]
+    .map(
+      (folder) => `${folder.split('node_modules/').at(-1)}\n\n${readFileSync(join(here, folder, 'LICENSE'), 'utf8')}`,
+    )
+    .join('\n\n');
+}
+
 const writeFiles = {
   name: 'write-files',
   setup(builder) {
@@ -49,6 +62,7 @@ const writeFiles = {
       mkdirSync(target, { recursive: true });
       for (const { path, contents } of outputFiles) write(basename(path), Buffer.from(contents));
       write('index.html', Buffer.from(pageOf(metafile.outputs)));
+      writeFileSync(`${target}-licenses.txt`, licensesOf(metafile.inputs));
     });
   },
 };
@@ -74,6 +88,12 @@ const options = {
   splitting: true,
   format: 'esm',
   target: ['chrome123', 'firefox120', 'safari17.5'],
+  // The modules instead of the bundles, so that a page loads only those that it uses.
+  alias: {
+    '@lanemq/client': '../client/dist/mod.js',
+    '@lanemq/client/operator': '../client/dist/operator.js',
+    '@lanemq/protocol': '../protocol/dist/mod.js',
+  },
   jsx: 'automatic',
   jsxImportSource: 'preact',
   loader: { '.woff2': 'file', '.svg': 'copy' },

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
 /** The program behind the command `lanemq`. */
-export const brokerEntry = fileURLToPath(new URL('../../../packages/broker/dist/src/cli/main.js', import.meta.url));
+export const brokerEntry = fileURLToPath(new URL('../../../packages/broker/dist/bundle/main.js', import.meta.url));
 
 export interface BrokerChildOptions {
   /** Default: `brokerEntry`. */

@@ -5,15 +5,15 @@
 import { on } from 'node:events';
 import type * as server from '../../packages/broker/src/app/server.ts';
 import type * as command from '../../packages/broker/src/cli/serve.ts';
-import { brokerModule } from './broker-module.ts';
+import { brokerModule, bundledModule } from './broker-module.ts';
 
 export interface ServeOrder {
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
 }
 
-const { serve } = await brokerModule<typeof command>('cli/serve.js');
-const { startBroker } = await brokerModule<typeof server>('app/server.js');
+const { serve } = await bundledModule<typeof command>('serve.js');
+const { startBroker } = await bundledModule<typeof server>('server.js');
 const { version } = await brokerModule<{ version: string }>('platform/config/version.js');
 
 const terminal = {

@@ -21,7 +21,7 @@ import { scheme, transportArgs } from './transport.ts';
 
 /** Root of the repository, seen from the compiled tests in dist/tests/e2e. */
 export const repositoryRoot = fileURLToPath(new URL('../../../', import.meta.url));
-export const brokerMain = join(repositoryRoot, 'packages/broker/dist/src/cli/main.js');
+export const brokerMain = join(repositoryRoot, 'packages/broker/dist/bundle/main.js');
 const hostMain = fileURLToPath(new URL('./broker-host.js', import.meta.url));
 
 const readyTimeoutMs = 120_000;

@@ -5,12 +5,12 @@ import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
 
 const source = (path: string): string =>
-  JSON.stringify(new URL(`../../../packages/broker/dist/src/${path}`, import.meta.url).href);
+  JSON.stringify(new URL(`../../../packages/broker/dist/bundle/${path}`, import.meta.url).href);
 
 /** Runs a program that has `startBroker`, `push` and `until`, and returns what it returns. Rejects if its process fails. */
 async function host(program: string, flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<unknown> {
   const script = `(async () => {
-    const { startBroker } = await import(${source('app/mod.js')});
+    const { startBroker } = await import(${source('mod.js')});
     const push = (url, payload = 1) => {
       const body = JSON.stringify({ items: [{ queue: 'q', payload }] });
       return fetch(url + '/api/v1/push', { method: 'POST', body }).then(({ status }) => status, () => 'closed');
@@ -73,18 +73,13 @@ describe('the host of an embedded broker', () => {
     'a thread throws': [tellThreads, onFault('throw new Error("planted");'), /shard 1 exited .*planted/],
     'a thread exits': [tellThreads, onFault('process.exit(0);'), /shard 1 exited with code 0/],
     'a decision throws halfway': [
-      breakOnce(
-        'core/decisions/push.js',
-        'PushDecider',
-        'emit',
-        'original.apply(this, input); throw new Error("planted");',
-      ),
+      breakOnce('push.js', 'PushDecider', 'emit', 'original.apply(this, input); throw new Error("planted");'),
       [],
       /planted/,
     ],
     'a scheduled task throws': [
       breakOnce(
-        'platform/system/system-scheduler.js',
+        'system-scheduler.js',
         'SystemScheduler',
         'soon',
         'original.call(this, () => { throw new Error("planted"); });',

@@ -2,7 +2,7 @@
 import { BroadcastChannel, isMainThread, threadId, type Worker, workerData } from 'node:worker_threads';
 import type * as clocks from '../../packages/broker/src/platform/system/system-clock.ts';
 import type * as schedulers from '../../packages/broker/src/platform/system/system-scheduler.ts';
-import { brokerModule } from './broker-module.ts';
+import { bundledModule } from './broker-module.ts';
 import type { ClockState } from './manual-clock.ts';
 
 interface Timer {
@@ -10,8 +10,8 @@ interface Timer {
   readonly task: () => void;
 }
 
-const { hostSources } = await brokerModule<typeof clocks>('platform/system/system-clock.js');
-const { SystemScheduler } = await brokerModule<typeof schedulers>('platform/system/system-scheduler.js');
+const { hostSources } = await bundledModule<typeof clocks>('system-clock.js');
+const { SystemScheduler } = await bundledModule<typeof schedulers>('system-scheduler.js');
 
 let state = JSON.parse(process.env['MANUAL_CLOCK_STATE'] ?? '') as ClockState;
 const timers = new Set<Timer>();

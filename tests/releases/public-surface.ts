@@ -28,9 +28,10 @@ async function* exportsOf(directory: string): AsyncGenerator<string> {
   for (const subpath of Object.keys(exports)) {
     const target = exports[subpath].import ?? exports[subpath];
     const file = join(directory, target.default ?? target);
+    const types = join(directory, target.types ?? target.replace(/\.js$/, '.d.ts'));
     const specifier = join(name, subpath);
     const values = await load(file);
-    for (const key of declaredNames(readFileSync(file.replace(/\.js$/, '.d.ts'), 'utf8'))) {
+    for (const key of declaredNames(readFileSync(types, 'utf8'))) {
       if (!(key in values)) yield `type ${specifier} ${key}`;
     }
     for (const [key, value] of Object.entries(values)) {

@@ -24,7 +24,7 @@ import { packFolder } from './folder-archive.ts';
 import { Workload } from './workload.ts';
 
 const [checkout, release, kind, natsUrl] = process.argv.slice(2);
-const main = join(checkout, 'packages/broker/dist/src/cli/main.js');
+const main = join(checkout, 'packages/broker/bin/lanemq.js');
 const parent = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 const data = join(parent, 'data');
 const [port] = await freePorts(1);

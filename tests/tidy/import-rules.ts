@@ -53,7 +53,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   },
   transport: { parts: ['protocol', 'engine', 'routing'], packages: [], host: true },
   http: {
-    parts: ['protocol', 'routing', 'transport', 'base', 'core', 'codec', 'engine', 'answers'],
+    parts: ['protocol', 'routing', 'transport', 'base', 'config', 'core', 'codec', 'engine', 'answers'],
     packages: ['valibot', 'zstddec'],
     host: true,
   },

@@ -1,8 +1,9 @@
 /** Reads the files of the dashboard, which the build puts beside the compiled sources. */
 import { readdir, readFile } from 'node:fs/promises';
 import type { PageFile } from '../http/mod.ts';
+import { packageFile } from '../platform/config/package-file.ts';
 
-const folder = new URL('../../dashboard/', import.meta.url);
+const folder = packageFile('dist/dashboard/');
 
 /** Empty when the dashboard was not built. */
 export async function readDashboard(): Promise<PageFile[]> {

@@ -28,9 +28,9 @@ import { FolderSeries } from '../storage/folder/series-file.ts';
 import { ReservedDisk } from '../storage/reserve.ts';
 import { needsMigration } from '../storage/segments/legacy-layout.ts';
 import { type Authentication, openAuthentication } from './authentication.ts';
-import { ClusterSide } from './cluster/cluster-side.ts';
+import type { ClusterSide } from './cluster/cluster-side.ts';
 import { FurtherShards, firstShardOf } from './cluster/further-shards.ts';
-import { type OpenSharedLog, openJetStream } from './cluster/open-shared-log.ts';
+import type { OpenSharedLog } from './cluster/open-shared-log.ts';
 import { readDashboard } from './dashboard-files.ts';
 import { checkKey, refuseWrongKey, rememberKey } from './key-check.ts';
 import {
@@ -68,7 +68,8 @@ export interface Broker {
 export async function startBroker(
   config: BrokerConfig,
   log: (line: LogLine) => void,
-  openSharedLog: OpenSharedLog = openJetStream,
+  openSharedLog: OpenSharedLog = async (...input) =>
+    (await import('./cluster/open-shared-log.ts')).openJetStream(...input),
   onFailure: () => void = () => process.exit(fatalExitCode),
 ): Promise<Broker> {
   const tls = await readCertificate(config, log);
@@ -130,7 +131,7 @@ export async function startBroker(
     cluster =
       shared === null
         ? null
-        : new ClusterSide(config, {
+        : new (await import('./cluster/cluster-side.ts')).ClusterSide(config, {
             shard: 0,
             beginsAs: null,
             shared,

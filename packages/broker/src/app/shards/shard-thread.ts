@@ -22,8 +22,7 @@ import { Shard } from '../../runtime/mod.ts';
 import { KeptFolder } from '../../storage/folder/kept-folder.ts';
 import { FolderSeries } from '../../storage/folder/series-file.ts';
 import { ReservedDisk } from '../../storage/reserve.ts';
-import { ClusterSide } from '../cluster/cluster-side.ts';
-import { openJetStream } from '../cluster/open-shared-log.ts';
+import type { ClusterSide } from '../cluster/cluster-side.ts';
 import { tellView } from '../cluster/shard-view.ts';
 import { readDashboard } from '../dashboard-files.ts';
 import { tierOf } from '../tier.ts';
@@ -207,6 +206,8 @@ interface Member {
 
 /** Connects with the log that the brokers of the cluster share for this shard. */
 async function join({ port: viewPort, isNew }: ShardMembership): Promise<Member> {
+  const { openJetStream } = await import('../cluster/open-shared-log.ts');
+  const { ClusterSide } = await import('../cluster/cluster-side.ts');
   const shared = await openJetStream(config, identity.shard, say);
   const plain = await createHasher(0, 0);
   const side = new ClusterSide(config, {

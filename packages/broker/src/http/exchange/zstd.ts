@@ -2,7 +2,12 @@
 import { ZSTDDecoder } from 'zstddec';
 
 const decoder = new ZSTDDecoder();
-await decoder.init();
+// Where `fetch` exists, `init` reads its WebAssembly with it, and so loads Node's whole HTTP client into each thread.
+const fetchProperty = Object.getOwnPropertyDescriptor(globalThis, 'fetch');
+Reflect.deleteProperty(globalThis, 'fetch');
+const ready = decoder.init();
+if (fetchProperty !== undefined) Object.defineProperty(globalThis, 'fetch', fetchProperty);
+await ready;
 
 /**
  * Unpacks all frames of `packed` into at most `bytesMax` bytes, which take memory whatever the result is. Undefined when the

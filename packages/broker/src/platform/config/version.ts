@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { packageFile } from './package-file.ts';
 
-/** The package's own file lies three folders above the compiled one. */
-const file = new URL('../../../../package.json', import.meta.url);
-
-export const version: string = (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version;
+export const version: string = (JSON.parse(readFileSync(packageFile('package.json'), 'utf8')) as { version: string })
+  .version;

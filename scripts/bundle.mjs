@@ -1,0 +1,76 @@
+/**
+ * Bundles the compiled modules of each package into its `dist/bundle`, which is what runs and ships: Node takes longer to
+ * find and link hundreds of modules than to run them. Other packages stay external, so each class exists once.
+ */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build, transform } from 'esbuild';
+
+/** Entry points, below each package's `dist`. The output is flat, so a thread's entry is beside the code that starts it. */
+const entries = {
+  protocol: ['mod.js'],
+  client: ['mod.js', 'operator.js'],
+  broker: [
+    'src/app/mod.js',
+    'src/cli/main.js',
+    'src/app/shards/shard-thread.js',
+    'src/app/background-worker.js',
+    'src/http/exchange/body-worker.js',
+    // For tests that host the bundled broker, set its clock or plant a fault in it.
+    'src/app/server.js',
+    'src/cli/serve.js',
+    'src/core/decisions/push.js',
+    'src/platform/system/system-clock.js',
+    'src/platform/system/system-scheduler.js',
+  ],
+};
+
+/**
+ * esbuild turns top-level constants into `var`, which V8 does not fold into optimized code. This makes every one that is
+ * never assigned a `const` of the same width, so the source map stays valid.
+ * @type {(code: string) => Promise<string>}
+ */
+async function restoreConstants(code) {
+  /** @type {(variables: string[]) => string} */
+  const except = (variables) =>
+    code.replace(/^var ([\w$]+|\{.*?\}) = /gm, (text, target) =>
+      target.split(/[^\w$]+/).some((name) => variables.includes(name)) ? text : `const ${target}=`,
+    );
+  const { warnings } = await transform(except([]), { logLimit: 0 });
+  return except(warnings.filter(({ id }) => id === 'assign-to-constant').map(({ text }) => text.split('"')[1]));
+}
+
+/**
+ * esbuild renames a class that refers to itself to `_Name`, which would show in stack traces and `constructor.name`.
+ * @type {(code: string) => string}
+ */
+const restoreClassNames = (code) =>
+  code.replace(/^var (\w+) = class _\1\b.*?^};/gms, (text, name) =>
+    text.replace(new RegExp(`\\b_${name}\\b`, 'g'), ` ${name}`),
+  );
+
+for (const [name, entryPoints] of Object.entries(entries)) {
+  const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));
+  const outdir = join(dist, 'bundle');
+  const { outputFiles } = await build({
+    absWorkingDir: dist,
+    entryPoints,
+    entryNames: '[name]',
+    outdir,
+    bundle: true,
+    splitting: true,
+    packages: 'external',
+    format: 'esm',
+    platform: 'neutral',
+    sourcemap: true,
+    sourcesContent: false,
+    write: false,
+    logLevel: 'warning',
+  });
+  rmSync(outdir, { recursive: true, force: true });
+  mkdirSync(outdir);
+  for (const { path, text } of outputFiles) {
+    writeFileSync(path, path.endsWith('.js') ? await restoreConstants(restoreClassNames(text)) : text);
+  }
+}
