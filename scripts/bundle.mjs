@@ -6,6 +6,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, transform } from 'esbuild';
+import { lineMap } from './line-map.mjs';
 
 /** Entry points, below each package's `dist`. The output is flat, so a thread's entry is beside the code that starts it. */
 const entries = {
@@ -28,14 +29,14 @@ const entries = {
 
 /**
  * esbuild turns top-level constants into `var`, which V8 does not fold into optimized code. This makes every one that is
- * never assigned a `const` of the same width, so the source map stays valid.
+ * never assigned a `const` again.
  * @type {(code: string) => Promise<string>}
  */
 async function restoreConstants(code) {
   /** @type {(variables: string[]) => string} */
   const except = (variables) =>
     code.replace(/^var ([\w$]+|\{.*?\}) = /gm, (text, target) =>
-      target.split(/[^\w$]+/).some((name) => variables.includes(name)) ? text : `const ${target}=`,
+      target.split(/[^\w$]+/).some((name) => variables.includes(name)) ? text : `const ${target} = `,
     );
   const { warnings } = await transform(except([]), { logLimit: 0 });
   return except(warnings.filter(({ id }) => id === 'assign-to-constant').map(({ text }) => text.split('"')[1]));
@@ -45,10 +46,8 @@ async function restoreConstants(code) {
  * esbuild renames a class that refers to itself to `_Name`, which would show in stack traces and `constructor.name`.
  * @type {(code: string) => string}
  */
-const restoreClassNames = (code) =>
-  code.replace(/^var (\w+) = class _\1\b.*?^};/gms, (text, name) =>
-    text.replace(new RegExp(`\\b_${name}\\b`, 'g'), ` ${name}`),
-  );
+const restoreClasses = (code) =>
+  code.replace(/^var (\w+) = (class _\1\b.*?^});/gms, (_, name, text) => text.replace(new RegExp(`\\b_${name}\\b`, 'g'), name));
 
 for (const [name, entryPoints] of Object.entries(entries)) {
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));
@@ -68,9 +67,11 @@ for (const [name, entryPoints] of Object.entries(entries)) {
     write: false,
     logLevel: 'warning',
   });
+  const texts = new Map(outputFiles.map(({ path, text }) => [path, text]));
   rmSync(outdir, { recursive: true, force: true });
   mkdirSync(outdir);
-  for (const { path, text } of outputFiles) {
-    writeFileSync(path, path.endsWith('.js') ? await restoreConstants(restoreClassNames(text)) : text);
+  for (const [path, text] of texts) {
+    const isMap = path.endsWith('.map');
+    writeFileSync(path, isMap ? lineMap(text, texts.get(path.slice(0, -4))) : await restoreConstants(restoreClasses(text)));
   }
 }
