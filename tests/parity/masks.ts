@@ -1,4 +1,4 @@
-/** Removes from a response what differs between two runs of one build: IDs, times and measurements. */
+/** Removes from a response what differs between two runs of one build: IDs, times and measurements. Also hides the release number. */
 import type { Response } from './send.ts';
 
 /** Responses that measure the process or are sampled once a minute. Their members are compared, not their numbers. */
@@ -10,6 +10,7 @@ const timed = /(lag|age|uptime|took)_?(ms|seconds)$|timeLag$|^(lanesBefore|lease
 
 function maskText(text: string): string {
   return text
+    .replace(/(?<![\d.])0\.\d+\.\d+(?!\.?\d)/g, '<release>')
     .replace(/[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g, (id) => (/^(0{8}|1{8})-/.test(id) ? id : '<uuid>'))
     .replace(/(\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d UTC/g, '<time>')
     .replace(/\d{4}-\d\d-\d\d[T ][\d:.]+/g, (time) => time.replace(/\d/g, '0'))

@@ -21,3 +21,12 @@ it('package.json of the root and of the broker declare the same package', () => 
     assert.deepEqual({ [key]: root[key] }, { [key]: broker[key] });
   }
 });
+
+it('every package, and every dependency between them, has the version of the root', () => {
+  const { version, workspaces } = JSON.parse(read('package.json'));
+  for (const folder of workspaces) {
+    const manifest = JSON.parse(read(`${folder}/package.json`));
+    const own = Object.entries(manifest.dependencies ?? {}).filter(([name]) => name.startsWith('@lanemq/'));
+    for (const [name, found] of [[folder, manifest.version], ...own]) assert.equal(found, version, `${folder}: ${name}`);
+  }
+});

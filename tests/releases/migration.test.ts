@@ -1,4 +1,4 @@
-/** The migration of data directories of 942754bc: interrupted, on damaged input, and what follows it. */
+/** The migration of data directories of release 0.1: interrupted, on damaged input, and what follows it. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -221,7 +221,7 @@ export const queueOptionTable = {
   },
 } as const satisfies Record<string, QueueOptionFacts>;
 
-/** Options that responses leave out while they have their default, and that release 1a8a4eaa ignores. */
+/** Options that responses leave out while they have their default, and that release 0.3 ignores. */
 export const sparseQueueOptions = [
   'retryPolicy',
   'retrySchedule',

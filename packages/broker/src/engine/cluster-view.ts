@@ -50,7 +50,7 @@ export interface NodeFacts extends ClusterNode {
   readonly tier?: TierReport;
   /** Changes of built-in tokens that it asks the leader to log. */
   readonly tokenProposal?: object;
-  /** Its signing key and token IDs, while a member of release 63253c20 is known. Never to be shown. */
+  /** Its signing key and token IDs, while a member of release 0.2 is known. Never to be shown. */
   readonly tokens: { readonly key: string; readonly ids: readonly string[] } | null;
 }
 

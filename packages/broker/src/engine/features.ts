@@ -3,7 +3,7 @@ import type { NodeFacts } from './cluster-view.ts';
 
 /** What this release announces in `NodeFacts`. Names are never reused or removed. */
 export const features = [
-  // Announces its features. Release 63253c20 does not.
+  // Announces its features. Release 0.2 does not.
   'features',
   // Reads built-in tokens from the log, and needs no gossip about them.
   'tokens',

@@ -54,7 +54,7 @@ export function nextPlacement(
 
 /**
  * Marks as `changing` every queue on which shard 0 and the other shards disagree, so that the coordinator resolves it. They disagree
- * in a directory of release 63253c20, which has no placements, after a repair, and in a backup, whose shards are copied in turn.
+ * in a directory of release 0.2, which has no placements, after a repair, and in a backup, whose shards are copied in turn.
  *
  * @param shards by number
  * @returns input for `nextPlacement`

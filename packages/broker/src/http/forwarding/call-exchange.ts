@@ -52,7 +52,7 @@ export class CallExchange extends BodyExchange {
       return;
     }
     const cancel = router.transports[this.#shard].call(sent.context ?? noTenant, sent, {
-      // Release 63253c20 takes any result of a hand-over for a success.
+      // Release 0.2 takes any result of a hand-over for a success.
       answered: (done) =>
         this.#finish(isRefused(done.result) && done.result.code === 'outcome_unknown' ? done.result : done),
       failed: (failure, message) =>

@@ -124,7 +124,7 @@ export class ConfigureEverywhere extends SpreadChange {
       );
     }
     if (answer.code !== 'conflict' || wanted === 0 || !this.services.cluster) return answer;
-    // Clusters of release 63253c20 ignored `spread`, and applications repeat their configure call at every start.
+    // Clusters of release 0.2 ignored `spread`, and applications repeat their configure call at every start.
     const plain = await this.coordinator.configure(
       this.changeOf(queue, () => withWidth(sent, undefined)),
       0,

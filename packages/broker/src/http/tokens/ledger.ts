@@ -5,7 +5,7 @@
 import { hash } from 'node:crypto';
 import type { TokenRow } from './token-folder.ts';
 
-/** The tokens of a cluster member of release 63253c20, which shared only its key and their IDs. */
+/** The tokens of a cluster member of release 0.2, which shared only its key and their IDs. */
 export interface IssuerEntry {
   readonly kind: 'issuer';
   readonly name: string;

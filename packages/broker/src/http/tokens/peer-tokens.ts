@@ -1,5 +1,5 @@
 /**
- * `tokens/peers`: the signing keys and token IDs that members of release 63253c20 gossip. Upgraded members take part in
+ * `tokens/peers`: the signing keys and token IDs that members of release 0.2 gossip. Upgraded members take part in
  * that gossip while such a member is known, and carry what it reported into the ledger.
  */
 import { createHmac } from 'node:crypto';

@@ -26,7 +26,7 @@ export const roomForRows = 1 << 20;
 
 /** Format 3 with `legacyIdsBeforeUs` in the identity. A release that ignored the field would give stored messages other ids. */
 const migratedFormat = 4;
-/** Format 4 with optional sections that release 63253c20 cannot read. Only a state that needs one of them gets it. */
+/** Format 4 with optional sections that release 0.2 cannot read. Only a state that needs one of them gets it. */
 const extendedFormat = 5;
 /** Format 5 with a route that has a bracket path. */
 const bracketFormat = 6;

@@ -56,7 +56,7 @@ test('the ledger does not depend on the order or repetition of its entries', () 
   );
 });
 
-test('a row signs to the bytes that release 63253c20 issued', async () => {
+test('a row signs to the bytes that release 0.2 issued', async () => {
   const key = Buffer.alloc(32, 7);
   const claims = { role: 'admin', tenant: 'shop', sub: 'ann', jti: 'id', iat: 1, exp: 6 };
   assert.equal(

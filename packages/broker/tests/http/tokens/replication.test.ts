@@ -1,4 +1,4 @@
-/** An upgraded follower whose leader runs release 63253c20. */
+/** An upgraded follower whose leader runs release 0.2. */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -7,7 +7,7 @@ import type { PeerClient } from './peer-client.ts';
 import { answerHeaders, internalPath, refusalOf, shardHeaders } from './peer-headers.ts';
 import type { PeerAnswer, PeerRequest } from './plain-client.ts';
 
-/** The calls of release 63253c20, which reads plain JSON only. */
+/** The calls of release 0.2, which reads plain JSON only. */
 const plainCalls: ReadonlySet<string> = new Set([
   'knownTenants',
   'listTenants',
