@@ -81,7 +81,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...streams, name: 'streams', summary: 'a windowed count; 1,000,000 keys with an open window' },
   { ...syncedBatches, name: 'batched-vs-redis', summary: 'server CPU for batches, beside Redis Streams and Kafka' },
   { ...syncedScatter, name: 'scattered-vs-redis', summary: 'server CPU for scattered batches, beside Redis Streams' },
-  { ...embeddedStart, name: 'embedded-start', summary: 'start-up time and disk use of startBroker()' },
+  { ...embeddedStart, name: 'embedded-start', summary: 'start-up time, disk use and package size of startBroker()' },
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
   { ...severalShards, name: 'shards', summary: 'one shard beside three' },
   {

@@ -53,7 +53,7 @@ options
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)
   --folder DIR       where data directories are created (.bench-data)
-  --baseline DIR     cases baseline and backlog: the built checkout to compare with
+  --baseline DIR     cases baseline, backlog and embedded-start: the built checkout to compare with
   --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof

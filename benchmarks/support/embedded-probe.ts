@@ -2,11 +2,13 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
+const cpuBefore = process.cpuUsage();
 const begun = performance.now();
 const { startBroker } = await import('lanemq');
 const imported = performance.now();
 const broker = await startBroker();
 const ready = performance.now();
+const cpu = process.cpuUsage(cpuBefore);
 const second = await startBroker();
 const secondReady = performance.now();
 
@@ -21,9 +23,10 @@ await Promise.all([broker.stop(), second.stop()]);
 
 process.stdout.write(
   JSON.stringify({
+    'import and start, ms': ready - begun,
+    'import and start, CPU ms': (cpu.user + cpu.system) / 1000,
     'import, ms': imported - begun,
     'ready after the import, ms': ready - imported,
-    'start / import': (ready - imported) / (imported - begun),
     'a second broker in the same process, ms': secondReady - ready,
     'disk after 100 pushes, MB': bytes / 1e6,
   }),
