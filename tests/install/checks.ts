@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { linksResolve } from '../tidy/document-rules.ts';
 import { checkout, environment, run } from './sandbox.ts';
 
 const compile = [
@@ -67,6 +69,17 @@ export async function checkCommand(cwd: string, lanemq = join(cwd, 'node_modules
   await withBroker(cwd, lanemq, async (env) => {
     assert.match(await run(cwd, [lanemq, 'pop', 'orders'], env), /"order":9137/);
   });
+}
+
+/** The installed package is under 10 MB, and the links of its pages lead to files in it. */
+export function checkContents(cwd: string): void {
+  const root = join(cwd, 'node_modules/lanemq');
+  const paths = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((path) => statSync(join(root, path)).isFile());
+  const bytes = paths.reduce((sum, path) => sum + statSync(join(root, path)).size, 0);
+  assert.ok(bytes < 10e6, `${bytes} bytes`);
+  const own = paths.filter((path) => !path.startsWith('node_modules/'));
+  const textOf = (path: string): string => (path.endsWith('.md') ? readFileSync(join(root, path), 'utf8') : '');
+  assert.deepEqual(linksResolve(new Map(own.map((path) => [path, textOf(path)]))), []);
 }
 
 /** The producer and worker of the README, with a restart between them, and the embedding example. */

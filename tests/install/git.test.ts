@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { checkClient, checkCommand, checkExamples } from './checks.ts';
+import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
 
 describe('installing from a git URL', () => {
@@ -16,6 +16,7 @@ describe('installing from a git URL', () => {
   it('gives a project the command, the dashboard, the embedded broker and the client', async () => {
     const project = await sandbox.project(sandbox.gitUrl);
     await checkCommand(project);
+    checkContents(project);
     await checkExamples(project);
     await checkClient(project, 'lanemq/client');
   });

@@ -50,7 +50,15 @@ export async function createSandbox(): Promise<Sandbox> {
   const filter = (path: string) => !['node_modules', 'dist', 'tests'].includes(basename(path));
   for (const name of [
     '.gitignore',
+    'ARCHITECTURE.md',
+    'CONTRIBUTING.md',
+    'LICENSE',
+    'README.md',
+    'benchmarks/README.md',
     'bin',
+    'deploy',
+    'docs',
+    'examples',
     'package.json',
     'package-lock.json',
     'packages',

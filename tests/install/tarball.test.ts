@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { checkClient, checkCommand, checkExamples } from './checks.ts';
+import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
 
 describe('installing from a tarball', () => {
@@ -43,6 +43,7 @@ describe('installing from a tarball', () => {
     const project = await sandbox.project(tarball);
     await run(project, ['npm', 'ci']);
     await checkCommand(project);
+    checkContents(project);
     await checkExamples(project);
     await checkClient(project, 'lanemq/client');
     const prefix = await sandbox.project();
@@ -55,12 +56,15 @@ describe('installing from a tarball', () => {
     await checkClient(
       await sandbox.project(client),
       '@lanemq/client',
-      "export { OperatorClient } from '@lanemq/client/operator';",
+      `import * as operator from '@lanemq/client/operator';
+       if (operator.LaneError !== LaneError) throw new Error('two classes');`,
     );
   });
 
   it('works for the broker workspace alone', async () => {
-    await checkExamples(await sandbox.project(broker));
+    const project = await sandbox.project(broker);
+    checkContents(project);
+    await checkExamples(project);
   });
 
   it('works for the three workspaces together', async () => {
