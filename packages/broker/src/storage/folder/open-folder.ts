@@ -179,8 +179,7 @@ async function recover(parts: DataFolderParts, plain: Hasher, soloLog: SoloLog):
         soloLog.segments().flatMap((segment, i, all) => {
           if (!segment.sealed) return [];
           const object = packer.heads.get(segment.base) ?? null;
-          const stored = storedSegment(segment, index, soloLog.tail - tailBytes);
-          return { ...stored, object, endSequence: all[i + 1].firstSequence };
+          return storedSegment(segment, index, soloLog.tail - tailBytes, object, all[i + 1].firstSequence);
         }),
       unsealedBlockBytes: () =>
         soloLog.segments().reduce((sum, { base, sealed }) => (sealed ? sum : sum + index.blockBytes(base)), 0),
@@ -247,7 +246,9 @@ function storedSegment(
   { base, end, firstSequence, pack }: SegmentRange,
   index: SegmentedIndex,
   recentFrom: LogAddress,
-): Omit<StoredSegment, 'object' | 'endSequence'> {
+  object: StoredSegment['object'],
+  endSequence: number,
+): StoredSegment {
   return {
     base,
     end,
@@ -258,6 +259,8 @@ function storedSegment(
     newestUs: index.newestStampUs(base),
     isPacked: pack !== null,
     isRecent: base >= recentFrom,
+    object,
+    endSequence,
   };
 }
 
