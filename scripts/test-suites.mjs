@@ -75,6 +75,17 @@ const alsoOnShards = [
   'tests/crash/transaction',
 ];
 
+/** Files that start first, so that no core waits for one of them at the end. */
+const longest = [
+  'tests/install/',
+  'tests/tier/',
+  'tests/cluster/faults',
+  'tests/cluster/spread',
+  'tests/crash/',
+  'tests/e2e/shards',
+  'packages/broker/tests/simulation/',
+];
+
 /** Tests that are not run with several shards, by the beginning of their paths, and why. */
 const oneShardFiles = {
   'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
@@ -112,6 +123,19 @@ const oneShardFiles = {
 /** @type {(file: string, prefixes: string[]) => boolean} */
 const matches = (file, prefixes) => prefixes.some((prefix) => file.startsWith(prefix));
 
+/** @type {(job: Job) => boolean} */
+export const isCluster = ({ file }) => matches(file, ['tests/cluster/', 'tests/tier/cluster.']);
+
+/** @type {(job: Job) => boolean} */
+export const isSimulation = ({ file }) => file.startsWith('packages/broker/tests/simulation/');
+
+/**
+ * Tests on a simulated host, which run with untracked-promises.cjs.
+ * @type {(job: Job) => boolean}
+ */
+export const isPromiseHeavy = ({ file }) =>
+  /^packages\/broker\/tests\/(simulation|runtime|features|storage|cluster)\//.test(file);
+
 /** @type {(file: string) => boolean} */
 const runsOnShards = (file) =>
   file.startsWith('tests/') &&
@@ -131,6 +155,7 @@ export function jobsOf(suite, shards) {
       .map((name) => `${folder}/${name}`)
       .sort(),
   );
+  files.sort((a, b) => Number(matches(b, longest)) - Number(matches(a, longest)));
   const quick = files.filter((file) => !matches(file, extended) || matches(file, alwaysQuick));
   const chosen = { quick, extended: files.filter((file) => !quick.includes(file)), full: files }[suite];
   if (chosen === undefined) throw new Error(`unknown suite "${suite}": use quick, extended or full`);

@@ -9,10 +9,11 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { availableParallelism } from 'node:os';
+import { existsSync, writeFileSync } from 'node:fs';
+import { availableParallelism, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { jobsOf } from './test-suites.mjs';
+import { isCluster, isPromiseHeavy, isSimulation, jobsOf } from './test-suites.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -44,22 +45,38 @@ function endGroup(pid) {
 process.on('exit', () => groups.forEach(endGroup));
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
 
+/** With NODE_EXTRA_CA_CERTS, each Node process parses all certificates at its start. Only npm needs it: see tests/install/sandbox.ts. */
+const { NODE_EXTRA_CA_CERTS: NPM_EXTRA_CA_CERTS, ...inherited } = process.env;
+
+/**
+ * Leaves a process only the CPU time that others do not want.
+ * @param {number} pid
+ */
+function giveWay(pid) {
+  setPriority(pid, 19);
+  // Where Linux shares the CPU between sessions first, the priority of the session counts.
+  if (existsSync(`/proc/${pid}/autogroup`)) writeFileSync(`/proc/${pid}/autogroup`, '19');
+}
+
 /** @param {import('./test-suites.mjs').Job} job */
-async function run(job) {
+async function run(job, isFiller = false) {
   const startedAtMs = performance.now();
-  const child = spawn(process.execPath, ['--test-reporter=spec', compiled(job.file)], {
+  const preload = isPromiseHeavy(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : [];
+  const child = spawn(process.execPath, [...preload, '--test-reporter=spec', compiled(job.file)], {
     cwd: root,
-    env: { ...process.env, ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }) },
+    env: { ...inherited, NPM_EXTRA_CA_CERTS, ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }) },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });
   groups.add(child.pid);
+  if (isFiller) giveWay(child.pid);
+  const minutesMax = isFiller ? 120 : fileMinutesMax;
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text));
   const timer = setTimeout(() => {
-    output += `\nkilled after ${fileMinutesMax} minutes`;
+    output += `\nkilled after ${minutesMax} minutes`;
     child.kill('SIGKILL');
-  }, fileMinutesMax * 60_000);
+  }, minutesMax * 60_000);
   child.once('exit', () => endGroup(child.pid));
   const [code] = await once(child, 'close');
   clearTimeout(timer);
@@ -91,15 +108,25 @@ if (values.suite !== undefined && suite !== 'quick') {
 }
 
 const results = [];
-// More files than cores, because tests also wait for disks and sockets. Not for clusters, whose starved leaders fail over.
-for (const isCluster of [true, false]) {
-  const pending = jobs.filter(({ file }) => file.startsWith('tests/cluster/') === isCluster).values();
-  const length = Number(values.concurrency ?? availableParallelism() + (isCluster ? 0 : 2));
-  const workers = Array.from({ length }, async () => {
-    for (const job of pending) results.push(await run(job));
+/** @type {(queue: import('./test-suites.mjs').Job[], concurrency: number) => Promise<unknown>} */
+function runAll(queue, concurrency) {
+  const workers = Array.from({ length: Number(values.concurrency ?? concurrency) }, async () => {
+    while (queue.length > 0) results.push(await run(queue.shift()));
   });
-  await Promise.all(workers);
+  return Promise.all(workers);
 }
+
+const clusters = jobs.filter(isCluster);
+const others = jobs.filter((job) => !isCluster(job));
+/** Simulations have no real clock, so they can run in the time that clusters spend waiting. */
+async function fillIdleTime() {
+  while (values.concurrency === undefined && clusters.length > 0 && others.some(isSimulation)) {
+    results.push(await run(others.splice(others.findIndex(isSimulation), 1)[0], true));
+  }
+}
+// One cluster per core, because starved leaders fail over. Other files are more, because they also wait for disks and sockets.
+await Promise.all([runAll(clusters, availableParallelism()), fillIdleTime()]);
+await runAll(others, availableParallelism() + 2);
 
 for (const { job, name } of results.filter(({ failed }) => failed > 0)) {
   print(`failed: ${name}`);

@@ -28,7 +28,9 @@ export const environment: NodeJS.ProcessEnv = Object.fromEntries([
 
 /** Resolves with stdout. Rejects with all output when the command fails. */
 export async function run(cwd: string, [command, ...args]: readonly string[], env = environment): Promise<string> {
-  const { stdout } = await promisify(execFile)(command, args, { cwd, env }).catch((error) => {
+  // The test runner renames this variable, which slows the start of every Node process.
+  const trust = /^np[mx]$/.test(command) ? { NODE_EXTRA_CA_CERTS: env['NPM_EXTRA_CA_CERTS'] } : {};
+  const { stdout } = await promisify(execFile)(command, args, { cwd, env: { ...trust, ...env } }).catch((error) => {
     throw new Error(`${error.message}\n${error.stdout}`);
   });
   return stdout.trim();

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
@@ -43,8 +44,8 @@ function push(shard: Shard, ids: readonly string[]): Promise<{ statuses: number[
   });
 }
 
-describe('ids with equal fingerprints', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'lanemq-duplicates-'));
+describe('ids with equal fingerprints', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'lanemq-duplicates-'));
   after(() => rm(folder, { recursive: true, force: true }));
 
   it('are told apart by the ids themselves: only an equal id is a duplicate', async () => {
