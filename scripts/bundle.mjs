@@ -47,7 +47,9 @@ async function restoreConstants(code) {
  * @type {(code: string) => string}
  */
 const restoreClasses = (code) =>
-  code.replace(/^var (\w+) = (class _\1\b.*?^});/gms, (_, name, text) => text.replace(new RegExp(`\\b_${name}\\b`, 'g'), name));
+  code.replace(/^var (\w+) = (class _\1\b.*?^});/gms, (_, name, text) =>
+    text.replace(new RegExp(`\\b_${name}\\b`, 'g'), name),
+  );
 
 for (const [name, entryPoints] of Object.entries(entries)) {
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));
@@ -72,6 +74,9 @@ for (const [name, entryPoints] of Object.entries(entries)) {
   mkdirSync(outdir);
   for (const [path, text] of texts) {
     const isMap = path.endsWith('.map');
-    writeFileSync(path, isMap ? lineMap(text, texts.get(path.slice(0, -4))) : await restoreConstants(restoreClasses(text)));
+    writeFileSync(
+      path,
+      isMap ? lineMap(text, texts.get(path.slice(0, -4))) : await restoreConstants(restoreClasses(text)),
+    );
   }
 }

@@ -32,7 +32,10 @@ export const embeddedStart: BenchCase = {
   async run({ baseline }) {
     const builds = baseline === null ? [checkout] : [checkout, resolve(baseline)];
     const samples = Array.from({ length: rounds }, () => builds.map(probe));
-    const [facts, other = {}] = builds.map((cwd, i) => ({ ...medians(samples.map((round) => round[i])), ...packageSize(cwd) }));
+    const [facts, other = {}] = builds.map((cwd, i) => ({
+      ...medians(samples.map((round) => round[i])),
+      ...packageSize(cwd),
+    }));
     for (const [name, value] of Object.entries(other)) {
       facts[`${name}, baseline`] = value;
       facts[`${name}, % of baseline`] = (100 * facts[name]) / value;

@@ -17,7 +17,7 @@ const idleMs = 1000;
 const aheadUs = 13 * 3600 * 1_000_000;
 
 const moveClock = `data:text/javascript,${encodeURIComponent(`
-  import { hostSources } from '${new URL('../platform/system/system-clock.js', pathToFileURL(brokerEntry))}';
+  import { hostSources } from '${new URL('./system-clock.js', pathToFileURL(brokerEntry))}';
   for (const name of ['wallUs', 'uptimeUs']) {
     const read = hostSources[name];
     hostSources[name] = () => read() + ${aheadUs};

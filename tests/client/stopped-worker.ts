@@ -35,7 +35,7 @@ async function watch(): Promise<void> {
 }
 const watching = task.beside === 'watch' ? watch() : null;
 if (task.beside === 'second SDK') {
-  const copy = await import(new URL('host.js?copy', import.meta.resolve('@lanemq/client')).href);
+  const copy = await import(new URL('../host.js?copy', import.meta.resolve('@lanemq/client')).href);
   copy.signalHandlers.add(async () => null);
 }
 if (task.beside === 'signal-exit') {

@@ -94,7 +94,7 @@ class Site {
 
 function moduleFile(path: string): string {
   const [, , name, ...file] = path.split('/');
-  return `packages/${name}/dist/${file.join('/')}`;
+  return `packages/${name}/dist/bundle/${file.join('/')}`;
 }
 
 function answer(response: ServerResponse, type: string, body: string): void {

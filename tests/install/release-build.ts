@@ -9,7 +9,7 @@ export const latestRelease = '1a8a4eaa';
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
 
-export const mainOf = (root: string): string => join(root, 'packages/broker/bin/lanemq.js');
+export const mainOf = (root: string): string => join(root, 'packages/broker/dist/src/cli/main.js');
 
 /** Resolves with the root of the built release, which tests must not change. */
 export async function buildRelease(commit: string): Promise<string> {

@@ -57,7 +57,7 @@ describe('installing from a tarball', () => {
       await sandbox.project(client),
       '@lanemq/client',
       `import * as operator from '@lanemq/client/operator';
-       if (operator.LaneError !== LaneError) throw new Error('two classes');`,
+       queueMicrotask(() => { if (operator.LaneError !== LaneError) throw new Error('two classes'); });`,
     );
   });
 

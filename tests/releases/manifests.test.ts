@@ -27,6 +27,7 @@ it('every package, and every dependency between them, has the version of the roo
   for (const folder of workspaces) {
     const manifest = JSON.parse(read(`${folder}/package.json`));
     const own = Object.entries(manifest.dependencies ?? {}).filter(([name]) => name.startsWith('@lanemq/'));
-    for (const [name, found] of [[folder, manifest.version], ...own]) assert.equal(found, version, `${folder}: ${name}`);
+    for (const [name, found] of [[folder, manifest.version], ...own])
+      assert.equal(found, version, `${folder}: ${name}`);
   }
 });

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
+import { brokerModule } from '../e2e/broker-module.ts';
 import { assertResponses, openFixture, send } from './fixture.ts';
 
-const load = (path: string) => import(join(brokerEntry, '../..', path));
-const { migrateDataFolder } = await load('storage/migration/migrate.js');
-const { NodeDisk } = await load('platform/system/node-disk.js');
+const { migrateDataFolder } = await brokerModule('storage/migration/migrate.js');
+const { NodeDisk } = await brokerModule('platform/system/node-disk.js');
 
 const migrate = (folder: string, packBytes?: number) => migrateDataFolder(folder, () => undefined, packBytes);
 const lanemq = (...args: string[]) => spawnSync(process.execPath, [brokerEntry, ...args], { encoding: 'utf8' });
@@ -69,7 +69,7 @@ test('verify and backup name lanemq migrate, which keeps the original files and 
 
 test('the log refuses legacy entries and changes no byte, even when the first one is damaged', async (t) => {
   const { folder, original } = await legacy(t, 'log');
-  const { openLog } = await load('../tests/storage/log/log-driver.js');
+  const { openLog } = await brokerModule('../tests/storage/log/log-driver.js');
   for (const files of [original, damaged(original, 'saltHigh')]) {
     await resetTo(folder, files);
     await assert.rejects(openLog(new NodeDisk(folder)), /layout of an earlier release/);
