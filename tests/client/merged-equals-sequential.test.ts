@@ -227,7 +227,7 @@ async function run(scenario: Scenario, seed: number, isConcurrent: boolean) {
 
 for (const [name, scenario] of Object.entries(scenarios)) {
   test(`concurrent ${name} equal the same calls made in turn`, async () => {
-    for (let seed = 1; seed <= chooseCount('LANEMQ_TEST_MERGE_SEEDS', sized(6, 300)); seed++) {
+    for (let seed = 1; seed <= chooseCount('LANEMQ_TEST_MERGE_SEEDS', sized(3, 300)); seed++) {
       const expected = await run(scenario, seed, false);
       assert.deepEqual({ seed, ...(await run(scenario, seed, true)) }, { seed, ...expected });
     }

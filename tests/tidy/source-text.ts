@@ -15,7 +15,7 @@ export interface SourceText {
 const operandMayFollow = /(?:[([{,;:=!&|?+\-*%^~<>]|\b(?:return|typeof|case|of|in|await|yield|void)|^)\s*$/;
 
 function blank(text: string): string {
-  return text.replace(/[^\n]/g, ' ');
+  return text.replace(/[^\n]+/g, (line) => ' '.repeat(line.length));
 }
 
 /** Index after the closing quote, or after the last character when the quote is missing. */
@@ -65,7 +65,16 @@ function endOfComment(text: string, start: number): number {
   return closing === '\n' ? end : end + 2;
 }
 
+/** Several rules read every source. */
+const scanned = new Map<string, SourceText>();
+
 export function sourceText(text: string): SourceText {
+  const source = scanned.get(text) ?? scan(text);
+  scanned.set(text, source);
+  return source;
+}
+
+function scan(text: string): SourceText {
   let code = '';
   let bare = '';
   let comments = '';
@@ -85,6 +94,7 @@ export function sourceText(text: string): SourceText {
       const isQuoted = character === "'" || character === '"' || character === '`';
       if (isQuoted) end = endOfQuoted(text, at);
       else if (isRegularExpression) end = endOfRegularExpression(text, at);
+      else while (end < text.length && !'/\'"`'.includes(text[end])) end++;
       const piece = text.slice(at, end);
       code += piece;
       bare += isQuoted || isRegularExpression ? character + blank(piece.slice(1, -1)) + piece.slice(-1) : piece;

@@ -48,7 +48,7 @@ function isObject(value: unknown): value is Fields {
 
 function field(items: PushItems, index: number, start: number, end: number): string {
   const row = index * pushSlice.stride;
-  return Buffer.from(items.bytes).toString('utf8', items.slices[row + start], items.slices[row + end]);
+  return Buffer.from(items.bytes.subarray(items.slices[row + start], items.slices[row + end])).toString();
 }
 
 const payloadText = (items: PushItems, index: number) =>

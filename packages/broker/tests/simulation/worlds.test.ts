@@ -11,8 +11,17 @@ import { drawWorld } from './world-options.ts';
 /** Each seed that is divisible by this is run twice. */
 const twiceEvery = 3;
 
+/** Together these have every feature and every fault. The soak adds the first 200. */
+const seeds = new Set([1, 4, 6, 24, ...firstSeeds(0, 200)]);
+
+it('the seeds turn on every feature and every fault', () => {
+  const switches = [...seeds].map(drawWorld).map(({ features, faults }) => ({ ...features, ...faults }));
+  const unused = Object.keys(switches[0]).filter((name) => !switches.some((each) => each[name]));
+  assert.deepEqual(unused, []);
+});
+
 describe('in every simulated world all promises are kept, and a second run ends alike', () => {
-  for (const seed of firstSeeds(8, 200)) {
+  for (const seed of seeds) {
     it(`seed ${seed}`, async () => {
       const options = drawWorld(seed);
       const first = await runWorld(options);

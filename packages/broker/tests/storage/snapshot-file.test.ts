@@ -14,6 +14,7 @@ import {
 } from '../../src/storage/snapshot-file.ts';
 import { SimulatedDisk } from '../simulation/host/simulated-disk.ts';
 import { SimulatedRandom } from '../simulation/host/simulated-random.ts';
+import { sized } from '../sized.ts';
 import { checksum } from './index-fixtures.ts';
 
 function metaOf(sequence: number): SnapshotMeta {
@@ -83,7 +84,7 @@ test('what was written is read back, chunk by chunk', async () => {
         assert.deepEqual(await readAll(disk), { meta: metaOf(sequence), chunks });
       },
     ),
-    { numRuns: 30 },
+    { numRuns: sized(8, 30) },
   );
 });
 

@@ -1,9 +1,11 @@
 /** Data directories that share a bucket never delete each other's objects. */
+
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Reply } from '../../../src/engine/mod.ts';
 import { forceDelete } from '../../../src/features/queues/operations.ts';
 import { SimulatedRandom } from '../../simulation/host/simulated-random.ts';
+import { sized } from '../../sized.ts';
 import { keepSeconds, TierMachine } from './tier-machine.ts';
 
 const housekeeping = { eraseWithinUs: 20e6 };
@@ -94,7 +96,8 @@ it('takes over with the time in the warning, and a later copy does not', async (
 
 it('restarts are no copies, and abandoned uploads are deleted', async () => {
   const machine = await new TierMachine({ housekeeping }).filled();
-  for (let life = 0; life < 20; life++) {
+  const lives = sized(8, 20);
+  for (let life = 0; life < lives; life++) {
     machine.bucket.failing = { put: 0.5 };
     await machine.fill(130 + 10 * life, 120 + 10 * life);
     machine.kill('power');
@@ -104,7 +107,7 @@ it('restarts are no copies, and abandoned uploads are deleted', async () => {
   await machine.pass(3 * keepSeconds);
   assert.equal(machine.shard.metrics()['tierInheritedObjects'], 0);
   assert.deepEqual(machine.bucket.packs().sort(), machine.liveKeys().sort());
-  assert.equal((await machine.drain('g')).length, 3200);
+  assert.equal((await machine.drain('g')).length, 1200 + 100 * lives);
 });
 
 it('uploads nothing to a bucket that lacks its objects, and refuses to start without one', async () => {

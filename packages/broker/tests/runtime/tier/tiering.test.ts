@@ -28,8 +28,11 @@ describe('a broker with a bucket', () => {
     }
     await machine.pass(10);
     const { tierLocalBytes, tierRemoteBytes } = machine.shard.metrics();
-    // Sidecars stay for the dedup window.
-    await machine.pass(4000);
+    // Sidecars stay for the dedup window, which ends while the broker runs again.
+    await machine.stop();
+    await machine.pass(3400);
+    await machine.start();
+    await machine.pass(300);
     assert.ok(tierRemoteBytes > 10 * budget && tierLocalBytes > 0);
     assert.ok(machine.disk.usedBytes() < budget, `${machine.disk.usedBytes()}`);
     await machine.restart();

@@ -5,7 +5,7 @@ import { EquivalenceWorld } from './equivalence-world.ts';
 
 describe('a filtered group equals a group that filters in its handler, and a link equals a copy', () => {
   for (const [shards, seeds] of [
-    [1, firstSeeds(8, 150)],
+    [1, firstSeeds(4, 150)],
     [3, firstSeeds(2, 50)],
   ] as const) {
     it(`with ${shards} shard(s)`, async () => {

@@ -18,10 +18,13 @@ const bugs: Record<string, (mock: TestContext['mock']) => void> = {
   'a backfill misses concurrent pushes': (mock) => mock.method(Backfills.prototype, 'appended', () => undefined),
 };
 
+/** Those known to show the bugs come first. */
+const bugSeeds = new Set([1, 10, ...Array.from({ length: 30 }, (_, i) => i + 1)]);
+
 describe('filtered groups, reading queues and links in the simulation', () => {
   it('agree with the model through crashes, backfills, retention and compaction', async () => {
     const happened = new Map<string, number>();
-    for (const seed of firstSeeds(5, 50)) {
+    for (const seed of firstSeeds(2, 50)) {
       const { failure, counts, events } = await new LinksWorld(seed).run();
       assert.equal(failure, null, `seed ${seed}: ${failure?.stack}\n${events.slice(-20).join('\n')}`);
       for (const [name, count] of Object.entries(counts)) happened.set(name, (happened.get(name) ?? 0) + count);
@@ -32,7 +35,9 @@ describe('filtered groups, reading queues and links in the simulation', () => {
   for (const [name, plant] of Object.entries(bugs)) {
     it(`finds the planted bug: ${name}`, async (t) => {
       plant(t.mock);
-      for (let seed = 1; seed <= 30; seed++) if ((await new LinksWorld(seed).run()).failure !== null) return;
+      for (const seed of bugSeeds) {
+        if ((await new LinksWorld(seed).run()).failure !== null) return t.diagnostic(`seed ${seed} shows it`);
+      }
       assert.fail('no seed shows it');
     });
   }

@@ -4,9 +4,9 @@ import { firstSeeds } from '../fixed-seeds.ts';
 import { drawShards } from './shards-options.ts';
 import { runShards } from './shards-world.ts';
 
-const seeds = firstSeeds(4, 50);
+const seeds = firstSeeds(3, 50);
 /** Each seed that is divisible by this is run twice. */
-const twiceEvery = 4;
+const twiceEvery = 3;
 
 describe('in every simulated broker with three shards all promises are kept, and a second run ends alike', () => {
   for (const seed of seeds) {

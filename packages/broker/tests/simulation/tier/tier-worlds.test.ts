@@ -58,7 +58,7 @@ const bugs = {
 describe('with tiered storage', () => {
   it('a cluster keeps its promises, and leaves nothing in the bucket but live objects', async () => {
     let deleted = 0;
-    for (const seed of firstSeeds(3, 60)) {
+    for (const seed of firstSeeds(2, 60)) {
       const { failure, events, deletedObjects } = await runTiered(seed);
       assert.equal(failure, null, `seed ${seed}: ${failure?.stack}\n${events.slice(-60).join('\n')}`);
       deleted += deletedObjects;

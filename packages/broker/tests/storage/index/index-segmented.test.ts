@@ -12,6 +12,7 @@ import {
 import { SidecarDamage, sidecarPath, sidecarTemporaryPath } from '../../../src/storage/sidecars/sidecar-format.ts';
 import type { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { SimulatedRandom } from '../../simulation/host/simulated-random.ts';
+import { sized } from '../../sized.ts';
 import { checksum, diskWithSegments, type PlacedBlock, TestLog, turns, writeBlock } from '../index-fixtures.ts';
 
 const bytes = new Uint8Array(1 << 16);
@@ -226,7 +227,7 @@ test('the index answers as a plain list does, whatever is in memory and whatever
         await world.index.close();
       },
     ),
-    { numRuns: 120 },
+    { numRuns: sized(40, 120) },
   );
 });
 

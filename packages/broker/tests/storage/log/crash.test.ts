@@ -2,15 +2,17 @@
  * Power cuts, killed processes and failing operations at random times, by seed. LANEMQ_LOG_SEEDS sets the number of
  * seeds.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogOptions } from '../../../src/storage/segments/log-options.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { SimulatedRandom } from '../../simulation/host/simulated-random.ts';
 import { SimulatedScheduler } from '../../simulation/host/simulated-scheduler.ts';
+import { sized } from '../../sized.ts';
 import { append, openLog, readAll } from './log-driver.ts';
 
-const { LANEMQ_LOG_SEEDS = '500', LANEMQ_LOG_FIRST_SEED = '1' } = process.env;
+const { LANEMQ_LOG_SEEDS = sized(150, 500), LANEMQ_LOG_FIRST_SEED = '1' } = process.env;
 const seeds = Number(LANEMQ_LOG_SEEDS);
 const firstSeed = Number(LANEMQ_LOG_FIRST_SEED);
 
