@@ -167,7 +167,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   'whose disk says "synced" without syncing': { seeds: [453], hooks: { disk: lyingDisk } },
 
   'that answers before its log is durable': {
-    seeds: [16],
+    seeds: [7, 16],
     hooks: {
       store: ({ log }) => {
         Object.defineProperty(log, 'durableSequence', { get: () => log.nextSequence - 1 });
@@ -239,7 +239,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that gives a partition away one microsecond before its lease has ended': {
-    seeds: [357, 564],
+    seeds: [564, 357],
     concerns: awaitsExpiries,
     plants: [
       replaced(
@@ -280,7 +280,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that pauses a partition whose messages are ready only once they were delivered': {
-    seeds: [7, 44, 96, 854],
+    seeds: [96, 7, 44, 854],
     plants: [replaced(Schedule.prototype, 'pauseChanged', () => () => undefined)],
     concerns: hasPauses,
   },
@@ -319,7 +319,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that forgets how many leases of a message were lost': {
-    seeds: [178, 356, 150, 19, 11],
+    seeds: [356, 178, 150, 19, 11],
     plants: [
       withCursors((_state, record) => {
         record.lostCount = 0;
@@ -339,7 +339,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'whose commits take messages that came after the page': {
-    seeds: [358, 340, 356],
+    seeds: [340, 358, 356],
     plants: [
       replaced(
         EdgeRows.prototype,
