@@ -2,12 +2,10 @@
  * A transaction has the same effect as its operations one after the other, acks first, or no effect at all. Random
  * histories precede the transaction. A second bench with the same history gets the operations as separate commands.
  */
-
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { type BrokerState, CursorRecord, defaultGroup, saveState } from '../../src/core/mod.ts';
-import { sized } from '../sized.ts';
 import { CoreBench } from '../transcripts/core-bench.ts';
 
 /** Draws from a list of numbers, then always the first and simplest choice, so that short lists give simple histories. */
@@ -245,7 +243,7 @@ describe('an ack of several leases', () => {
         assert.deepEqual(together, each.sort(), script);
         assert.deepEqual(meaningOf(history.bench.state, sinceUs), meaningOf(apart.state, sinceUs), script);
       }),
-      { numRuns: sized(100, 300), includeErrorInReport: true },
+      { numRuns: 300, includeErrorInReport: true },
     );
   });
 });
@@ -285,7 +283,7 @@ describe('a transaction', () => {
           assert.ok(!decisions.every(isClean), `refused without a reason: ${together[0]}\n${script}`);
         }
       }),
-      { numRuns: sized(100, 300), includeErrorInReport: true },
+      { numRuns: 300, includeErrorInReport: true },
     );
     assert.ok(commits > 100, `only ${commits} were committed`);
   });
