@@ -99,7 +99,8 @@ async function pop(spread: SpreadRequest, query: PopQuery): Promise<void> {
   respond(exchange, isChanged ? changingRefusal(queue) : answer);
 }
 
-const probe = { autoAck: null, commitOnDelivery: null, batch: '1', partitions: '1' };
+/** The lease is short, because a probe whose response is lost holds its partition until then. */
+const probe = { autoAck: null, commitOnDelivery: null, batch: '1', partitions: '1', leaseSeconds: '10' };
 
 function attempt(
   spread: SpreadRequest,
