@@ -31,6 +31,8 @@ import { readThrough } from './read-through.ts';
 
 export const ownerLimits = {
   framesInFlight: 4,
+  /** Fewer bytes wait for the entries in flight, and then share a frame: each one costs every NATS server a sync. */
+  pipelinedBytesMin: 256 * 1024,
   /** Time between two signs of life. */
   aliveMs: 500,
   /** Silence after which a follower may claim if this broker's address refuses connections. Its `readShare` outlasts `aliveMs`. */
@@ -191,12 +193,10 @@ export class OwnerLog implements Log {
   // Sending
 
   #send(): void {
-    while (
-      this.#phase === 'owning' &&
-      this.#inFlight.size < ownerLimits.framesInFlight &&
-      this.#cutter.next < this.#local.tail
-    ) {
-      const { kind, body, last } = this.#cutter.cut(this.#local.sealedRun(this.#cutter.next));
+    while (this.#phase === 'owning' && this.#inFlight.size < ownerLimits.framesInFlight) {
+      const { next } = this.#cutter;
+      if (this.#local.tail - next < (next === this.#confirmed.end ? 1 : ownerLimits.pipelinedBytesMin)) return;
+      const { kind, body, last } = this.#cutter.cut(this.#local.sealedRun(next));
       this.#append(kind, body, last);
     }
   }
