@@ -33,7 +33,7 @@ export {
 export { linkBytesMax, lostPayload, ResolvedBlock } from './link-block.ts';
 export type { SentLink } from './link-operation.ts';
 export { lockFields, type ScannedLocks, scanLocksBody } from './lock-operations.ts';
-export { isBinaryPush, scanBinaryPush, unpackedPushBytes, wantsPushCounts } from './push-binary.ts';
+export { isBinaryPush, scanBinaryPush, soleGroupOf, unpackedPushBytes, wantsPushCounts } from './push-binary.ts';
 export { hashPushItems, pushFields, type ScannedPush, scanPushBody } from './push-items.ts';
 export { blockCount, isWholeBlock, readRecord, readRecords, recordNames, recordWriters } from './record-bytes.ts';
 export type { RecordOutput, RecordSpace } from './record-layout.ts';

@@ -11,7 +11,7 @@
  * unpacks to.
  */
 import { limits } from '@lanemq/protocol';
-import { messageIdBytes, type PushItems, pushHash, pushSlice } from '../core/mod.ts';
+import { messageIdBytes, type PushItems, type PushNames, pushHash, pushSlice } from '../core/mod.ts';
 import { BadBinary, BinaryReader, type BinaryTools } from './binary-reader.ts';
 import { asciiBytes, ByteWriter } from './json-writer.ts';
 import type { ScannedPush } from './push-items.ts';
@@ -41,6 +41,20 @@ export function unpackedPushBytes(body: Uint8Array): number {
   const flags = body[flagsAt];
   if ((flags & flag.packed) !== 0) return new DataView(body.buffer, body.byteOffset).getUint32(groupsAt, true);
   return (flags & flag.framed) === 0 ? 0 : unpackedGroupBytes(body, groupsAt);
+}
+
+/** The queue and partition of a body with one group, whose items are not looked at. Null for other bodies. */
+export function soleGroupOf(body: Uint8Array): PushNames | null {
+  const reader = new BinaryReader(body, noTools, groupsAt);
+  if ((body[flagsAt] & flag.packed) !== 0 || reader.u32() !== 1) return null;
+  try {
+    const slices = Int32Array.of(reader.text('queue'), reader.at, reader.text('partition'), reader.at);
+    const isDefault = slices[pushSlice.partitionStart] === slices[pushSlice.partitionEnd];
+    return isDefault ? null : { bytes: body, slices, count: 1 };
+  } catch (error) {
+    if (error instanceof BadBinary) return null;
+    throw error;
+  }
 }
 
 /** Parses a body. The caller has checked `unpackedPushBytes`. */

@@ -6,6 +6,7 @@ export {
   type AckStatus,
   ackStatus,
   type PushItems,
+  type PushNames,
   pushHash,
   pushSlice,
 } from './decisions/commands.ts';

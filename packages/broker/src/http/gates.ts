@@ -86,5 +86,6 @@ export interface ShardFinder {
   reroutes(exchange: Exchange, refusal: Refusal): boolean;
   shardsOf(caller: Caller, times: Times): AskedShards | undefined;
   passesPush(items: PushItems, request: ReadRequest): boolean;
+  passesBinaryPush(request: ReadRequest): boolean;
   passesAck(items: AckItems, request: ReadRequest): boolean;
 }

@@ -6,6 +6,7 @@ import {
   anyShard,
   type BrokerIdentity,
   type PushItems,
+  type PushNames,
   type PushOutcome,
   pushSlice,
   type Refusal,
@@ -32,7 +33,7 @@ export class SpreadTraffic implements Traffic {
   readonly #map: ShardMap;
   readonly #routing: Routing;
   /** The result of `soleShardOfPush`, for the call of `push` that follows it. */
-  #found: { readonly items: PushItems; readonly shards: Uint8Array | Refusal } | null = null;
+  #found: { readonly items: PushNames; readonly shards: Uint8Array | Refusal } | null = null;
 
   constructor(routing: Routing) {
     const { engine, router, map } = routing;
@@ -43,7 +44,7 @@ export class SpreadTraffic implements Traffic {
   }
 
   /** The shard of all items; null = there are several, or the tenant has no spread queues. */
-  soleShardOfPush(items: PushItems, caller: Caller): number | null {
+  soleShardOfPush(items: PushNames, caller: Caller): number | null {
     const tenant = this.#map.of(caller.tenant);
     if (tenant === undefined) return null;
     this.#found = { items, shards: shardsOfItems(items, tenant) };
@@ -174,7 +175,7 @@ function soleOf(shards: Uint8Array | Refusal): number | null {
   return first;
 }
 
-function shardsOfItems({ bytes, slices, count }: PushItems, { home, queues }: SpreadTenant): Uint8Array | Refusal {
+function shardsOfItems({ bytes, slices, count }: PushNames, { home, queues }: SpreadTenant): Uint8Array | Refusal {
   const shards = new Uint8Array(count);
   let spread = -1;
   for (let i = 0; i < count; i++) {

@@ -61,6 +61,9 @@ export interface PushItems {
   readonly links?: ItemLinks;
 }
 
+/** As much of a push as decides its shards: only the slices of queues and partitions are read. */
+export type PushNames = Pick<PushItems, 'bytes' | 'slices' | 'count'>;
+
 export interface ItemLinks {
   readonly identity: BrokerIdentity;
   /** By item; undefined = not a link. */

@@ -81,7 +81,9 @@ function copyTexts(bytes: Uint8Array, slices: Int32Array): Uint8Array {
     const [start, end] = [slices[field], slices[field + 1]];
     // −1 = the item has no such text.
     if (start < 0) continue;
-    copy.set(bytes.subarray(start, end), at);
+    // A view costs more than copying a name byte by byte.
+    if (end - start > 48) copy.set(bytes.subarray(start, end), at);
+    else for (let i = start; i < end; i++) copy[at + i - start] = bytes[i];
     slices[field] = at;
     at += end - start;
     slices[field + 1] = at;

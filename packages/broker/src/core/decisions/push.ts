@@ -228,7 +228,7 @@ export class PushDecider {
     let queue: Queue | undefined;
     let queueName = '';
     let queueNumber = 0;
-    this.#newQueues.clear();
+    if (this.#newQueues.size > 0) this.#newQueues.clear();
     for (let item = 0; item < count; item++) {
       const s = item * pushSlice.stride;
       if (item > 0 && sameNames(items, item - 1, item)) {

@@ -2,7 +2,8 @@
 
 import type { Times } from '../../answers/mod.ts';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
-import type { AckItems, PushItems, Refusal } from '../../core/mod.ts';
+import { soleGroupOf } from '../../codec/mod.ts';
+import type { AckItems, PushNames, Refusal } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { fenced } from '../../routing/operation.ts';
@@ -91,8 +92,14 @@ export class Placement implements ShardFinder {
   }
 
   /** Forwards a push whole if all its items belong to one other shard. */
-  passesPush(items: PushItems, request: ReadRequest): boolean {
+  passesPush(items: PushNames, request: ReadRequest): boolean {
     return this.#passes(this.traffic.soleShardOfPush(items, request.exchange.caller), pushRoute, request);
+  }
+
+  /** Forwards a binary push to one partition before it is parsed, so that only its own shard pays for that. */
+  passesBinaryPush(request: ReadRequest): boolean {
+    const names = this.#routing.map.of(request.exchange.caller.tenant) === undefined ? null : soleGroupOf(request.body);
+    return names !== null && this.passesPush(names, request);
   }
 
   passesAck(items: AckItems, request: ReadRequest): boolean {

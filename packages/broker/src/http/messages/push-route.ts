@@ -22,6 +22,7 @@ import { jsonType } from '../exchange/exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanPush } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
+import type { ReadRequest } from '../gates.ts';
 
 const nothingPushed: Uint8Array = Buffer.from('[]');
 
@@ -61,12 +62,14 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
   }
 
   protected received(body: Uint8Array): void {
-    if (isBinaryPush(body)) {
+    const isBinary = isBinaryPush(body);
+    if (isBinary) {
       this.#wantsCounts = wantsPushCounts(body);
       this.#takesRuns = prefers(this.call.request, binaryForms.pushed);
     }
     if (body.length + this.partsBytes < largeBodyBytes) {
-      this.#push(scanPush(body), body);
+      const isPassed = isBinary && this.services.placement?.passesBinaryPush(this.#read(body));
+      if (!isPassed) this.#push(scanPush(body), body);
       return;
     }
     const { engine, largeBodies } = this.services;
@@ -76,6 +79,10 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
     });
   }
 
+  #read(body: Uint8Array): ReadRequest {
+    return { exchange: this, body, answered: () => this.releaseBody() };
+  }
+
   /** @param body missing = the thread that reads large bodies has taken it */
   #push(scanned: ScannedPush, body?: Uint8Array): void {
     if (!scanned.ok) {
@@ -83,10 +90,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       return;
     }
     const { placement, supervisor, traffic } = this.services;
-    const isPassed =
-      body !== undefined &&
-      placement?.passesPush(scanned.items, { exchange: this, body, answered: () => this.releaseBody() });
-    if (isPassed) return;
+    if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
     if (scanned.unread.length > 0) this.warnings = unreadWarnings(scanned.unread, pushFields);
     if (scanned.items.count === 0) {
       this.releaseBody();
