@@ -1002,7 +1002,7 @@ export const optionTable = {
     min: 0,
     max: 365 * 86_400_000,
     meaning:
-      'Time within which deleted and expired data is erased from the data directory; 0 = only when it frees space.',
+      'Time within which deleted and expired data is erased from the data directory. Under two minutes may not be met; 0 = only when it frees space.',
   },
   tierUrl: {
     kind: 'text',
