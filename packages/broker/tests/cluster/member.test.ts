@@ -146,6 +146,32 @@ describe('members of a cluster', () => {
     assert.equal(new Set(hashes).size, 1, hashes.join('\n'));
   });
 
+  it('small entries share the frame after the one in flight, and large ones do not wait for it', async () => {
+    const cluster = new Cluster(2);
+    const { scheduler } = cluster;
+    const leader = await cluster.ownerWithin(2000);
+    const { connection } = leader;
+    const append = connection.append.bind(connection);
+    let frames = 0;
+    connection.append = async (after, frame) => {
+      if (decodeFrame(frame, plain).kind !== frameKind.alive) frames++;
+      await append(after, frame);
+      await new Promise((resolve) => scheduler.after(200, resolve));
+    };
+    const pushes = [];
+    for (let i = 0; i < 10; i++) {
+      pushes.push(cluster.push(leader));
+      await scheduler.advance(5);
+    }
+    assert.equal(frames, 1);
+    await scheduler.advance(200);
+    assert.equal(frames, 2);
+    pushes.push(cluster.push(leader, 'q', 'x'.repeat(300_000)));
+    await scheduler.advance(5);
+    assert.ok(frames > 2);
+    for (const push of pushes) assert.equal(await cluster.run(push), 'done');
+  });
+
   it('followers erase a deleted queue within the period, without requests, also one that was down', async () => {
     const periodMs = 200_000;
     const cluster = new Cluster(3, { housekeeping: { intervalMs: 1000, eraseWithinUs: periodMs * 1000 } });

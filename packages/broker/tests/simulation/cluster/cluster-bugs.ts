@@ -42,6 +42,7 @@ function shortWorld(fault: keyof ClusterFaults, more: Partial<ClusterOptions>): 
     lateShare: 0,
     diskLatencyMsMax: 0,
     gatherMs: 1000,
+    pipelines: true,
     largeBytes: 0,
     talks: false,
     refusing: 'none',

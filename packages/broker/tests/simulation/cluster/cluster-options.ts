@@ -28,6 +28,8 @@ export interface ClusterOptions {
   readonly diskLatencyMsMax: number;
   /** Time for which brokers gather entries before they write them to their own disks. */
   readonly gatherMs: number;
+  /** Small entries follow each other in separate frames, as large ones do in a real cluster. */
+  readonly pipelines: boolean;
   readonly segmentBytes: number;
   readonly snapshotLogBytes: number;
   readonly senders: number;
@@ -84,5 +86,6 @@ export function drawCluster(seed: number): ClusterOptions {
     gatherMs: one(0, 300, 1000, 1000),
     refusing: one('none', 'dead', 'all'),
     freezeMsMax: one(2000, 30_000, 30_000),
+    pipelines: often(),
   };
 }

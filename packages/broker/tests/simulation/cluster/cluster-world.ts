@@ -5,6 +5,7 @@
  */
 
 import { beginHistory } from '../../../src/cluster/history.ts';
+import { ownerLimits } from '../../../src/cluster/owner-log.ts';
 import { type TrimReader, trimBefore } from '../../../src/cluster/trimming.ts';
 import { BlockReader, createHasher, type Hasher, scanAckBody, scanPushBody } from '../../../src/codec/mod.ts';
 import { type AckOutcome, idText, type PopOutcome, type PushOutcome } from '../../../src/core/mod.ts';
@@ -27,6 +28,8 @@ import { Trace } from '../trace.ts';
 import { ClusterAudit, type Sent } from './cluster-audit.ts';
 import type { ClusterFaults, ClusterOptions } from './cluster-options.ts';
 import { type Call, runPartitionRounds } from './partition-client.ts';
+
+const { pipelinedBytesMin } = ownerLimits;
 
 export interface ClusterReport {
   /** Null = all promises were kept. */
@@ -65,6 +68,7 @@ export const trimmed = { copies: 2 };
 const patienceMsMax = 10_000;
 
 export async function runCluster(options: ClusterOptions): Promise<ClusterReport> {
+  Object.assign(ownerLimits, { pipelinedBytesMin: options.pipelines ? 1 : pipelinedBytesMin });
   return new ClusterWorld(options, await createHasher(0, 0)).run();
 }
 
