@@ -207,6 +207,22 @@ export class BrokerCluster {
     return found as BrokerProcess;
   }
 
+  /** Hands each shard over to the broker with the given index, and waits until all are healthy. */
+  async arrange(leaders: readonly number[], headers: Record<string, string>): Promise<void> {
+    const { brokers } = this;
+    const isArranged = async (): Promise<boolean> => {
+      for (const [shard, index] of leaders.entries()) {
+        if ((await this.owner(brokers, shard)) === brokers[index]) continue;
+        const json = { shard, to: `b${index + 1}` };
+        await brokers[brokers.length - 1].client.request('POST', '/api/v1/raft/hand-over', { json, headers });
+        return false;
+      }
+      return true;
+    };
+    await eventually(isArranged, spreadMs, `the leaders are the brokers ${leaders}`);
+    await this.ready();
+  }
+
   /** The leader that the other brokers choose in place of `former`. */
   successorOf(former: BrokerProcess): Promise<BrokerProcess> {
     return this.owner(this.brokers.filter((broker) => broker !== former));

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
-import { eventually } from '../e2e/clock.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
 import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
 import { compare } from '../parity/compare.ts';
@@ -44,17 +43,7 @@ for (const [name, mains] of [
     await cluster.addBroker(undefined, undefined, mains[1]);
     const { brokers } = cluster;
     const received = brokers.map((broker) => cluster.networksOf(broker).fromBrokers.record());
-    const leaders = ['b1', 'b2', 'b2'];
-    const isArranged = async (): Promise<boolean> => {
-      for (const [shard, to] of leaders.entries()) {
-        if ((await cluster.owner(brokers, shard)) === brokers[Math.min(shard, 1)]) continue;
-        await brokers[1].client.request('POST', '/api/v1/raft/hand-over', { json: { shard, to }, headers: admin });
-        return false;
-      }
-      return true;
-    };
-    await eventually(isArranged, 120_000, `the leaders are ${leaders}`);
-    await cluster.ready();
+    await cluster.arrange([0, 1, 1], admin);
 
     const findings: string[] = [];
     for (const [round, { client }] of [brokers[0], ...brokers].entries()) {

@@ -21,9 +21,8 @@ test('transactions of a tenant with spread queues commit through either build', 
   });
   t.after(() => cluster.dispose());
   await cluster.addBroker(undefined, undefined, brokerMain);
-  await cluster.ready();
+  await cluster.arrange([1, 0, 0], admin);
   const [older, newer] = cluster.brokers;
-  assert.equal(await cluster.owner(), older);
   const headers = { ...admin, 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000001' };
 
   for (const [broker, aloneCount] of [
