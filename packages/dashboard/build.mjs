@@ -67,12 +67,15 @@ const writeFiles = {
   },
 };
 
-/** No page consumes, and a bundler cannot drop the methods of a class: this keeps the SDK's consumer loop out. */
-const withoutConsumer = {
-  name: 'without-consumer',
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, and its HTTP client for Node. */
+const withoutUnused = {
+  name: 'without-unused',
   setup(builder) {
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/]consumer\.js$/ }, () => ({
       contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
+    }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]socket-dispatcher\.js$/ }, () => ({
+      contents: 'export const socketDispatcher = undefined',
     }));
   },
 };
@@ -102,7 +105,7 @@ const options = {
   metafile: true,
   write: false,
   logLevel: 'warning',
-  plugins: [withoutConsumer, writeFiles],
+  plugins: [withoutUnused, writeFiles],
 };
 
 if (process.argv.includes('--watch')) await (await context(options)).watch();
