@@ -41,7 +41,7 @@ class PushBody {
     for (const { item, payloadText } of items) {
       bytes += item.queue.length + item.partition.length + item.transactionId.length + payloadText.length + 14;
     }
-    this.#bytes = new Uint8Array(bytes + 2 * items[items.length - 1].payloadText.length);
+    this.#bytes = new Uint8Array(bytes);
     this.#view = new DataView(this.#bytes.buffer);
     this.#bytes.set(head);
   }
@@ -78,10 +78,13 @@ class PushBody {
   #text(text: string, lengthBytes: 2 | 4): boolean {
     this.#ensure(lengthBytes + text.length);
     const at = this.#length + lengthBytes;
-    let written = lengthBytes === 2 ? this.#ascii(text, at) : 0;
-    if (written < text.length) {
+    let read: number;
+    let written: number;
+    if (lengthBytes === 2) read = written = this.#ascii(text, at);
+    else ({ read, written } = encoder.encodeInto(text, this.#bytes.subarray(at)));
+    if (read < text.length) {
       this.#ensure(lengthBytes + text.length * 3);
-      written = encoder.encodeInto(text, this.#bytes.subarray(at)).written;
+      ({ written } = encoder.encodeInto(text, this.#bytes.subarray(at)));
     }
     // A name with half of a surrogate pair has no UTF-8. The broker refuses it, which its JSON form shows.
     if (lengthBytes === 2 && written > text.length && /\p{Surrogate}/u.test(text)) return false;

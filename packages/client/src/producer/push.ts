@@ -216,8 +216,7 @@ export async function runPush(
     await callbacks.onError(items, error);
     return null;
   }
-  const hasCallbacks = (callbacks.onSuccess ?? callbacks.onDuplicate ?? callbacks.onError) !== undefined;
-  const refusal = hasCallbacks ? await report(items, results, callbacks) : refusalOf(results);
+  const refusal = await report(items, results, callbacks);
   if (refusal !== null && callbacks.onError === undefined) throw refusal;
   return results;
 }

@@ -46,6 +46,17 @@ let inspectedDispatcher: unknown;
 /** The `dispatch` method of that dispatcher, if it is an `Agent` without options. */
 let plainDispatch: unknown;
 
+/** `fields` alternates names and values; `name` is in lower case. Repeated headers are joined, as in `fetch`. */
+export function headerOf(fields: readonly HeaderField[], name: string): string | null {
+  let found: string | null = null;
+  for (let at = 0; at < fields.length; at += 2) {
+    if (fields[at].length !== name.length || fields[at].toString('latin1').toLowerCase() !== name) continue;
+    const value = fields[at + 1].toString('latin1');
+    found = found === null ? value : `${found}, ${value}`;
+  }
+  return found;
+}
+
 /** False outside Node, and when the application has replaced the global `fetch`. */
 export function hasNodeFetch(): boolean {
   if (inspectedFetch !== fetch) {

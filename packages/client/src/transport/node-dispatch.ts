@@ -9,6 +9,7 @@ import {
   globalDispatcher,
   type HeaderField,
   hasNodeFetch,
+  headerOf,
   mayBypassUndici,
   type ResponseHandler,
 } from './dispatcher.ts';
@@ -77,7 +78,8 @@ export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
 class BufferedResponse implements HttpResponse, ResponseHandler {
   status = 0;
   ok = false;
-  readonly headers = new FieldList();
+  readonly headers: HttpResponse['headers'] = { get: (name) => headerOf(this.#fields, name) };
+  #fields: readonly HeaderField[] = [];
   readonly #chunks: Uint8Array[] = [];
   readonly #stop: RequestStop;
   readonly #resolve: (response: HttpResponse) => void;
@@ -106,7 +108,7 @@ class BufferedResponse implements HttpResponse, ResponseHandler {
     if (status < 200) return true;
     this.status = status;
     this.ok = status < 300;
-    this.headers.fields = fields;
+    this.#fields = fields;
     this.#resolve(this);
     return true;
   }
@@ -149,22 +151,5 @@ class BufferedResponse implements HttpResponse, ResponseHandler {
     const encoding = this.headers.get('content-encoding');
     if (encoding === null || at === 0) return bytes.buffer;
     return await new Response(await decoded(new Blob([bytes]).stream(), encoding, this.status)).arrayBuffer();
-  }
-}
-
-class FieldList {
-  /** Names and values in turn. */
-  fields: readonly HeaderField[] = [];
-
-  /** `name` is in lower case. Repeated headers are joined, as in `fetch`. */
-  get(name: string): string | null {
-    const { fields } = this;
-    let found: string | null = null;
-    for (let at = 0; at < fields.length; at += 2) {
-      if (fields[at].length !== name.length || fields[at].toString('latin1').toLowerCase() !== name) continue;
-      const value = fields[at + 1].toString('latin1');
-      found = found === null ? value : `${found}, ${value}`;
-    }
-    return found;
   }
 }

@@ -1,6 +1,6 @@
 /** Reads the HTTP/1.1 responses of one connection, framed as in RFC 9112, section 6.3. */
 import { buffers, type NodeBuffer } from '../host.ts';
-import type { ResponseHandler } from './dispatcher.ts';
+import { headerOf, type ResponseHandler } from './dispatcher.ts';
 
 interface Head {
   readonly text: string;
@@ -28,26 +28,23 @@ function parseHead(text: string): Head {
   const [, minor, code] = /^HTTP\/1\.([01]) (\d{3})(?: |$)/.exec(first) ?? [];
   if (code === undefined) throw malformed('it has no status line');
   const fields: string[] = [];
-  const values = new Map<string, string>();
   for (const line of lines) {
     const colon = line.indexOf(':');
     if (colon < 1) throw malformed('a header has no name');
-    const [name, value] = [line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim()];
-    fields.push(name, value);
-    values.set(name, values.has(name) ? `${values.get(name)}, ${value}` : value);
+    fields.push(line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim());
   }
   const status = Number(code);
-  const length = status < 200 || status === 204 || status === 304 ? 0 : lengthOf(values);
-  const closes = minor === '0' || /\bclose\b/i.test(values.get('connection') ?? '');
-  const seconds = /\btimeout=(\d+)/i.exec(values.get('keep-alive') ?? '')?.[1];
+  const length = status < 200 || status === 204 || status === 304 ? 0 : lengthOf(fields);
+  const closes = minor === '0' || /\bclose\b/i.test(headerOf(fields, 'connection') ?? '');
+  const seconds = /\btimeout=(\d+)/i.exec(headerOf(fields, 'keep-alive') ?? '')?.[1];
   const allowed = seconds === undefined ? idleMillis.usual : Number(seconds) * 1000 - idleMillis.margin;
   return { text, status, fields, length, idleMillis: closes ? 0 : Math.min(allowed, idleMillis.max) };
 }
 
-function lengthOf(values: ReadonlyMap<string, string>): Head['length'] {
-  const [coding, length] = [values.get('transfer-encoding'), values.get('content-length')];
-  if (length === undefined) return /\bchunked$/i.test(coding ?? '') ? 'chunked' : Number.POSITIVE_INFINITY;
-  if (coding !== undefined || !/^\d{1,15}$/.test(length)) throw malformed('its length is ambiguous');
+function lengthOf(fields: readonly string[]): Head['length'] {
+  const [coding, length] = [headerOf(fields, 'transfer-encoding'), headerOf(fields, 'content-length')];
+  if (length === null) return /\bchunked$/i.test(coding ?? '') ? 'chunked' : Number.POSITIVE_INFINITY;
+  if (coding !== null || !/^\d{1,15}$/.test(length)) throw malformed('its length is ambiguous');
   return Number(length);
 }
 
