@@ -7,8 +7,8 @@
  * folder: the folder's lock proves that that process is dead. Silence counts from the newest frame that it received, and only
  * while the shared log answers: nobody is deposed because the log was away. The claim counts when it comes back as a frame.
  *
- * If the owner's address refuses connections, the owner's short read lease is waited for instead. The refusal proves nothing, and need not:
- * an owner that still runs answers nothing that it has decided after that time.
+ * If the leader's address refuses connections, the leader's short read lease is waited for instead. The refusal proves nothing, and need not:
+ * a leader that still runs sends no response that it has decided after that time.
  */
 
 import { entryHeader, readU64 } from '../codec/format.ts';
@@ -109,7 +109,7 @@ export class Follower {
   /** What the newest owner told. */
   #told: ToldTime;
   #spreadMs = 0;
-  /** The owner's address refused a connection while the newest frame was at this place. */
+  /** The leader's address refused a connection while the newest frame was at this place. */
   #refusedAt = -1;
   readonly #loss: LossWatch;
   #hasEnded = false;

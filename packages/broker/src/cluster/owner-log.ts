@@ -12,8 +12,8 @@
  *   2. It appends a claim of its own at the end. When that is there, whatever is still on its way cannot count any more.
  *   3. Entries that are not in the log are sent again.
  *
- * An answer must have been decided while no other broker can have claimed: up to 80 % of the read lease after the newest confirmed frame
- * was sent. Otherwise it waits for a later frame. It also leaves within 80 % of the lease, so that a broker that was frozen delivers no
+ * A response must have been decided while no other broker can have claimed: up to 80 % of the read lease after the newest confirmed frame
+ * was sent. Otherwise it waits for a later frame. It is also sent within 80 % of the lease, so that a broker that was frozen delivers no
  * messages whose leases have long ended.
  */
 

@@ -1,4 +1,4 @@
-/** Ends one request. An `AbortSignal` costs a tenth of a small request, so one is made only for `fetch`. */
+/** Ends one request. An `AbortSignal` is costly to create, so one is made only for `fetch`. */
 export class RequestStop {
   isAborted = false;
   /** Set by whatever sends the request without `signal`. */

@@ -403,7 +403,6 @@ export class Transport {
     this.#headers ??= checkedHeaders(this.#settings.headers);
     const authorization = token === null ? this.#settings.basicAuth.get(url) : `Bearer ${token}`;
     const headers: Record<string, string> = {};
-    // Adding to a spread copy is several times slower.
     for (const name of Object.keys(this.#headers)) headers[name] = this.#headers[name];
     if (authorization !== undefined) headers['authorization'] = authorization;
     return headers;

@@ -71,7 +71,7 @@ export interface Log {
    * False while another broker may have decided something that this one does not know: answers wait until `onDurable` is called. Asks the
    * shared log, if nobody has asked yet.
    *
-   * @param decidedUs when the answer was decided, by `Clock.elapsedUs`
+   * @param decidedUs when the response was decided, by `Clock.elapsedUs`
    */
   mayAnswer(decidedUs: number): boolean;
   /** Closes the draft as one entry and queues it for the disk. Returns its sequence. */

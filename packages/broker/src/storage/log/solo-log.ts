@@ -153,7 +153,7 @@ export class SoloLog implements Log {
   #finishRecovery: RecoveredLog['finish'] | null;
   #busy = false;
   /** False while entries come one at a time, so that waiting for more would only delay them. */
-  #hasCompany = true;
+  #hasConcurrentEntries = true;
   /** A sealed segment of which `onSegmentSealed` was not told yet. */
   #unreported: Segment | null = null;
   #failure: Error | null = null;
@@ -620,11 +620,11 @@ export class SoloLog implements Log {
       while (this.#durable < this.#writable) {
         const before = this.#durableSequence;
         if (this.#options.gatherMs > 0) await this.#gatherLong();
-        else if (this.#hasCompany) await this.#gather();
+        else if (this.#hasConcurrentEntries) await this.#gather();
         // The turn that sealed the entry ends first.
         else await null;
         await this.#writeGroup();
-        this.#hasCompany = this.#sequence > before + 1;
+        this.#hasConcurrentEntries = this.#sequence > before + 1;
       }
     } catch (error) {
       this.#failure = error as Error;
