@@ -21,8 +21,8 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
     // Failed messages must stay in backoff while a test looks at them.
     for (const queue of ['orders', 'invoices']) await stage.client.queue(queue).configure({ retryDelay: 3_600_000 });
   });
-  // A search for a transactionId that no message has.
-  after(() => stage?.close(/customer-7: .* status of 404/));
+  // A search for a transactionId that no message has, and a poll that arrives after its queue's deletion.
+  after(() => stage?.close(/(customer-7|precious): .* status of 404/));
 
   /** Pushes messages 0, 1, 2 … into a lane. */
   async function push(queue: string, lane: string, count: number): Promise<void> {
