@@ -194,7 +194,8 @@ const transactions: Scenario = async (name, random) => {
       [30, (all) => all.kv.incr(name, key, n, { ...forever, max: 60 })],
       [10, (all) => all.kv.putIfAbsent(name, key, n, forever)],
       [10, (all) => all.kv.delete(name, key)],
-      [5, (all) => all.kv.put(name, 'large', 'x'.repeat(70_000), forever)],
+      // Only two, so that all fit in one request: independent transactions in different requests have no order.
+      [n % 15 === 3 ? 100 : 0, (all) => all.kv.put(name, 'large', 'x'.repeat(70_000), forever)],
       [20, (all) => all.kv.getMany(name, names)],
     ].filter(([percent]) => random.chance(percent));
     return () =>

@@ -1,6 +1,7 @@
 /** Concurrent transactions share requests, and each keeps its own outcome, retries and errors. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { LaneClient } from '@lanemq/client';
 import { freshName } from '../e2e/broker-client.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
@@ -72,6 +73,18 @@ test('batches stay within the limits on transactions, keys and bytes', async () 
   proxy.faultOf = ({ bytes }) => (bytes > 1000 ? 413 : 'none');
   assert.deepEqual(await pushes(client, 16), Array(16).fill('committed'));
   assert.deepEqual([...new Set(pathsOf(proxy))], [batch]);
+});
+
+test('a later request does not overtake the acks of a partition', async () => {
+  using proxy = await FaultyProxy.start(broker.url);
+  await using client = clientOf(proxy.url);
+  const [source, sink] = [client.queue(freshName('merged')), client.queue(freshName('merged'))];
+  await source.pushMany(upTo(300).map((value) => ({ value })));
+  const leased = await source.batch(300).pop();
+  proxy.faultOf = ({ path }) => (path === batch && proxy.count(batch) === 1 ? delay(200, 'none') : 'none');
+  const commits = leased.map((message) => client.transaction().ack(message).push(sink, message.data).commit());
+  assert.deepEqual(await outcomes(commits), Array(300).fill('committed'));
+  assert.equal(proxy.count(batch), 2);
 });
 
 test('the broker refuses a malformed batch whole, and passes on the warnings of its transactions', async () => {

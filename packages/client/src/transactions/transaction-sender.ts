@@ -39,24 +39,27 @@ export class TransactionSender {
     this.#transport = transport;
   }
 
-  /** `keys`: how many the transaction names. */
-  send(bodyText: string, keys: number, options: Pick<Call, 'signal' | 'repeatable'>): Promise<Answer> {
+  /**
+   * @param keys how many the transaction names
+   * @param acked partition IDs. An ack completes the messages before it, so one that overtook would roll theirs back.
+   */
+  send(bodyText: string, keys: number, acked: string[], options: Pick<Call, 'signal' | 'repeatable'>): Promise<Answer> {
     const size = bodyText.length + keys * keySize;
     const call: Attempt['call'] = {
       method: 'POST',
       path: '/api/v1/transaction',
       bodyText,
       ...options,
-      attempt: (hop) => this.#attempt({ call, hop }, size),
+      attempt: (hop) => this.#attempt({ call, hop }, size, acked),
     };
     return this.#transport.send(call);
   }
 
-  async #attempt(attempt: Attempt, size: number): Promise<Answer> {
+  async #attempt(attempt: Attempt, size: number, keys: string[]): Promise<Answer> {
     const { call, hop } = attempt;
     if (performance.now() < (this.#unmergedUntilMs.get(hop.url) ?? 0)) return await hop.send(call);
     const channel = hop.token === null ? hop.url : `${hop.url} ${hop.token}`;
-    const [{ answer, error }] = await this.#merger.send(channel, { items: [attempt], size, signal: call.signal });
+    const [{ answer, error }] = await this.#merger.send(channel, { items: [attempt], size, keys, signal: call.signal });
     if (error !== undefined) throw error;
     return answer ?? (await hop.send(call));
   }

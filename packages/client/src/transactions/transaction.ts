@@ -258,7 +258,8 @@ export class TransactionOperations {
     guards: readonly KvOperationBody[],
     signal: AbortSignal | undefined,
   ): Promise<TransactionDone | TransactionRolledBack> {
-    const acks = withFittingErrors(this.#acks()).values();
+    const items = withFittingErrors(this.#acks());
+    const acks = items.values();
     const operations = this.#collected.map((operation) => {
       if (operation.type === 'link') return JSON.stringify(operation);
       return operation.type === 'ack'
@@ -278,7 +279,8 @@ export class TransactionOperations {
       this.#collected.some(({ type }) => type === 'push') ||
       (kv.every(isRepeatable) && this.#timers.every(({ op }) => op !== 'cancel'));
     const keyCount = kv.reduce((sum, { keys }) => sum + (keys?.length ?? 1), 0);
-    const sent = this.#context.transactions.send(bodyText, keyCount, { signal, repeatable });
+    const acked = items.map(({ partitionId }) => partitionId);
+    const sent = this.#context.transactions.send(bodyText, keyCount, acked, { signal, repeatable });
     const answer = await sent.catch((error: unknown) => {
       if (error instanceof LaneError && error.outcomeUnknown) this.#mayBeDone = true;
       if (isInvalidKeyOperation(error)) return error;
