@@ -26,7 +26,13 @@ const extended = [
   'tests/e2e/tenants-on-shards',
   'tests/e2e/tls',
   'tests/client/processes',
+  'tests/client/type',
+  'tests/e2e/command-line-values',
+  'tests/e2e/embedded-host',
+  'tests/fuzz/mutated-requests',
   'tests/releases/conversion',
+  'tests/releases/encryption-key',
+  'tests/releases/frozen-variants',
   'tests/releases/migration',
   'packages/broker/tests/storage/backup/repair',
   'packages/broker/tests/storage/backup/verify',
@@ -37,6 +43,9 @@ const extended = [
   'packages/broker/tests/runtime/loop/walk',
   'packages/broker/tests/runtime/stalls',
   'packages/broker/tests/runtime/long-partition',
+  'packages/broker/tests/runtime/tier/object-sweep',
+  'packages/broker/tests/runtime/tier/ownership',
+  'packages/broker/tests/simulation/tier/tier-worlds',
   'packages/broker/tests/simulation/twins',
   'packages/broker/tests/simulation/links/links.',
   'packages/broker/tests/simulation/partitions/partitions.',
@@ -52,7 +61,7 @@ const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
 /** Files that the extended suite runs a second time, on brokers with three shards, beside the `-on-shards` files. */
 const alsoOnShards = [
   'tests/e2e/behaviours',
-  'tests/e2e/command-line',
+  'tests/e2e/command-line.',
   'tests/e2e/contract-browse',
   'tests/e2e/contract-locks',
   'tests/e2e/contract-queues',
@@ -128,8 +137,11 @@ const matches = (file, prefixes) => prefixes.some((prefix) => file.startsWith(pr
 /** @type {(job: Job) => boolean} */
 export const isCluster = ({ file }) => matches(file, ['tests/cluster/', 'tests/tier/cluster.']);
 
-/** @type {(job: Job) => boolean} */
-export const isSimulation = ({ file }) => file.startsWith('packages/broker/tests/simulation/');
+/**
+ * Tests in virtual time, which a starved CPU cannot fail.
+ * @type {(job: Job) => boolean}
+ */
+export const isSimulation = ({ file }) => /^packages\/broker\/tests\/(simulation|runtime\/(tier|upkeep))\//.test(file);
 
 /**
  * Tests on a simulated host, which run with untracked-promises.cjs.

@@ -1,0 +1,28 @@
+/** A data directory or backup that an earlier release wrote gives the responses that the release gave. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { test } from 'node:test';
+import { brokerEntry } from '../../scripts/lib/broker-child.ts';
+import { assertResponses, openFixture } from './fixture.ts';
+
+/** Declares the test of one fixture. */
+export function opensWhole(name: string, shards: number): void {
+  test(`${name} opens whole, and again after kill -9`, async (t) => {
+    const fixture = await openFixture(t, name);
+    const folder = name.endsWith('-backup') ? `${fixture.folder}-restored` : fixture.folder;
+    if (folder !== fixture.folder) {
+      const restore = ['restore', '--from', fixture.folder, '--data', folder];
+      execFileSync(process.execPath, [...fixture.nodeArgs, brokerEntry, ...restore]);
+    }
+    for (const recorded of [fixture.reads, [...fixture.reads, ...fixture.writes]]) {
+      const broker = await fixture.serve(['--shards', String(shards)], folder);
+      await assertResponses(broker.url, recorded);
+      await broker.kill();
+    }
+    if (fixture.tokens === undefined) return;
+    const { url } = await fixture.serve(['--shards', String(shards), '--auth', 'tokens'], folder);
+    const statusWith = async (token: string): Promise<number> =>
+      (await fetch(`${url}/api/v1/resources/queues`, { headers: { authorization: `Bearer ${token}` } })).status;
+    assert.deepEqual([await statusWith(fixture.tokens.valid), await statusWith(fixture.tokens.revoked)], [200, 401]);
+  });
+}
