@@ -8,6 +8,7 @@ import { findDoubledKey } from '../../src/codec/json-text.ts';
 import { type AckItems, ackStatus } from '../../src/core/decisions/commands.ts';
 import { type IdParts, idText, parseId, partitionIdIndex, queueIdIndex } from '../../src/core/ids.ts';
 import { defaultGroup } from '../../src/core/mod.ts';
+import { sized } from '../sized.ts';
 import { arrayOf, literalOf, mutated, objectOf, stringLiteral, valueText } from './json-arbitraries.ts';
 
 const identity = { shard: 0, saltHigh: 0x5a, saltLow: 0x1357_9bdf, seedHigh: 1, seedLow: 2 };
@@ -236,11 +237,11 @@ const body = fc.oneof(
 
 describe('an ack body means what JSON.parse says it means', () => {
   it('for arbitrary bodies', () => {
-    fc.assert(fc.property(body, assertAgrees), { numRuns: 2000 });
+    fc.assert(fc.property(body, assertAgrees), { numRuns: sized(500, 2000) });
   });
 
   it('for bodies with some characters changed', () => {
-    fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: 1500 });
+    fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: sized(375, 1500) });
   });
 
   it('for the examples of the contract', () => {

@@ -7,6 +7,7 @@ import { isBinaryPush, scanBinaryPush, unpackedPushBytes } from '../../src/codec
 import { scanPushBody } from '../../src/codec/push-items.ts';
 import { type PushItems, pushSlice } from '../../src/core/decisions/commands.ts';
 import { unpackWholeZstd } from '../../src/http/exchange/zstd.ts';
+import { sized } from '../sized.ts';
 import { type BinaryGroup, binaryPush, flag } from './binary-bodies.ts';
 
 const tools: BinaryTools = { isUtf8, unpack: unpackWholeZstd };
@@ -72,7 +73,7 @@ describe('a binary push', () => {
           if (!scanned.ok) assert.match(scanned.message, /^bad push body: /);
         },
       ),
-      { numRuns: 2000 },
+      { numRuns: sized(500, 2000) },
     );
   });
 

@@ -6,6 +6,7 @@ import { createHasher } from '../../src/codec/hasher.ts';
 import { findDoubledKey } from '../../src/codec/json-text.ts';
 import { hashPushItems, scanPushBody } from '../../src/codec/push-items.ts';
 import { type PushItems, pushHash, pushSlice } from '../../src/core/decisions/commands.ts';
+import { sized } from '../sized.ts';
 import { arrayOf, literalOf, mutated, objectOf, stringLiteral, valueText } from './json-arbitraries.ts';
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
@@ -159,11 +160,11 @@ const body = fc.oneof(
 
 describe('a push body means what JSON.parse says it means', () => {
   it('for arbitrary bodies', () => {
-    fc.assert(fc.property(body, assertAgrees), { numRuns: 1500 });
+    fc.assert(fc.property(body, assertAgrees), { numRuns: sized(375, 1500) });
   });
 
   it('for bodies with some characters changed', () => {
-    fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: 1500 });
+    fc.assert(fc.property(mutated(body), assertAgrees), { numRuns: sized(375, 1500) });
   });
 
   it('for every prefix of a body', () => {

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { type BrokerState, CursorRecord, defaultGroup, saveState } from '../../src/core/mod.ts';
+import { sized } from '../sized.ts';
 import { CoreBench } from '../transcripts/core-bench.ts';
 
 /** Draws from a list of numbers, then always the first and simplest choice, so that short lists give simple histories. */
@@ -243,7 +244,7 @@ describe('an ack of several leases', () => {
         assert.deepEqual(together, each.sort(), script);
         assert.deepEqual(meaningOf(history.bench.state, sinceUs), meaningOf(apart.state, sinceUs), script);
       }),
-      { numRuns: 300, includeErrorInReport: true },
+      { numRuns: sized(75, 300), includeErrorInReport: true },
     );
   });
 });
@@ -283,8 +284,8 @@ describe('a transaction', () => {
           assert.ok(!decisions.every(isClean), `refused without a reason: ${together[0]}\n${script}`);
         }
       }),
-      { numRuns: 300, includeErrorInReport: true },
+      { numRuns: sized(75, 300), includeErrorInReport: true },
     );
-    assert.ok(commits > 100, `only ${commits} were committed`);
+    assert.ok(commits > sized(10, 100), `only ${commits} were committed`);
   });
 });

@@ -7,6 +7,7 @@ import { type QueueOptions, queueOptionTable } from '@lanemq/protocol';
 import fc from 'fast-check';
 import { BrokerState, CursorRecord, cursorBit, Schedule, type Subscription } from '../../../src/core/mod.ts';
 import { taken } from '../../../src/core/readiness/ready-rows.ts';
+import { sized } from '../../sized.ts';
 import { noPlaces, quietListener } from '../quiet-schedule.ts';
 
 const defaults = Object.fromEntries(
@@ -344,7 +345,7 @@ describe('the schedule', () => {
           assert.equal(expected.size, 0, 'and all of them');
         }
       }),
-      { numRuns: 800, includeErrorInReport: true },
+      { numRuns: sized(200, 800), includeErrorInReport: true },
     );
   });
 

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { BrokerState, type KvWrittenRecord, StateLoader, saveState } from '../../../src/core/mod.ts';
 import { kvPlace, kvWeight, namesOfPlace } from '../../../src/core/state/kv-table.ts';
+import { sized } from '../../sized.ts';
 
 const genesis = { shard: 0, saltHigh: 1, saltLow: 2, seedHigh: 3, seedLow: 4, createdAtUs: 1 };
 
@@ -69,7 +70,7 @@ describe('keys', () => {
         const bytes = order.reduce((sum, place) => sum + kvWeight(place, expected.get(place)?.value ?? ''), 0);
         assert.equal(again.kv.bytes, bytes);
       }),
-      { numRuns: 200 },
+      { numRuns: sized(50, 200) },
     );
   });
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { BrokerState, StateLoader, type StoredTimer, saveState, type TimerNotes } from '../../../src/core/mod.ts';
+import { sized } from '../../sized.ts';
 
 const genesis = { shard: 0, saltHigh: 1, saltLow: 2, seedHigh: 3, seedLow: 4, createdAtUs: 1 };
 
@@ -162,7 +163,7 @@ describe('timers', () => {
           );
         }
       }),
-      { numRuns: 300 },
+      { numRuns: sized(75, 300) },
     );
   });
 

@@ -96,7 +96,7 @@ it('takes over with the time in the warning, and a later copy does not', async (
 
 it('restarts are no copies, and abandoned uploads are deleted', async () => {
   const machine = await new TierMachine({ housekeeping }).filled();
-  const lives = sized(8, 20);
+  const lives = sized(4, 20);
   for (let life = 0; life < lives; life++) {
     machine.bucket.failing = { put: 0.5 };
     await machine.fill(130 + 10 * life, 120 + 10 * life);

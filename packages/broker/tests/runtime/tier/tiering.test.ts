@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { itemStatus } from '../../../src/core/mod.ts';
+import { sized } from '../../sized.ts';
 import { payloadOf } from '../upkeep/pack-machine.ts';
 import { customers, TierMachine } from './tier-machine.ts';
 
@@ -167,7 +168,7 @@ describe('a broker with a bucket', () => {
 
   for (const fault of ['fails', 'is the last before a power cut'] as const) {
     it(`loses nothing whichever disk operation of an upload and its adoption ${fault}`, async () => {
-      for (let number = 1, isReached = true; isReached; number += 47) {
+      for (let number = 1, isReached = true; isReached; number += sized(97, 13)) {
         const machine = new TierMachine({ housekeeping: { intervalMs: 100 } }, 2 ** 30);
         await machine.start();
         await machine.pushRounds(customers, 0, 14);

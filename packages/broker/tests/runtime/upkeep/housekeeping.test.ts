@@ -8,6 +8,7 @@ import * as deadLetters from '../../../src/features/dead-letters/operations.ts';
 import type { DeadLetterPage } from '../../../src/features/dead-letters/views.ts';
 import { forceDelete, queueDetail } from '../../../src/features/queues/operations.ts';
 import type { QueueDetail } from '../../../src/features/queues/views.ts';
+import { sized } from '../../sized.ts';
 import { MessageMachine } from '../message-machine.ts';
 
 const segmentBytes = 8192;
@@ -532,7 +533,7 @@ describe('when the disk fails while segments are emptied and given back', () => 
   for (const kind of ['fails', 'is the last one before a power cut'] as const) {
     it(`whichever operation ${kind}: nothing that is kept is lost, and the disk is given back in the end`, async () => {
       let isReached = true;
-      for (let number = 1; isReached; number += kind === 'fails' ? 1 : 3) {
+      for (let number = 1; isReached; number += kind === 'fails' ? sized(5, 1) : sized(13, 3)) {
         const machine = new Machine(0, 4096);
         await machine.start();
         await machine.configure({ retentionEnabled: true, retentionSeconds: 10 }, 'noise');

@@ -9,6 +9,7 @@ import { mergeGroups } from '../../../src/runtime/upkeep/merge-groups.ts';
 import { frameKind } from '../../../src/storage/packs/frames.ts';
 import { decodeTables, encodeTables, pidSet } from '../../../src/storage/packs/tables.ts';
 import type { ProcessHost } from '../../simulation/host/simulated-process.ts';
+import { sized } from '../../sized.ts';
 import { PackMachine, partitionNames, payloadOf } from './pack-machine.ts';
 
 const kib = 1024;
@@ -223,7 +224,7 @@ describe('sorted packs', () => {
 
   for (const fault of ['fails', 'is the last before a power cut'] as const) {
     it(`lose nothing whichever disk operation of sorting, erasing and merging ${fault}`, async () => {
-      for (let number = 1, isReached = true; isReached; number += 11) {
+      for (let number = 1, isReached = true; isReached; number += sized(29, 11)) {
         const housekeeping = { intervalMs: 100, eraseWithinUs: 7200e6 };
         const machine = new PackMachine(4 * kib, { housekeeping });
         await machine.start();

@@ -4,7 +4,7 @@ import { firstSeeds } from '../fixed-seeds.ts';
 import { drawCluster } from './cluster-options.ts';
 import { runCluster } from './cluster-world.ts';
 
-const seeds = firstSeeds(4, 50);
+const seeds = firstSeeds(2, 50);
 
 describe('in every simulated cluster all promises are kept', () => {
   for (const seed of seeds) {

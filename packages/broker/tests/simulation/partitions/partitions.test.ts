@@ -16,7 +16,7 @@ describe('deletion, cancellation, delays and rates in the simulation', () => {
   for (const shards of [1, 3]) {
     it(`agree with the model through power cuts, on ${shards} shards`, async () => {
       const happened = new Map<string, number>();
-      for (const seed of firstSeeds(3, 60)) {
+      for (const seed of firstSeeds(2, 60)) {
         const world = new PartitionsWorld(seed * 10 + shards, shards);
         await world
           .run(500)
@@ -29,7 +29,7 @@ describe('deletion, cancellation, delays and rates in the simulation', () => {
 
   it('hold through failovers', async () => {
     let [rounds, failovers] = [0, 0];
-    for (const seed of firstSeeds(3, 40)) {
+    for (const seed of firstSeeds(2, 40)) {
       const { failure, events, takeOvers } = await runCluster({
         ...drawCluster(seed),
         partitionRoundEnded: () => rounds++,

@@ -227,7 +227,7 @@ test('the index answers as a plain list does, whatever is in memory and whatever
         await world.index.close();
       },
     ),
-    { numRuns: sized(40, 120) },
+    { numRuns: sized(15, 120) },
   );
 });
 
