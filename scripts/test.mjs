@@ -29,6 +29,13 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 /** Ends a file that hangs. */
 const fileMinutesMax = process.env.LANEMQ_TEST_SLOW === '1' ? 120 : 20;
 
+/** A test process is too short-lived for eager optimization and parallel collection to pay. Its brokers keep the defaults. */
+const v8Flags = [
+  '--min-semi-space-size=16',
+  '--single-threaded-gc',
+  process.version.startsWith('v20.') ? '--interrupt-budget=2000000' : '--invocation-count-for-turbofan=30000',
+];
+
 const compiled = (file) => file.replace('tests/', 'dist/tests/').replace(/\.ts$/, '.js');
 const print = (text) => process.stdout.write(`${text}\n`);
 
@@ -62,7 +69,7 @@ function giveWay(pid) {
 async function run(job, isFiller = false) {
   const startedAtMs = performance.now();
   const preload = isPromiseHeavy(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : [];
-  const child = spawn(process.execPath, [...preload, '--test-reporter=spec', compiled(job.file)], {
+  const child = spawn(process.execPath, [...v8Flags, ...preload, '--test-reporter=spec', compiled(job.file)], {
     cwd: root,
     env: { ...inherited, NPM_EXTRA_CA_CERTS, ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }) },
     stdio: ['ignore', 'pipe', 'pipe'],
