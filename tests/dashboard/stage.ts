@@ -24,7 +24,10 @@ export class Stage {
 
   static async start(settings: BrokerSettings = {}): Promise<Stage> {
     const broker = await BrokerProcess.start(settings);
-    return new Stage(broker, await chromium.launch({ executablePath: browserPath(), args: flags }));
+    return new Stage(
+      broker,
+      await chromium.launch({ executablePath: browserPath(), args: [...flags, '--disable-gpu'] }),
+    );
   }
 
   private constructor(broker: BrokerProcess, browser: Browser) {

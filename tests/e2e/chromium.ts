@@ -11,9 +11,10 @@ const browser = names.find((name) => spawnSync(name, ['--version']).status === 0
 export const withoutBrowser = browser === undefined ? `SKIPPED, none of ${names.join(', ')} is installed` : false;
 if (withoutBrowser !== false) process.stderr.write(`\n*** tests in a browser: ${withoutBrowser}\n\n`);
 
-/** Full path of the browser, for programs that start it themselves. */
+/** Full path of the browser, for Playwright. The headless shell opens a page in a third of the time. */
 export function browserPath(): string {
-  return spawnSync('sh', ['-c', `command -v ${browser}`], { encoding: 'utf8' }).stdout.trim();
+  const command = `command -v chromium-headless-shell || command -v ${browser}`;
+  return spawnSync('sh', ['-c', command], { encoding: 'utf8' }).stdout.trim();
 }
 
 /** Shows a page for as long as `use` runs. To this browser, every host under `.test` is 127.0.0.1. */
