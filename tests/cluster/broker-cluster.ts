@@ -85,7 +85,7 @@ export class BrokerCluster {
       const size = ['--replicas', String(nats), '--shards', String(shards)];
       await cluster.command('create', ...size, '--cluster', servers.addresses.join(), ...data);
       for (let i = 0; i < brokers; i++) await cluster.addBroker(i === 0 ? dataFolder : undefined);
-      await cluster.ready();
+      await cluster.ready(true);
     } catch (error) {
       await cluster.dispose();
       throw error;
@@ -137,15 +137,21 @@ export class BrokerCluster {
     await this.#spread();
   }
 
-  /** Waits until each shard has a broker that decides, and no broker has two more than another one. */
-  async #spread(): Promise<void> {
+  /**
+   * Waits until each shard has a broker that decides, and no broker has two more than another one.
+   * @param isHastened asks for the hand-overs, instead of waiting for the brokers to balance themselves
+   */
+  async #spread(isHastened = false): Promise<void> {
     const isSpread = async (): Promise<boolean> => {
-      const counts = new Map(this.brokers.map((broker) => [broker, 0]));
+      const loads = this.brokers.map((broker, index) => ({ broker, node: `b${index + 1}`, shards: [] as number[] }));
       for (let shard = 0; shard < this.#shards; shard++) {
-        const owner = await this.owner(this.brokers, shard);
-        counts.set(owner, (counts.get(owner) ?? 0) + 1);
+        loads[this.brokers.indexOf(await this.owner(this.brokers, shard))].shards.push(shard);
       }
-      if (Math.max(...counts.values()) - Math.min(...counts.values()) < 2) return true;
+      loads.sort((a, b) => a.shards.length - b.shards.length);
+      const [least, most] = [loads[0], loads[loads.length - 1]];
+      if (most.shards.length - least.shards.length < 2) return true;
+      const json = { shard: most.shards.at(-1), to: least.node };
+      if (isHastened) await most.broker.operator.request('POST', '/api/v1/raft/hand-over', { json });
       await passed(250);
       return false;
     };
@@ -172,13 +178,13 @@ export class BrokerCluster {
   }
 
   /** Waits until all servers are healthy, and all brokers would serve a request. */
-  async ready(): Promise<void> {
+  async ready(isHastened = false): Promise<void> {
     await this.nats.ready();
     for (const { client } of this.brokers) {
       const isHealthy = async (): Promise<boolean> => (await client.request('GET', '/health')).status === 200;
       await eventually(isHealthy, startMs, `the broker at port ${client.port} is healthy`);
     }
-    await this.#spread();
+    await this.#spread(isHastened);
   }
 
   /**
