@@ -121,6 +121,17 @@ export class ReservedDisk implements Disk {
     return added;
   }
 
+  /** Removes files while `keptBytes` remain, the highest numbers first, which preserves the log's share. */
+  async shrink(keptBytes: number): Promise<void> {
+    let bytes = await this.reservedBytes();
+    const names = await this.#disk.list(reserveFolder);
+    for (const name of names.sort((a, b) => numberOf(b) - numberOf(a))) {
+      if (bytes - bytesOf(name) < keptBytes) return;
+      await this.#disk.remove(`${reserveFolder}/${name}`);
+      bytes -= bytesOf(name);
+    }
+  }
+
   async #addFile(name: string, zeros: Uint8Array): Promise<void> {
     const disk = this.#disk;
     const file = await disk.open(unfinishedPath, 'create', 'durable');
@@ -192,8 +203,12 @@ function bytesOf(name: string): number {
   return Number(pieceName.exec(name)?.[1] ?? 0);
 }
 
+function numberOf(name: string): number {
+  return Number(pieceName.exec(name)?.[2] ?? 1);
+}
+
 function isForLog(name: string): boolean {
-  return Number(pieceName.exec(name)?.[2] ?? 1) % logFileEvery === 0;
+  return numberOf(name) % logFileEvery === 0;
 }
 
 /** True when the disk, or the quota of this user, is full. */

@@ -111,7 +111,10 @@ export class DiskWatermark {
       const space = await disk.space();
       const { totalBytes, usedShare } = space;
       const wantedBytes = this.#wantedBytes(space);
-      this.#missingBytes = wantedBytes === 0 ? 0 : Math.max(0, wantedBytes - (await disk.reservedBytes()));
+      const reservedBytes = wantedBytes === 0 ? 0 : await disk.reservedBytes();
+      // The segments or the snapshots have become much smaller.
+      if (!this.#full && reservedBytes > 2 * wantedBytes + reserveFileBytes.max) await disk.shrink(wantedBytes);
+      this.#missingBytes = Math.max(0, wantedBytes - reservedBytes);
       this.#usedShare = usedShare + this.#missingBytes / Math.max(totalBytes, 1);
       this.#roomBytes = (fullShare - this.#usedShare) * totalBytes;
       this.#tailAtLook = logTail;

@@ -65,3 +65,22 @@ it('on a full disk the reserve beyond its half may be used for copies, and segme
   };
   assert.deepEqual(await scheduler.runUntil(rooms()), [4096, 0, 0]);
 });
+
+it('a reserve for larger segments shrinks, but not while the directory is read-only', async () => {
+  const scheduler = new SimulatedScheduler();
+  const disk = new ReservedDisk(new SimulatedDisk({ scheduler, capacityBytes: 2 ** 30 }));
+  let wantedBytes = 0;
+  const shares = { fullShare: 0.95, freeShare: 0.9 };
+  const watermark = new DiskWatermark({
+    disk,
+    scheduler,
+    ...shares,
+    reserveBytes: () => wantedBytes,
+    log: assert.fail,
+  });
+  await scheduler.runUntil(disk.reserve(65_536, 32).then(() => watermark.start()));
+  assert.equal(await scheduler.runUntil(disk.reservedBytes()), 32 * 65_536);
+  wantedBytes = 100_000;
+  await scheduler.advance(2000);
+  assert.deepEqual((await scheduler.runUntil(disk.list('reserve'))).sort(), ['65536.0', '65536.1']);
+});
