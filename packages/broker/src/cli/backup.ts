@@ -116,6 +116,6 @@ export async function restore(
       terminal.out(`${dataFolder} holds ${reach(facts)}, and needs ${facts.objects} objects in the bucket`);
       terminal.out(`If the backup is older than --tier-keep-ms, check that they exist: lanemq verify ${data}`);
     }
-    terminal.out(`Start a broker on it: lanemq serve ${data}`);
+    terminal.out(`Start a broker on it, adding the old broker's other flags: lanemq serve ${data}`);
   });
 }
