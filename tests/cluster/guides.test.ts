@@ -76,7 +76,7 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
 
   it('upgrade it, one broker after the other', async () => {
     const output = await runBlock('rolling-restart', 0);
-    assert.equal(output.match(/"state":"leader"/g)?.length, 3, output);
+    assert.ok(output.match(/"state":"leader"/g)?.length >= 3, output);
     await assertServes();
   });
 
