@@ -305,6 +305,8 @@ describe('a lock', () => {
       await time.sleep(10);
     }
     await time.sleep(1500);
+    // Requests that ended in that step are sent again first: the lock passes over an owner who is between two.
+    await time.sleep(1);
     await first.release();
     await Promise.all(waits);
     assert.deepEqual(served, [0, 1, 2, 3, 4]);
