@@ -209,15 +209,18 @@ async def windows_of_quiet_partitions(queen):
 @check
 async def sessions_over_a_restart(queen):
     def stream():
-        windowed = Stream.from_(queen.queue("st-g")).window_session(gap=6, idle_flush_ms=300)
+        # Only a later event closes the session, so a slow restart cannot.
+        by_event = {"idle_flush_ms": 0, "event_time": lambda m: m["data"]["at"]}
+        windowed = Stream.from_(queen.queue("st-g")).window_session(gap=6, **by_event)
         return windowed.aggregate({"count": lambda _: 1}).to(queen.queue("st-g-out"))
 
-    await push(queen, "st-g", "p", [{"n": 1}])
+    now = int(time.time() * 1000)
+    await push(queen, "st-g", "p", [{"at": now}])
     first = await run(stream(), "st-g")
     while first.metrics()["cyclesTotal"] == 0:
         await asyncio.sleep(0.05)
     await first.stop()
-    await push(queen, "st-g", "p", [{"n": 2}])
+    await push(queen, "st-g", "p", [{"at": now + 1000}, {"at": now + 3_600_000}])
     second = await run(stream(), "st-g")
     (one,) = await drain(queen, "st-g-out", lambda values: len(values) >= 1)
     assert one["data"]["count"] == 2, one
