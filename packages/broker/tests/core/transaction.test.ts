@@ -284,8 +284,8 @@ describe('a transaction', () => {
           assert.ok(!decisions.every(isClean), `refused without a reason: ${together[0]}\n${script}`);
         }
       }),
-      { numRuns: sized(75, 300), includeErrorInReport: true },
+      { numRuns: 300, includeErrorInReport: true },
     );
-    assert.ok(commits > sized(10, 100), `only ${commits} were committed`);
+    assert.ok(commits > 100, `only ${commits} were committed`);
   });
 });
