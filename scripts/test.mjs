@@ -29,7 +29,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 /** Ends a file that hangs. */
 const fileMinutesMax = process.env.LANEMQ_TEST_SLOW === '1' ? 120 : 20;
 
-/** A test process is too short-lived for eager optimization and parallel collection to pay. Its brokers keep the defaults. */
+/** A test process is too short-lived for eager optimization and parallel collection to pay. Child processes keep the defaults. */
 const v8Flags = [
   '--min-semi-space-size=16',
   '--single-threaded-gc',

@@ -305,7 +305,7 @@ describe('a lock', () => {
       await time.sleep(10);
     }
     await time.sleep(1500);
-    // Requests that ended in that step are sent again first: the lock passes over an owner who is between two.
+    // Lets the long polls that just timed out be sent again: the lock skips a waiter that has none in flight.
     await time.sleep(1);
     await first.release();
     await Promise.all(waits);

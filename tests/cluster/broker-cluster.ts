@@ -138,8 +138,8 @@ export class BrokerCluster {
   }
 
   /**
-   * Waits until each shard has a broker that decides, and no broker has two more than another one.
-   * @param isHastened asks for the hand-overs, instead of waiting for the brokers to balance themselves
+   * Waits until each shard has a leader, and no broker has two more than another one.
+   * @param isHastened requests the hand-overs instead of waiting for automatic rebalancing
    */
   async #spread(isHastened = false): Promise<void> {
     const isSpread = async (): Promise<boolean> => {

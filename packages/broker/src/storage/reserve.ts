@@ -121,14 +121,13 @@ export class ReservedDisk implements Disk {
     return added;
   }
 
-  /** Removes files while `keptBytes` remain, the highest numbers first, which preserves the log's share. */
+  /** Removes the files beyond `keptBytes`. Keeping the lowest numbers preserves the log's share. */
   async shrink(keptBytes: number): Promise<void> {
-    let bytes = await this.reservedBytes();
+    let bytes = 0;
     const names = await this.#disk.list(reserveFolder);
-    for (const name of names.sort((a, b) => numberOf(b) - numberOf(a))) {
-      if (bytes - bytesOf(name) < keptBytes) return;
-      await this.#disk.remove(`${reserveFolder}/${name}`);
-      bytes -= bytesOf(name);
+    for (const name of names.sort((a, b) => numberOf(a) - numberOf(b))) {
+      if (bytes < keptBytes) bytes += bytesOf(name);
+      else await this.#disk.remove(`${reserveFolder}/${name}`);
     }
   }
 

@@ -41,7 +41,7 @@ export class TransactionSender {
 
   /**
    * @param keys how many the transaction names
-   * @param acked partition IDs. An ack completes the messages before it, so one that overtook would roll theirs back.
+   * @param acked partition IDs, as ordering keys: acks are cumulative, so one that overtook would fail earlier transactions
    */
   send(bodyText: string, keys: number, acked: string[], options: Pick<Call, 'signal' | 'repeatable'>): Promise<Answer> {
     const size = bodyText.length + keys * keySize;
@@ -55,11 +55,12 @@ export class TransactionSender {
     return this.#transport.send(call);
   }
 
-  async #attempt(attempt: Attempt, size: number, keys: string[]): Promise<Answer> {
+  async #attempt(attempt: Attempt, size: number, acked: string[]): Promise<Answer> {
     const { call, hop } = attempt;
     if (performance.now() < (this.#unmergedUntilMs.get(hop.url) ?? 0)) return await hop.send(call);
     const channel = hop.token === null ? hop.url : `${hop.url} ${hop.token}`;
-    const [{ answer, error }] = await this.#merger.send(channel, { items: [attempt], size, keys, signal: call.signal });
+    const merged = { items: [attempt], size, keys: acked, signal: call.signal };
+    const [{ answer, error }] = await this.#merger.send(channel, merged);
     if (error !== undefined) throw error;
     return answer ?? (await hop.send(call));
   }

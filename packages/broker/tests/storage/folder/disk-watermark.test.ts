@@ -70,11 +70,11 @@ it('a reserve for larger segments shrinks, but not while the directory is read-o
   const scheduler = new SimulatedScheduler();
   const disk = new ReservedDisk(new SimulatedDisk({ scheduler, capacityBytes: 2 ** 30 }));
   let wantedBytes = 0;
-  const shares = { fullShare: 0.95, freeShare: 0.9 };
   const watermark = new DiskWatermark({
     disk,
     scheduler,
-    ...shares,
+    fullShare: 0.95,
+    freeShare: 0.9,
     reserveBytes: () => wantedBytes,
     log: assert.fail,
   });
