@@ -82,31 +82,38 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
       await passed(100);
     }
   };
+  const packs = async (): Promise<[string, number][]> =>
+    [...(await store.list())].filter(([key]) => key.endsWith('.pack'));
+  const settle = async (): Promise<void> => {
+    await until(
+      async () => cluster.brokers.every(({ dataFolder }) => diskBytes(dataFolder) <= budget),
+      'all are within the budget',
+    );
+    await until(async () => {
+      const { tierRemoteBytes, tierFailing } = await (await cluster.owner()).operator.metrics();
+      return tierFailing === 0 && (await packs()).reduce((sum, [, size]) => sum + size, 0) === tierRemoteBytes;
+    }, 'the bucket holds the live objects and no others');
+  };
 
+  await pushRound(client, 'doomed', 0, 100);
   let load = await ClusterLoad.begin(cluster, 'uploads', seed);
   try {
-    await pushRound(client, 'doomed', 0, 100);
     await Promise.all([pushRounds(0, rounds / 2), killLeaderAt('PUT')]);
     await Promise.all([pushRounds(rounds / 2, rounds), killStoreAt('PUT')]);
     await load.audit();
+    // A queue that is deleted before its upload leaves no object to delete.
+    await settle();
+    const [doomed] = (await packs()).map(([key]) => key).sort();
 
     load = await ClusterLoad.begin(cluster, 'deletes', seed + 1);
     // The killed leader never learns that its delete succeeded, so the next one repeats it.
     await Promise.all([killLeaderAt('DELETE'), killStoreAt('DELETE'), client.queue('doomed').delete({ force: true })]);
     await load.goesOn();
     await load.audit();
+    await until(async () => (await packs()).every(([key]) => key !== doomed), 'the deleted queue has left the bucket');
+    await settle();
 
     const leader = await cluster.owner();
-    await until(async () => {
-      const { tierRemoteBytes, tierFailing } = await leader.operator.metrics();
-      const stored = [...(await store.list())].filter(([key]) => key.endsWith('.pack'));
-      return tierFailing === 0 && stored.reduce((sum, [, size]) => sum + size, 0) === tierRemoteBytes;
-    }, 'the bucket holds the live objects and no others');
-    await until(
-      async () => cluster.brokers.every(({ dataFolder }) => diskBytes(dataFolder) <= budget),
-      'all are within the budget',
-    );
-
     const fresh = await cluster.addBroker();
     await until(async () => fresh.output.includes('the data directory is a copy of'), 'the new member has joined');
     assert.ok(diskBytes(fresh.dataFolder) <= budget);
