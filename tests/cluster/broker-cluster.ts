@@ -70,6 +70,10 @@ export class BrokerCluster {
     this.#env['LANEMQ_SHARDS'] = String(shards);
   }
 
+  get isTiered(): boolean {
+    return this.#args.includes('--tier-url');
+  }
+
   /** Begins a cluster, and waits until one of its brokers decides. */
   static async start(settings: ClusterSettings = {}): Promise<BrokerCluster> {
     const { nats = 1, brokers = 3, shards = testedShards, args = [], dataFolder } = settings;

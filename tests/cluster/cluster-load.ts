@@ -36,6 +36,7 @@ export class ClusterLoad {
       client: this.client,
       random,
       spread,
+      isTiered: cluster.isTiered,
       whenUp: () => passed(keyPauseMs),
       prefix: `${name}-`,
       payloadBytesMax: 3000,

@@ -31,6 +31,8 @@ export interface WorkloadOptions {
   readonly times?: CallTimes;
   /** Spreads all queues but the one that is created implicitly. */
   readonly spread?: boolean;
+  /** Any group may need messages from a bucket. */
+  readonly isTiered?: boolean;
 }
 
 interface QueuePlan {
@@ -53,6 +55,8 @@ const markerMax = 1_000_000;
 const pushesRemembered = 40;
 /** Milliseconds, longer than the shortest lease. */
 const lateMs = 1100;
+/** Time for which a drain goes on after empty pops, while messages are pending. */
+const coldReadMs = 60_000;
 
 const groups: readonly GroupPlan[] = [
   { name: queueModeGroup, start: 'all', commitOnDelivery: false },
@@ -247,6 +251,9 @@ export class Workload {
   }
 
   async #drain(queue: QueuePlan, group: GroupPlan, waitMs: number): Promise<void> {
+    // A long poll ends on time even while its messages are being read from disk or from a bucket.
+    const readsCold = group === reader || this.#options.isTiered === true;
+    let lastMs = performance.now();
     for (;;) {
       const messages = await this.#pop(queue, group, {
         batch: 1000,
@@ -256,8 +263,13 @@ export class Workload {
         mode: group.start,
       });
       assert.notEqual(messages, null, `draining ${queue.name} for ${group.name}: ${this.faults.join('; ')}`);
-      if (messages?.length === 0 && this.#options.spread && (await this.#hasLeases(queue))) continue;
-      if (messages === null || messages.length === 0) break;
+      if (messages === null || messages.length === 0) {
+        // A spread pop takes leases that its client never sees. If a leader changes at that moment, one may be left to expire.
+        if (this.#options.spread && (await this.#has(queue, 'processing'))) continue;
+        if (readsCold && performance.now() - lastMs < coldReadMs && (await this.#has(queue, 'pending'))) continue;
+        break;
+      }
+      lastMs = performance.now();
       if (!group.commitOnDelivery) {
         const items = messages.map((message) => ackItem(message, 'completed'));
         await this.#calls.ack(group.name, items);
@@ -266,10 +278,9 @@ export class Workload {
     this.auditor.declareDrained(queue.name, group.name);
   }
 
-  /** A spread pop takes leases that its client never sees. If a leader changes at that moment, one may be left to expire. */
-  async #hasLeases({ name }: QueuePlan): Promise<boolean> {
+  async #has({ name }: QueuePlan, state: 'pending' | 'processing'): Promise<boolean> {
     const { body } = await this.#options.client.request<{ queues: QueueRow[] }>('GET', '/api/v1/resources/queues', {});
-    return body.queues.some((row) => row.name === name && row.messages.processing > 0);
+    return body.queues.some((row) => row.name === name && row.messages[state] > 0);
   }
 
   async #noteLists(queue: QueuePlan): Promise<void> {
