@@ -31,7 +31,7 @@ function pacing({ stop, running }: Job & { kind: 'pack' }): () => Promise<void> 
     const workedMs = Math.min(performance.now() - sinceMs, workMsMax);
     const untilMs = workedMs < workMs ? 0 : performance.now() + workedMs * (2 * Atomics.load(running, 0) - 1);
     while (Atomics.load(stop, 0) === 0 && performance.now() < untilMs) {
-      await sleep(Math.min(workMs, untilMs - performance.now()));
+      await sleep(Math.max(1, Math.min(workMs, untilMs - performance.now())));
       sinceMs = performance.now();
     }
     if (Atomics.load(stop, 0) !== 0) throw new Error('packing was stopped');
