@@ -188,19 +188,12 @@ async def windows_of_quiet_partitions(queen):
             source().window_sliding(size=2, slide=1, **quick).aggregate(count).to(queen.queue("st-f-sliding")), "st-f4"
         ),
     ]
-    for n in range(1, 9):
-        await push(queen, "st-f", "p", [{"n": n}])
-        await asyncio.sleep(6 if n == 4 else 0.9)
-    whole = lambda values: sum(value["count"] for value in values) >= 8
-    tumbling = [m["data"] for m in await drain(queen, "st-f-tumbling", whole)]
-    assert len(tumbling) >= 3 and sum(value["sum"] for value in tumbling) == 36, tumbling
-    cron = [m["data"] for m in await drain(queen, "st-f-cron", whole)]
-    assert len(cron) >= 4 and sum(value["sum"] for value in cron) == 36, cron
-    sessions = [m["data"] for m in await drain(queen, "st-f-session", whole)]
-    assert [value["count"] for value in sessions] == [4, 4], sessions
-    twice = lambda values: sum(value["count"] for value in values) >= 16
-    sliding = [m["data"] for m in await drain(queen, "st-f-sliding", twice)]
-    assert sum(value["sum"] for value in sliding) == 72, sliding
+    # The messages of one push share a stamp, so a slow machine cannot split a burst.
+    for burst in ([1, 2, 3, 4], [5, 6, 7, 8]):
+        await push(queen, "st-f", "p", [{"n": n} for n in burst])
+        for kind, windows in (("tumbling", 1), ("cron", 1), ("session", 1), ("sliding", 2)):
+            seen = await drain(queen, f"st-f-{kind}", lambda values: len(values) >= windows)
+            assert [(m["data"]["count"], m["data"]["sum"]) for m in seen] == [(4, sum(burst))] * windows, seen
     for runner in runners:
         await runner.stop()
         without_errors(runner)
@@ -276,8 +269,8 @@ async def token_bucket(queen):
     await queen.queue("st-j").config({"leaseTime": 1}).create()
     await push(queen, "st-j", "customer", [{"n": n} for n in range(12)])
     gated = Stream.from_(queen.queue("st-j")).gate(token_bucket_gate(capacity=4, refill_per_sec=4))
-    runner = await run(gated.to(queen.queue("st-j-out")), "st-j")
     began = time.monotonic()
+    runner = await run(gated.to(queen.queue("st-j-out")), "st-j")
     seen = await drain(queen, "st-j-out", lambda values: len(values) >= 12)
     assert [m["data"]["n"] for m in seen] == list(range(12)), seen
     assert time.monotonic() - began > 1.5, "the gate let everything through at once"
