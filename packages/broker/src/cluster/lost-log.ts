@@ -16,7 +16,8 @@ export class LogLost extends Error {
 
 export class LossWatch {
   readonly #clock: Clock;
-  #sinceUs: number | null = null;
+  /** Since when the log has ended before this place. */
+  #short: { readonly place: number; readonly sinceUs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -25,12 +26,13 @@ export class LossWatch {
   /** True when the log has ended before a place that was read for so long that its frames are lost. */
   isLost(last: number, place: number): boolean {
     if (last >= place) {
-      this.#sinceUs = null;
+      this.#short = null;
       return false;
     }
     const nowUs = this.#clock.elapsedUs();
-    this.#sinceUs ??= nowUs;
-    return nowUs - this.#sinceUs >= lostMs * 1000;
+    // Frames can overtake the response with the end. A log from which more has been read since is not lost.
+    if (this.#short?.place !== place) this.#short = { place, sinceUs: nowUs };
+    return nowUs - this.#short.sinceUs >= lostMs * 1000;
   }
 }
 

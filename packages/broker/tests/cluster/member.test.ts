@@ -303,6 +303,26 @@ describe('members of a cluster', () => {
     assert.match(cluster.lines.join('\n'), /it has lost acknowledged writes/);
   });
 
+  it('a follower whose frames overtake the end of the log, twice, does not take the log for lost', async () => {
+    const cluster = new Cluster(2);
+    const { scheduler } = cluster;
+    const owner = await cluster.ownerWithin(2000);
+    const connection = cluster.processes.find((process) => process !== owner)?.connection ?? assert.fail();
+    let asked = 0;
+    connection.ends = () => {
+      const { first, last, bytes } = cluster.log;
+      asked++;
+      connection.isCutIn = false;
+      return new Promise((resolve) => scheduler.after(1000, () => resolve({ first, last, bytes })));
+    };
+    for (let pause = 0; pause < 2; pause++) {
+      connection.isCutIn = true;
+      await scheduler.advance(15_000);
+    }
+    assert.doesNotMatch(cluster.lines.join('\n'), /lost acknowledged writes/);
+    assert.equal(asked, 2);
+  });
+
   it('one that slept until the shared log was trimmed follows again, and leaves open what became of its last push', async () => {
     const cluster = new Cluster(3);
     const owner = await cluster.ownerWithin(2000);
