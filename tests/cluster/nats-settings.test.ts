@@ -1,7 +1,9 @@
 /** `cluster create` and `serve` on NATS servers with TLS, authentication, domains, permissions and limits. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, describe, it } from 'node:test';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
@@ -89,6 +91,15 @@ describe('NATS', { skip: withoutNats }, () => {
     await create(1, /check --cluster-tls-cert/);
     const { cert, key } = ca.issue('broker');
     await create(0, /was created/, '--cluster-tls-cert', cert, '--cluster-tls-key', key);
+  });
+
+  it('with a reset in place of the TLS alert: the certificate is still named', async (t) => {
+    const server = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => server.close());
+    const address = `nats://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const { output } = await lanemq(['cluster', 'create', '--cluster', address, '--cluster-tls-first', 'true'], {});
+    assert.match(output, /ECONNRESET.*check --cluster-tls-cert/);
   });
 
   it('at an IP address: the certificate must name that address', async () => {

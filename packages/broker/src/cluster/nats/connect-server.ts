@@ -41,6 +41,9 @@ const advice: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
+/** A server that refuses a certificate closes the socket with unread data, and that reset can discard its TLS alert. */
+const resetAdvice = [/ECONNRESET|EPIPE/, 'if it requires a client certificate, check --cluster-tls-cert'] as const;
+
 /** Rejects with an error that names the cause. */
 export async function connectServer(server: string, options: ConnectOptions): Promise<NatsConnection> {
   const { credentialsFile, name, isTlsFirst = false, inboxPrefix = '_INBOX' } = options;
@@ -58,8 +61,9 @@ export async function connectServer(server: string, options: ConnectOptions): Pr
     noAsyncTraces: true,
     ...(credentialsFile === null ? {} : { authenticator: await readCredentials(credentialsFile) }),
   };
+  const isTls = /^tls:/i.test(server) || isTlsFirst || Object.keys(files).length > 0;
   try {
-    if (/^tls:/i.test(server) || isTlsFirst || Object.keys(files).length > 0) return await connect({ ...common, tls });
+    if (isTls) return await connect({ ...common, tls });
     return await connect(common).catch((error: NodeJS.ErrnoException) => {
       // The server has upgraded a nats:// connection. TLS options cannot be given in advance: they make TLS mandatory.
       if (error.code !== 'ERR_TLS_CERT_ALTNAME_INVALID') throw error;
@@ -68,7 +72,9 @@ export async function connectServer(server: string, options: ConnectOptions): Pr
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException;
     const text = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1] ?? (message || code);
-    const hint = advice.find(([pattern]) => pattern.test(`${code} ${message}`))?.[1];
+    const hint = [...advice, ...(isTls ? [resetAdvice] : [])].find(([pattern]) =>
+      pattern.test(`${code} ${message}`),
+    )?.[1];
     throw new Error(hint === undefined ? text : `${text}; ${hint}`, { cause: error });
   }
 }
