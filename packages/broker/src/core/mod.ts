@@ -380,7 +380,7 @@ export { defaultTenantName, noQueue, noQuota, type Tenant, Tenants } from './sta
 export { Timeline } from './state/timeline.ts';
 export type { TimerQueue, TimerTable } from './state/timer-table.ts';
 export { Traces, traceIdText } from './state/traces.ts';
-export type { TierCatalogue } from './tier/tier-catalogue.ts';
+export type { RetiredObject, TierCatalogue } from './tier/tier-catalogue.ts';
 export type { TierObject, TierRange } from './tier/tier-records.ts';
 export type { NewTimer, StoredTimer, SwitchesRecord, TimerNotes, TimerRepeat } from './timer-records.ts';
 export {

@@ -184,8 +184,7 @@ export class Tiering {
     const { host, tier, catalogue, steps, leader, watcher } = work;
     const retiredBeforeUs = host.clock.nowUs() - tier.options.keepUs;
     const due = [...catalogue.retired.values()].filter(
-      ({ key, sinceUs }) =>
-        sinceUs <= retiredBeforeUs && catalogue.owns(key) && !uploads.pending.some(({ object }) => object?.key === key),
+      (object) => object.sinceUs <= retiredBeforeUs && catalogue.owns(object.key) && !uploads.holds(object),
     );
     // This leader awaits each of its records, so all that retired these objects are durable.
     if (due.length === 0 || tier.bucket.faultOf('get') !== undefined || !(await ownership.mayDelete())) return;

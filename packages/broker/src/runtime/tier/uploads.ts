@@ -1,5 +1,5 @@
 /** The leader cuts the log into ranges, and uploads the oldest while the shard is over its budget. */
-import type { TierRange } from '../../core/mod.ts';
+import type { RetiredObject, TierRange } from '../../core/mod.ts';
 import type { StoredSegment } from '../store/store.ts';
 import { needsAdoption, stretchesOf } from './adoption.ts';
 import { areCovered, type LeaderWork } from './tier-work.ts';
@@ -11,6 +11,9 @@ export const objectLimits = {
   blocks: 4 * 1024 ** 2,
   inputs: 32,
 } as const;
+
+/** A store may complete an upload this long after it has timed out. An earlier delete would leave the object behind. */
+const lateUs = 60_000_000;
 
 function sum(files: readonly StoredSegment[], count: (file: StoredSegment) => number): number {
   return files.reduce((total, file) => total + count(file), 0);
@@ -29,9 +32,16 @@ export class Uploads {
   /** Uploaded, and waiting for the rest of their range. */
   pending: TierRange[] = [];
   readonly #work: LeaderWork;
+  #failedUs = Number.NEGATIVE_INFINITY;
 
   constructor(work: LeaderWork) {
     this.#work = work;
+  }
+
+  /** True while a retired key may still be committed or written. */
+  holds({ key, bytes }: RetiredObject): boolean {
+    const mayArrive = bytes === 0 && this.#work.host.clock.nowUs() - this.#failedUs < lateUs;
+    return mayArrive || this.pending.some(({ object }) => object?.key === key);
   }
 
   /** Logs a cut if one is due, and removes those around which too little is left for an object. */
@@ -111,7 +121,12 @@ export class Uploads {
     const key = `${catalogue.ownership.history}/${host.store.state.identity.shard}/${name}-${tier.drawName()}.pack`;
     await steps.decide(() => leader.context.journal.tierUpload({ key, stampUs: leader.context.nowUs }));
     const inputs = plan.inputs.filter(({ blocks }) => blocks.length > 0);
-    return { base, end, firstSequence, object: await tier.upload({ ...plan, inputs }, key, watcher) };
+    try {
+      return { base, end, firstSequence, object: await tier.upload({ ...plan, inputs }, key, watcher) };
+    } catch (error) {
+      this.#failedUs = host.clock.nowUs();
+      throw error;
+    }
   }
 
   /** Logs uploaded ranges, unless members may lack a file boundary after `last`. */

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Reply } from '../../../src/engine/mod.ts';
 import { forceDelete } from '../../../src/features/queues/operations.ts';
+import type { FolderTier } from '../../../src/storage/folder/folder-tier.ts';
 import { SimulatedRandom } from '../../simulation/host/simulated-random.ts';
 import { sized } from '../../sized.ts';
 import { keepSeconds, TierMachine } from './tier-machine.ts';
@@ -108,6 +109,27 @@ it('restarts are no copies, and abandoned uploads are deleted', async () => {
   assert.equal(machine.shard.metrics()['tierInheritedObjects'], 0);
   assert.deepEqual(machine.bucket.packs().sort(), machine.liveKeys().sort());
   assert.equal((await machine.drain('g')).length, 1200 + 100 * lives);
+});
+
+it('deletes an upload that the store completes after it has failed, however short the keep time', async () => {
+  const machine = new TierMachine();
+  const { bucket, scheduler } = machine;
+  machine.tier.keepUs = 0;
+  await machine.filled();
+  await machine.pass(20);
+  let isLate = false;
+  const client = (machine.store.tier as FolderTier).bucket;
+  const put = client.put.bind(client);
+  client.put = (key, file) => {
+    if (isLate || !key.endsWith('.pack')) return put(key, file);
+    isLate = true;
+    scheduler.after(20_000, () => bucket.objects.set(key, new Uint8Array(1)));
+    return Promise.reject(new Error('timed out'));
+  };
+  await machine.fill(200, 120);
+  await machine.pass(90);
+  assert.ok(isLate);
+  assert.deepEqual(bucket.packs().sort(), machine.liveKeys().sort());
 });
 
 it('uploads nothing to a bucket that lacks its objects, and refuses to start without one', async () => {
