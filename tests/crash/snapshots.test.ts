@@ -40,20 +40,21 @@ it('a snapshot that cannot be read is not damage: an older one serves, and witho
     await eventually(isReclaimed, 60_000, 'segments are given back');
     await broker.stop();
 
-    const snapshots = filesOf(dataFolder, 'snapshots', '.snap').map((file) => join(dataFolder, file));
-    assert.equal(snapshots.length, 2);
-    const newest = snapshots[1];
+    const listSnapshots = () => filesOf(dataFolder, 'snapshots', '.snap').map((file) => join(dataFolder, file));
+    assert.equal(listSnapshots().length, 2);
+    const newest = listSnapshots()[1];
     await makeUnreadable(newest);
     const report = await verify(dataFolder);
     assert.match(report, /PROBLEM: the snapshot \S+ cannot be read: ELOOP/);
     assert.match(report, /\nproblems found: 1/);
     await broker.launch();
     assert.match(broker.output, /cannot be read: ELOOP.*using the snapshot before it/);
-    // Further snapshots are taken. The unreadable one is removed only once two newer ones are valid.
+    // Further snapshots may be taken. The unreadable one is removed only once two newer ones are valid.
     await client.pushAll('gone', 'p', [{ text }]);
     await broker.stop();
 
-    for (const path of snapshots.slice(0, 1)) await makeUnreadable(path);
+    const snapshots = listSnapshots();
+    for (const path of snapshots) if (path !== newest) await makeUnreadable(path);
     assert.match(await verify(dataFolder), /cannot be read: ELOOP/);
     const refused = await broker.launchToExit(60_000);
     assert.match(refused.output, /snapshots\S+ cannot be read: ELOOP/);
