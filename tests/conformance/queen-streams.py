@@ -239,7 +239,8 @@ async def changed_chains_are_refused(queen):
 @check
 async def gate_behind_a_filter(queen):
     """Three messages pass in order, each as two values; the second message is denied once, and comes again after its lease."""
-    await queen.queue("st-i").config({"leaseTime": 1}).create()
+    # A cycle that outlasts its lease counts as an error, and all checks share one event loop.
+    await queen.queue("st-i").config({"leaseTime": 10}).create()
     await push(queen, "st-i", "p", [{"n": 0}, {"n": 1}, {"n": 0}, {"n": 2}, {"n": 3}, {"n": 0}])
     denied = []
 
