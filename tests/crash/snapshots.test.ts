@@ -1,7 +1,7 @@
 /** Unreadable snapshots are reported and kept, and a folder that needs one is not reported as damaged. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { rename, rm, symlink } from 'node:fs/promises';
+import { lstat, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
@@ -49,12 +49,12 @@ it('a snapshot that cannot be read is not damage: an older one serves, and witho
     assert.match(report, /\nproblems found: 1/);
     await broker.launch();
     assert.match(broker.output, /cannot be read: ELOOP.*using the snapshot before it/);
-    // Further snapshots may be taken. The unreadable one is removed only once two newer ones are valid.
+    // Further snapshots may be taken, and one of them may replace the unreadable one.
     await client.pushAll('gone', 'p', [{ text }]);
     await broker.stop();
 
     const snapshots = listSnapshots();
-    for (const path of snapshots) if (path !== newest) await makeUnreadable(path);
+    for (const path of snapshots) if ((await lstat(path)).isFile()) await makeUnreadable(path);
     assert.match(await verify(dataFolder), /cannot be read: ELOOP/);
     const refused = await broker.launchToExit(60_000);
     assert.match(refused.output, /snapshots\S+ cannot be read: ELOOP/);
