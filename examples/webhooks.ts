@@ -62,6 +62,9 @@ app.delete<{ Params: Params }>('/customers/:customer', ({ params }) => webhooks.
 
 // The ID is the deduplication key, so the caller may repeat the request.
 app.put<{ Params: Params }>('/customers/:customer/events/:id', async ({ params, body }, reply) => {
+  // A push would bring back the partition of an erased customer.
+  const { value: url } = await settingsOf(params.customer).get('settings', 'url');
+  if (!url) return reply.code(404).send({ error: 'no such customer' });
   const { status } = await webhooks.partition(params.customer).push(body, { transactionId: params.id });
   return reply.code(202).send({ status });
 });

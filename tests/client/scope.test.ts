@@ -99,6 +99,24 @@ for (const [name, call] of Object.entries(destructive)) {
   });
 }
 
+test('a seek through where() creates the group with its filter', async () => {
+  const queue = client.queue(freshName('scope'));
+  await queue.partition('p').pushMany([1, 2].map((n) => ({ value: { n } })));
+  const targets = { first: { toBeginning: true }, timed: { timestamp: new Date(1000) }, last: { toEnd: true } };
+  for (const [group, target] of Object.entries(targets)) await queue.group(group).where('data.n', '>', 1).seek(target);
+  await assert.rejects(queue.group('x').where('data.n', '>', 1).seek({ offset: 1 }), { code: 'bad_argument' });
+  await queue.partition('p').pushMany([0, 3].map((n) => ({ value: { n } })));
+  for (const group of Object.keys(targets)) {
+    const seen = [];
+    while (seen.at(-1) !== 3) {
+      const messages = await queue.group(group).wait(true).pop();
+      await client.ack(messages);
+      seen.push(...messages.map(({ data }) => data.n));
+    }
+    assert.deepEqual(seen, group === 'last' ? [3] : [2, 3]);
+  }
+});
+
 test('delete() of a group deletes that group, also with its own filter', async () => {
   const queue = await filledQueue();
   const filtered = queue.group('f').where('data.n', '>', 1).subscriptionMode('all');
@@ -185,10 +203,18 @@ test('a parameter or field that would narrow a change is refused where the route
     ['DELETE', `resources/queues/${queue.name}`, { dryRun: true }],
     ['DELETE', `dlq?queue=${queue.name}`, { partition: 'alice' }],
     ['DELETE', 'consumer-groups/g', { queue: 'other' }],
+    ['POST', 'configure', { queue: queue.name, partition: 'alice', options: { ttl: 1 } }],
   ];
   for (const [method, path, json] of requests) {
     assert.equal((await broker.client.request(method, `/api/v1/${path}`, { json })).status, 400, path);
   }
+  const body = new Blob(['{"dryRun":true}']).stream();
+  const chunked = await fetch(`${broker.url}/api/v1/resources/queues/${queue.name}`, {
+    method: 'DELETE',
+    body,
+    duplex: 'half',
+  });
+  assert.match((await chunked.json()).error, /would ignore dryRun/);
   assert.equal((await contents(queue)).length, 20);
   const commit = await broker.client.request('DELETE', '/queue/v1/namespaces/n/queues/q/messages?offset=1');
   assert.equal(commit.status, 400);

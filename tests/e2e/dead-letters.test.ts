@@ -243,7 +243,7 @@ describe('dead letters', () => {
     assert.deepEqual(done, ['open', 'deposit', 'withdraw']);
   });
 
-  it('delivers what came back before what waits for a retry, which then begins afresh', async () => {
+  it('delivers what came back after the wait for a retry, and before the retry, which then begins afresh', async () => {
     const queue = freshName('q');
     const group = 'g';
     await broker.client.configure(queue, { retryLimit: 2, retryDelay: 600_000 });
@@ -260,6 +260,8 @@ describe('dead letters', () => {
     assert.deepEqual(await broker.client.pop(queue, { group }), []);
     await broker.client.ackOne(shipped, 'failed', 'not paid yet');
     await replay(rows[1].id, { toAllGroups: false });
+    assert.deepEqual(await broker.client.pop(queue, { group }), []);
+    await broker.client.request('POST', `/api/v1/consumer-groups/${group}/queues/${queue}/try-now`);
     const seen: unknown[] = [];
     for (let i = 0; i < 4; i++) {
       const message = await next();

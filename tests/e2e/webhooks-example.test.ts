@@ -108,6 +108,7 @@ test('a deleted customer leaves nothing, and SIGTERM ends the service', async ()
   assert.deepEqual([messages, keys], [2, 1]);
   assert.equal((await statusOf('throttled', 'e2')).state, 'unknown');
   await call('DELETE', 'slow');
+  assert.equal((await call('PUT', 'slow/events/late', {})).httpStatus, 404);
   for (const response of unanswered) response.end();
   service.kill('SIGTERM');
   assert.deepEqual(await once(service, 'exit'), [null, 'SIGTERM']);

@@ -28,7 +28,7 @@ interface MessageFacts {
   readonly data: unknown;
   /** As `data`. */
   readonly payload?: unknown;
-  /** False: the payload is encrypted, and the broker lacks its key. */
+  /** False: the payload is encrypted and the broker lacks its key, or it is gone from its source queue. */
   readonly payloadAvailable?: boolean;
   /** True: the payload is stored encrypted. */
   readonly isEncrypted?: boolean;

@@ -43,13 +43,13 @@ export interface MessageCancellation {
   readonly partition: string;
   /** Offset of the message. */
   readonly offset: number;
-  /** False if the message was already cancelled; the lists are then empty. */
+  /** False if the message was already cancelled, or every group had completed it. */
   readonly changed: boolean;
   /** Groups that had already acked, dead-lettered or skipped the message. */
   readonly processedBy: readonly string[];
-  /** Groups whose workers hold the message now. They may still ack it, but it is not retried. */
+  /** Groups whose workers held the message. They may still ack it, but it is not retried. */
   readonly leasedBy: readonly string[];
-  /** The same for reading queues that have the message. One that renames partitions is listed only while it works on it. */
+  /** The same for reading queues that have the message. The target of a `link` is listed only if it was working on it. */
   readonly readers: readonly {
     readonly queue: string;
     readonly processedBy: readonly string[];

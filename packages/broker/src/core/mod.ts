@@ -53,6 +53,7 @@ export {
   type AfterReplay,
   decideDeleteGroup,
   decideGiveBack,
+  decidePlace,
   decideReplayUntil,
   decideSeek,
   decideStartFrom,
@@ -102,7 +103,7 @@ export {
   lockNamespace,
   nextFreeUs,
 } from './decisions/locks.ts';
-export { nextRecord } from './decisions/next-record.ts';
+export { currentRecord, nextRecord } from './decisions/next-record.ts';
 export {
   type AckOutcome,
   ackError,
@@ -153,6 +154,7 @@ export {
   type ExpiryRule,
   expiryRule,
   isAbandoned,
+  isCancelled,
   isExpired,
   isGone,
   isLive,
@@ -299,7 +301,7 @@ export { hasBracketPath } from './links/bracket-routes.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
 export type { Conditions, OriginPlace } from './links/link-records.ts';
-export { cancelAt, LinkRelease, linksAtHeads, type Place, removeDeadLetters } from './links/link-release.ts';
+export { cancelAt, LinkRelease, linksInProgress, type Place, removeDeadLetters } from './links/link-release.ts';
 export type { Route } from './links/link-state.ts';
 export { type FieldValue, structured } from './links/predicates.ts';
 export {
@@ -331,7 +333,7 @@ export {
   type ReadyListener,
   Schedule,
 } from './readiness/schedule.ts';
-export type { PartitionRateRecord } from './record-kinds.ts';
+export type { CancelledGroup, PartitionRateRecord } from './record-kinds.ts';
 export {
   type AuditRecord,
   type ClockRecord,
@@ -373,7 +375,7 @@ export { QueueCounters } from './state/queue-counters.ts';
 export { type PartitionScope, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
 export { shardOfPartition } from './state/spread-place.ts';
 export { remainsOf } from './state/state-remains.ts';
-export { StateLoader, type StatePiece, saveState, stateFormat } from './state/state-snapshot.ts';
+export { cancellationRows, StateLoader, type StatePiece, saveState, stateFormat } from './state/state-snapshot.ts';
 export { stateNamespace, stateScope } from './state/stream-keys.ts';
 export { defaultTenant, TenantNames, unknownTenant } from './state/tenant-names.ts';
 export { defaultTenantName, noQueue, noQuota, type Tenant, Tenants } from './state/tenants.ts';

@@ -120,10 +120,18 @@ export interface PartitionRateRecord {
   readonly perSecond: number | null;
 }
 
+/** A group that had a message when it was cancelled. `dead` includes a message that was about to be delivered again. */
+export interface CancelledGroup {
+  readonly subscription: number;
+  readonly state: 'completed' | 'dead' | 'leased';
+}
+
 /** Cancels a retained message, whether or not it is delayed. */
 export interface MessageCancelledRecord {
   readonly pid: number;
   readonly offset: number;
+  /** Cursors cannot tell these later, since every group passes a cancelled message. Missing = none, or not known. */
+  readonly groups?: readonly CancelledGroup[];
 }
 
 /** Reschedules or cancels a message that waits for its due time. */

@@ -27,6 +27,8 @@ export const features = [
   'sorted-packs',
   // Reads heads, and the records of tiered storage.
   'tier',
+  // Keeps the `groups` of `messageCancelled`, and reads them in snapshots.
+  'cancelled-groups',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -4,8 +4,10 @@ import { announcedBytes, unwantedBytesMax } from './exchange/broker-request.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
 
 const scopeName = /^(partition|lane|queue|(consumer)?group|dryrun)(name|id)?s?$/;
-/** A deletion does not depend on its body, so it waits no longer than this for one. */
+/** A deletion waits no longer than this for its body. */
 const bodyWaitMs = 1000;
+const uncheckedBody =
+  'nothing was changed: this route reads no body, and the one sent was too late or too long to check';
 
 function isScope(name: string): boolean {
   return scopeName.test(name.toLowerCase().replace(/[-_]/g, ''));
@@ -33,13 +35,17 @@ export function emptyScope(name: string): string {
 export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<string | null> | string | null {
   const { incoming, wholeBody, url = '' } = request;
   if (route.method !== 'DELETE' || route.takesBody || request.awaitsContinue) return null;
-  const bytes = announcedBytes(request);
-  if (bytes === 0 || bytes > unwantedBytesMax) return null;
+  if (announcedBytes(request) === 0) return null;
   if (incoming === null) return wholeBody === null ? null : bodyRefusal([wholeBody], url);
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
-    const timer = setTimeout(resolve, bodyWaitMs, null).unref();
-    incoming.on('data', (chunk: Buffer) => chunks.push(chunk));
+    const timer = setTimeout(resolve, bodyWaitMs, uncheckedBody).unref();
+    let bytes = 0;
+    incoming.on('data', (chunk: Buffer) => {
+      bytes += chunk.length;
+      if (bytes <= unwantedBytesMax) chunks.push(chunk);
+      else resolve(uncheckedBody);
+    });
     incoming.once('end', () => {
       clearTimeout(timer);
       resolve(bodyRefusal(chunks, url));

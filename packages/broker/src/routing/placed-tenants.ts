@@ -38,10 +38,11 @@ export class PlacedTenants implements TenantEngine {
   readonly #engine: Engine;
   readonly #router: Routing['router'];
   readonly #map: ShardMap;
-  /** Deletions under way, by the names of the tenants. Until one ends, another shard may have something of its tenant. */
-  readonly #deletions = new Map<string, Promise<void>>();
-  /** Their home shards. `callerOf` forgets a tenant before its deletion is durable, while reads may still show it. */
-  readonly #formerHomes = new Map<string, number>();
+  /**
+   * Deletions under way, by the names of the tenants. Until one ends, another shard may have something of its tenant.
+   * `home`: `callerOf` forgets a tenant before its deletion is durable, while reads may still show it.
+   */
+  readonly #deletions = new Map<string, { readonly done: Promise<unknown>; readonly home?: number }>();
 
   readonly #directory: TenantDirectory | null;
   /** Resolves when nothing on this broker can recreate the tenant in another shard any more. */
@@ -86,7 +87,7 @@ export class PlacedTenants implements TenantEngine {
   #whenFree(name: string, then: () => void): void {
     const deletion = this.#deletions.get(name);
     if (deletion === undefined) then();
-    else void deletion.then(() => this.#whenFree(name, then));
+    else void deletion.done.then(() => this.#whenFree(name, then));
   }
 
   known(): ReturnType<TenantEngine['known']> {
@@ -139,7 +140,7 @@ export class PlacedTenants implements TenantEngine {
    * @param others what other shards know of it, by their numbers
    */
   #joined(own: TenantView, others: ReadonlyMap<number, TenantView | undefined>): TenantView {
-    const home = others.get(this.#own.callerOf(own.name)?.shard ?? this.#formerHomes.get(own.name) ?? 0) ?? own;
+    const home = others.get(this.#own.callerOf(own.name)?.shard ?? this.#deletions.get(own.name)?.home ?? 0) ?? own;
     const rest = [own, ...others.values()].filter((view) => view !== home);
     return joinTenant([home, ...rest.filter((view) => view !== undefined)]);
   }
@@ -162,12 +163,8 @@ export class PlacedTenants implements TenantEngine {
 
   delete(name: string, reply: Reply<{ readonly existed: boolean }>): void {
     this.#whenFree(name, () => {
-      this.#formerHomes.set(name, this.#homeOf(name));
-      const deletion = this.#delete(name, reply).finally(() => {
-        this.#deletions.delete(name);
-        this.#formerHomes.delete(name);
-      });
-      this.#deletions.set(name, deletion);
+      const home = this.#homeOf(name);
+      this.#deletions.set(name, { home, done: this.#delete(name, reply).finally(() => this.#deletions.delete(name)) });
     });
   }
 
@@ -223,7 +220,7 @@ export class PlacedTenants implements TenantEngine {
         const deletion = this.#router.call(shard, 'deleteTenant', { name, number: 0 });
         // In a cluster there are requests already: nobody may get the name meanwhile.
         const end = (): void => void this.#deletions.delete(name);
-        this.#deletions.set(name, deletion.then(end, end));
+        this.#deletions.set(name, { done: deletion.then(end, end) });
         const deleted = await deletion;
         if (isRefused(deleted)) throw new Error(`the tenant ${name} could not be deleted: ${deleted.message}`);
         names.add(name);

@@ -49,20 +49,22 @@ export function refuseWidening({ conventions, log }: ClientContext, text: string
   log.alert('call.widened', text);
 }
 
-/** A call on a group honours `where()` only if that is the group's own filter. */
+/** A call on a group honours `where()` only if that is the group's own filter. `missing`: the builder has a filter, and its group does not exist yet. */
 export async function checkGroupFilter(
   context: ClientContext,
   queue: string,
   settings: QueueSettings,
   rule: Omit<ScopeRule, 'ignores'>,
-): Promise<void> {
+): Promise<'missing' | null> {
   const { group, where } = settings;
-  if (where === null) return;
+  if (where === null) return null;
   if (group !== null) {
     const stored = await groupOn(context, queue, group);
-    if (stored === undefined || stored.where === filterText(where)) return;
+    if (stored === undefined) return 'missing';
+    if (stored.where === filterText(where)) return null;
   }
   checkScope(context, settings, { ...rule, ignores: ['where'] });
+  return null;
 }
 
 async function groupOn({ transport }: ClientContext, queue: string, group: string): Promise<GroupOnQueue | undefined> {

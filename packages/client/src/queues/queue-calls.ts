@@ -61,6 +61,7 @@ import { badArgument, checkName, objectIn, pathSegment, shown } from '../transpo
 import { snapshot } from '../transport/snapshot.ts';
 import { checkGroupFilter, checkScope, deletingOptions, type ScopeRule } from './builder-scope.ts';
 import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
+import { seekNewFilteredGroup } from './filtered-seek.ts';
 import { filtersUnsupported, requireFilters, withConditions, withNormalPaths } from './filters.ts';
 import { CallbackOperation, ConsumeOperation } from './operations.ts';
 import { PartitionCalls, type PartitionDeleteOptions, type StatusOptions } from './partition-calls.ts';
@@ -786,7 +787,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * Moves the group's position, in the named partition or in all. With `until` the group gets a part of the past once
    * more, and then goes on where it was. Safe to repeat.
    *
-   * @throws LaneError `bad_argument` when no group was named, `not_found`.
+   * @throws LaneError `bad_argument` when no group was named, `not_found`; `bad_request` for a time in the future.
    *
    * @example
    * await client.queue('orders').group('billing').seek({ toEnd: true });
@@ -795,7 +796,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const { group, partition } = this.settings;
     if (group === null) throw badArgument('a seek needs a group: call group(name) first');
     const sent = snapshot(target);
-    await this.#checkGroupFilter('seek()', true);
+    if ((await this.#checkGroupFilter('seek()', true)) === 'missing') {
+      return await seekNewFilteredGroup(this.context, { ...this.#target(), group }, this.settings, sent);
+    }
     return await seekGroup(this.context, group, this.name, partition, sent);
   }
 
@@ -875,7 +878,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /**
    * Cancels a message of the named partition, by its transactionId or message ID: no group receives it afterwards, even
-   * after a seek. The result names the groups that have already processed it or hold it now. Safe to repeat.
+   * after a seek. The result names the groups that had already processed it or held it, also when the call is repeated.
    *
    * @throws LaneError `not_found`; `reading_queue` (cancel it in the source); `bad_argument` without `partition()`, or
    * after `group()` or `where()`.
@@ -1001,7 +1004,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     checkScope(this.context, this.settings, rule);
   }
 
-  #checkGroupFilter(call: string, isDestructive: boolean): Promise<void> {
+  #checkGroupFilter(call: string, isDestructive: boolean): Promise<'missing' | null> {
     return checkGroupFilter(this.context, this.name, this.settings, { call, effect: everyMessage, isDestructive });
   }
 

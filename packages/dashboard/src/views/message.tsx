@@ -89,7 +89,7 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
       {record !== undefined && page !== undefined && (
         <Traces partitionId={page.partitionId} transactionId={record.transactionId} />
       )}
-      {record?.payloadAvailable === false && <p>The payload is encrypted, and the broker has no matching key.</p>}
+      {record?.payloadAvailable === false && <p>The payload is gone, or encrypted with a missing key.</p>}
       {text !== undefined && record?.payloadAvailable !== false && <Payload {...{ queue, lane, text }} />}
     </Drawer>
   );

@@ -43,7 +43,7 @@ export const cancel = callCommand({
     const sentence = `${id} is never delivered once it is cancelled`;
     if (!(await isWanted(call, { sentence, counts: { dryRun: true, id }, name, isGrave: false }))) return;
     const result = await laneOf(call).cancel(id);
-    const notes = [`${id} ${result.changed ? 'is' : 'was already'} cancelled`];
+    const notes = [result.changed ? `${id} is cancelled` : `${id} was already cancelled or completed`];
     for (const { queue, processedBy, leasedBy } of [result, ...result.readers]) {
       if (processedBy.length > 0) notes.push(`already processed in ${queue} by ${processedBy.join(', ')}`);
       if (leasedBy.length > 0) notes.push(`still leased in ${queue} by ${leasedBy.join(', ')}`);

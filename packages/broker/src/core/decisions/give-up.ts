@@ -1,13 +1,13 @@
 /** Giving a record up: it becomes a dead letter, and its group goes on behind it. A pop does so by rule, an operator by hand. */
 import { assert } from '../assert.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import { cursorBit } from '../state/cursor-table.ts';
 import type { Subscription } from '../state/queue.ts';
 import { type DecisionContext, type NeedsLoad, needsLoad } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
-import { decideSeek, positionOf } from './groups.ts';
-import { nextRecord } from './next-record.ts';
+import { decidePlace } from './groups.ts';
+import { currentRecord, isFirstFrom, nextRecord } from './next-record.ts';
 import type { Refusal } from './outcomes.ts';
+import { isCancelled } from './retention.ts';
 import { forgetHead } from './retry-policy.ts';
 import { enterRevisit, writeCursor } from './revisit.ts';
 
@@ -60,10 +60,11 @@ export function passGivenUp(context: DecisionContext, record: CursorRecord, offs
 }
 
 const record = new CursorRecord();
+const byOperator = 'given up by an operator';
 
 /**
  * Makes a group give up the next record of a partition, under a lease or not. Refused when that is not the record at
- * `offset`, when it still waits for its due time, or when it is damaged on disk.
+ * `offset`, when it was cancelled, when it still waits for its due time, or when it is damaged on disk.
  *
  * @param error null = the text of the last failure, if one is known
  */
@@ -77,20 +78,18 @@ export function decideGiveUp(
   const { state, nowUs, schedule, blocks } = context;
   const { cursors, partitions } = state;
   const pid = partitions.pid[slot];
-  let row = cursors.find(partitions.firstCursor[slot], subscription.number);
-  if (row < 0 || (cursors.flags[row] & cursorBit.placed) === 0) {
-    if (!decideSeek(context, subscription, slot, positionOf(state, subscription, slot))) return needsLoad;
-    row = cursors.find(partitions.firstCursor[slot], subscription.number);
-  }
+  const row = decidePlace(context, subscription, slot);
+  if (row < 0) return needsLoad;
   cursors.read(row, pid, record);
-  const isAgain = subscription.revisits > 0 && state.nextRevisit(row) >= 0;
-  if (isAgain) enterRevisit(state, record);
-  else record.committed = Math.max(record.committed, partitions.logStart[slot] - 1);
-  const before = record.committed;
   const head = nextRecord(state, subscription, row, nowUs);
+  // While the record at the position is leased or retried, both it and a revisit that has come since may be named.
+  const isClaimed = cursors.isClaimedAtPosition(row);
+  const isAgain = subscription.revisits > 0 && state.nextRevisit(row) >= 0 && (offset === head || !isClaimed);
+  const first = isAgain ? head : currentRecord(state, subscription, row, nowUs);
   const { group } = subscription;
-  if (head >= partitions.nextOffset[slot]) return conflict(`group ${group} has acked every message of the partition`);
-  if (head !== offset)
+  const end = partitions.nextOffset[slot];
+  if (head >= end) return conflict(`group ${group} has acked every message of the partition`);
+  if (offset !== first && (isAgain || offset >= end || !isFirstFrom(state, pid, first, offset)))
     return conflict(`the next message of group ${group} is the one at offset ${head}: nothing was dead-lettered`);
   const due = isAgain ? -1 : state.due.find(pid, offset);
   if (due >= 0 && state.due.isWaiting(due, nowUs)) {
@@ -101,10 +100,24 @@ export function decideGiveUp(
     const next = `seek the group to offset ${damage.to + 1} instead`;
     return conflict(`the message at offset ${offset} is damaged on disk, and cannot be kept as a dead letter: ${next}`);
   }
-  if (blocks.open(slot, pid, offset) === undefined) return needsLoad;
-  const text = error ?? schedule.notes.errorOf(row) ?? 'given up by an operator';
+  const view = blocks.open(slot, pid, offset);
+  if (view === undefined) return needsLoad;
+  view.select(offset - view.firstOffset);
+  if (isCancelled(state, pid, offset, view)) {
+    return conflict(`the message at offset ${offset} was cancelled, so the group skips it: nothing was dead-lettered`);
+  }
+  if (isAgain && isClaimed) {
+    fileRecord(context, subscription, slot, offset, { error: error ?? byOperator, retryCount: 0 }, 0);
+    context.journal.revisit({ pid, subscription: subscription.number, change: 'settled', from: offset, to: offset });
+    record.consumed = 1;
+    context.journal.cursor(record);
+    return null;
+  }
+  if (isAgain) enterRevisit(state, record);
+  else record.committed = Math.max(record.committed, partitions.logStart[slot] - 1);
+  const text = error ?? schedule.notes.errorOf(row) ?? byOperator;
   fileRecord(context, subscription, slot, offset, { error: text, retryCount: record.retryCount }, 0);
-  passGivenUp(context, record, offset, before);
+  passGivenUp(context, record, offset, record.committed);
   return null;
 }
 

@@ -217,6 +217,15 @@ export function positionOf({ cursors, partitions }: BrokerState, subscription: S
   return subscription.mode === 'all' ? { kind: 'beginning' } : { kind: 'time', stampUs: subscription.sinceUs };
 }
 
+/** The row of a group's cursor, written first if the group never popped here. −1 when an append must be searched for on disk. */
+export function decidePlace(context: DecisionContext, subscription: Subscription, slot: number): number {
+  const { cursors, partitions } = context.state;
+  const row = cursors.find(partitions.firstCursor[slot], subscription.number);
+  if (row >= 0 && (cursors.flags[row] & cursorBit.touched) !== 0) return row;
+  if (!decideSeek(context, subscription, slot, positionOf(context.state, subscription, slot))) return -1;
+  return cursors.find(partitions.firstCursor[slot], subscription.number);
+}
+
 /**
  * Gives a dead letter back to the group that had given it up, and to no other group. The group gets the record itself,
  * under its own id, without charged failures. `stampUs`: stamp of the record. False when an append must be searched for
@@ -232,12 +241,8 @@ export function decideGiveBack(
   const { state, journal, nowUs } = context;
   const { cursors, partitions, revisits } = state;
   const { pid, offset } = letter;
-  let row = cursors.find(partitions.firstCursor[slot], subscription.number);
-  // An append may have placed the row of a group that never popped here. From now on acks may refer to it, like to any other.
-  if (row < 0 || (cursors.flags[row] & cursorBit.touched) === 0) {
-    if (!decideSeek(context, subscription, slot, positionOf(state, subscription, slot))) return false;
-    row = cursors.find(partitions.firstCursor[slot], subscription.number);
-  }
+  const row = decidePlace(context, subscription, slot);
+  if (row < 0) return false;
   const { lifetimeUs } = subscription.queue;
   const isBehind = offset > Math.max(cursors.committed[row], partitions.logStart[slot] - 1);
   // A group that was moved back gets the record anyway, unless it is a link whose payload would go with the letter.

@@ -10,12 +10,26 @@ import type { Subscription } from '../state/queue.ts';
  * @param row the cursor of the group, which has a position
  */
 export function nextRecord(state: BrokerState, subscription: Subscription, row: number, nowUs: number): number {
+  return recordOf(state, subscription, row, nowUs, subscription.revisits > 0 ? state.nextRevisit(row) : -1);
+}
+
+/** The record that the cursor's lease, attempts and wait belong to. That is the next one, unless a revisit has come before it since. */
+export function currentRecord(state: BrokerState, subscription: Subscription, row: number, nowUs: number): number {
+  if (state.cursors.isClaimedAtPosition(row)) return recordOf(state, subscription, row, nowUs, -1);
+  return nextRecord(state, subscription, row, nowUs);
+}
+
+/** True when `offset` is `head`, or only cancelled records come before it. */
+export function isFirstFrom({ due }: BrokerState, pid: number, head: number, offset: number): boolean {
+  return head <= offset && due.cancelledIn(pid, head, offset - 1) === offset - head;
+}
+
+function recordOf(state: BrokerState, subscription: Subscription, row: number, nowUs: number, again: number): number {
   const { cursors, partitions, revisits, due, timeline } = state;
   const slot = cursors.slot[row];
   const claim = cursors.claim[row];
   const isConflated = claim >= 0 && (cursors.claimFlags[claim] & claimBit.conflated) !== 0;
   if (isConflated && cursors.hasLiveLease(row, nowUs)) return cursors.leaseEnd[claim];
-  const again = subscription.revisits > 0 ? state.nextRevisit(row) : -1;
   if (again >= 0) return revisits.fromOf(again);
   const first = Math.max(cursors.committed[row] + 1, partitions.logStart[slot]);
   const last = partitions.nextOffset[slot] - 1;

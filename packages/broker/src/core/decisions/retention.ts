@@ -234,3 +234,8 @@ export function isGone(state: BrokerState, { originPid, originOffset }: OriginPl
   if (originPid === 0) return false;
   return state.due.isCancelledAt(originPid, originOffset) || !isLive(state, originPid, originOffset, 1);
 }
+
+/** True for a record that was cancelled, or a link whose origin was. */
+export function isCancelled({ due }: BrokerState, pid: number, offset: number, origin: OriginPlace): boolean {
+  return due.isCancelledAt(pid, offset) || due.isCancelledAt(origin.originPid, origin.originOffset);
+}

@@ -31,8 +31,11 @@ function beginAnew(record: CursorRecord): void {
 export function leaveRevisit({ revisits, cursors, partitions }: BrokerState, record: CursorRecord): void {
   const { pid, subscription, committed } = record;
   if (committed === revisits.toOf(revisits.next(subscription, pid))) {
+    // An ack that dead-letters the revisit may ask for a delay. That has no attempts, and holds the partition.
+    const heldUntilUs = record.attemptCount === 0 ? record.heldUntilUs : 0;
     record.revisits = false;
     beginAnew(record);
+    record.heldUntilUs = heldUntilUs;
   }
   record.committed = cursors.committed[cursors.find(partitions.firstCursor[partitions.findPid(pid)], subscription)];
 }

@@ -18,7 +18,7 @@ export interface PlannedLinks {
 
 export interface FanOut {
   /** False while a member of the cluster lacks the feature. */
-  isSupported(feature: 'links' | 'bracket-paths' | 'partition-controls'): boolean;
+  isSupported(feature: 'links' | 'bracket-paths' | 'partition-controls' | 'cancelled-groups'): boolean;
   /** `added`: what the push itself adds to its tenant. */
   plan(
     items: PushItems,

@@ -4,7 +4,9 @@
  */
 import { controlsRefusal, type DecisionContext } from '../decisions/decision.ts';
 import { decideTryNow } from '../decisions/groups.ts';
-import { nextRecord } from '../decisions/next-record.ts';
+import { currentRecord, isFirstFrom } from '../decisions/next-record.ts';
+import { isLive } from '../decisions/retention.ts';
+import type { CancelledGroup } from '../record-kinds.ts';
 import type { Queue } from '../state/queue.ts';
 import type { OriginPlace, PinRecord } from './link-records.ts';
 
@@ -13,16 +15,21 @@ export interface Place {
   readonly offset: number;
 }
 
-/** The wanted links into `origin` that a group has leased or retries. Undefined = something must be loaded. */
-export function linksAtHeads(
+/**
+ * The wanted links into `origin` that a group has leased or retries. Undefined = something must be loaded.
+ *
+ * @param skipped queues that need no search
+ */
+export function linksInProgress(
   { state, ids, nowUs }: DecisionContext,
   origin: Queue,
+  skipped: readonly Queue[],
   isWanted: (origin: OriginPlace) => boolean,
 ): (Place & { readonly stampUs: number })[] | undefined {
   const { cursors, partitions } = state;
   const holders = new Set(origin.linkHolds.map(({ holder }) => holder));
   // The links of its own filtered groups are in partitions of the same name.
-  for (const { number } of origin.filtered) holders.delete(number);
+  for (const { number } of [...origin.filtered, ...skipped]) holders.delete(number);
   const found = new Map<string, Place & { readonly stampUs: number }>();
   let isKnown = true;
   for (let claim = 0; holders.size > 0 && claim < cursors.claimLimit; claim++) {
@@ -30,12 +37,15 @@ export function linksAtHeads(
     const subscription = row < 0 ? undefined : state.subscriptionOf(row);
     if (subscription === undefined || !holders.has(subscription.queue.number)) continue;
     const slot = cursors.slot[row];
-    const [pid, offset] = [partitions.pid[slot], nextRecord(state, subscription, row, nowUs)];
-    if (offset < partitions.logStart[slot] || offset >= partitions.nextOffset[slot]) continue;
-    const facts = ids.record(slot, pid, offset);
-    if (facts === undefined) isKnown = false;
-    else if (facts.origin?.originPid && isWanted(facts.origin)) {
-      found.set(`${pid}:${offset}`, { pid, offset, stampUs: facts.stampUs });
+    const [pid, first] = [partitions.pid[slot], currentRecord(state, subscription, row, nowUs)];
+    const last = cursors.hasLiveLease(row, nowUs) ? cursors.leaseEnd[claim] : first;
+    for (let offset = first; offset <= last && offset < partitions.nextOffset[slot]; offset++) {
+      if (!isLive(state, pid, offset, 1)) continue;
+      const facts = ids.record(slot, pid, offset);
+      if (facts === undefined) isKnown = false;
+      else if (facts.origin?.originPid && isWanted(facts.origin)) {
+        found.set(`${pid}:${offset}`, { pid, offset, stampUs: facts.stampUs });
+      }
     }
   }
   return isKnown ? [...found.values()] : undefined;
@@ -48,18 +58,23 @@ export function removeDeadLetters({ state, journal }: DecisionContext, { pid, of
   return letters.length;
 }
 
-/** Marks a retained message as cancelled, and ends the backoff of the groups that wait to retry it. */
-export function cancelAt(context: DecisionContext, { pid, offset }: Place): void {
-  const { state, journal, nowUs } = context;
+/** Marks a message that can still be delivered as cancelled, and ends the backoff of the groups that wait to retry it. */
+export function cancelAt(context: DecisionContext, { pid, offset }: Place, groups: readonly CancelledGroup[] = []) {
+  const { state, journal, nowUs, fanOut } = context;
   const { cursors, partitions } = state;
+  if (!isLive(state, pid, offset, 1) || state.due.isCancelledAt(pid, offset)) return;
   const slot = state.slotOf(pid);
-  if (slot < 0 || offset < partitions.logStart[slot] || state.due.isCancelledAt(pid, offset)) return;
   for (const subscription of state.queueOfSlot(slot).subscriptions) {
     const row = cursors.find(partitions.firstCursor[slot], subscription.number);
-    const waits = row >= 0 && cursors.claim[row] >= 0 && !cursors.hasLiveLease(row, nowUs);
-    if (waits && nextRecord(state, subscription, row, nowUs) === offset) decideTryNow(context, subscription, slot);
+    const claim = row < 0 ? -1 : cursors.claim[row];
+    // A wait without attempts was asked for by an earlier message.
+    if (claim < 0 || cursors.attemptCount[claim] === 0 || cursors.hasLiveLease(row, nowUs)) continue;
+    const current = currentRecord(state, subscription, row, nowUs);
+    if (isFirstFrom(state, pid, current, offset)) decideTryNow(context, subscription, slot);
   }
-  if (controlsRefusal(context) === null) journal.messageCancelled({ pid, offset });
+  if (controlsRefusal(context) !== null) return;
+  const hasGroups = groups.length > 0 && fanOut?.isSupported('cancelled-groups') !== false;
+  journal.messageCancelled({ pid, offset, ...(hasGroups && { groups }) });
 }
 
 /** Cancels a pinned link if it is delayed. */
@@ -94,8 +109,8 @@ export class LinkRelease {
       }
       if (++count === pinsPerStep) return 'more';
     }
-    const heads = linksAtHeads(context, this.#queue, ({ originPid }) => this.#isDoomed(originPid));
-    for (const head of heads ?? []) cancelAt(context, head);
-    return heads === undefined ? 'needs-load' : 'done';
+    const links = linksInProgress(context, this.#queue, [], ({ originPid }) => this.#isDoomed(originPid));
+    for (const link of links ?? []) cancelAt(context, link);
+    return links === undefined ? 'needs-load' : 'done';
   }
 }

@@ -133,10 +133,11 @@ export class LinkState {
   }
 
   #isInForce(pin: PinRecord): boolean {
-    return this.#state.slotOf(pin.originPid) >= 0 && (this.#isLetter(pin) || this.#isDelayed(pin));
+    return this.#state.slotOf(pin.originPid) >= 0 && (this.isLetter(pin) || this.#isDelayed(pin));
   }
 
-  #isLetter({ pid, offset }: PinRecord): boolean {
+  /** True for a dead letter, also on its way back to a group. */
+  isLetter({ pid, offset }: Pick<PinRecord, 'pid' | 'offset'>): boolean {
     const state = this.#state;
     const slot = state.slotOf(pid);
     if (slot < 0) return false;
@@ -160,7 +161,7 @@ export class LinkState {
     if (byOffset === undefined) return false;
     const offsets = to - from < byOffset.size ? Array.from({ length: to - from }, (_, i) => from + i) : byOffset.keys();
     for (const offset of offsets) {
-      if (offset >= from && offset < to && byOffset.get(offset)?.some((pin) => this.#isLetter(pin))) return true;
+      if (offset >= from && offset < to && byOffset.get(offset)?.some((pin) => this.isLetter(pin))) return true;
     }
     return false;
   }

@@ -125,6 +125,15 @@ export function planRoute(
     }
     sources.push(source);
   }
+  // The queue's filter applies only to sources without their own.
+  const isShadowed = reading.where !== undefined && reading.from === undefined && named.every(({ where }) => where);
+  if (isShadowed && named.length > 1) {
+    const advice = 'send from with the new filters';
+    return refusal(
+      'bad_request',
+      `every source of ${command.queue} has its own filter, so where has no effect: ${advice}`,
+    );
+  }
   const startUs = before === undefined && reading.start === 'all' ? 0 : context.nowUs;
   const sourceOf = ({ number }: Queue, where: Conditions): RouteSource => ({
     ...(before?.from?.find(({ queue }) => queue === number) ?? { queue: number, where, sinceUs: startUs }),
@@ -132,7 +141,7 @@ export function planRoute(
   });
   const record: RouteRecord = {
     queue: existing?.number ?? context.state.nextQueueNumber,
-    from: named.map(({ where }, i) => sourceOf(sources[i], where)),
+    from: named.map(({ where }, i) => sourceOf(sources[i], isShadowed ? null : where)),
     where: reading.where === undefined ? (before?.where ?? null) : reading.where,
     partitionBy: reading.partitionBy ?? before?.partitionBy ?? 'same',
   };

@@ -22,7 +22,7 @@
 
 import { waitsUntilUs } from '../decisions/retry-policy.ts';
 import type { BrokerState, StateObserver } from '../state/broker-state.ts';
-import { type CursorTable, claimBit, cursorBit } from '../state/cursor-table.ts';
+import { type CursorTable, cursorBit } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { ClaimNotes } from './claim-notes.ts';
@@ -364,9 +364,9 @@ export class Schedule implements StateObserver {
     const again = subscription.revisits > 0 ? this.#state.nextRevisit(row) : -1;
     const isAgain = again >= 0;
     let wanted = placed ? Math.max(cursors.committed[row] + 1, partitions.logStart[slot]) : partitions.logStart[slot];
+    // A wait holds the whole partition, also against a revisit that came after it began.
+    const current = isAgain && !cursors.isClaimedAtPosition(row) ? this.#state.revisits.fromOf(again) : wanted;
     if (isAgain) wanted = this.#state.revisits.fromOf(again);
-    // A retry delay of the message at the position does not hold back a revisit, which comes first.
-    const isHead = !isAgain || (claim >= 0 && (cursors.claimFlags[claim] & claimBit.revisits) !== 0);
     if (claim >= 0 && cursors.leaseStamp[claim] !== 0 && cursors.expiresAtUs[claim] >= this.nowUs) {
       condition = readiness.leased;
       untilUs = cursors.expiresAtUs[claim] + 1;
@@ -375,9 +375,9 @@ export class Schedule implements StateObserver {
       (wanted >= partitions.nextOffset[slot] || (!placed && !this.#hasBegun(subscription, slot)))
     ) {
       condition = readiness.idle;
-    } else if (claim >= 0 && isHead && waitsUntilUs(queue, cursors, claim, wanted) > this.nowUs) {
+    } else if (claim >= 0 && waitsUntilUs(queue, cursors, claim, current) > this.nowUs) {
       condition = readiness.held;
-      untilUs = waitsUntilUs(queue, cursors, claim, wanted);
+      untilUs = waitsUntilUs(queue, cursors, claim, current);
     } else if (queue.holds && !isAgain) {
       untilUs = this.#holdUntil(queue, slot, wanted);
       if (untilUs > this.nowUs) condition = readiness.held;

@@ -410,7 +410,7 @@ export class BrokerState implements RecordHandlers {
     if (this.#sweepAt >= 0) this.#sweep(max * sweptRowsPerPartition);
     this.deadLetters.collectGarbage(max);
     this.revisits.collectGarbage(max);
-    this.due.collectGarbage(this.lastStampUs, max);
+    this.due.collectGarbage(this.lastStampUs, max, (pid, offset) => this.outlivesRetention(pid, offset));
     this.kv.collectGarbage(this.lastStampUs, max * sweptRowsPerPartition);
     let left = max;
     for (let queue = this.#deleted[0]; queue !== undefined && left > 0; queue = this.#deleted[0]) {
@@ -480,6 +480,12 @@ export class BrokerState implements RecordHandlers {
   /** True while the partition exists in this slot and the record at the offset was not removed. */
   isKept(slot: number, pid: number, offset: number): boolean {
     return this.slotOf(pid) === slot && offset >= this.partitions.logStart[slot];
+  }
+
+  /** True for a record that is a dead letter or being redriven, or has a link that is. */
+  outlivesRetention(pid: number, offset: number): boolean {
+    if (this.slotOf(pid) < 0) return false;
+    return this.links.isLetter({ pid, offset }) || this.links.refersTo(pid, offset, offset + 1);
   }
 
   /** The subscription of a cursor row; undefined when the subscription or its queue was deleted. */
@@ -1008,8 +1014,8 @@ export class BrokerState implements RecordHandlers {
 
   /**
    * The revisit that the next claim of a cursor delivers, as a row of the table of revisits; −1 = none, the group goes on
-   * at its position. Revisits are delivered even before a message at the position that waits for a retry; the counts of
-   * that message then start again.
+   * at its position. Revisits are delivered before a message at the position that is retried, once its wait is over; the
+   * counts of that message then start again.
    */
   nextRevisit(row: number): number {
     const { revisits, cursors, partitions } = this;
@@ -1063,10 +1069,10 @@ export class BrokerState implements RecordHandlers {
     this.observer?.dueChanged(slot);
   }
 
-  messageCancelled({ pid, offset }: MessageCancelledRecord): void {
+  messageCancelled({ pid, offset, groups }: MessageCancelledRecord): void {
     const slot = this.slotOf(pid);
     assert(slot >= 0 && offset < this.partitions.nextOffset[slot], 'a known message is cancelled');
-    this.due.addCancelled(pid, offset, this.queueOfSlot(slot).tenant);
+    this.due.addCancelled(pid, offset, this.queueOfSlot(slot).tenant, groups);
     this.#mix(offset);
     this.observer?.dueChanged(slot);
   }

@@ -191,6 +191,11 @@ export class CursorTable {
     return claim >= 0 && this.leaseStamp[claim] !== 0 && this.expiresAtUs[claim] >= nowUs;
   }
 
+  /** True when the cursor has a lease, attempts or a wait, and they do not belong to a revisit. */
+  isClaimedAtPosition(row: number): boolean {
+    return this.claim[row] >= 0 && (this.claimFlags[this.claim[row]] & claimBit.revisits) === 0;
+  }
+
   /** One more than the highest claim row ever used. */
   get claimLimit(): number {
     return this.#claims.used;

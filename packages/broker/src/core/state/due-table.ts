@@ -3,9 +3,10 @@
  * offset, the waiting ones by their due time as well. Other records have no row here, so partitions without due
  * messages cost nothing.
  *
- * A row has a meaning while its record is kept and is cancelled or not yet due. Rows without a meaning are given back
+ * A row has a meaning while its record can be delivered and is cancelled or not yet due. Rows without a meaning are given back
  * in slices; the state means the same with and without them.
  */
+import type { CancelledGroup } from '../record-kinds.ts';
 import { grownFloat64, grownInt32, grownUint8, RowAllocator } from './columns.ts';
 import { OrderedRows } from './ordered-rows.ts';
 import { WaitingRows } from './waiting-rows.ts';
@@ -35,7 +36,9 @@ export class DueTable {
   readonly #byPlace = new OrderedRows(this.#comparePlaces);
   readonly #byTime = new WaitingRows(rowsAtFirst, this.#comparePlaces);
   /** Partitions that lost all records below an offset, and may still have rows for them. */
-  readonly #forgotten: { readonly pid: number; readonly below: number }[] = [];
+  readonly #forgotten: { readonly pid: number; from: number; readonly below: number }[] = [];
+  /** By row. */
+  readonly #groups = new Map<number, readonly CancelledGroup[]>();
 
   constructor() {
     this.#rows.take();
@@ -207,11 +210,23 @@ export class DueTable {
   }
 
   /** Cancels any record. Its row is made anew, because that of a record that became due may or may not be there. */
-  addCancelled(pid: number, offset: number, tenant: number): void {
+  addCancelled(pid: number, offset: number, tenant: number, groups: readonly CancelledGroup[] = []): void {
     const known = this.find(pid, offset);
     if (known >= 0) this.#remove(known);
     this.add(pid, offset, 0, 0, false, -1, tenant);
-    this.cancel(this.find(pid, offset));
+    const row = this.find(pid, offset);
+    this.cancel(row);
+    if (groups.length > 0) this.#groups.set(row, groups);
+  }
+
+  /** The groups that had a record when it was cancelled. */
+  groupsAt(pid: number, offset: number): readonly CancelledGroup[] {
+    return this.#groups.get(this.find(pid, offset)) ?? [];
+  }
+
+  /** The rows with such groups, in no order. */
+  rowsWithGroups(): Iterable<number> {
+    return this.#groups.keys();
   }
 
   isCancelledAt(pid: number, offset: number): boolean {
@@ -222,7 +237,7 @@ export class DueTable {
   /** Notes that all records of the partition below `offset` were removed. */
   forgetBelow(pid: number, offset: number): void {
     const row = this.next(pid, 0);
-    if (row >= 0 && this.#offset[row] < offset) this.#forgotten.push({ pid, below: offset });
+    if (row >= 0 && this.#offset[row] < offset) this.#forgotten.push({ pid, from: 0, below: offset });
   }
 
   /** True when rows can be given back. `passedUs`: as for `add`. */
@@ -230,13 +245,14 @@ export class DueTable {
     return this.#forgotten.length > 0 || this.firstDueUs <= passedUs;
   }
 
-  /** Gives back up to `max` rows without a meaning. */
-  collectGarbage(passedUs: number, max: number): void {
+  /** Gives back up to `max` rows without a meaning. `outlives`: true for a removed record that may still be delivered. */
+  collectGarbage(passedUs: number, max: number, outlives?: (pid: number, offset: number) => boolean): void {
     let left = max - this.dropPassed(passedUs, max);
     for (let last = this.#forgotten.at(-1); last !== undefined && left > 0; last = this.#forgotten.at(-1)) {
-      const row = this.next(last.pid, 0);
+      const row = this.next(last.pid, last.from);
       if (row >= 0 && this.#offset[row] < last.below) {
-        this.#remove(row);
+        last.from = this.#offset[row] + 1;
+        if (!this.isCancelled(row) || !outlives?.(last.pid, this.#offset[row])) this.#remove(row);
         left--;
       } else this.#forgotten.pop();
     }
@@ -270,6 +286,7 @@ export class DueTable {
       this.#count(this.#waitingOf, row, -1);
     } else this.#count(this.#cancelledOf, row, -1);
     this.#byPlace.remove(row);
+    this.#groups.delete(row);
     this.#kind[row] = kind.free;
     this.#rows.give(row);
   }

@@ -32,6 +32,7 @@
  *   links           JSON array of {route}, {backfill}, {hold} and {pin} records
  *   rates           JSON array of records of the kind partitionRate, by queue and name
  *   tier            JSON array of the rows of the tier catalogue
+ *   cancellations   JSON array of the records of the kind messageCancelled that name groups, by (pid, offset)
  */
 import { assert } from '../assert.ts';
 import { forgetHead } from '../decisions/retry-policy.ts';
@@ -45,6 +46,7 @@ import {
   type DeadLetterRecord,
   type EphemeralDeclaredRecord,
   type KvWrittenRecord,
+  type MessageCancelledRecord,
   type PartitionPausedRecord,
   type PartitionRateRecord,
   type PlacementRecord,
@@ -157,6 +159,25 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
   yield* jsonPieces('links', state.links.rows(queues));
   yield* jsonPieces('rates', queues.flatMap(rateRows));
   yield* jsonPieces('tier', state.tier.rows());
+  yield* jsonPieces('cancellations', cancellationRows(state));
+}
+
+export function cancellationRows(state: BrokerState): MessageCancelledRecord[] {
+  const { due } = state;
+  return [...due.rowsWithGroups()]
+    .filter((row) => isDueRowNeeded(state, row))
+    .map((row) => ({ pid: due.pidOf(row), offset: due.offsetOf(row) }))
+    .map((place) => ({ ...place, groups: due.groupsAt(place.pid, place.offset) }))
+    .sort((a, b) => a.pid - b.pid || a.offset - b.offset);
+}
+
+function isDueRowNeeded(state: BrokerState, row: number): boolean {
+  const { due, partitions } = state;
+  const [pid, offset] = [due.pidOf(row), due.offsetOf(row)];
+  const slot = state.slotOf(pid);
+  const isKept = slot >= 0 && offset >= partitions.logStart[slot];
+  if (due.isCancelled(row)) return isKept || state.outlivesRetention(pid, offset);
+  return isKept && due.isWaiting(row, state.lastStampUs);
 }
 
 function rateRows({ rateOverrides }: Queue): PartitionRateRecord[] {
@@ -197,20 +218,17 @@ function* revisitRows({ revisits, subscriptions }: BrokerState): Generator<Revis
 
 /** Cancelled records and those still waiting. Rows of records whose time has come are left out. */
 function* duePieces(state: BrokerState): Generator<StatePiece> {
-  const { due, partitions } = state;
+  const { due } = state;
   const bytes = new Uint8Array(pieceBytes - (pieceBytes % dueRowBytes));
   const view = new DataView(bytes.buffer);
   let p = 0;
   for (const row of due.all()) {
-    const pid = due.pidOf(row);
-    const slot = state.slotOf(pid);
-    if (slot < 0 || due.offsetOf(row) < partitions.logStart[slot]) continue;
-    if (!due.isCancelled(row) && !due.isWaiting(row, state.lastStampUs)) continue;
+    if (!isDueRowNeeded(state, row)) continue;
     if (p === bytes.length) {
       yield { name: 'due', bytes };
       p = 0;
     }
-    view.setFloat64(p, pid, true);
+    view.setFloat64(p, due.pidOf(row), true);
     view.setFloat64(p + 8, due.offsetOf(row), true);
     view.setFloat64(p + 16, due.stampOf(row), true);
     view.setFloat64(p + 24, due.isCancelled(row) ? 0 : due.dueUsOf(row), true);
@@ -437,6 +455,11 @@ export class StateLoader {
         break;
       case 'tier':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TierRow[]) this.state.tier.restore(row);
+        break;
+      case 'cancellations':
+        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as MessageCancelledRecord[]) {
+          this.state.messageCancelled(row);
+        }
         break;
       case 'traces':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TraceRecord[]) this.state.traces.restore(row);

@@ -10,6 +10,7 @@ import {
   type IdParts,
   idIndexMax,
   idText,
+  isGone,
   messageKeyOf,
   namesakeIn,
   parseId,
@@ -57,6 +58,12 @@ function dueOf(state: BrokerState, pid: number, offset: number, nowUs: number): 
   const row = due.size === 0 ? -1 : due.find(pid, offset);
   if (row < 0) return { dueUs: 0, isCancelled: false };
   return { dueUs: due.isWaiting(row, nowUs) ? due.dueUsOf(row) : 0, isCancelled: due.isCancelled(row) };
+}
+
+/** A link whose payload is gone shows as cancelled, as in a fetch. */
+function factsOf(state: BrokerState, record: RecordView, nowUs: number): DueFacts & { readonly payload?: null } {
+  if (record.origin && isGone(state, record.origin)) return { dueUs: 0, isCancelled: true, payload: null };
+  return dueOf(state, record.pid, record.offset, nowUs);
 }
 
 export function modeOf(queue: Queue): ConsumptionMode {
@@ -107,7 +114,7 @@ export function viewMessage(sight: Sight, record: RecordView, dead: DeadByRecord
     isDead ? 'dead_letter' : isCompleted ? 'completed' : leasedUntilUs > 0 ? 'processing' : 'pending';
   return {
     ...record,
-    ...dueOf(state, record.pid, record.offset, schedule.nowUs),
+    ...factsOf(state, record, schedule.nowUs),
     queue: queue.name,
     partition: state.partitions.nameText(slot),
     partitionId: partitionId(state, slot),
@@ -301,7 +308,7 @@ export function* viewPeek(
   const records: PeekRecord[] = [];
   for (const record of read) {
     if (record.offset < logStart) continue;
-    const due = dueOf(state, pid, record.offset, nowUs);
+    const due = factsOf(state, record, nowUs);
     records.push({
       ...record,
       ...due,

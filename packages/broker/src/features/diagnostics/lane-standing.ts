@@ -7,6 +7,7 @@
 import { limits, type Verdict } from '@lanemq/protocol';
 import {
   type BrokerState,
+  currentRecord,
   cursorBit,
   namesakeIn,
   nextRecord,
@@ -123,15 +124,16 @@ function reasonsOf(
   }
   const reasons: ReasonView[] = [...pauses];
   const failures = standing.retryCount + standing.lostCount;
+  const offset = isPlaced(state, row) ? currentRecord(state, subscription, row, nowUs) : head;
   if (standing.heldUntilUs > 0 && failures === 0) {
-    reasons.push({ kind: 'deferred', sinceUs: 0, untilUs: standing.heldUntilUs, offset: head, lastError });
+    reasons.push({ kind: 'deferred', sinceUs: 0, untilUs: standing.heldUntilUs, offset, lastError });
   } else if (failures > 0) {
     reasons.push({
       kind: 'retrying',
       sinceUs: notes.triedSinceUs(row, () => headUs),
       untilUs: standing.heldUntilUs,
       ...who,
-      offset: head,
+      offset,
       failures,
       failuresMax: standing.retriesMax === null ? null : standing.retriesMax + 1,
       lastError,

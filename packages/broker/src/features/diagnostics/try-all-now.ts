@@ -1,6 +1,6 @@
 /** Ends the waits for a retry of a group in all lanes of a queue, as after an outage. Lanes under a lease are left alone. */
 
-import { decideTryNow, findQueue, nextRecord, type Subscription, waitsUntilUs } from '../../core/mod.ts';
+import { currentRecord, decideTryNow, findQueue, type Subscription, waitsUntilUs } from '../../core/mod.ts';
 import type { GroupOnQueue, Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
@@ -46,7 +46,7 @@ export class TryAllNow extends SlicedOperation<TriedLanes> {
     const { cursors } = state;
     const { nowUs } = context;
     if (cursors.hasLiveLease(row, nowUs)) return false;
-    const next = nextRecord(state, subscription, row, nowUs);
+    const next = currentRecord(state, subscription, row, nowUs);
     return waitsUntilUs(subscription.queue, cursors, cursors.claim[row], next) > nowUs;
   }
 }

@@ -3,7 +3,7 @@
 import type { GroupFilterSet } from '@lanemq/protocol';
 import { type GroupStartBody, limits, type PositionsBody, parseFilter, type SeekBody } from '@lanemq/protocol';
 import * as v from 'valibot';
-import { groupMissing, type Times } from '../../answers/mod.ts';
+import { groupMissing, isoTime } from '../../answers/mod.ts';
 import type { SeekTarget } from '../../core/mod.ts';
 import type { SeekRequest } from '../../engine/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
@@ -188,8 +188,17 @@ const seekFields = field.object(
   { message: 'the body is not a JSON object', unknown: (name) => `a seek has no field ${name}` },
 );
 
-function seekOf(body: v.InferOutput<typeof seekFields>, times: Times): Pick<SeekRequest, 'target' | 'until'> {
+/** A client's clock may be this far ahead of the broker's. */
+const clockSkewUs = 5_000_000;
+
+function seekOf(body: v.InferOutput<typeof seekFields>, exchange: Exchange): Pick<SeekRequest, 'target' | 'until'> {
   const { toEnd, toBeginning, timestamp, offset, until, afterwards } = body;
+  const { times, options } = exchange.services;
+  // A position cannot lie beyond the last message, so later pushes would be delivered. Queen MQ seeks to the end.
+  if (timestamp !== null && timestamp > times.now() + clockSkewUs && options.isQueenMode !== true) {
+    const advice = 'seek with toEnd, or pause the group until then';
+    throw new BadBody(`timestamp is in the future (the broker's time is ${isoTime(times.now())}): ${advice}`);
+  }
   const stampOf = (us: number) => times.stampFrom(Math.max(0, us));
   const targets: SeekTarget[] = [];
   if (toEnd) targets.push({ kind: 'end' });
@@ -211,11 +220,11 @@ function seekOf(body: v.InferOutput<typeof seekFields>, times: Times): Pick<Seek
 export const seekGroup = endpoint({
   errors: resultErrors,
   body: { ...groupOptions, schema: v.optional(seekFields, { toEnd: true }) },
-  input: ({ names: [group, queue, name = null], body, times }) => ({
+  input: ({ names: [group, queue, name = null], body, exchange }) => ({
     group,
     queue,
     partition: name === '' ? 'Default' : name,
-    ...seekOf(body, times),
+    ...seekOf(body, exchange),
     dryRun: body.dryRun,
   }),
   operation: operations.seek,

@@ -4,31 +4,33 @@
  */
 import type { MessageCancellation } from '@lanemq/protocol';
 import {
+  type CancelledGroup,
   cancelAt,
   controlsRefusal,
   type DecisionContext,
   isLive,
-  linksAtHeads,
+  linksInProgress,
   type NeedsLoad,
   needsLoad,
   type OriginPlace,
-  type Place,
+  type Queue,
   type Refusal,
   removeDeadLetters,
   tooManyCancelledRefusal,
 } from '../../core/mod.ts';
+import type { Session } from '../../runtime/loop/session.ts';
 import { standingOf } from '../../runtime/reads/group-standing.ts';
-import { isSameOrigin, type Located, linkIn, originOf } from './located-message.ts';
+import { isBeforeStart, isSameOrigin, type Located, linkIn, originOf } from './located-message.ts';
 import type { MessageName } from './views.ts';
 
-type Groups = { processedBy: string[]; leasedBy: string[] };
+type Group = CancelledGroup | { readonly subscription: number; readonly state: 'pending' };
 
 export function decideCancel(
-  context: DecisionContext,
+  session: Session,
   { queue: name, partition, id }: MessageName,
   message: Located | null,
 ): MessageCancellation | Refusal | NeedsLoad {
-  const { state } = context;
+  const { context, state } = session;
   const slot = message === null ? -1 : state.slotOf(message.pid);
   if (message === null || slot < 0 || !isLive(state, message.pid, message.offset, 1)) {
     return { ok: false, code: 'not_found', message: `partition ${partition} of queue ${name} has no message ${id}` };
@@ -36,45 +38,46 @@ export function decideCancel(
   if (state.queueOfSlot(slot).route !== null) {
     return { ok: false, code: 'reading_queue', message: 'cancel the message in the queue it was pushed to' };
   }
+  const origin = originOf(context, message);
+  const copies = origin && withLinks(session, message, origin);
+  if (copies === undefined) return needsLoad;
+  const queues = copies.map(({ pid }) => state.queueOfSlot(state.slotOf(pid)));
   const outcome = { queue: name, partition, offset: message.offset };
-  // Groups have passed it since, and nothing tells which of them had processed it.
   if (state.due.isCancelledAt(message.pid, message.offset)) {
-    return { ...outcome, changed: false, processedBy: [], leasedBy: [], readers: [] };
+    return { ...outcome, changed: false, ...byQueue(context, queues, state.due.groupsAt(message.pid, message.offset)) };
   }
   const ownPlace = { originPid: message.pid, originOffset: message.offset };
-  const origin = originOf(context, message);
-  const copies = origin && withLinks(context, message, origin);
-  const atHeads = copies && linksAtHeads(context, state.queueOfSlot(slot), (each) => isSameOrigin(each, ownPlace));
-  if (copies === undefined || atHeads === undefined) return needsLoad;
-  const heads = atHeads.filter((head) => !copies.some(({ pid, offset }) => pid === head.pid && offset === head.offset));
-  const places: Place[] = [...copies, ...heads, ...state.links.pinsOf(message.pid, message.offset)];
-  if (places.some((place) => isRedrivenAfterRetention(context, place))) {
-    const advice = 'retention has passed it, so it cannot be marked: dead-letter it again first';
-    return { ok: false, code: 'conflict', message: `message ${id} is being redriven, and ${advice}` };
-  }
+  const inProgress = linksInProgress(context, queues[0], queues, (each) => isSameOrigin(each, ownPlace));
+  if (inProgress === undefined) return needsLoad;
+  const pins = state.links.pinsOf(message.pid, message.offset).map((pin) => ({ ...pin, stampUs: context.nowUs }));
+  const byPlace = new Map([...pins, ...inProgress, ...copies].map((each) => [`${each.pid}:${each.offset}`, each]));
+  const places = [...byPlace.values()].filter(({ pid, offset }) => isLive(state, pid, offset, 1));
   const refusal = controlsRefusal(context) ?? tooManyCancelledRefusal(context, places.length);
   if (refusal !== null) return refusal;
-  const byQueue = new Map<string, Groups>();
-  for (const copy of [...copies, ...heads]) {
-    const queue = state.queueOfSlot(state.slotOf(copy.pid)).name;
-    byQueue.set(queue, addGroups(context, copy, byQueue.get(queue) ?? { processedBy: [], leasedBy: [] }));
-  }
+  const groups = places.flatMap((place) => groupsAt(context, place));
+  const reached = groups.filter((group) => group.state !== 'pending');
+  // First, since a message that only dead letters keep is gone with them and needs no mark.
+  for (const place of places) removeDeadLetters(context, place);
   for (const place of places) {
-    // A dead letter outlives retention, and so the mark that its message is cancelled.
-    removeDeadLetters(context, place);
-    cancelAt(context, place);
+    const queue = state.queueOfSlot(state.slotOf(place.pid));
+    const own = reached.filter(({ subscription }) => state.subscriptions.get(subscription)?.queue.base === queue);
+    cancelAt(context, place, place === message ? reached : own);
   }
-  const [[, own], ...readers] = byQueue;
-  return { ...outcome, changed: true, ...own, readers: readers.map(([queue, groups]) => ({ queue, ...groups })) };
+  const isDone = groups.length > 0 && groups.every((group) => group.state === 'completed');
+  const changed = !isDone || queues.some((queue) => mayHaveOtherLinks(context, queue));
+  return { ...outcome, changed, ...byQueue(context, queues, reached) };
 }
 
-/** The message, then its links in all readers that keep partition names. Undefined = something must be loaded. */
-function withLinks(context: DecisionContext, message: Located, origin: OriginPlace): Located[] | undefined {
-  const { state } = context;
+/** The message, then its links in all readers. Undefined = something must be loaded. */
+function withLinks(session: Session, message: Located, origin: OriginPlace): Located[] | undefined {
+  const { state } = session;
   const copies = [message];
   for (const copy of copies) {
     const { readers } = state.queueOfSlot(state.slotOf(copy.pid));
-    const links = readers.map((reader) => linkIn(context, reader, copy, origin));
+    // The fields that a reader partitions by are read from the message: a link has no payload once it is cancelled.
+    const links = readers.map((reader) =>
+      linkIn(session, reader, reader.route?.record.partitionBy === 'same' ? copy : message, origin),
+    );
     for (const link of links) {
       if (link === undefined) return undefined;
       if (link !== null && !copies.some(({ pid }) => pid === link.pid)) copies.push(link);
@@ -83,19 +86,46 @@ function withLinks(context: DecisionContext, message: Located, origin: OriginPla
   return copies;
 }
 
-function addGroups({ state, nowUs }: DecisionContext, { pid, offset, stampUs }: Located, groups: Groups): Groups {
-  const slot = state.slotOf(pid);
-  const queue = state.queueOfSlot(slot);
-  for (const subscription of queue.subscriptions) {
-    const { lease, committed } = standingOf(state, nowUs, () => 0, queue, subscription, slot);
-    if (lease !== null && offset >= lease.from && offset <= lease.end) groups.leasedBy.push(subscription.group);
-    else if (offset <= committed && stampUs >= subscription.sinceUs) groups.processedBy.push(subscription.group);
-  }
-  return groups;
+/** Links of transactions cannot be searched for, and those of a backfill may be still to come. */
+function mayHaveOtherLinks({ state }: DecisionContext, { linkHolds, readers }: Queue): boolean {
+  return (
+    linkHolds.some(({ holder }) => state.links.queue(holder).route === null) ||
+    readers.some(({ backfill }) => backfill !== null)
+  );
 }
 
-function isRedrivenAfterRetention({ state }: DecisionContext, { pid, offset }: Place): boolean {
+/** The groups that have had the message at one place, or would get it. */
+function groupsAt({ state, nowUs }: DecisionContext, place: Located): Group[] {
+  const { cursors, partitions, deadLetters } = state;
+  const { pid, offset } = place;
   const slot = state.slotOf(pid);
-  if (slot < 0 || offset >= state.partitions.logStart[slot]) return false;
-  return state.queueOfSlot(slot).subscriptions.some(({ number }) => state.revisits.hasLetter(number, pid, offset));
+  const queue = state.queueOfSlot(slot);
+  return queue.subscriptions.flatMap((each): Group | [] => {
+    const subscription = each.number;
+    const row = cursors.find(partitions.firstCursor[slot], subscription);
+    const { lease, comesAgain } = standingOf(state, nowUs, () => 0, queue, each, slot);
+    if (lease !== null && offset >= lease.from && offset <= lease.end) return { subscription, state: 'leased' };
+    const isLetter = deadLetters.rowsAt(pid, offset).some(({ group }) => group === each.group);
+    if (isLetter || comesAgain(offset)) return { subscription, state: 'dead' };
+    if (isBeforeStart(state, each, row, place)) return [];
+    return { subscription, state: row >= 0 && offset <= cursors.committed[row] ? 'completed' : 'pending' };
+  });
+}
+
+/** @param queues those that have the message, its own first */
+function byQueue({ state }: DecisionContext, queues: readonly Queue[], groups: readonly CancelledGroup[]) {
+  const lists = new Map<string, { processedBy: string[]; leasedBy: string[] }>();
+  const listsOf = ({ name }: Queue) => {
+    const found = lists.get(name) ?? { processedBy: [], leasedBy: [] };
+    lists.set(name, found);
+    return found;
+  };
+  for (const queue of queues) listsOf(queue);
+  for (const each of groups.toSorted((a, b) => a.subscription - b.subscription)) {
+    const subscription = state.subscriptions.get(each.subscription);
+    const list = each.state === 'leased' ? 'leasedBy' : 'processedBy';
+    if (subscription !== undefined) listsOf(subscription.queue)[list].push(subscription.group);
+  }
+  const [[, own], ...readers] = lists;
+  return { ...own, readers: readers.map(([queue, names]) => ({ queue, ...names })) };
 }

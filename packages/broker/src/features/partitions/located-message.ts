@@ -1,5 +1,6 @@
 /** Finds a message by its ID, and its links in filtered groups and reading queues. */
 import {
+  type BrokerState,
   type DecisionContext,
   findQueue,
   idLookup,
@@ -8,9 +9,12 @@ import {
   type OriginPlace,
   type Place,
   type Queue,
+  type Subscription,
 } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
+import { ItemFields } from '../../runtime/links/item-fields.ts';
+import { copyMessage, linkItems } from '../../runtime/links/stored-messages.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
@@ -67,21 +71,42 @@ export function originOf({ ids, state }: DecisionContext, { pid, offset }: Place
   return facts && (facts.origin?.originPid ? facts.origin : { originPid: pid, originOffset: offset });
 }
 
+/** True for a message from before the group's start, unless the group has consumed that far back after a seek. */
+export function isBeforeStart(state: BrokerState, subscription: Subscription, row: number, message: Located): boolean {
+  const { committed, totalConsumed } = state.cursors;
+  if (!subscription.registered || message.stampUs >= subscription.sinceUs) return false;
+  return row < 0 || message.offset <= committed[row] - totalConsumed[row];
+}
+
 export function isSameOrigin(a: OriginPlace, b: OriginPlace): boolean {
   return a.originPid === b.originPid && a.originOffset === b.originOffset;
 }
 
+/** The reader's partition that a message belongs to; −1 = none, undefined = something must be loaded. */
+function slotIn(session: Session, reader: Queue, { pid, offset }: Place): number | undefined {
+  const { state, blocks } = session.context;
+  const partitionBy = reader.route?.record.partitionBy ?? 'same';
+  if (partitionBy === 'same') return namesakeIn(state, reader, state.slotOf(pid));
+  const block = blocks.open(state.slotOf(pid), pid, offset);
+  if (block === undefined) return undefined;
+  const items = linkItems(session, [copyMessage(state.identity, block, offset)]);
+  const key = new ItemFields(items, session.host.cipher).json(partitionBy, true)(0);
+  return typeof key === 'string' ? slotOfName(session, reader, key) : -1;
+}
+
 /**
- * The link to a message in a reader's partition of the same name. Routed links keep the stamp of their source.
+ * The link to a message in a reader of its queue. Routed links keep the stamp of their source.
  * Null = there is none; undefined = something must be loaded.
  */
 export function linkIn(
-  { state, ids, blocks }: DecisionContext,
+  session: Session,
   reader: Queue,
   message: Located,
   origin: OriginPlace,
 ): Located | null | undefined {
-  const slot = namesakeIn(state, reader, state.slotOf(message.pid));
+  const { state, ids, blocks } = session.context;
+  const slot = slotIn(session, reader, message);
+  if (slot === undefined) return undefined;
   if (slot < 0) return null;
   const pid = state.partitions.pid[slot];
   const pin = state.links.pinsOf(origin.originPid, origin.originOffset).find((each) => each.pid === pid);

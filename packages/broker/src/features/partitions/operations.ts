@@ -22,9 +22,7 @@ export const setRate: Operation<RateRequest, PartitionRate> = {
 
 export const cancelMessage: Operation<MessageName, MessageCancellation> = {
   run: (session, name, reply) =>
-    withMessage(session, name, reply, (message) =>
-      session.decide(() => decideCancel(session.context, name, message), reply),
-    ),
+    withMessage(session, name, reply, (message) => session.decide(() => decideCancel(session, name, message), reply)),
 };
 
 export const messageStatus: Operation<StatusRequest, StatusView> = {

@@ -1,11 +1,12 @@
 /** The state of one message in one group, and the wait for a final state. */
 import type { MessageState } from '@lanemq/protocol';
 import {
+  currentRecord,
   type DeadLetterRecord,
   findQueue,
+  isCancelled,
   isGone,
   isLive,
-  nextRecord,
   type OriginPlace,
   type Refusal,
 } from '../../core/mod.ts';
@@ -16,7 +17,7 @@ import { standingOf } from '../../runtime/reads/group-standing.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
 import { FetchedFacts } from '../../runtime/store/store-access.ts';
-import { type Located, linkIn, originOf } from './located-message.ts';
+import { isBeforeStart, type Located, linkIn, originOf } from './located-message.ts';
 import type { StatusRequest, StatusView } from './views.ts';
 
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
@@ -103,13 +104,16 @@ export class StatusRead implements WaitingStatus {
     const origin = this.#origin;
     if (origin === undefined) return undefined;
     const { offset } = message;
-    if (
-      state.due.isCancelledAt(message.pid, offset) ||
-      state.due.isCancelledAt(origin.originPid, origin.originOffset)
-    ) {
-      return { ...unknown, state: 'cancelled', offset };
+    if (isCancelled(state, message.pid, offset, origin)) {
+      const own = queue.subscription(this.#request.group)?.number;
+      const groups = [
+        ...state.due.groupsAt(message.pid, offset),
+        ...state.due.groupsAt(origin.originPid, origin.originOffset),
+      ];
+      const isCompleted = groups.some((each) => each.subscription === own && each.state === 'completed');
+      return { ...unknown, state: isCompleted ? 'completed' : 'cancelled', offset };
     }
-    this.#copy ??= queue.group === null ? message : linkIn(context, queue, message, origin);
+    this.#copy ??= queue.group === null ? message : linkIn(this.#session, queue, message, origin);
     const copy = this.#copy;
     if (copy === undefined) return undefined;
     if (copy === null) {
@@ -121,7 +125,8 @@ export class StatusRead implements WaitingStatus {
     return view === unknown ? view : { ...view, offset };
   }
 
-  #viewOf({ pid, offset, stampUs }: Located, origin: OriginPlace): StatusView {
+  #viewOf(message: Located, origin: OriginPlace): StatusView {
+    const { pid, offset, stampUs } = message;
     const { state, schedule, context } = this.#session;
     const { cursors, partitions, due } = state;
     const { nowUs } = context;
@@ -131,7 +136,7 @@ export class StatusRead implements WaitingStatus {
     const row = subscription === undefined ? -1 : cursors.find(partitions.firstCursor[slot], subscription.number);
     const standing = standingOf(state, nowUs, stampsOf(this.#session), queue, subscription, slot);
     const { lease } = standing;
-    const isHead = row >= 0 && subscription !== undefined && nextRecord(state, subscription, row, nowUs) === offset;
+    const isHead = row >= 0 && subscription !== undefined && currentRecord(state, subscription, row, nowUs) === offset;
     const lastError = isHead ? schedule.notes.errorOf(row) : null;
     if (lease !== null && offset >= lease.from && offset <= lease.end) {
       return { ...unknown, state: 'leased', attempts: Math.max(1, standing.attemptCount), lastError };
@@ -141,8 +146,7 @@ export class StatusRead implements WaitingStatus {
     if (!standing.comesAgain(offset)) {
       const letter = state.deadLetters.rowsAt(pid, offset).find(({ group }) => group === this.#request.group);
       if (letter !== undefined && isPassed) return deadView(letter);
-      const isBeforeStart = subscription?.registered === true && stampUs < subscription.sinceUs;
-      if (isBeforeStart && !this.#wasAhead && (isPassed || row < 0)) return unknown;
+      if (subscription && !this.#wasAhead && isBeforeStart(state, subscription, row, message)) return unknown;
       if (offset <= position) return { ...unknown, state: 'completed' };
       if (isPassed || (origin.originPid !== pid && isGone(state, origin))) return unknown;
     }

@@ -18,22 +18,33 @@ import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop
 
 const timersPerSlice = 2000;
 
-type Finish = () => DeleteQueueOutcome | Refusal | NeedsLoad | Unfinished;
+type Mode = 'force' | 'protect' | 'check';
+
+function decideDeletion({ context, messages }: Session, name: string, mode: Mode): DeleteQueueOutcome | Refusal {
+  const queue = findQueue(context, name);
+  const refusal = hasReadersRefusal(name, queue === undefined || mode === 'force' ? [] : dependentsOf(context, queue));
+  if (refusal === null && mode !== 'check') {
+    decideDeleteQueue(context, name);
+    if (messages.encryptedQueues.has(name)) messages.noteEncrypted();
+  }
+  return refusal ?? { existed: queue !== undefined };
+}
 
 /** For a queue that others link to, or with many timers. Those of a spread queue go with it, and removing millions at once would stall the shard. */
 class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
   readonly #session: Session;
   readonly #queue: string;
-  readonly #finish: Finish;
+  readonly #mode: Mode;
+  #links: LinkRelease | undefined;
 
-  constructor(session: Session, queue: string, finish: Finish, reply: Reply<DeleteQueueOutcome>) {
+  constructor(session: Session, queue: string, mode: Mode, reply: Reply<DeleteQueueOutcome>) {
     super(session.turns.budget, reply);
     this.#session = session;
     this.#queue = queue;
-    this.#finish = finish;
+    this.#mode = mode;
   }
 
-  protected slice(): ReturnType<Finish> {
+  protected slice(): DeleteQueueOutcome | Refusal | NeedsLoad | Unfinished {
     const { context, placements } = this.#session;
     // A later coordinator has fenced the queue, and relies on whether it exists now.
     if (placements.isStale(this.caller))
@@ -41,9 +52,10 @@ class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
     const { state, journal, tenant } = context;
     const queue = state.timers.queue(tenant, this.#queue);
     if (queue === undefined || queue.timers <= timersPerSlice || widthOf(context, queue.name) === 0) {
-      const outcome = this.#finish();
-      this.changed ||= outcome === unfinished;
-      return outcome;
+      const released = this.#releaseLinks();
+      if (released === 'done') return decideDeletion(this.#session, this.#queue, this.#mode);
+      this.changed ||= released === 'more';
+      return released === 'more' ? unfinished : needsLoad;
     }
     const timerKeys: string[] = [];
     state.timers.forEachFrom(queue, '', (row) => timerKeys.push(state.timers.keyOf(row)) < timersPerSlice);
@@ -51,40 +63,26 @@ class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
     this.changed = true;
     return unfinished;
   }
+
+  /** Without force, a queue is deleted only when no link to it is left. */
+  #releaseLinks(): ReturnType<LinkRelease['step']> {
+    const { context } = this.#session;
+    const queue = findQueue(context, this.#queue);
+    if (queue === undefined || this.#mode !== 'force' || dependentsOf(context, queue).length === 0) return 'done';
+    this.#links ??= new LinkRelease(context, queue, null);
+    return this.#links.step(context);
+  }
 }
 
 /** `protect` refuses a queue that others read or link to, and `check` does only that. */
-export function submitDeletion(
-  session: Session,
-  queue: string,
-  mode: 'force' | 'protect' | 'check',
-  reply: Reply<DeleteQueueOutcome>,
-): void {
-  const { context, messages } = session;
-  const check = (): DeleteQueueOutcome | Refusal => {
-    const found = findQueue(context, queue);
-    const readers = found === undefined || mode === 'force' ? [] : dependentsOf(context, found);
-    return hasReadersRefusal(queue, readers) ?? { existed: found !== undefined };
-  };
-  const decide = (): DeleteQueueOutcome | Refusal => {
-    const checked = check();
-    if ('ok' in checked || mode === 'check') return checked;
-    decideDeleteQueue(context, queue);
-    if (messages.encryptedQueues.has(queue)) messages.noteEncrypted();
-    return checked;
-  };
-  const known = findQueue({ state: context.state, tenant: reply.caller.tenant }, queue);
-  // Without force, a queue is deleted only when no link to it is left.
-  const isLinked = mode === 'force' && known !== undefined && dependentsOf(context, known).length > 0;
-  const links = isLinked ? new LinkRelease(context, known, null) : null;
-  const finish: Finish = () => {
-    const released = links?.step(context) ?? 'done';
-    return released === 'done' ? decide() : released === 'more' ? unfinished : needsLoad;
-  };
-  const isLarge = (context.state.timers.queue(reply.caller.tenant, queue)?.timers ?? 0) > timersPerSlice;
+export function submitDeletion(session: Session, queue: string, mode: Mode, reply: Reply<DeleteQueueOutcome>): void {
+  const { state } = session;
+  const { tenant } = reply.caller;
+  const isLinked = (findQueue({ state, tenant }, queue)?.linkHolds.length ?? 0) > 0;
+  const isLarge = (state.timers.queue(tenant, queue)?.timers ?? 0) > timersPerSlice;
   session.submit(
     (isLarge || isLinked) && mode !== 'check'
-      ? new SlicedQueueDeletion(session, queue, finish, reply)
-      : new SimpleOperation(decide, reply),
+      ? new SlicedQueueDeletion(session, queue, mode, reply)
+      : new SimpleOperation(() => decideDeletion(session, queue, mode), reply),
   );
 }

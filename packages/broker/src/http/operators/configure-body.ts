@@ -9,6 +9,7 @@ import {
 } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { ConfigureRequest } from '../../engine/mod.ts';
+import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { isObject, type JsonObject, type Unread } from '../exchange/small-body.ts';
 import { withHint } from '../exchange/unknown-names.ts';
@@ -120,6 +121,22 @@ export function ignoredNames(body: JsonObject): string[] {
     look(options, [...optionNames, 'namespace', 'task'], false);
   } else look(body, [...bodyFields, ...optionNames], false);
   return warnings;
+}
+
+const expiringOptions = [
+  'ttl',
+  'maxWaitTimeSeconds',
+  'retentionEnabled',
+  'retentionSeconds',
+  'completedRetentionSeconds',
+] as const;
+
+/** Throws for a body that names a partition, and would expire the messages of all. */
+export function refusePartitionExpiry({ options }: ConfigureRequest, sent: JsonObject): void {
+  const name = expiringOptions.find((each) => options[each]);
+  const nested = sent['options'];
+  if (name === undefined || !(sent['partition'] || (isObject(nested) && nested['partition']))) return;
+  throw new BadBody(`nothing was changed: ${name} would apply to the whole queue, not to one partition`);
 }
 
 /** True when the body asks for a spread queue. */

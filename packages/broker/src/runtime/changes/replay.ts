@@ -4,7 +4,8 @@
  *   to its group    only the group that gave up the record gets it again: the same record, with its transactionId,
  *                   message id and offset
  *   to all groups   the payload is pushed again, with the transactionId `dlq:<id of the dead letter>`: every group of
- *                   the destination gets it, also groups that had consumed it
+ *                   the destination gets it, also groups that had consumed it. A filtered group that gave it up, and whose
+ *                   filter rejects the copy, gets the record itself
  *
  * A destination in another shard takes two entries: the push there, and once that is durable, the removal here.
  */
@@ -13,8 +14,10 @@ import {
   type BlockView,
   type DeadLetterRecord,
   decideGiveBack,
+  decidePlace,
   findQueue,
   idText,
+  isCancelled,
   isGone,
   itemStatus,
   type NeedsLoad,
@@ -30,6 +33,7 @@ import {
   timerGroup,
 } from '../../core/mod.ts';
 import type { ReplayOutcome, ReplayTarget, Siblings } from '../../engine/mod.ts';
+import { ItemFields } from '../links/item-fields.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Text } from '../loop/text.ts';
 import { messageIdOf } from '../reads/record-view.ts';
@@ -44,6 +48,7 @@ function refused(code: Refusal['code'], message: string): ReplayOutcome {
 }
 
 const originGone = refused('not_found', 'the payload is gone from the queue that the message was pushed to');
+const cancelled = refused('conflict', 'the message was cancelled: delete its dead letter');
 
 /** Nobody consumes as the group of timers, so their dead letters go to all groups. */
 const timerTarget: ReplayTarget = { toAllGroups: true, queue: null, partition: null };
@@ -68,9 +73,16 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   }
   if (session.host.isDiskFull())
     return refused('storage_full', 'storage is full: nothing is pushed until space is free again');
+  const queue = target.queue ?? source.name;
+  const own = state.queueOfSlot(slot);
+  const filtered = own.group !== null && queue === source.name ? own.subscription(row.group) : undefined;
+  // Nothing may have to be loaded after the push.
+  if (filtered !== undefined && decidePlace(context, filtered, slot) < 0) return needsLoad;
   const view = blocks.open(slot, row.pid, row.offset);
   if (view === undefined) return needsLoad;
+  const { stampUs } = view;
   const payload = clearPayload(session, view, row.offset);
+  if (isCancelled(state, row.pid, row.offset, view)) return cancelled;
   if (isGone(state, view)) return originGone;
   if (payload === null) {
     return refused(
@@ -80,7 +92,6 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   }
   const original = transactionIdOf(session, view, row);
   const id = idText(state.identity, row.stampUs, row.pid, row.index);
-  const queue = target.queue ?? source.name;
   const partition = target.partition ?? row.partition ?? state.partitions.nameText(slot);
   const headers = view.headersStart < 0 ? noHeaders : view.bytes.subarray(view.headersStart, view.headersEnd);
   const subject = view.subjectStart < 0 ? null : view.bytes.slice(view.subjectStart, view.subjectEnd);
@@ -93,7 +104,9 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   if (outcome.statuses[0] === itemStatus.error) return refused('body_too_large', 'the payload is too large to store');
   // In another shard, a duplicate is the copy from a replay that was interrupted before it removed the dead letter.
   const isMoved = isRemote || outcome.statuses[0] === itemStatus.queued;
-  if (isMoved) journal.deadLetterRemoved({ stampUs: row.stampUs, index: row.index, pid: row.pid });
+  if (isMoved && filtered !== undefined && !matches(session, own, partition, plain)) {
+    decideGiveBack(context, filtered, slot, row, stampUs);
+  } else if (isMoved) journal.deadLetterRemoved({ stampUs: row.stampUs, index: row.index, pid: row.pid });
   return {
     result: isMoved ? 'moved' : 'duplicate',
     id,
@@ -110,6 +123,16 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
     ),
     offset: outcome.offsets[0],
   };
+}
+
+/** True when the filter of a group's hidden queue accepts the item. */
+function matches({ state }: Session, hidden: Queue, partition: string, plain: PushItems): boolean {
+  const fields = new ItemFields({ ...plain, links: { identity: state.identity, origins: [] } }, null);
+  const run = { queue: hidden, name: utf8(partition), hash: 0, items: [0] };
+  return (hidden.route?.sources[0]?.predicates ?? []).every((predicate) => {
+    const value = fields.column(predicate.field)(0, run);
+    return value !== undefined && predicate.test(value);
+  });
 }
 
 function pushHere(session: Session, queue: string, plain: PushItems): PushOutcome | Refusal | NeedsLoad {
@@ -173,6 +196,7 @@ function decideToGroup(
   const index = row.offset - view.firstOffset;
   const transactionId = transactionIdOf(session, view, row);
   const messageId = messageIdOf(state.identity, view, index);
+  if (isCancelled(state, row.pid, row.offset, view)) return cancelled;
   if (isGone(state, view)) return originGone;
   if (!decideGiveBack(context, subscription, slot, row, view.stampUs)) return needsLoad;
   return {

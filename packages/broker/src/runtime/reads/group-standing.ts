@@ -167,8 +167,7 @@ export function standingOf(
   if (ready > 0 && state.due.size > 0) {
     ready -= state.due.cancelledIn(pid, committed + 1, committed + ready);
   }
-  const isAmongRevisits = claim >= 0 && (cursors.claimFlags[claim] & claimBit.revisits) !== 0;
-  if (lease === null && freeAtUs <= nowUs && (heldUntilUs === 0 || !isAmongRevisits)) ready += again;
+  if (lease === null && freeAtUs <= nowUs && heldUntilUs === 0) ready += again;
   return {
     committed,
     comesAgain: (offset) => subscription !== undefined && again > 0 && revisits.holds(subscription.number, pid, offset),

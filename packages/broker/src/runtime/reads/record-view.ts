@@ -2,7 +2,7 @@
 
 import type { MessageHeaders } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
-import { type BlockView, type BrokerIdentity, idText } from '../../core/mod.ts';
+import { type BlockView, type BrokerIdentity, idText, type OriginPlace } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../loop/text.ts';
 
@@ -25,6 +25,8 @@ export interface RecordView {
   /** Offset of the first record of its append, and the record's index in the append. */
   readonly appendOffset: number;
   readonly appendIndex: number;
+  /** Present for a link. */
+  readonly origin?: OriginPlace;
 }
 
 /** UUID text of 16 stored bytes. */
@@ -71,6 +73,7 @@ export function viewRecord(
     payload: isEncrypted ? decrypted(block, cipher) : block.bytes.subarray(block.payloadStart, block.payloadEnd),
     appendOffset: block.firstOffset,
     appendIndex: index,
+    ...(block.originPid !== 0 && { origin: { originPid: block.originPid, originOffset: block.originOffset } }),
   };
 }
 

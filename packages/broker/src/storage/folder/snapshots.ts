@@ -1,6 +1,6 @@
 /** Snapshots of the state: loads the newest usable one, and builds the next one from it and the log. */
 import { createHasher, type Hasher } from '../../codec/mod.ts';
-import { BrokerState, hasBracketPath, StateLoader, saveState, stateFormat } from '../../core/mod.ts';
+import { BrokerState, cancellationRows, hasBracketPath, StateLoader, saveState, stateFormat } from '../../core/mod.ts';
 import type { BuiltSnapshot, Disk, LogAddress } from '../../platform/ports/mod.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { readLog } from '../segments/log-reader.ts';
@@ -34,8 +34,13 @@ const bracketFormat = 6;
 const ratesFormat = 7;
 /** Format 7 with the section `tier`. */
 const tierFormat = 8;
+/** Format 8 with the section `cancellations`. */
+const cancellationsFormat = 9;
+const laterFormats = [migratedFormat, extendedFormat, bracketFormat, ratesFormat, tierFormat, cancellationsFormat];
 
-function formatOf({ identity, links, queueByNumber, tenants, tier }: BrokerState): number {
+function formatOf(state: BrokerState): number {
+  const { identity, links, queueByNumber, tenants, tier } = state;
+  if (cancellationRows(state).length > 0) return cancellationsFormat;
   if (tier.isUsed) return tierFormat;
   for (const { rateOverrides } of queueByNumber.values()) if (rateOverrides.size > 0) return ratesFormat;
   for (const { route } of queueByNumber.values()) if (route && hasBracketPath(route.record)) return bracketFormat;
@@ -45,7 +50,7 @@ function formatOf({ identity, links, queueByNumber, tenants, tier }: BrokerState
 
 /** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
 export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
-  if (![stateFormat, migratedFormat, extendedFormat, bracketFormat, ratesFormat, tierFormat].includes(meta.format)) {
+  if (![stateFormat, ...laterFormats].includes(meta.format)) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);

@@ -134,6 +134,7 @@ export function objection(
   const again = nextAgain(cursor, facts.nowUs);
   if (delivery.isRedriven !== (again?.isLetter === true)) return 'only a dead letter that came back is called that';
   if (again === null) return ordinaryObjection(partition, cursor, delivery, facts, false);
+  if (waitsUntilUs(partition.queue, cursor) > facts.nowUs && !cursor.isAgain) return 'the partition waits for a retry';
   const [first] = delivery.records;
   if (first.offset < again.from) return `offset ${again.from} comes again`;
   if (first.offset > firstLeft(partition, again, facts.nowUs)) return 'something is left of what comes again';
@@ -264,7 +265,7 @@ export function claimableSince(partition: ExpectedPartition, cursor: ExpectedCur
     next.stampUs + queue.delayUs,
     again === null && queue.windowUs > 0 ? partition.newestStampUs + queue.windowUs : 0,
     cursor.lease === null ? 0 : cursor.lease.expiresAtUs + 1,
-    again !== null && !cursor.isAgain ? 0 : waitsUntilUs(queue, cursor),
+    waitsUntilUs(queue, cursor),
     cursor.changedAtUs,
     queue.changedAtUs,
     partition.due.get(offset)?.dueUs ?? 0,

@@ -317,9 +317,65 @@ for (const group of ['g', 'filtered']) {
     assert.equal(await state(), 'dead');
     await machine.call('POST', 'dlq/redrive', { queue: 'q' });
     await machine.pass(1);
-    assert.deepEqual([await state(), (await machine.send('DELETE', path)).status], ['pending', 409]);
-    await nack(await pop(), { status: 'dlq' });
+    assert.equal(await state(), 'pending');
     await machine.call('DELETE', path);
-    assert.deepEqual(await machine.deadLetters('q', group), []);
+    await machine.pass(6);
+    assert.deepEqual([await state(), await pop(), await machine.deadLetters('q', group)], ['cancelled', [], []]);
   });
 }
+
+it('a cancelled redrive stays cancelled when retention passes it, and a completed message stays completed', async (t) => {
+  const { machine, push, nack, status, restart } = await started(t, 1, { retentionEnabled: true, retentionSeconds: 9 });
+  await push('a', '1');
+  await nack(await machine.pop('q'), { status: 'dlq' });
+  await machine.call('POST', 'dlq/redrive', { queue: 'q' });
+  await machine.pass(1);
+  await machine.call('DELETE', `${lane('a')}/messages/1`);
+  await machine.pass(15);
+  await push('b', '2');
+  await machine.ack(await machine.pop('q/partition/b'));
+  await machine.call('DELETE', `${lane('b')}/messages/2`);
+  // Enough log for a snapshot.
+  for (let i = 0; i < 20; i++) await push('c', ...Array.from({ length: 50 }, (_, n) => `${i}-${n}`));
+  await machine.pass(5);
+  await restart();
+  assert.deepEqual([await machine.pop('q/partition/a'), (await status('b', '2')).state], [[], 'completed']);
+});
+
+it('cancelling finds a link that is second in a batch, and one that a repartitioning reader has completed', async (t) => {
+  const { machine, push } = await started(t, 1);
+  await machine.configure('r', { from: ['q'], partitionBy: 'data.key' });
+  await push('a', '1', '2', '3');
+  await machine.ack(await machine.pop('r', { batch: '1' }));
+  for (const each of await machine.pop('r')) await machine.link(each, 'linked', 'x');
+  await machine.pop('linked');
+  const cancel = (id: string) => machine.call<Json.MessageCancellation>('DELETE', `${lane('a')}/messages/${id}`);
+  const holding = ['r', 'linked'].map((queue) => ({ queue, processedBy: [], leasedBy: ['g'] }));
+  assert.deepEqual([(await cancel('3')).readers, (await cancel('3')).readers], [holding, holding]);
+  assert.deepEqual((await cancel('1')).readers, [{ queue: 'r', processedBy: ['g'], leasedBy: [] }]);
+  const path = `${lane('k', 'r')}/messages/1/status?group=g`;
+  assert.equal((await machine.call<Json.DeliveryStatus>('GET', path)).state, 'completed');
+});
+
+it('where replaces the filter of a reading queue, or is refused', async (t) => {
+  const { machine, push, drain } = await started(t, 1);
+  await machine.configure('other');
+  const from = ['q', 'other'].map((queue) => ({ queue, where: 'data.n > 5' }));
+  await machine.configure('r', { from: from.slice(0, 1) });
+  await machine.configure('r', { where: 'data.n < 5' });
+  await push('a', '1');
+  assert.deepEqual(ids(await drain('r')), ['1']);
+  await machine.configure('r', { from });
+  const refused = await machine.send('POST', 'configure', { queue: 'r', options: { where: 'data.n = 1' } });
+  assert.match(refused.body.error, /has its own filter/);
+});
+
+it('the link to an erased message shows as cancelled, without a payload', async (t) => {
+  const { machine, push } = await started(t, 1);
+  await machine.configure('r', { from: ['q'], partitionBy: 'data.key' });
+  await push('a', '1');
+  await machine.call('DELETE', `${lane('a')}?force=true`);
+  const { records } = await machine.call<Json.Peek>('GET', `${lane('k', 'r')}/peek`);
+  const { messages } = await machine.call<Json.MessageList>('GET', 'messages?queue=r');
+  for (const row of [records[0], messages[0]]) assert.deepEqual([row.payloadAvailable, row.cancelled], [false, true]);
+});

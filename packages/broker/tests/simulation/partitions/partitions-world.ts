@@ -1,6 +1,7 @@
 /**
- * Deletion, cancellation, delays and rates against an exact model, over HTTP, with power cuts. A plain group, a filtered
- * group and a reading queue consume the same partitions. Every pop and every status must be what the model says.
+ * Deletion, cancellation, dead letters, seeks, waits and rates against an exact model, over HTTP, with power cuts. A plain
+ * group, two filtered groups and a reading queue consume the same partitions. Every pop and every status must be what the
+ * model says.
  */
 import assert from 'node:assert/strict';
 import type * as Json from '@lanemq/protocol';
@@ -10,32 +11,61 @@ import { type Delivery, HttpMachine } from '../links/http-machine.ts';
 const retrySchedule = [2000, 5000];
 /** The model's times are those of responses, so it says nothing this close to a deadline. */
 const marginMs = 50;
-const consumers = [
+const consumers: readonly Consumer[] = [
   { queue: 'q', group: 'g', takes: () => true },
-  { queue: 'q', group: 'small', takes: (n: number) => n < 5 },
+  { queue: 'q', group: 'small', takes: ({ n }) => n < 5 },
+  { queue: 'q', group: 'named', takes: ({ id }) => id.startsWith('m') },
   { queue: 'r', group: 'g', takes: () => true },
 ];
-type Consumer = (typeof consumers)[number];
+
+interface Consumer {
+  readonly queue: string;
+  readonly group: string;
+  takes(message: Message): boolean;
+}
 
 interface Message {
   readonly id: string;
   readonly n: number;
-  isCancelled: boolean;
+  cancelled?: { readonly completed: readonly Consumer[]; readonly result: Json.MessageCancellation };
 }
 
 class Cursor {
   readonly messages: Message[] = [];
   readonly dead = new Set<Message>();
+  /** Dead letters on their way back. */
+  readonly redriven = new Set<Message>();
   next = 0;
+  /** The message that the counts belong to. */
+  tried: Message | undefined;
   attempts = 0;
   failures = 0;
   heldUntilMs = 0;
   deliveredMs = Number.NEGATIVE_INFINITY;
 
-  pass(): void {
-    this.next++;
+  get head(): Message | undefined {
+    if (this.tried && this.redriven.has(this.tried)) return this.tried;
+    return this.messages.find((each) => this.redriven.has(each)) ?? this.messages.at(this.next);
+  }
+
+  hasPassed(message: Message): boolean {
+    return this.messages.slice(0, this.next).includes(message);
+  }
+
+  resetCounts(): void {
+    this.tried = undefined;
     this.attempts = 0;
     this.failures = 0;
+  }
+
+  pass(message: Message): void {
+    if (!this.redriven.delete(message)) this.next++;
+    this.resetCounts();
+  }
+
+  redrive(message: Message): void {
+    this.dead.delete(message);
+    if (this.hasPassed(message)) this.redriven.add(message);
   }
 }
 
@@ -47,6 +77,10 @@ class Lane {
     return this.of(consumers[0]).messages;
   }
 
+  add(message: Message): void {
+    for (const [consumer, cursor] of this.cursors) if (consumer.takes(message)) cursor.messages.push(message);
+  }
+
   of(consumer: Consumer): Cursor {
     return this.cursors.get(consumer) as Cursor;
   }
@@ -54,6 +88,7 @@ class Lane {
 
 export class PartitionsWorld {
   readonly counts = { delivered: 0, held: 0, throttled: 0, dead: 0, released: 0, deleted: 0, crashes: 0 };
+  readonly transitions = { givenUp: 0, redriven: 0, redrivenInWait: 0, copied: 0, sought: 0, cancelledLate: 0 };
   readonly events: string[] = [];
   readonly #random: SimulatedRandom;
   readonly #machine: HttpMachine;
@@ -75,15 +110,21 @@ export class PartitionsWorld {
     await machine.configure('q', { retrySchedule, maxPerSecondPerPartition: this.#queueRate });
     await machine.configure('r', { retrySchedule, from: ['q'] });
     await machine.pop('q', { consumerGroup: 'small', where: 'data.n < 5' });
+    await machine.pop('q', { consumerGroup: 'named', where: "transactionId prefix 'm'" });
+    for (const queue of ['q', 'r']) await machine.pop(queue);
     for (let step = 0; step < steps; step++) {
       const [name, lane] = this.#pick([...this.#lanes]);
       const roll = this.#random.integer(100);
-      if (roll < 15) await this.#push(name, lane);
-      else if (roll < 60) await this.#consume(name, lane, this.#pick(consumers));
+      const consumer = this.#pick(consumers);
+      if (roll < 10) await this.#push(name, lane);
+      else if (roll < 47) await this.#consume(name, lane, consumer);
+      else if (roll < 53) await this.#giveUp(name, lane, consumer);
+      else if (roll < 60) await this.#replay(name, lane);
+      else if (roll < 62) await this.#seek(name, lane, consumer);
       else if (roll < 66) await this.#cancel(name, lane);
-      else if (roll < 69) await this.#limit(name, lane);
-      else if (roll < 71) await this.#delete(name, lane);
-      else if (roll < 85) await this.#status(name, lane, this.#pick(consumers));
+      else if (roll < 68) await this.#limit(name, lane);
+      else if (roll < 69) await this.#delete(name, lane);
+      else if (roll < 89) await this.#status(name, lane, consumer);
       else if (roll < 98) await machine.pass(this.#pick([0.3, 1.1, 4]));
       else {
         this.events.push('power cut');
@@ -97,12 +138,12 @@ export class PartitionsWorld {
 
   /** IDs repeat after a deletion, and must then not be duplicates. */
   async #push(partition: string, lane: Lane): Promise<void> {
-    const message = { id: `m${lane.messages.length}`, n: this.#random.integer(10), isCancelled: false };
+    const message = { id: `m${lane.messages.length}`, n: this.#random.integer(10) };
     this.events.push(`push ${partition} ${message.id} ${message.n}`);
     const items = [{ queue: 'q', partition, transactionId: message.id, payload: { n: message.n } }];
     const [result] = await this.#machine.call<{ status: string; offset: number }[]>('POST', 'push', { items });
     assert.deepEqual([result.status, result.offset], ['queued', lane.messages.length]);
-    for (const [{ takes }, cursor] of lane.cursors) if (takes(message.n)) cursor.messages.push(message);
+    lane.add(message);
   }
 
   async #consume(name: string, lane: Lane, consumer: Consumer): Promise<void> {
@@ -112,8 +153,8 @@ export class PartitionsWorld {
     const freeMs = rate === 0 ? 0 : cursor.deliveredMs + 1000 / rate;
     const waitMs = Math.max(cursor.heldUntilMs, freeMs) - machine.scheduler.nowMs;
     if (Math.abs(waitMs) < marginMs && Math.max(cursor.heldUntilMs, freeMs) > 0) return;
-    while (waitMs <= 0 && cursor.messages[cursor.next]?.isCancelled) cursor.pass();
-    const head = cursor.messages.at(cursor.next);
+    while (waitMs <= 0 && cursor.head?.cancelled) cursor.pass(cursor.head);
+    const { head } = cursor;
     if (waitMs > 0 && head) this.counts[freeMs > cursor.heldUntilMs ? 'throttled' : 'held']++;
     this.events.push(`${machine.scheduler.nowMs} pop ${consumer.queue}/${consumer.group} ${name}, wait ${waitMs}`);
     const popped = await machine.pop(`${consumer.queue}/partition/${name}`, {
@@ -127,6 +168,8 @@ export class PartitionsWorld {
     if (popped.length === 0 || !head) return;
     this.counts.delivered++;
     cursor.deliveredMs = machine.scheduler.nowMs;
+    if (cursor.tried !== head) cursor.resetCounts();
+    cursor.tried = head;
     cursor.attempts++;
     await this.#ack(popped[0], cursor, head);
   }
@@ -148,7 +191,69 @@ export class PartitionsWorld {
     cursor.heldUntilMs = holdMs && this.#machine.scheduler.nowMs + holdMs;
     if (isDead) cursor.dead.add(head);
     if (isDead) this.counts.dead++;
-    if (isDead || status === 'completed') cursor.pass();
+    if (isDead || status === 'completed') cursor.pass(head);
+  }
+
+  async #giveUp(name: string, lane: Lane, consumer: Consumer): Promise<void> {
+    const cursor = lane.of(consumer);
+    const { head } = cursor;
+    if (head === undefined) return;
+    const path = `consumer-groups/${consumer.group}/queues/${consumer.queue}/partitions/${name}/give-up`;
+    this.events.push(`${path} ${head.id}`);
+    const { status } = await this.#machine.send('POST', path, { offset: cursor.messages.indexOf(head) });
+    assert.equal(status, head.cancelled ? 409 : 200);
+    if (head.cancelled) return;
+    this.transitions.givenUp++;
+    cursor.dead.add(head);
+    // The wait and the counts of another message stay.
+    if (cursor.tried !== head && cursor.redriven.delete(head)) return;
+    cursor.pass(head);
+    cursor.heldUntilMs = 0;
+  }
+
+  /** Returns a group's dead letters by a redrive, or one of them by a replay, to the group or to all groups. */
+  async #replay(partition: string, lane: Lane): Promise<void> {
+    const machine = this.#machine;
+    const having = consumers.filter((each) => lane.of(each).dead.size > 0);
+    if (having.length === 0) return;
+    const consumer = this.#pick(having);
+    const { queue, group: consumerGroup } = consumer;
+    const cursor = lane.of(consumer);
+    const all = (await machine.deadLetters(queue, consumerGroup)).filter((each) => each.partition === partition);
+    assert.deepEqual(all.map((each) => each.transactionId).sort(), [...cursor.dead].map(({ id }) => id).sort());
+    const [isRedrive, toAllGroups] = [this.#random.chance(0.5), queue === 'q' && this.#random.chance(0.3)];
+    const letters = isRedrive ? all.toReversed() : [this.#pick(all)];
+    this.events.push(
+      `replay ${queue}/${consumerGroup} ${partition} ${letters.map((each) => each.transactionId)} ${toAllGroups}`,
+    );
+    if (isRedrive) await machine.call('POST', 'dlq/redrive', { queue, consumerGroup, partition, toAllGroups });
+    else await machine.call('POST', `dlq/${letters[0].id}/replay`, toAllGroups ? {} : { toAllGroups });
+    await machine.pass(0.1);
+    for (const { id, transactionId } of letters) {
+      const message = cursor.messages.find((each) => each.id === transactionId) as Message;
+      const copy = { id: `dlq:${id}`, n: message.n };
+      if (toAllGroups) lane.add(copy);
+      if (toAllGroups && consumer.takes(copy)) cursor.dead.delete(message);
+      else cursor.redrive(message);
+      this.transitions[toAllGroups ? 'copied' : 'redriven']++;
+      if (cursor.heldUntilMs > machine.scheduler.nowMs) this.transitions.redrivenInWait++;
+    }
+  }
+
+  async #seek(name: string, lane: Lane, consumer: Consumer): Promise<void> {
+    const cursor = lane.of(consumer);
+    if (cursor.messages.length === 0) return;
+    const path = `consumer-groups/${consumer.group}/queues/${consumer.queue}/partitions/${name}/seek`;
+    const timestamp = new Date(this.#machine.nowUs / 1000 + 3_600_000).toISOString();
+    assert.equal((await this.#machine.send('POST', path, { timestamp })).status, 400);
+    const offset = this.#random.integer(cursor.messages.length + 1);
+    this.events.push(`${path} ${offset}`);
+    await this.#machine.call('POST', path, { offset });
+    this.transitions.sought++;
+    cursor.next = offset;
+    cursor.heldUntilMs = 0;
+    cursor.resetCounts();
+    for (const message of cursor.messages.slice(offset)) cursor.redriven.delete(message);
   }
 
   async #cancel(name: string, lane: Lane): Promise<void> {
@@ -159,17 +264,21 @@ export class PartitionsWorld {
     const { status, body } = await this.#machine.send<Json.MessageCancellation>('DELETE', path);
     assert.equal(status, message ? 200 : 404);
     if (!message) return;
-    assert.equal(body.changed, !message.isCancelled);
-    if (message.isCancelled) return;
-    const passed = consumers.filter((each) => lane.of(each).messages.slice(0, lane.of(each).next).includes(message));
-    const groupsOf = (queue: string) => passed.filter((each) => each.queue === queue).map(({ group }) => group);
-    assert.deepEqual([body.processedBy, body.readers[0].processedBy], [groupsOf('q'), groupsOf('r')]);
-    message.isCancelled = true;
+    if (message.cancelled) return assert.deepEqual(body, { ...message.cancelled.result, changed: false });
+    const isDead = (each: Consumer) => lane.of(each).dead.has(message) || lane.of(each).redriven.has(message);
+    const passed = consumers.filter((each) => isDead(each) || lane.of(each).hasPassed(message));
+    const groupsOf = (queue: string) => passed.flatMap((each) => (each.queue === queue ? each.group : [])).sort();
+    assert.deepEqual([body.processedBy.toSorted(), body.readers[0].processedBy], [groupsOf('q'), groupsOf('r')]);
+    const completed = passed.filter((each) => !isDead(each));
+    assert.equal(body.changed, completed.length < consumers.filter((each) => each.takes(message)).length);
+    if (completed.length > 0) this.transitions.cancelledLate++;
+    message.cancelled = { completed, result: body };
     for (const cursor of lane.cursors.values()) {
       cursor.dead.delete(message);
-      if (cursor.messages[cursor.next] !== message) continue;
+      if (cursor.tried !== message) continue;
       if (cursor.heldUntilMs > this.#machine.scheduler.nowMs) this.counts.released++;
       cursor.heldUntilMs = 0;
+      cursor.resetCounts();
     }
   }
 
@@ -193,15 +302,14 @@ export class PartitionsWorld {
 
   async #status(name: string, lane: Lane, consumer: Consumer): Promise<void> {
     const cursor = lane.of(consumer);
-    const index = this.#random.integer(lane.messages.length + 1);
-    const message = lane.messages.at(index);
-    const place = message ? cursor.messages.indexOf(message) : -1;
-    let expected =
-      place < cursor.next ? 'completed' : place === cursor.next && cursor.attempts > 0 ? 'retrying' : 'pending';
-    if (place < 0) expected = 'unknown';
-    if (message && cursor.dead.has(message)) expected = 'dead';
-    if (message?.isCancelled) expected = 'cancelled';
-    const path = `resources/queues/${consumer.queue}/partitions/${name}/messages/m${index}/status?group=${consumer.group}`;
+    const message = lane.messages.at(this.#random.integer(lane.messages.length + 1));
+    let expected = cursor.tried === message ? 'retrying' : 'pending';
+    if (!message || !consumer.takes(message)) expected = 'unknown';
+    else if (cursor.hasPassed(message) && !cursor.redriven.has(message)) {
+      expected = cursor.dead.has(message) ? 'dead' : 'completed';
+    }
+    if (message?.cancelled) expected = message.cancelled.completed.includes(consumer) ? 'completed' : 'cancelled';
+    const path = `resources/queues/${consumer.queue}/partitions/${name}/messages/${message?.id ?? 'none'}/status?group=${consumer.group}`;
     this.events.push(path);
     const { state, attempts } = await this.#machine.call<Json.DeliveryStatus>('GET', path);
     assert.equal(state, expected);

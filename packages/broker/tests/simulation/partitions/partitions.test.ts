@@ -12,7 +12,7 @@ const bugs: Record<string, (mock: TestContext['mock']) => void> = {
   'a rate override is forgotten': (mock) => mock.method(Queue.prototype, 'overrideRate', () => undefined),
 };
 
-describe('deletion, cancellation, delays and rates in the simulation', () => {
+describe('deletion, cancellation, dead letters, seeks, waits and rates in the simulation', () => {
   for (const shards of [1, 3]) {
     it(`agree with the model through power cuts, on ${shards} shards`, async () => {
       const happened = new Map<string, number>();
@@ -21,7 +21,8 @@ describe('deletion, cancellation, delays and rates in the simulation', () => {
         await world
           .run(500)
           .catch((error) => assert.fail(`seed ${seed}: ${error.stack}\n${world.events.slice(-30).join('\n')}`));
-        for (const [name, count] of Object.entries(world.counts)) happened.set(name, (happened.get(name) ?? 0) + count);
+        for (const [name, count] of Object.entries({ ...world.counts, ...world.transitions }))
+          happened.set(name, (happened.get(name) ?? 0) + count);
       }
       for (const [name, count] of happened) assert.ok(count > 0, name);
     });
