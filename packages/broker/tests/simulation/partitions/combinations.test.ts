@@ -379,3 +379,15 @@ it('the link to an erased message shows as cancelled, without a payload', async 
   const { messages } = await machine.call<Json.MessageList>('GET', 'messages?queue=r');
   for (const row of [records[0], messages[0]]) assert.deepEqual([row.payloadAvailable, row.cancelled], [false, true]);
 });
+
+it('why does not call a group caught up while it is being backfilled', async (t) => {
+  const { machine, push } = await started(t, 1);
+  await machine.configure('r', { from: ['q'] });
+  await push('a', '1');
+  await machine.ack(await machine.pop('r'));
+  const { state } = machine.store;
+  const queue = state.queues.get(0, 'r')?.number ?? -1;
+  state.links.backfill({ queue, progress: { nextUs: machine.nowUs, read: 0, total: 1 } });
+  const [{ verdict, inflow }] = (await machine.call<Json.Why>('GET', 'why?queue=r&partition=a')).groups;
+  assert.deepEqual([verdict, inflow], ['waits', 'backfilling']);
+});
