@@ -13,6 +13,11 @@ export interface Correction {
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'A pop by labels names the queue of each message',
+    request: /^GET \S+\/pop\?/,
+    accepts: /^\/body\/messages\/\d+\/queue: was absent/,
+  },
+  {
     reason: 'A write reports the fields that it ignores',
     request: /\[unknown member]$|^POST \S+\/extend \[/,
     accepts: /^\/headers\/lanemq-warning: was absent/,

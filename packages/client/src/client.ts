@@ -33,13 +33,14 @@ export class LaneClient extends BrokerClient {
   /**
    * A queue by name; nothing is sent. `T` is the type of its payloads. With a `schema` (Standard Schema: Zod, Valibot,
    * ArkType, …) pushed payloads are checked before they are sent, and handlers get the values that the schema returns.
+   * Without a name, `namespace` and `task` select the queues to consume.
    *
    * @example
    * const orders = client.queue('orders', { schema: orderSchema });
    */
-  queue<T = unknown>(name: string): QueueBuilder<T>;
+  queue<T = unknown>(name?: string): QueueBuilder<T>;
   queue<In, Out>(name: string, options: { readonly schema: StandardSchema<In, Out> }): QueueBuilder<In, Out>;
-  queue(name: string, options: { readonly schema?: StandardSchema } = {}): QueueBuilder {
+  queue(name = '', options: { readonly schema?: StandardSchema } = {}): QueueBuilder {
     warnOfUnknownOptions(this.context.log, 'queue', options);
     return new QueueBuilder(this.context, name, options.schema ?? null);
   }

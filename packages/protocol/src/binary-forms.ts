@@ -22,6 +22,8 @@ export const binaryForms = {
    *   block:  u64 first offset | u64 creation time, µs | first id | u32 records | per record: u32 end | records
    *   record: u8 flags | [transactionId, 1; without it, the id's text] | [16 bytes traceId, 2] | [producerSub, 4]
    *           | [8 bytes to skip, 32] | [u16 n, JSON object with the headers, 64] | payload: one JSON text
+   *
+   * After a pop by labels, the JSON object also has `queues`, with the queue of each claim.
    */
   popped: 'application/x-lanemq-popped',
   /**

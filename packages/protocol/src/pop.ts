@@ -21,6 +21,8 @@ export interface WireMessage {
   readonly partitionId: string;
   /** Name of the partition. */
   readonly partition: string;
+  /** Name of the queue; present only after a pop by labels. */
+  readonly queue?: string;
   /** ID of the lease; empty with `autoAck`. */
   readonly leaseId: string;
   /** The group; null for the default group. */
@@ -57,6 +59,8 @@ export interface Delivery {
   readonly leaseMs?: number;
   /** True: leases of the only message expired repeatedly, so it may crash its worker. Absent unless the pop had `tellLease`. */
   readonly suspect?: true;
+  /** True: a rate limit may apply, which counts messages at delivery. Absent unless the pop had `tellLease`. */
+  readonly rateLimited?: true;
   /** True: the group gets the newest message of each partition only. */
   readonly conflation?: true;
   /** True: the pop asked for conflation, but the group was registered without it. */

@@ -121,8 +121,10 @@ export interface NoWorkerReason extends ReasonFacts {
 /** Messages are ready, but the group's workers get other partitions first. `since` is unknown. */
 export interface InLineReason extends ReasonFacts {
   readonly kind: 'in_line';
-  /** At most this many partitions come first. */
+  /** At most this many partitions of the queue come first. */
   readonly lanesBefore: number;
+  /** A queue of higher priority that filled the group's last pop by namespace or task. */
+  readonly outrankedBy?: string;
 }
 
 /** A reason why the next message of a partition has not been acked yet. `kind` tells which, and which fields there are. */

@@ -8,7 +8,9 @@ interface PopQuery {
   batch?: number;
   /** Partitions to lease, up to 64. Default 1, or `batch` with conflation. */
   partitions?: number;
-  /** Long polling. Not with labels. */
+  /** Most messages from one partition. Default: `batch`. */
+  perPartition?: number;
+  /** Long polling. */
   wait?: boolean;
   /** Longest wait in ms. Default 30,000, up to 60,000. */
   timeout?: number;
@@ -32,14 +34,14 @@ interface PopQuery {
   autopilot?: boolean;
   /** Worker name for diagnostics, up to 128 bytes. */
   consumer?: string;
-  /** Adds `leaseMs` to the response, and `suspect` if the message may crash its worker: run one such message per process. */
+  /** Adds `leaseMs` to the response, and `suspect` if the message may crash its worker: run one such message per process. Adds `rateLimited` if a rate may apply. */
   tellLease?: boolean;
   /** The client handles each partition by itself, so a message that failed may share the response with other partitions. */
   each?: boolean;
   /** Allows a binary response. */
   frames?: boolean;
   /**
-   * For single-partition polling with a new group: 0, then the last `LaneMQ-Pop` header, so that nothing is missed
+   * For a new group that polls one partition or by labels: 0, then the last `LaneMQ-Pop` header, so that nothing is missed
    * between polls.
    */
   continues?: number;
@@ -84,7 +86,7 @@ export interface Pop {
   pop: PopResponses & { route: 'GET pop/queue/{queue}'; query: PopQuery };
   /** Leases messages from one partition. */
   popPartition: PopResponses & { route: 'GET pop/queue/{queue}/partition/{partition}'; query: PopQuery };
-  /** Leases messages from all queues with a `namespace` or `task` label. The response does not name the queue. */
+  /** Leases messages from all queues with a `namespace` or `task` label. Each message names its `queue`. */
   popByLabels: PopResponses & { route: 'GET pop'; query: PopQuery & Q.ByLabels };
 }
 

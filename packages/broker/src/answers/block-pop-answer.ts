@@ -26,6 +26,8 @@ export class BlockPopWriter extends BinaryPopWriter {
       partitionsClaimed: runs.length,
       ...(tellsLease && leaseUs > 0 ? { leaseMs: Math.floor(leaseUs / 1000) } : {}),
       ...(tellsLease && outcome.isSuspect ? { suspect: true } : {}),
+      ...(tellsLease && outcome.isRateLimited ? { rateLimited: true } : {}),
+      ...(queue === '' ? { queues: runs.map((run) => run.queue) } : {}),
       ...(outcome.conflation ? { conflation: true } : {}),
       ...(outcome.conflationConflict ? { conflationConflict: true } : {}),
       ...(outcome.isFiltered ? { filtered: true } : {}),

@@ -26,6 +26,7 @@ const noPartition = asciiBytes(',"partition":"","partitionId":"');
 const partitionsClaimedIs = asciiBytes('],"partitionsClaimed":');
 const leaseMsIs = asciiBytes(',"leaseMs":');
 const suspectOn = asciiBytes(',"suspect":true');
+const rateLimitedOn = asciiBytes(',"rateLimited":true');
 const filteredOn = asciiBytes(',"filtered":true');
 const conflationOn = asciiBytes(',"conflation":true');
 const conflationConflict = asciiBytes(',"conflationConflict":true');
@@ -43,6 +44,7 @@ const noProducerSub = asciiBytes(',"producerSub":null');
 const createdAtIs = asciiBytes(',"createdAt":"');
 const quotePartitionIdIs = asciiBytes('","partitionId":"');
 const quotePartitionIs = asciiBytes('","partition":');
+const queueIs = asciiBytes(',"queue":');
 const leaseIdIs = asciiBytes(',"leaseId":"');
 const deliveryAttemptIs = asciiBytes(',"deliveryAttempt":');
 const offsetIs = asciiBytes(',"offset":');
@@ -113,7 +115,7 @@ export class PopAnswerWriter {
     tail.jsonText(outcome.group);
     tail.raw(deliveryAttemptIs);
     const firstMessageAt = writer.length;
-    for (const run of runs) this.#run(run, firstMessageAt);
+    for (const run of runs) this.#run(run, firstMessageAt, outcome.queue === '');
     writer.raw(partitionsClaimedIs);
     writer.integer(runs.length);
     if (tellsLease && outcome.leaseUs > 0) {
@@ -121,6 +123,7 @@ export class PopAnswerWriter {
       writer.integer(Math.floor(outcome.leaseUs / 1000));
     }
     if (tellsLease && outcome.isSuspect) writer.raw(suspectOn);
+    if (tellsLease && outcome.isRateLimited) writer.raw(rateLimitedOn);
     if (outcome.isFiltered) writer.raw(filteredOn);
     if (outcome.conflation) writer.raw(conflationOn);
     if (outcome.conflationConflict) writer.raw(conflationConflict);
@@ -138,13 +141,17 @@ export class PopAnswerWriter {
     if (leaseStamp > 0) writer.id(this.#identity, leaseStamp, 0, 0);
   }
 
-  #run(run: DeliveredRun, firstMessageAt: number): void {
+  #run(run: DeliveredRun, firstMessageAt: number, namesQueue: boolean): void {
     const tail = this.#runTail;
     tail.reset();
     tail.raw(quotePartitionIdIs);
     tail.integer(run.pid);
     tail.raw(quotePartitionIs);
     tail.jsonBytes(run.names, run.nameStart, run.nameEnd);
+    if (namesQueue) {
+      tail.raw(queueIs);
+      tail.jsonText(run.queue);
+    }
     tail.copy(this.#answerTail.bytes, 0, this.#answerTail.length);
     tail.integer(run.attempt);
     tail.raw(offsetIs);

@@ -3,7 +3,7 @@ import { defaultGroup } from '../core/mod.ts';
 import { isoTime, type Times } from './iso-time.ts';
 
 export function groupText(group: string): string {
-  return group === defaultGroup ? 'queue mode' : `group ${group}`;
+  return group === defaultGroup ? 'the default group' : `group ${group}`;
 }
 
 /** Makes a text a sentence. */

@@ -99,3 +99,8 @@ export function lengthText(seconds: number): string {
   if (positive < 100 * 60) return `${Math.floor(positive / 60)}m`;
   return positive < 72 * 3600 ? `${Math.floor(positive / 3600)}h` : `${Math.floor(positive / 86_400)}d`;
 }
+
+/** A group for people. */
+export function groupText(group: string): string {
+  return group === '__QUEUE_MODE__' ? 'default group' : group;
+}

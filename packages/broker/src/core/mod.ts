@@ -325,7 +325,8 @@ export type { Worker } from './readiness/claim-notes.ts';
 export { Deadlines } from './readiness/deadlines.ts';
 export { Expiry } from './readiness/expiry.ts';
 export { hasLimits, rateAllowance } from './readiness/group-limits.ts';
-export { ownRate, partitionRate, throttledUntilUs } from './readiness/partition-rate.ts';
+export { type Labels, labelKey, labelKeysOf, queuesWith } from './readiness/labels.ts';
+export { ownRate, partitionRate, smallestBurst, throttledUntilUs } from './readiness/partition-rate.ts';
 export {
   type BlockPlaces,
   type DamagedRecords,

@@ -104,6 +104,8 @@ export interface PopRequest {
   readonly backoff: boolean;
   /** The client handles each partition by itself. */
   readonly each?: boolean;
+  /** Most messages from one partition. */
+  readonly perPartition?: number;
   readonly autopilot: boolean;
   /** Arrival stamp of an earlier pop that this pop continues, as if the earlier one had kept waiting. */
   readonly continuedUs?: number;

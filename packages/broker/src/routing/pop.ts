@@ -21,6 +21,8 @@ export interface PopAttempt {
   readonly waitMs: number;
   /** Does not wait for the shard to have an owner. */
   readonly failsFast: boolean;
+  /** For a pop by labels: since when the group has been polling them; '0' asks for that. */
+  readonly continues?: string | undefined;
 }
 
 export interface Popped<Response> {
@@ -30,12 +32,15 @@ export interface Popped<Response> {
   /** 0 = there is no lease. */
   readonly leaseStamp: number;
   readonly response: Response;
+  /** The response to `continues`. */
+  readonly pollingSince?: string | undefined;
 }
 
 /** What the front end supplies. */
 export interface PopSource<Response> {
-  /** Identifies queue and group. */
+  /** Identifies the group, and its queue or labels. */
   readonly key: string;
+  readonly isByLabels: boolean;
   /** Those that may have messages. */
   readonly shards: readonly number[];
   readonly waitMs: number;
@@ -96,18 +101,22 @@ export class RoutedPop<Response> {
     const { router } = this.#routing;
     const { home, name, turns } = this.#source.tenant();
     if (turns.has(this.#source.key)) return null;
-    const probe = async (shard: number): Promise<Popped<Response>> => {
-      const popped = await this.#attempt(shard, { isProbe: true, waitMs: 0, failsFast: router.isDown(shard) });
+    const { isByLabels } = this.#source;
+    const probe = async (shard: number, continues?: string): Promise<Popped<Response>> => {
+      const failsFast = router.isDown(shard);
+      const popped = await this.#attempt(shard, { isProbe: true, waitMs: 0, failsFast, continues });
       await this.#release(popped);
       return popped;
     };
-    // The home shard knows all groups, even without partitions. It goes first if it may refuse a new one.
+    // The home shard knows all groups, even without partitions. It goes first if it may refuse a new one, and to
+    // tell the others which queues were created after the group began to poll their labels.
     const view = router.isDown(home) ? null : await router.call(home, 'showTenant', name);
     const isFull =
       view !== null && !isRefused(view) && view.quota.maxGroups > 0 && view.use.groups >= view.quota.maxGroups;
-    const first = isFull ? await probe(home) : null;
+    const first = isFull || isByLabels ? await probe(home, isByLabels ? '0' : undefined) : null;
     if (first?.kind === 'refused') return first;
-    const probes = await Promise.all(Array.from(new Set([home, ...this.#source.shards]), probe));
+    const shards = [...new Set([home, ...this.#source.shards])];
+    const probes = await Promise.all(shards.map((shard) => probe(shard, first?.pollingSince)));
     if (probes.every(({ kind }) => kind === 'delivered' || kind === 'empty')) {
       if (turns.size >= turnsMax) turns.clear();
       turns.set(this.#source.key, 0);

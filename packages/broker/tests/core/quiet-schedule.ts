@@ -18,4 +18,5 @@ export const quietListener: ReadyListener = {
   manyReady: nothing,
   subscriptionRemoved: nothing,
   roomAgain: nothing,
+  labelsChanged: nothing,
 };

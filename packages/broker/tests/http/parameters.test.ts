@@ -147,9 +147,9 @@ describe('the parameters of a pop', () => {
     assert.equal(read('autopilot=true&namespace=n', null).autopilot, false);
   });
 
-  it('never make a discover pop wait, and need a label for it', () => {
+  it('let a discover pop wait, and need a label for it', () => {
     const request = read('namespace=n&wait=true', null);
-    assert.deepEqual([request.target, request.wait], [{ kind: 'discover', namespace: 'n', task: null }, false]);
+    assert.deepEqual([request.target, request.wait], [{ kind: 'discover', namespace: 'n', task: null }, true]);
     for (const query of ['', 'namespace=', 'namespace=&task=']) {
       assert.throws(() => read(query, null), { message: 'namespace or task is required' });
     }

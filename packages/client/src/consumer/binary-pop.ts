@@ -13,6 +13,8 @@ const encoder = new TextEncoder();
 /** A message whose texts and payload are still to be read. */
 type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] };
 
+type Head = Omit<Delivery, 'messages'> & { readonly queues?: readonly string[] };
+
 /**
  * The answer as the JSON form has it. `parse` reads all payloads at once, as one list. @throws RangeError when the answer is cut off, and what
  * `parse` throws.
@@ -21,7 +23,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown):
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (view.getUint32(0, true) !== magic) throw new RangeError('invalid pop response');
   let at = 8 + view.getUint32(4, true);
-  const others = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Omit<Delivery, 'messages'>;
+  const { queues, ...others } = JSON.parse(decoder.decode(bytes.subarray(8, at))) as Head;
   const { leaseId, consumerGroup } = others;
   const messages: OpenMessage[] = [];
   const values = new ValueList(bytes);
@@ -31,6 +33,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown):
   for (at += 4; claims > 0; claims--) {
     const partitionId = String(view.getBigUint64(at, true));
     const partition = text(at + 8);
+    const queue = queues?.[queues.length - claims];
     at += 10 + view.getUint16(at + 8, true);
     const deliveryAttempt = view.getUint32(at, true);
     const isRedriven = view.getUint8(at + 4) === 1;
@@ -79,6 +82,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown):
           message.headers = JSON.parse(text(at)) as MessageHeaders;
           at += 2 + view.getUint16(at, true);
         }
+        if (queue !== undefined) message.queue = queue;
         if (isRedriven) message.redriven = true;
         const end = data + view.getUint32(ends + i * 4, true);
         values.add(at, end);

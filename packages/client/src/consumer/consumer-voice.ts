@@ -45,7 +45,7 @@ export class ConsumerVoice {
     for (const { message, error } of failed.filter(isDead)) {
       const text =
         `${this.#threwOn(message)}: ${error}. The message has no retries left and is a dead letter now; its lane ` +
-        `continues. ${this.#howToSeeIt()}`;
+        `continues. ${this.#howToSeeIt(message)}`;
       this.#context.log.error('message.dead', text, this.#facts(message, error));
     }
     if (again.length === 0 || this.#onTrouble !== undefined) return;
@@ -159,12 +159,12 @@ export class ConsumerVoice {
     return group === null ? `the consumer of ${source}` : `group ${group} of ${source}`;
   }
 
-  #place({ partition, offset }: WireMessage): string {
-    return `${partition} #${offset}`;
+  #place({ queue, partition, offset }: WireMessage): string {
+    return `${partition} #${offset}${queue === undefined ? '' : ` of ${queue}`}`;
   }
 
-  #howToSeeIt(): string {
-    const { queue, group } = this.#target;
+  #howToSeeIt({ queue = this.#target.queue }: WireMessage): string {
+    const { group } = this.#target;
     return `See client.queue('${queue}').dlq(${group === null ? '' : `'${group}'`}).get()`;
   }
 
@@ -173,7 +173,10 @@ export class ConsumerVoice {
     return { queue, group };
   }
 
-  #facts({ partition, offset, transactionId, deliveryAttempt }: WireMessage, error: string) {
-    return { ...this.#subject(), partition, offset, transactionId, attempt: deliveryAttempt, error };
+  #facts(
+    { queue = this.#target.queue, partition, offset, transactionId, deliveryAttempt }: WireMessage,
+    error: string,
+  ) {
+    return { ...this.#subject(), queue, partition, offset, transactionId, attempt: deliveryAttempt, error };
   }
 }

@@ -12,6 +12,7 @@
  * - with `each()`, no partition waits while a slot is free. A consumer that renews its leases fetches about a second of
  *   work per slot, and returns partitions that it has not begun within a second: a handler that hangs holds up only its
  *   own partition;
+ * - under a rate limit, a message begins soon after its delivery or is returned, so handlers see the rate too;
  * - a stop lets running handlers end, settles their messages, and returns fetched but unhandled ones by `retry`, also
  *   those that a poll under way still brings;
  * - a handler that ends with the error `closed` while the client closes has not failed: its message is returned. The same holds for
@@ -33,7 +34,7 @@ import { HandlerWatch } from './handler-watch.ts';
 import type { HandlerContext } from './lease.ts';
 import type { Message } from './message.ts';
 import type { PopSettings, PopTarget } from './pop.ts';
-import { batchMillis } from './pop-sizer.ts';
+import { batchMillis, rateLimited } from './pop-sizer.ts';
 import { suspectPause } from './suspects.ts';
 
 /** Handles the messages of one pop. */
@@ -109,6 +110,8 @@ interface Open<T> {
   readonly delivery: Delivery<T>;
   /** Its message may be the one that crashes workers, which would cost every other leased message an attempt. */
   readonly isRedelivery: boolean;
+  /** When a delivery under a rate limit arrived; null without one. */
+  readonly pacedFromMs: number | null;
   /** Tasks that wait or run. */
   tasks: number;
   returnTimer?: ReturnType<typeof setTimeout>;
@@ -251,6 +254,7 @@ class Consumer<T> {
     const open: Open<T> = {
       delivery: new Delivery(this.#job, this.#state, this.#voice, fetched),
       isRedelivery: fetched.messages[0].deliveryAttempt > 1,
+      pacedFromMs: fetched.isRateLimited ? performance.now() : null,
       tasks: parts.length,
     };
     this.#open.add(open);
@@ -260,8 +264,17 @@ class Consumer<T> {
     if (this.#state.isStopped) this.#giveBack(this.#ready.splice(0));
     while (this.#freeSlots > 0 && this.#ready.length > 0) void this.#runSlot();
     // Without renewals, the end of the lease frees the partitions for other workers.
-    if (this.#ready.length > 0 && renewLease)
-      open.returnTimer = setTimeout(() => this.#returnWaiting(open), batchMillis);
+    if (this.#ready.length === 0 || !(renewLease || fetched.isRateLimited)) return;
+    const waitMillis = fetched.isRateLimited ? rateLimited.slotMillis : batchMillis;
+    open.returnTimer = setTimeout(() => this.#returnWaiting(open), waitMillis);
+  }
+
+  /** The return timer cannot fire while handlers keep the event loop busy. */
+  #returnLate(): void {
+    const open = this.#ready[0]?.open;
+    if (open?.pacedFromMs == null || performance.now() - open.pacedFromMs <= rateLimited.slotMillis) return;
+    this.#returnWaiting(open);
+    this.#returnLate();
   }
 
   #returnWaiting(open: Open<T>): void {
@@ -281,7 +294,7 @@ class Consumer<T> {
 
   /** Occupies a slot for as long as there are tasks. */
   async #runSlot(): Promise<void> {
-    const { sizer, choosesBatch, choosesWidth, waitsAtBroker } = this.#fetcher;
+    const { sizer, choosesBatch, choosesWidth } = this.#fetcher;
     const watch = this.#freeWatches.pop() ?? this.#newWatch();
     this.#freeSlots -= 1;
     for (let task = this.#ready.shift(); task !== undefined; task = this.#ready.shift()) {
@@ -291,7 +304,8 @@ class Consumer<T> {
       try {
         if (this.#job.settings.each) {
           const beganAtMs = performance.now();
-          const untilMs = choosesBatch ? beganAtMs + sliceMillis : Number.POSITIVE_INFINITY;
+          const sliceEndMs = choosesBatch ? beganAtMs + sliceMillis : Number.POSITIVE_INFINITY;
+          const untilMs = open.pacedFromMs === null ? sliceEndMs : open.pacedFromMs + rateLimited.burstMillis;
           sizer.handled(await delivery.handleEach(messages, watch, untilMs), performance.now() - beganAtMs);
           if (delivery.isUnconfirmed) await delivery.settler.flushed();
         } else await delivery.handleBatch(messages, watch);
@@ -300,9 +314,10 @@ class Consumer<T> {
       }
       if (--open.tasks === 0) {
         const finished = this.#finish(open);
-        const runsAheadOfAcks = choosesBatch && choosesWidth && waitsAtBroker && !open.isRedelivery;
+        const runsAheadOfAcks = choosesBatch && choosesWidth && this.#fetcher.waitsAtBroker && !open.isRedelivery;
         if (!runsAheadOfAcks) await finished;
       }
+      this.#returnLate();
       this.#schedule();
     }
     this.#freeSlots += 1;

@@ -19,6 +19,7 @@ export interface Fetched {
   readonly partitions: readonly (readonly WireMessage[])[];
   readonly askedAtMs: number;
   readonly leaseMillis: number | null;
+  readonly isRateLimited: boolean;
 }
 
 /** What a consumer can take, in tasks: a task is a partition with `each()`, else a whole pop. */
@@ -48,8 +49,8 @@ export class Fetcher<T> {
   /** Whether the fetcher chooses the number of messages, and of partitions, of a pop. */
   readonly choosesBatch: boolean;
   readonly choosesWidth: boolean;
-  /** False: polls return at once. Those by namespace or task always do. */
-  readonly waitsAtBroker: boolean;
+  /** False: polls return at once. Those by namespace or task do so in older brokers and in `--compat queen`. */
+  waitsAtBroker: boolean;
   readonly #job: ConsumerJob<T>;
   readonly #voice: ConsumerVoice;
   readonly #events: FetcherEvents;
@@ -61,10 +62,12 @@ export class Fetcher<T> {
   #lastTasks = 1;
   /** Pops send `each` only once it matters, because an older broker warns of the parameter. */
   #sharesRetries = false;
+  /** Whether the last response with messages said so. */
+  #isRateLimited = false;
   #emptyPauseMillis = emptyPollPauseMillis;
   /**
-   * Name of the last poll that came back empty. Polls of one partition register no group: without this name, each poll
-   * would count as the first of a new group, and messages pushed between two polls would be skipped.
+   * Name of an earlier poll. Polls of one partition register no group, nor do those by labels that match no queue: without
+   * this name, each poll would count as the first of a new group, and messages pushed between two polls would be skipped.
    */
   #emptyPoll = '0';
 
@@ -75,8 +78,8 @@ export class Fetcher<T> {
     this.#events = events;
     const isAdaptive = pop.autopilot && settings.each && settings.renewLease;
     this.choosesBatch = isAdaptive && pop.batch === 0;
-    this.choosesWidth = isAdaptive && pop.partitions === null && target.queue !== '' && target.partition === null;
-    this.waitsAtBroker = pop.wait && target.queue !== '';
+    this.choosesWidth = isAdaptive && pop.partitions === null && target.partition === null;
+    this.waitsAtBroker = pop.wait;
   }
 
   async checkStart(): Promise<void> {
@@ -97,10 +100,12 @@ export class Fetcher<T> {
 
   /** Starts the pops that the demand calls for. */
   fetch({ free, allowed, mayPrefetch, timeoutMillis }: Demand): void {
-    const { pop, settings } = this.#job;
+    const { pop, settings, target } = this.#job;
+    const isPaced = this.#isRateLimited && settings.each;
+    const narrows = this.choosesWidth || (isPaced && target.partition === null);
     // An explicit batch size also bounds what the application wants leased at a time.
     const prefetches = mayPrefetch && this.choosesWidth && this.choosesBatch;
-    const prefetch = prefetches ? this.sizer.prefetch(Math.floor(settings.concurrency)) : 0;
+    const prefetch = prefetches ? this.sizer.prefetch(Math.floor(settings.concurrency), isPaced) : 0;
     // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
     while (this.polls.size < Math.floor(settings.concurrency)) {
       const room = Math.min(free + prefetch, allowed) - this.#expected;
@@ -108,7 +113,7 @@ export class Fetcher<T> {
       if (room <= 0 || (!isMain && this.#credits === 0)) return;
       // While the slots have work, wait until a wide pop is possible.
       if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
-      const width = this.choosesWidth ? Math.min(room, this.sizer.width) : null;
+      const width = narrows ? Math.min(room, pop.partitions ?? this.sizer.width) : null;
       const batch = this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch;
       const wait = isMain && pop.wait;
       const asked = {
@@ -118,6 +123,7 @@ export class Fetcher<T> {
         wait,
         timeoutMillis,
         sharesRetries: this.#sharesRetries,
+        perPartition: isPaced ? this.sizer.burst : null,
       };
       void this.#poll(asked, isMain, width ?? this.#lastTasks);
     }
@@ -150,13 +156,18 @@ export class Fetcher<T> {
     const { context, target } = this.#job;
     const askedAtMs = performance.now();
     try {
-      const settings = target.partition === null ? asked : { ...asked, continues: this.#emptyPoll };
-      const { messages, autopilot, leaseMillis, name } = await popMessages(context, target, settings, poll, true);
+      const registers = target.partition === null && target.queue !== '';
+      const settings = registers ? asked : { ...asked, continues: this.#emptyPoll };
+      const answer = await popMessages(context, target, settings, poll, true);
+      const { messages, autopilot, leaseMillis, name, isRateLimited = false } = answer;
       this.#emptyPoll = name ?? this.#emptyPoll;
       this.#voice.answered();
-      if (messages.length > 0) return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis };
-      this.#credits = 0;
       const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
+      if (asked.wait && target.queue === '' && (messages.length === 0 || !wasPrompt)) this.waitsAtBroker = !wasPrompt;
+      if (messages.length > 0) {
+        return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis, isRateLimited };
+      }
+      this.#credits = 0;
       if (isMain && wasPrompt) await this.#pauseAfterEmptyPoll(autopilot, poll.signal);
     } catch (error) {
       if (!(error instanceof LaneError) || !error.retriable) throw error;
@@ -167,8 +178,9 @@ export class Fetcher<T> {
     return null;
   }
 
-  #learn(asked: PopSettings, { messages, partitions }: Fetched): void {
+  #learn(asked: PopSettings, { messages, partitions, isRateLimited }: Fetched): void {
     const { settings, target } = this.#job;
+    this.#isRateLimited = isRateLimited;
     const width = asked.partitions ?? 1;
     const isFull = partitions.length >= width || messages.length >= asked.batch;
     if (this.choosesWidth && isFull) this.sizer.filled(partitions.length, width);
@@ -180,9 +192,7 @@ export class Fetcher<T> {
     this.#emptyPauseMillis = emptyPollPauseMillis;
   }
 
-  /**
-   * Pauses after a poll that was empty at once. Polls by namespace or task never wait at the broker, and would spin.
-   */
+  /** Pauses after a poll that was empty at once, which would spin otherwise. */
   async #pauseAfterEmptyPoll(autopilot: AutopilotChoice | null, signal: AbortSignal): Promise<void> {
     const pauseMillis = autopilot?.waitMillis ?? this.#emptyPauseMillis;
     if (this.#job.pop.wait) {

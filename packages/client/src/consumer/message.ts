@@ -49,7 +49,7 @@ export class Message<T = unknown> {
 
   /** @internal */
   constructor(context: ClientContext, wire: MessageFacts, data: T, queue = '') {
-    this.#queue = queue;
+    this.#queue = wire.queue ?? queue;
     this.#context = context;
     this.id = wire.id;
     this.transactionId = wire.transactionId;
@@ -67,7 +67,7 @@ export class Message<T = unknown> {
   }
 
   /**
-   * Name of the queue. Empty after a pop by namespace or task, whose response does not name it.
+   * Name of the queue. After a pop by namespace or task, a broker older than 0.5 leaves it empty.
    *
    * @example
    * console.log(message.queue, message.partition);

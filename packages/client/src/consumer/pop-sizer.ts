@@ -6,6 +6,11 @@ export const batchMillis = 1000;
 const batchMax = 500;
 /** Work fetched ahead of the slots, to hide the round trip of a pop. Slower handlers get no prefetch. */
 const prefetchMillis = 50;
+/**
+ * The broker counts a message against a rate at its delivery, so it has to begin soon or be returned: the first of a
+ * partition within `slotMillis`, and the others within the tenth of a second that a burst covers.
+ */
+export const rateLimited = { slotMillis: 25, burstMillis: 100 } as const;
 const prefetchPerSlotMax = 16;
 const prefetchPartitionsMax = 256;
 const prefetchMessagesMax = 2000;
@@ -20,16 +25,26 @@ export class PopSizer {
 
   /** Messages that one slot handles in about a second. */
   get batch(): number {
+    return this.#messagesIn(batchMillis);
+  }
+
+  /** Messages of one partition that begin well within a burst. */
+  get burst(): number {
+    return this.#messagesIn(rateLimited.burstMillis / 2);
+  }
+
+  #messagesIn(spanMillis: number): number {
     if (this.#average === null) return 1;
     const { millis, messages } = this.#average;
-    return Math.max(1, Math.min(batchMax, Math.floor((batchMillis * messages) / millis)));
+    return Math.max(1, Math.min(batchMax, Math.floor((spanMillis * messages) / millis)));
   }
 
   /** Partitions to hold beyond those that are being handled. */
-  prefetch(slots: number): number {
+  prefetch(slots: number, isRateLimited = false): number {
     if (this.#average === null) return 0;
     const { millis, messages } = this.#average;
-    const perSlot = Math.min(prefetchPerSlotMax, Math.floor(prefetchMillis / millis));
+    const aheadMillis = isRateLimited ? rateLimited.slotMillis / 2 : prefetchMillis;
+    const perSlot = Math.min(prefetchPerSlotMax, Math.floor(aheadMillis / millis));
     return Math.min(slots * perSlot, prefetchPartitionsMax, Math.floor(prefetchMessagesMax / messages));
   }
 

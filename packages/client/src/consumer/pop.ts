@@ -50,6 +50,8 @@ export interface PopSettings {
   readonly continues?: string;
   /** Each partition is handled by itself, so retried messages need no pop of their own. */
   readonly sharesRetries?: boolean;
+  /** Most messages from one partition; null: as many as `batch`. */
+  readonly perPartition?: number | null;
 }
 
 /** A queue that a stream reads. `T` is the type of its payloads. */
@@ -79,6 +81,7 @@ export interface PopAnswer {
   readonly leaseMillis: number | null;
   /** Name of this poll, for `continues` of the next one; null: none. */
   readonly name: string | null;
+  readonly isRateLimited?: boolean;
 }
 
 const popGraceMillis = 5000;
@@ -140,7 +143,13 @@ export async function popMessages(
     return await popMessages(context, target, settings, stop, isConsumer);
   }
   const leaseMillis = typeof body.leaseMs === 'number' ? body.leaseMs : null;
-  return { messages, autopilot: autopilotOf(body.autopilot), leaseMillis, name };
+  return {
+    messages,
+    autopilot: autopilotOf(body.autopilot),
+    leaseMillis,
+    name,
+    isRateLimited: body.rateLimited === true,
+  };
 }
 
 async function sendFiltered(context: ClientContext, target: PopTarget, call: Call) {
@@ -244,6 +253,7 @@ function popPath(target: PopTarget): string {
     const pinned = target.partition === null ? '' : `/partition/${pathSegment(target.partition || 'Default')}`;
     return `/api/v1/pop/queue/${pathSegment(target.queue)}${pinned}`;
   }
+  if (target.partition !== null) throw badArgument('a pop of one partition needs the name of its queue');
   if (target.namespace !== null || target.task !== null) return '/api/v1/pop';
   throw badArgument('a pop needs the name of a queue, or a namespace or task');
 }
@@ -277,6 +287,7 @@ function popQuery(
   else if (settings.retryPolicy !== null) query.set('retryPolicy', settings.retryPolicy);
   if (tellsLease) query.set('tellLease', 'true');
   if (settings.sharesRetries === true) query.set('each', 'true');
+  if (settings.perPartition) query.set('perPartition', String(settings.perPartition));
   if (settings.continues !== undefined) query.set('continues', settings.continues);
   if (settings.where !== null) query.set('where', filterParameter(settings.where));
   if (settings.conflation) query.set('conflation', 'true');

@@ -69,9 +69,9 @@ export class Queen extends BrokerClient {
    * const client = new Queen('http://127.0.0.1:6632');
    * const messages = await client.queue('orders').group('billing').wait(false).pop();
    */
-  queue<T = unknown>(name: string): QueenQueue<T>;
+  queue<T = unknown>(name?: string): QueenQueue<T>;
   queue<In, Out>(name: string, options: { readonly schema: StandardSchema<In, Out> }): QueenQueue<In, Out>;
-  queue(name: string, options: { readonly schema?: StandardSchema } = {}): QueenQueue {
+  queue(name = '', options: { readonly schema?: StandardSchema } = {}): QueenQueue {
     return new QueenQueue(this.context, name, options.schema ?? null);
   }
 

@@ -192,7 +192,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * A label of the queue, set by `create`. A pop without a queue name selects queues by it.
    *
    * @example
-   * const [message] = await client.queue('').namespace('shop').batch(1).pop();
+   * const [message] = await client.queue().namespace('shop').wait(false).pop();
    */
   namespace(label: string): this {
     return this.changed({ namespace: label });
@@ -202,7 +202,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * The second label of the queue; see {@link namespace}.
    *
    * @example
-   * const [message] = await client.queue('').task('billing').batch(1).pop();
+   * const [message] = await client.queue().task('billing').wait(false).pop();
    */
   task(label: string): this {
     return this.changed({ task: label });

@@ -45,5 +45,5 @@ export function duration(seconds: number): string {
 
 /** Pops without a group are a group of their own, whose name on the wire nobody should have to know. */
 export function groupName(group: string): string {
-  return group === '__QUEUE_MODE__' ? 'no group' : group;
+  return group === '__QUEUE_MODE__' ? 'default group' : group;
 }

@@ -79,7 +79,11 @@ export function LaneTable({ queue, group }: Facts) {
           kind: 'text',
           cell: ({ standing }) => (standing === null ? 'No group reads it.' : <Sentence text={standing.text} />),
         },
-        { name: 'Lag', kind: 'figure', cell: ({ standing }) => (standing === null ? '–' : count(standing.behind)) },
+        {
+          name: 'Lag',
+          kind: 'figure',
+          cell: ({ standing }) => (standing === null ? '–' : count(standing.head === null ? 0 : standing.behind + 1)),
+        },
       ]}
       empty={prefix === '' ? 'None at this moment.' : 'No matching lanes.'}
     />

@@ -62,7 +62,7 @@ function stuckLanes({ rankings, groups }: Facts): Need[] {
         link: laneLink(queue, partition, standing.group),
         state: stateOfStanding(standing),
         name: partition,
-        text: standing.text,
+        text: `In ${queue}: ${standing.text}`,
         since: standing.reasons[0]?.since ?? standing.oldestAt,
       });
     }

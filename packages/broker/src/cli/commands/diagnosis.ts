@@ -2,7 +2,7 @@
 
 import type { ConsumerRow, LaneSort, LaneStanding, RankedLane } from '@lanemq/client';
 import { callCommand, countText, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
-import { age, count } from '../printer.ts';
+import { age, count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 import { rateText } from './partitions.ts';
@@ -48,7 +48,7 @@ export function sayStanding(
   { group, verdict, text, reasons, deadLetters, where, catchingUp }: LaneStanding,
   say: Say,
 ): void {
-  say(`${group}: ${verdict.replace('_', ' ')}. ${text}`);
+  say(`${groupText(group)}: ${verdict.replace('_', ' ')}. ${text}`);
   for (const reason of reasons.slice(1)) say(`  also: ${reason.text}`);
   if (where !== undefined) say(`  offsets and lag count only matches of ${where}${catchingUp ? backfilling : ''}`);
   if (deadLetters > 0) say(`  ${count(deadLetters, 'dead letter')} of this lane`);
@@ -59,10 +59,10 @@ type Say = (text: string) => void;
 /** Columns of ranked lanes, for `lanes` and `top`. */
 export const laneColumns = {
   LANE: ({ partition }: RankedLane) => partition,
-  GROUP: ({ standing }: RankedLane) => standing?.group,
+  GROUP: ({ standing }: RankedLane) => standing && groupText(standing.group),
   STATE: ({ standing }: RankedLane) => standing?.verdict,
   OLDEST: ({ standing }: RankedLane) => age(standing?.oldestAt),
-  LAG: ({ standing }: RankedLane) => standing?.behind,
+  LAG: ({ standing }: RankedLane) => standing && (standing.head === null ? 0 : standing.behind + 1),
   WHY: ({ standing }: RankedLane) => standing?.text,
 };
 
@@ -117,7 +117,7 @@ export const workers = callCommand({
     printer.rows(consumers, {
       WORKER: ({ consumer, address }: ConsumerRow) => consumer ?? address ?? 'unknown',
       QUEUE: ({ queue }) => queue,
-      GROUP: ({ group }) => group,
+      GROUP: ({ group }) => groupText(group),
       SINCE: ({ since }) => age(since),
       WAITING: ({ waiting }) => waiting,
       LANES: ({ leasedLanes }) => leasedLanes,

@@ -230,7 +230,7 @@ export const remove = callCommand({
     const group = call.given.text('--group');
     const queue = call.given.required('queue');
     const lane = call.given.text('lane');
-    if (lane === '') throw new UsageError('the lane is empty: nothing was changed');
+    if (lane === '') throw new UsageError('the lane name is empty: nothing was changed');
     if (lane !== undefined && group !== undefined) throw new UsageError('name a lane or a --group, not both');
     if (lane !== undefined) await deleteLane(call, queue, lane);
     else await (group === undefined ? deleteQueue(call, queue) : deleteGroup(call, queue, group));

@@ -4,7 +4,7 @@ import { type GroupRow, LaneError, type QueueRow } from '@lanemq/client';
 import type { ClusterMembers, TenantRow, TierStatus, WhoAmI } from '@lanemq/protocol';
 import { redactCredentials, sizeText } from '../../platform/config/mod.ts';
 import { type Call, callCommand } from '../call.ts';
-import { count, lengthText } from '../printer.ts';
+import { count, groupText, lengthText } from '../printer.ts';
 import { escapeWord } from '../shell-words.ts';
 import { exitCode } from '../terminal.ts';
 import { withReaders } from './queues.ts';
@@ -18,7 +18,7 @@ interface Concern {
 
 function ofGroup({ name, queueName, members, totalLag, maxTimeLag, failing, paused, pausedAt }: GroupRow): Concern[] {
   const command = `lanemq lanes ${escapeWord(queueName)} --group ${escapeWord(name)}`;
-  const place = `group ${name} on ${queueName}`;
+  const place = `${groupText(name) === name ? 'group' : 'the'} ${groupText(name)} on ${queueName}`;
   if (paused) return [{ concern: `${place} is paused since ${pausedAt}`, command }];
   const failures = failing === null ? [] : [{ concern: failing.text, command }];
   if (totalLag === 0 || members > 0) return failures;

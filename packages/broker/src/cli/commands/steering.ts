@@ -2,11 +2,13 @@
 
 import type { QueueBuilder, SeekTarget } from '@lanemq/client';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
-import { count } from '../printer.ts';
+import { count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 
 const requiredGroup = { ...groupFlag, required: true };
+const optionalGroup = { ...groupFlag, meaning: 'Consumer group. Default: the default group.' };
+const groupOf = (given: Call['given']): string => given.text('--group') ?? '__QUEUE_MODE__';
 const requiredLane = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
 
 /** The queue, one lane of it, or a group on it. */
@@ -114,18 +116,21 @@ export const tryNow = callCommand({
   summary: 'Redeliver the next message of a lane now, ending its lease or retry backoff.',
   details: 'The previous consumer may still be processing the message. --all does not revoke leases.',
   operands: [queueOperand, { ...laneOperand, meaning: 'The lane; or --all.' }],
-  flags: [requiredGroup, { flag: '--all', meaning: 'All lanes in retry backoff, for example after an outage.' }],
+  flags: [optionalGroup, { flag: '--all', meaning: 'All lanes in retry backoff, for example after an outage.' }],
   run: async ({ client, given, printer }) => {
-    const [queue, lane, group] = [given.required('queue'), given.text('lane'), given.required('--group')];
+    const [queue, lane, group] = [given.required('queue'), given.text('lane'), groupOf(given)];
     if (given.has('--all') === (lane !== undefined)) throw new UsageError('name a lane, or give --all');
     if (lane === undefined) {
       const result = await client.admin.tryAllNow(group, queue);
-      printer.result(result, `the next pops of ${group} get what waited in ${count(result.lanes, 'lane')} of ${queue}`);
+      printer.result(
+        result,
+        `the next pops of ${groupText(group)} get what waited in ${count(result.lanes, 'lane')} of ${queue}`,
+      );
       return;
     }
     const result = await client.admin.tryNow(group, queue, lane);
     const warning = result.endedLease ? '; the previous consumer may still be processing it' : '';
-    printer.result(result, `the next pop of ${group} gets offset ${result.nextOffset} of ${lane}${warning}`);
+    printer.result(result, `the next pop of ${groupText(group)} gets offset ${result.nextOffset} of ${lane}${warning}`);
   },
 });
 
@@ -136,7 +141,7 @@ export const giveUp = callCommand({
   details: 'Use `lanemq redrive` to redeliver it.',
   operands: [queueOperand, requiredLane],
   flags: [
-    requiredGroup,
+    optionalGroup,
     {
       flag: '--offset',
       value: 'number',
@@ -145,11 +150,11 @@ export const giveUp = callCommand({
     { flag: '--reason', value: 'text', meaning: 'Error text of the dead letter. Default: the last failure.' },
   ],
   run: async ({ client, given, printer }) => {
-    const [queue, lane, group] = [given.required('queue'), given.required('lane'), given.required('--group')];
+    const [queue, lane, group] = [given.required('queue'), given.required('lane'), groupOf(given)];
     const head = async () => (await client.admin.why(queue, lane, group)).groups[0]?.head ?? null;
     const offset = given.number('--offset', 0, Number.MAX_SAFE_INTEGER) ?? (await head());
     if (offset === null) {
-      printer.say(`${group} has acked every message of ${lane}`);
+      printer.say(`${groupText(group)} has acked every message of ${lane}`);
       return exitCode.nothing;
     }
     const reason = given.text('--reason');
@@ -159,7 +164,7 @@ export const giveUp = callCommand({
     });
     printer.result(
       result,
-      `offset ${offset} of ${lane} is a dead letter of ${group}, which continues at ${result.nextOffset}`,
+      `offset ${offset} of ${lane} is a dead letter of ${groupText(group)}, which continues at ${result.nextOffset}`,
     );
     return exitCode.done;
   },

@@ -3,6 +3,8 @@
  * retry budget, and the records that are given up.
  */
 
+import { returnRate } from '../readiness/group-limits.ts';
+import { returnPartitionRate } from '../readiness/partition-rate.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import { type Queue, type Subscription, usPerMs } from '../state/queue.ts';
 import { unresolved } from './ack-resolve.ts';
@@ -80,6 +82,8 @@ export class Settlement {
   #isCharged = false;
   /** The failure that ended the lease; null = none did. */
   #failure: { readonly leaseStamp: number; readonly error: string | null } | null = null;
+  /** Stamp of a lease that is returned whole before a handler began; 0 = none. */
+  #unbegun = 0;
 
   /** Works out the change; false when there is none to emit. `end`: last offset that the items may name. */
   settle(
@@ -105,6 +109,7 @@ export class Settlement {
     this.#changes = false;
     this.#lastDelivered = -1;
     this.#failure = null;
+    this.#unbegun = 0;
     this.#isCharged = false;
     this.#delayMs = -1;
     this.#retriesBefore = this.record.retryCount;
@@ -122,6 +127,7 @@ export class Settlement {
     this.#context = context;
     this.#filed = null;
     this.#failure = null;
+    this.#unbegun = 0;
     this.#release();
   }
 
@@ -232,6 +238,9 @@ export class Settlement {
     const record = this.record;
     const head = this.#named?.get(signal) as Named;
     if (head.status !== ackStatus.unhandled) this.#failure = { leaseStamp: record.leaseStamp, error: head.error };
+    else if (record.memoStamp !== record.leaseStamp && this.#completedBelow(signal) === record.committed) {
+      this.#unbegun = record.leaseStamp;
+    }
     this.#release();
     this.#commit(this.#completedBelow(signal));
     if (record.backoff) {
@@ -462,6 +471,11 @@ export class Settlement {
         this.#queue.origins.length > 0 ? this.#letterFacts[index]?.origin : undefined,
       );
     });
+    if (this.#unbegun > 0) {
+      returnRate(state, this.#subscription, record, this.#unbegun, nowUs);
+      returnPartitionRate(state, this.#subscription, record.pid, this.#unbegun);
+      this.#context.schedule.rateReturned(this.#subscription);
+    }
     writeCursor(this.#context, record);
     if (this.#failure !== null) {
       if (this.#isCharged) {

@@ -52,6 +52,7 @@ export interface DeliveredPiece {
 
 /** Records of one partition in the answer to a pop. Their offsets are ascending. */
 export interface DeliveredRun {
+  readonly queue: string;
   readonly pid: number;
   /** The partition's name is names[nameStart, nameEnd), in UTF-8; valid, like the pieces, while `encode` runs. */
   readonly names: Uint8Array;
@@ -100,6 +101,10 @@ export interface PopOutcome {
   readonly conflation: boolean;
   readonly conflationConflict: boolean;
   readonly isFiltered?: boolean;
+  /** True when a queue that the pop covers has a rate limit. */
+  readonly isRateLimited?: boolean;
+  /** Of a pop by labels whose group starts with new messages: stamp since which it has been polling them. */
+  readonly pollingSinceUs?: number;
   /** True when the only message may crash its worker. */
   readonly isSuspect?: boolean;
   readonly autopilot: { readonly partitions: number; readonly batch: number } | null;

@@ -9,7 +9,8 @@ import { limits } from '@lanemq/protocol';
 import type { Conditions } from '../links/link-records.ts';
 import { ensureFilter } from '../links/routes.ts';
 import type { Worker } from '../readiness/claim-notes.ts';
-import { rateAllowance, returnRate, useRate } from '../readiness/group-limits.ts';
+import { isRateLimited, rateAllowance, returnRate, useRate } from '../readiness/group-limits.ts';
+import { byPriority, type Labels, queuesWith } from '../readiness/labels.ts';
 import { burstOf, partitionRate } from '../readiness/partition-rate.ts';
 import { taken } from '../readiness/ready-rows.ts';
 import { mayCrashWorker } from '../readiness/suspects.ts';
@@ -54,9 +55,13 @@ export interface PopCommand {
   readonly backoff: boolean;
   /** The client handles each partition by itself, so a failure there cannot fail the others. */
   readonly each?: boolean | undefined;
+  /** Most messages from one partition. */
+  readonly perPartition?: number | undefined;
   readonly autopilot: boolean;
   /** Stamp of the first decision on this pop. The mode `new` starts there, however long the pop waits. */
   readonly arrivedUs: number;
+  /** Of a pop by labels: stamp since which its client has been polling them. */
+  readonly continuedUs?: number | undefined;
   readonly where?: Conditions;
   readonly worker?: Worker | null;
 }
@@ -145,6 +150,8 @@ class Claims {
 function popQueue(context: DecisionContext, command: PopCommand, queueName: string): PopDecision | Refusal {
   const subscription = register(context, queueName, findQueue(context, queueName)?.forGroup(command.group), command);
   if ('ok' in subscription) return subscription;
+  subscription.lastPopUs = context.nowUs;
+  subscription.outrankedBy = null;
   const conflated = subscription.conflation;
   const autopilot = command.autopilot && !command.conflation;
   const width = effectiveWidth(context, command, subscription, autopilot);
@@ -162,6 +169,7 @@ function popQueue(context: DecisionContext, command: PopCommand, queueName: stri
       runs: claims.runs,
       conflation: conflated,
       isFiltered: subscription.queue.group !== null,
+      isRateLimited: isRateLimited(subscription.queue),
       conflationConflict: command.conflation && !conflated,
       autopilot: autopilot ? { partitions: width, batch } : null,
       notes: claims.notes,
@@ -193,28 +201,21 @@ function effectiveWidth(
   return Math.min(Math.max(1, command.partitions ?? byDefault), limits.popPartitionsMax);
 }
 
-function popDiscover(
-  context: DecisionContext,
-  command: PopCommand,
-  labels: { namespace: string | null; task: string | null },
-): PopDecision | Refusal {
-  const found: Queue[] = [];
-  for (const queue of context.state.queues.of(context.tenant).values()) {
-    if (labels.namespace !== null && queue.namespace !== labels.namespace) continue;
-    if (labels.task !== null && queue.task !== labels.task) continue;
-    found.push(queue.forGroup(command.group));
-  }
-  // Queues that were passed over because their next message must be alone in an answer come first: otherwise a queue
-  // that always has messages would keep them waiting for ever. Then by priority; the sort is stable, so equal queues
-  // stay in creation order.
-  const isOwed = (queue: Queue): number => (queue.subscription(command.group)?.isOwed ? 1 : 0);
-  found.sort((a, b) => isOwed(b) - isOwed(a) || b.options.priority - a.options.priority);
-  const width = Math.min(Math.max(1, command.partitions ?? 1), limits.popPartitionsMax);
+function popDiscover(context: DecisionContext, command: PopCommand, labels: Labels): PopDecision | Refusal {
+  const { state, schedule, tenant } = context;
+  const queues = queuesWith(state, tenant, labels).map((queue) => queue.forGroup(command.group));
+  const firstUs = Math.min(command.arrivedUs, command.continuedUs ?? command.arrivedUs);
+  const startsNew = requestedStart(command).mode === 'new';
+  const polling = startsNew ? schedule.labelPolls.note(context, command.group, labels, queues, firstUs) : null;
+  // All messages of a queue that was created while the group was polling are new to it.
+  const fromStart: PopCommand = { ...command, subscriptionMode: 'all', subscriptionFrom: null };
   const claims = new Claims(effectiveBatch(command, false));
+  const ready: Subscription[] = [];
   let refusal: Refusal | null = null;
   let registrations = 0;
-  for (const queue of found) {
-    const subscription = register(context, queue.name, queue, command);
+  for (const queue of queues) {
+    const isLater = polling !== null && queue.base.createdAtUs >= polling.lastUs;
+    const subscription = register(context, queue.name, queue, isLater ? fromStart : command);
     if ('ok' in subscription) {
       // A new queue beyond the quota does not keep the group from the others.
       refusal ??= subscription;
@@ -222,11 +223,12 @@ function popDiscover(
       continue;
     }
     registrations++;
+    subscription.lastPopUs = context.nowUs;
+    subscription.outrankedBy = null;
     claims.passedOver ??= passedOver(subscription, command);
-    if (claims.runs.length >= width || claims.budget <= 0) continue;
-    claimReady(context, command, subscription, claims, width);
-    subscription.isOwed = claims.leftSuspect;
+    if (schedule.readyCount(subscription) > 0) ready.push(subscription);
   }
+  claimInTurn(context, command, ready, claims);
   if (refusal !== null && registrations === 0) return refusal;
   return {
     outcome: {
@@ -238,6 +240,8 @@ function popDiscover(
       runs: claims.runs,
       conflation: false,
       isFiltered: false,
+      isRateLimited: queues.some(isRateLimited),
+      ...(polling !== null && { pollingSinceUs: polling.sinceUs }),
       conflationConflict: false,
       autopilot: null,
       notes: claims.notes,
@@ -248,6 +252,30 @@ function popDiscover(
     isLimited: claims.isLimited,
     subscription: null,
   };
+}
+
+/** Claims from the queues of the highest priority first. Those of one priority take turns, a partition at a time. */
+function claimInTurn(context: DecisionContext, command: PopCommand, ready: Subscription[], claims: Claims): void {
+  const width = Math.min(Math.max(1, command.partitions ?? 1), limits.popPartitionsMax);
+  const isFull = (): boolean => claims.runs.length >= width || claims.missing.length >= width || claims.budget <= 0;
+  let served: Queue | null = null;
+  for (const level of byPriority(ready)) {
+    // A subscription that delivers joins the end of its level again.
+    for (const subscription of level) {
+      const { queue } = subscription;
+      if (isFull()) {
+        if (served !== null && served.options.priority > queue.options.priority) subscription.outrankedBy = served.name;
+        continue;
+      }
+      const runs = claims.runs.length;
+      claimReady(context, command, subscription, claims, width, runs + 1);
+      subscription.isOwed = claims.leftSuspect;
+      if (claims.runs.length === runs) continue;
+      subscription.turn = ++context.schedule.turns;
+      served = queue;
+      level.push(subscription);
+    }
+  }
 }
 
 function popPartition(
@@ -318,6 +346,7 @@ function popPartition(
       runs: claims.runs,
       conflation: subscription?.conflation ?? false,
       isFiltered: queue?.group === command.group,
+      isRateLimited: queue !== undefined && isRateLimited(queue),
       conflationConflict: command.conflation && !(subscription?.conflation ?? false),
       autopilot: null,
       notes: claims.notes,
@@ -398,8 +427,9 @@ function claimReady(
   subscription: Subscription,
   claims: Claims,
   width: number,
+  runsMax = width,
 ): void {
-  while (claims.runs.length < width && claims.missing.length < width && claims.budget > 0) {
+  while (claims.runs.length < runsMax && claims.missing.length < width && claims.budget > 0) {
     // A shard with nothing to deliver must not borrow leases from the others.
     const isIdle = subscription.queue.spread > 1 && context.schedule.readyCount(subscription) === 0;
     if (!context.schedule.hasRoom(subscription, !command.commitOnDelivery && !isIdle, context.nowUs)) {
@@ -478,7 +508,7 @@ function claim(
   if (!run.isLetter) record.committed = Math.min(last, Math.max(before, partitions.logStart[slot] - 1));
   const seeded = again >= 0 ? before : record.committed;
   const onlyNewest = subscription.conflation && again < 0;
-  beginRun(record.committed + 1, claims.budget);
+  beginRun(record.committed + 1, Math.min(claims.budget, command.perPartition ?? claims.budget));
   // A lease that is still in the row has ended without being settled completely.
   const isLost = record.leaseStamp !== 0 && record.backoff;
   const aloneThrough =
@@ -583,13 +613,15 @@ function claim(
   record.aloneThrough = aloneThrough > record.committed ? aloneThrough : -1;
   writeCursor(context, record);
   useRate(subscription, count, nowUs);
+  subscription.unbegun?.delete(pid);
   const { counters } = queue;
   counters.delivered += count;
   if (attempt === 1 && again < 0) counters.lagUsMax = Math.max(counters.lagUsMax, nowUs - run.stampUs);
   claims.budget = isAlone ? 0 : claims.budget - count;
   const nameStart = partitions.nameStart(slot);
   const nameEnd = partitions.nameEnd(slot);
-  claims.runs.push({ pid, names: partitions.names, nameStart, nameEnd, attempt, isRedriven: run.isLetter, pieces });
+  const { names } = partitions;
+  claims.runs.push({ queue: queue.name, pid, names, nameStart, nameEnd, attempt, isRedriven: run.isLetter, pieces });
 }
 
 /**
@@ -860,10 +892,8 @@ export function handBack(context: DecisionContext, leaseStamp: number): void {
     if (subscription !== undefined) {
       cursors.read(row, partitions.pid[cursors.slot[row]], record);
       if (record.revisits) enterRevisit(state, record);
-      const span = record.leaseEnd - record.committed;
-      const cancelled =
-        state.due.size === 0 ? 0 : state.due.cancelledIn(record.pid, record.committed + 1, record.leaseEnd);
-      returnRate(subscription, record.conflated ? 1 : span - cancelled);
+      returnRate(state, subscription, record, leaseStamp, context.nowUs);
+      context.schedule.rateReturned(subscription);
       record.leaseStamp = 0;
       // No delivery is counted when the message has expired in the meantime.
       record.attemptCount = Math.max(0, record.attemptCount - 1);

@@ -7,8 +7,10 @@
  * after a restart the bucket is full. Queues with neither option cost nothing here.
  */
 
+import type { CursorRecord } from '../record-kinds.ts';
+import type { BrokerState } from '../state/broker-state.ts';
 import { type LimitGate, leaseRoom } from '../state/limit-gate.ts';
-import { type Subscription, usPerSecond } from '../state/queue.ts';
+import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
 
 /** Size of the bucket: the records of this many seconds may be delivered at once. */
 export const burstSeconds = 0.1;
@@ -18,6 +20,11 @@ const slack = 1e-6;
 export function hasLimits(subscription: Subscription): boolean {
   const { queue } = subscription;
   return queue.leasedMax > 0 || queue.perSecondMax > 0;
+}
+
+/** True when a rate may apply to messages of the queue. Workers then do not let them wait for a handler. */
+export function isRateLimited({ perSecondMax, partitionRate, base }: Queue): boolean {
+  return perSecondMax > 0 || partitionRate > 0 || base.rateOverrides.size > 0;
 }
 
 /** Number of records that the rate lets the group have now. */
@@ -40,10 +47,30 @@ export function useRate(subscription: Subscription, count: number, nowUs: number
   subscription.rateFreeAtUs = Math.max(nowUs, subscription.rateFreeAtUs) + (count * usPerSecond) / perSecondMax;
 }
 
-/** Takes back records from the rate that were returned before a client saw them. */
-export function returnRate(subscription: Subscription, count: number): void {
+/**
+ * Takes back a lease of which no handler saw a record. Only the part of the bucket that has not refilled since is
+ * returned, or the group would get it twice.
+ */
+export function returnRate(
+  { due }: BrokerState,
+  subscription: Subscription,
+  { pid, committed, leaseEnd, conflated }: CursorRecord,
+  leaseStamp: number,
+  nowUs: number,
+): void {
   const { perSecondMax } = subscription.queue;
-  if (perSecondMax > 0) subscription.rateFreeAtUs -= (count * usPerSecond) / perSecondMax;
+  if (perSecondMax === 0) return;
+  const intervalUs = usPerSecond / perSecondMax;
+  const cancelled = due.size === 0 ? 0 : due.cancelledIn(pid, committed + 1, leaseEnd);
+  const usedUs = (conflated ? 1 : leaseEnd - committed - cancelled) * intervalUs;
+  subscription.rateFreeAtUs -= Math.max(0, Math.min(usedUs, leaseStamp + burstUs(intervalUs) - nowUs));
+}
+
+/** After a change of the rate: what a lower rate has used holds the group back no longer than the new one would. */
+export function adoptRate(subscription: Subscription, nowUs: number): void {
+  const { perSecondMax } = subscription.queue;
+  if (perSecondMax === 0) return;
+  subscription.rateFreeAtUs = Math.min(subscription.rateFreeAtUs, nowUs + burstUs(usPerSecond / perSecondMax));
 }
 
 /** True when the group may get another partition now. `leases`: the delivery will lease the partition. */

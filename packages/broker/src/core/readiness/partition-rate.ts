@@ -23,6 +23,18 @@ export function burstOf(rate: number): number {
   return rate === 0 ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(rate * burstSeconds));
 }
 
+/** Most messages that the rates of a queue are sure to allow in one delivery. */
+export function smallestBurst({ perSecondMax, partitionRate, base }: Queue): number {
+  return base.rateOverrides.size > 0 ? 1 : Math.min(burstOf(perSecondMax), burstOf(partitionRate));
+}
+
+/** Notes that no handler saw a message of a lease, which then does not count against its partition's rate. */
+export function returnPartitionRate(state: BrokerState, subscription: Subscription, pid: number, stamp: number): void {
+  if (partitionRate(state, subscription.queue, state.slotOf(pid)) === 0) return;
+  subscription.unbegun ??= new Map();
+  subscription.unbegun.set(pid, stamp);
+}
+
 /** Stamp before which the rate allows the cursor no delivery; 0 = there is no limit. */
 export function throttledUntilUs(state: BrokerState, subscription: Subscription, row: number): number {
   const { cursors } = state;
@@ -32,6 +44,7 @@ export function throttledUntilUs(state: BrokerState, subscription: Subscription,
   // The memo has the last lease that got an ack.
   const isUnacked = claim >= 0 && cursors.leaseStamp[claim] > cursors.memoStamp[row];
   const stampUs = isUnacked ? cursors.leaseStamp[claim] : cursors.memoStamp[row];
+  if (subscription.unbegun?.get(state.partitions.pid[cursors.slot[row]]) === stampUs) return 0;
   const span = isUnacked ? cursors.leaseEnd[claim] - cursors.attemptOffset[claim] + 1 : cursors.memoCount[row];
   const count = Math.min(span, subscription.conflation ? 1 : burstOf(rate));
   return stampUs === 0 ? 0 : stampUs + Math.ceil((count * usPerSecond) / rate);

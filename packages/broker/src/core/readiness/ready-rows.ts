@@ -48,6 +48,8 @@ export class ReadyRows {
   #returned = 0;
   /** Index of the next partition that the walk over the backlog looks at. */
   backfillAt = 0;
+  /** Stamp at which a pop last asked for a row. */
+  takenUs = 0;
   /** While there is one, it chooses the rows; their entries here become stale. See sweep.ts. */
   sweep: { next(isReady: (row: number) => boolean): number } | null = null;
   #marks = 0;

@@ -28,7 +28,8 @@ import type { Queue, Subscription } from '../state/queue.ts';
 import { ClaimNotes } from './claim-notes.ts';
 import { Deadlines } from './deadlines.ts';
 import { Expiry } from './expiry.ts';
-import { hasLimits, hasRoom, RateWaits } from './group-limits.ts';
+import { adoptRate, hasLimits, hasRoom, RateWaits } from './group-limits.ts';
+import { LabelPolls } from './labels.ts';
 import { throttledUntilUs } from './partition-rate.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
 import { Suspects } from './suspects.ts';
@@ -76,6 +77,8 @@ export interface ReadyListener {
   /** The subscription may have a backlog to walk. */
   subscriptionReady(subscription: Subscription): void;
   queueRemoved(queue: Queue): void;
+  /** The queue is new, or has other labels. */
+  labelsChanged(queue: Queue): void;
   /** Up to about `rows` partitions have become ready at once, without a `rowReady` for each. */
   manyReady(subscription: Subscription, rows: number): void;
   /** The subscription was deleted. */
@@ -105,6 +108,9 @@ export class Schedule implements StateObserver {
   leasedCount = 0;
   #builtAtUs = 0;
   readonly rateWaits = new RateWaits();
+  readonly labelPolls = new LabelPolls();
+  /** Turns that pops by labels have given to queues. */
+  turns = 0;
   readonly notes: ClaimNotes;
   readonly suspects: Suspects;
   /** Rows whose next record is damaged on disk, and since when that is known. In memory only: a restart reads them again. */
@@ -184,14 +190,14 @@ export class Schedule implements StateObserver {
 
   /**
    * Time since which the partition that the group's next pop gets has been ready, exact to a second; 0 = none is, or the group is
-   * paused. Of a backlog that was never walked it is the time of the last pop. Times before a restart are not known.
+   * paused. Of a backlog that was never walked it is the time of the last `take`. Times before a restart are not known.
    */
   waitingSinceUs(subscription: Subscription): number {
     if (subscription.isPaused) return 0;
     const second = this.#line(subscription.number).oldestSecond();
     if (second >= 0) return second * usPerSecond;
     if (this.#backlog(subscription) === 0 || subscription.pending() === 0) return 0;
-    return Math.max(this.#builtAtUs, subscription.lastPopUs, subscription.createdAtUs);
+    return Math.max(this.#builtAtUs, this.#line(subscription.number).takenUs, subscription.createdAtUs);
   }
 
   #backlog(subscription: Subscription): number {
@@ -204,9 +210,9 @@ export class Schedule implements StateObserver {
    * walk over the backlog must go on in another turn. The caller claims the row or gives it back.
    */
   take(subscription: Subscription): number {
-    subscription.lastPopUs = this.nowUs;
-    if (subscription.isPaused) return taken.none;
     const line = this.#line(subscription.number);
+    line.takenUs = this.nowUs;
+    if (subscription.isPaused) return taken.none;
     // Blocks read from disk for this group come before the rest of its backlog. Otherwise the walk would go on to other
     // partitions that must be read, and deliver nothing before its end.
     if (line.hasReturned) {
@@ -485,7 +491,15 @@ export class Schedule implements StateObserver {
     return false;
   }
 
+  rateReturned(subscription: Subscription): void {
+    if (subscription.queue.perSecondMax > 0) this.#listener.roomAgain(subscription);
+  }
+
   // Events from the state.
+
+  labelsChanged(queue: Queue): void {
+    this.#listener.labelsChanged(queue);
+  }
 
   partitionAdded(queue: Queue, _slot: number): void {
     // A group that has walked its whole backlog need not look at a new partition, which is still empty.
@@ -556,6 +570,8 @@ export class Schedule implements StateObserver {
   subscriptionRemoved(subscription: Subscription): void {
     this.#lines.delete(subscription.number);
     this.rateWaits.forget(subscription);
+    const { queue, group } = subscription;
+    if (queue.subscription(group) === undefined) this.labelPolls.groupDeleted(queue.tenant, group);
     // Records that only this group had not consumed may expire now.
     this.expiry.queueChanged(subscription.queue);
     this.#listener.subscriptionRemoved(subscription);
@@ -653,7 +669,10 @@ export class Schedule implements StateObserver {
   }
 
   limitsChanged(queue: Queue): void {
-    for (const subscription of queue.subscriptions) this.#listener.roomAgain(subscription);
+    for (const subscription of queue.subscriptions) {
+      adoptRate(subscription, this.nowUs);
+      this.#listener.roomAgain(subscription);
+    }
   }
 
   partitionRemoved(slot: number): void {

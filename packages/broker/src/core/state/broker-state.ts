@@ -94,6 +94,8 @@ export interface StateObserver {
   slotsRemoved(queue: Queue, positions: readonly number[]): void;
   /** The limits of groups on the queue (leased partitions, records per second) changed. */
   limitsChanged(queue: Queue): void;
+  /** The queue is new, or has another namespace or task. */
+  labelsChanged(queue: Queue): void;
   partitionRemoved(slot: number): void;
   queueRemoved(queue: Queue): void;
   /** The subscription was deleted. Its cursor rows still exist, without a meaning. */
@@ -275,8 +277,9 @@ export class BrokerState implements RecordHandlers {
     const existing = this.queueByNumber.get(record.number);
     if (existing !== undefined) {
       const wasPaused = existing.pausedAtUs !== 0;
-      const { leasedMax, perSecondMax } = existing;
+      const { leasedMax, perSecondMax, namespace, task } = existing;
       const changed = existing.set(record);
+      if (existing.namespace !== namespace || existing.task !== task) this.observer?.labelsChanged(existing);
       if (changed.holds) this.observer?.holdsChanged(existing);
       if (changed.expiry) this.observer?.expiryChanged(existing);
       if (existing.leasedMax !== leasedMax || existing.perSecondMax !== perSecondMax) {
@@ -293,6 +296,7 @@ export class BrokerState implements RecordHandlers {
       );
       const queue = this.addQueue(record);
       this.nextQueueNumber = Math.max(this.nextQueueNumber, queue.number + 1);
+      this.observer?.labelsChanged(queue);
     }
     this.noteTimedPause(this.queueByNumber.get(record.number) as Queue);
     this.#seen(record.createdAtUs);

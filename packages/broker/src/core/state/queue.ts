@@ -367,6 +367,11 @@ export class Subscription {
   lastPopUs = 0;
   /** Derived, kept by pops by namespace or task: the last one left a message here that must be alone in an answer. */
   isOwed = false;
+  /** Derived, kept by the same pops: the number of the last turn, and the queue of higher priority that filled the last one. */
+  turn = 0;
+  outrankedBy: string | null = null;
+  /** Derived: stamps of leases that were returned unhandled, by pid, until the next delivery. See partition-rate.ts. */
+  unbegun: Map<number, number> | null = null;
   /** Records removed before the group had settled them, counted since this state was loaded. */
   missed = 0;
   /** Kept by the group limits: stamp at which the rate allows the next record, microseconds. See group-limits.ts. */

@@ -116,7 +116,8 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       const often = failures === 1 ? 'once' : `${failures} times`;
       const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
       const next = until === '' ? '' : `; next retry at ${until}`;
-      const end = failuresMax === null ? '' : `, and dead-lettered after ${counted(failuresMax, 'failure')}`;
+      const end =
+        failuresMax === null ? '' : `; it will be dead-lettered if it reaches ${counted(failuresMax, 'failure')}`;
       return sentence(`message ${offset} failed ${often} for ${who}${since}${last}${next}${end}`);
     }
     case 'damaged': {
@@ -155,7 +156,10 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
         `message ${head} is ready, but no worker of ${who} has polled${since || ' since the broker was started'}`,
       );
     case 'in_line': {
-      const { lanesBefore } = reason;
+      const { lanesBefore, outrankedBy } = reason;
+      if (outrankedBy !== undefined) {
+        return sentence(`message ${head} is ready, but queue ${outrankedBy} has a higher priority and is served first`);
+      }
       const when = lanesBefore === 0 ? 'comes next' : `comes after at most ${counted(lanesBefore, 'other lane')}`;
       return sentence(`message ${head} is ready and ${when}`);
     }

@@ -222,11 +222,13 @@ export class LaneReads {
     const isWanted = (queue: string, group: string): boolean =>
       (filter.queue === null || queue === filter.queue) && (filter.group === null || group === filter.group);
     let looked = 0;
-    for (const { caller, group, queueName, waitsSinceUs, worker } of parkedPops.all()) {
+    for (const pop of parkedPops.all()) {
       if (++looked % walkStepRows === 0) yield walkStepRows;
-      if (caller.tenant !== tenant || !isWanted(queueName, group)) continue;
-      const row = workerIn(found, queueName, group, worker, waitsSinceUs);
-      row.waiting++;
+      const { caller, group, waitsSinceUs, worker } = pop;
+      for (const name of caller.tenant === tenant ? parkedPops.queuesOf(pop) : []) {
+        if (++looked % walkStepRows === 0) yield walkStepRows;
+        if (isWanted(name, group)) workerIn(found, name, group, worker, waitsSinceUs).waiting++;
+      }
     }
     let leasesNotKnown = 0;
     // A worker may have very many lanes: it is looked up by the number of its group first.

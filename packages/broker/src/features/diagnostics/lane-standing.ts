@@ -168,7 +168,8 @@ function reasonsOf(
   if (!isReady) return reasons;
   if (hasWorker(session, subscription)) {
     const lanesBefore = schedule.lanesBefore(subscription, slot, row);
-    return [...reasons, { kind: 'in_line', sinceUs: 0, untilUs: 0, lanesBefore }];
+    const { outrankedBy } = subscription;
+    return [...reasons, { kind: 'in_line', sinceUs: 0, untilUs: 0, lanesBefore, ...(outrankedBy && { outrankedBy }) }];
   }
   return [{ kind: 'no_worker', sinceUs: subscription.lastPopUs, untilUs: 0 }, ...reasons];
 }

@@ -1,7 +1,7 @@
 /** The targets of pops, and the HTTP side of routing/pop.ts. */
 
 import { limits } from '@lanemq/protocol';
-import { defaultGroup } from '../../core/mod.ts';
+import { defaultGroup, labelKey } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
@@ -19,6 +19,7 @@ interface PopQuery {
   readonly waitMs: number;
   readonly commitsOnDelivery: boolean;
   readonly setsGroup: boolean;
+  readonly labels: string;
 }
 
 /** Null for an invalid query, which a shard then explains. */
@@ -31,6 +32,7 @@ function readQuery(query: string): PopQuery | null {
       waitMs: parameters.flag('wait') ? timeoutMs : 0,
       commitsOnDelivery: parameters.flag('autoAck') || parameters.flag('commitOnDelivery'),
       setsGroup: parameters.flag('conflation') || parameters.text('where') !== null,
+      labels: labelKey({ namespace: parameters.name('namespace'), task: parameters.name('task') }),
     };
   } catch (error) {
     if (error instanceof BadParameter) return null;
@@ -70,15 +72,25 @@ export function poppedQueue(spread: SpreadRequest): Way {
     void pop(spread, query).catch((error) => failUnexpectedly(call.services, call.request, call.response, error));
 }
 
+/** Longest wait of a pop by labels while a queue is being created, whose shards are not known yet. */
+const changingWaitMs = 250;
+
 function routedPop(
   spread: SpreadRequest,
   queue: string,
-  { group, waitMs, commitsOnDelivery }: PopQuery,
+  { group, waitMs, commitsOnDelivery, labels }: PopQuery,
 ): RoutedPop<ShardAnswer> {
+  const isByLabels = queue === '';
+  const labelsWaitMs = spread.call.services.options.isQueenMode
+    ? 0
+    : spread.tenant.isChanging
+      ? changingWaitMs
+      : waitMs;
   return new RoutedPop(spread.routing, {
-    key: `${queue}\n${group}`,
-    shards: queue === '' ? spread.shards : spread.laneShards(queue),
-    waitMs: queue === '' ? 0 : waitMs,
+    key: `${queue}\n${group}${isByLabels ? labels : ''}`,
+    isByLabels,
+    shards: isByLabels ? spread.shards : spread.laneShards(queue),
+    waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,
     commitsOnDelivery,
     tenant: () => spread.tenant,
     attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe),
@@ -109,14 +121,23 @@ function attempt(
   commits: boolean,
 ): Pending<Popped<ShardAnswer>> {
   const wait = how.waitMs > 0 ? { timeout: String(how.waitMs) } : { wait: 'false' };
-  const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait } : wait);
+  // The client's own stamp is as good as a question.
+  const isKept = how.continues === '0' && /(^|&)continues=/.test(spread.call.query);
+  const continues = how.continues === undefined || isKept ? {} : { continues: how.continues };
+  const query = changed(spread.call.query, how.isProbe ? { ...probe, ...wait, ...continues } : wait);
   const { answer, withdraw } = spread.ask(shard, { query, headers: askForLease, failsFast: how.failsFast });
   const classify = (response: ShardAnswer): Popped<ShardAnswer> => {
     const leaseStamp = 'code' in response ? -1 : takeLease(response.headers);
-    if (leaseStamp >= 0) return { kind: 'delivered', shard, leaseStamp, response };
+    const at = how.continues === undefined || 'code' in response ? -1 : response.headers.indexOf('LaneMQ-Pop');
+    const popped = {
+      shard,
+      response,
+      pollingSince: at < 0 || 'code' in response ? undefined : response.headers[at + 1],
+    };
+    if (leaseStamp >= 0) return { ...popped, kind: 'delivered', leaseStamp };
     const status = statusOf(response);
     const isFinal = status < 500 || isStale(response) || (commits && mayHaveApplied(response));
-    return { kind: status < 400 ? 'empty' : isFinal ? 'refused' : 'unavailable', shard, leaseStamp: 0, response };
+    return { ...popped, kind: status < 400 ? 'empty' : isFinal ? 'refused' : 'unavailable', leaseStamp: 0 };
   };
   return { answer: answer.then(classify), withdraw };
 }

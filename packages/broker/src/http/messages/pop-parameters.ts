@@ -63,6 +63,7 @@ export function readPopRequest(
   const parameters = new QueryParameters(query);
   const batch = parameters.integer('batch');
   const partitions = parameters.integer('partitions');
+  const perPartition = parameters.integer('perPartition');
   const wait = parameters.flag('wait');
   const timeoutMs = parameters.integer('timeout') ?? limits.popTimeoutMsDefault;
   const leaseSeconds = parameters.integer('leaseSeconds');
@@ -98,7 +99,7 @@ export function readPopRequest(
     group,
     batch: clamped(batch, 1, limits.popBatchMax),
     partitions: clamped(partitions, 1, limits.popPartitionsMax),
-    wait: wait && target !== null,
+    wait,
     timeoutMs: Math.min(timeoutMs, limits.popTimeoutMsMax),
     leaseSeconds: leaseSeconds === null || leaseSeconds <= 0 ? null : Math.min(leaseSeconds, limits.leaseSecondsMax),
     ...start,
@@ -107,6 +108,7 @@ export function readPopRequest(
     backoff: readsBackoff(parameters.text('retryPolicy')),
     autopilot: autopilot && target?.kind === 'queue' && !conflation,
     ...(parameters.flag('each') && { each: true }),
+    ...(perPartition !== null && { perPartition: Math.min(Math.max(perPartition, 1), limits.popBatchMax) }),
     tellsLease,
     namesStart: mode !== null || start.subscriptionFrom !== null,
     isContinued: continued !== null,

@@ -46,7 +46,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   #tellsLease = false;
   #takesFrames = false;
   #namesStart = false;
-  /** Name of this pop for an empty answer; null = the client did not ask for one. */
+  /** What the next pop continues; null = the client did not ask, or need not know. */
   #name: string | null = null;
 
   /** @param target null for a discover pop */
@@ -95,6 +95,8 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   encode(outcome: PopOutcome): void {
     this.#held.hold(0);
     if (this.answered) return;
+    if (outcome.pollingSinceUs !== undefined) this.#name &&= String(outcome.pollingSinceUs);
+    else if (outcome.runs.length > 0) this.#name = null;
     if (outcome.notes !== null) {
       const texts = popWarnings(outcome.group, outcome.notes, this.#namesStart, this.services.times);
       this.warnings = [...texts, ...this.warnings];
@@ -156,7 +158,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       if (answer === null) this.answerEmpty(this.#name === null ? [] : ['LaneMQ-Pop', this.#name]);
       else {
         if (this.#tellsDelivery) this.response.setHeader(deliveryName, String(this.#leaseStamp));
-        if (this.#leaseStamp < 0 && this.#name !== null) this.response.setHeader('LaneMQ-Pop', this.#name);
+        if (this.#name !== null) this.response.setHeader('LaneMQ-Pop', this.#name);
         this.answerBytes(200, this.#answerType, answer);
       }
     } else if (errorTable[failure.code].status === 400) {

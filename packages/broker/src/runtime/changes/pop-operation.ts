@@ -20,6 +20,7 @@ import {
   type PopOutcome,
   type Queue,
   type Refusal,
+  smallestBurst,
 } from '../../core/mod.ts';
 import type { Caller, PopRequest, ReadReply } from '../../engine/mod.ts';
 import { backfillWaitMs } from '../links/backfills.ts';
@@ -74,6 +75,7 @@ export class PopOperation extends Waiter implements Operation {
     this.worker = request.worker ?? null;
     this.queueName = request.target.kind === 'discover' ? '' : request.target.queue;
     this.partition = request.target.kind === 'partition' ? request.target.partition : null;
+    this.labels = request.target.kind === 'discover' ? request.target : null;
   }
 
   /** The client is gone, or no longer wants an answer. */
@@ -113,10 +115,12 @@ export class PopOperation extends Waiter implements Operation {
       conflation: this.#request.conflation,
       backoff: this.#request.backoff,
       each: this.#request.each,
+      perPartition: this.#request.perPartition,
       autopilot: this.#request.autopilot,
       where: this.#request.where ?? null,
       worker: this.worker,
-      arrivedUs: Math.min(nowUs, this.#request.continuedUs ?? nowUs),
+      arrivedUs: this.labels === null ? Math.min(nowUs, this.#request.continuedUs ?? nowUs) : nowUs,
+      continuedUs: this.#request.continuedUs,
     };
   }
 
@@ -135,7 +139,7 @@ export class PopOperation extends Waiter implements Operation {
     const { context } = this.#session;
     this.#command ??= this.#toCommand(context.nowUs);
     if (this.#closing) return this.#answerEmpty();
-    const waits = this.#request.wait && this.#request.target.kind !== 'discover';
+    const waits = this.#request.wait && !(this.labels !== null && context.state.isQueenMode);
     if (waits && !this.#timed) this.#startTimer();
     if (waits && !this.#collected && this.#collects()) return 'parked';
     const decision = decidePop(context, this.#command);
@@ -157,6 +161,9 @@ export class PopOperation extends Waiter implements Operation {
       // Fetched blocks of partitions that another pop has claimed since are useless.
       if (!claimed) this.facts.forgetBlocksBut(new Set(decision.missing.map(({ pid }) => pid)));
       this.#session.loader.loadRows(decision.missing, claimed ? null : this, claimed ? null : this.#reply);
+    }
+    if (this.wokenFor !== null && (claimed || decision.missing.length > 0)) {
+      if (context.schedule.readyCount(this.wokenFor) > 0) this.#session.parkedPops.subscriptionReady(this.wokenFor);
     }
     if (claimed) return this.#answer(decision);
     if (decision.missing.length > 0) {
@@ -188,7 +195,8 @@ export class PopOperation extends Waiter implements Operation {
     this.waitsSinceUs ||= context.nowUs;
     this.facts.forgetBlocks();
     this.#reply.reserve?.(0);
-    if (decision.isLimited) this.#session.parkedPops.parkForRoom(this);
+    this.wokenFor = null;
+    if (decision.isLimited && this.labels === null) this.#session.parkedPops.parkForRoom(this);
     else this.#session.parkedPops.park(this);
     return 'parked';
   }
@@ -312,11 +320,16 @@ export class HandBackOperation implements Operation {
   }
 }
 
-/** Milliseconds for which a waiting pop collects messages at its arrival; 0 when its batch is complete. */
-function collectMs({ state }: Session, request: PopRequest, { tenant }: Caller): number {
+/** Milliseconds for which a waiting pop collects messages at its arrival; 0 when its batch is complete, or as large as a rate allows. */
+function collectMs({ state, schedule }: Session, request: PopRequest, { tenant }: Caller): number {
   if (request.target.kind === 'discover') return 0;
   const queue = state.queues.get(tenant, request.target.queue)?.forGroup(request.group);
   if (queue === undefined || queue.options.minPopWaitTime === 0) return 0;
-  const pending = queue.subscription(request.group)?.pending() ?? 0;
-  return pending >= (request.batch ?? limits.popBatchDefault) ? 0 : queue.options.minPopWaitTime;
+  const subscription = queue.subscription(request.group);
+  const pending = subscription?.pending() ?? queue.retainedRecords;
+  const burst = smallestBurst(queue);
+  // Partitions in which the group has no position may be missing from its count.
+  if (subscription?.isCountExact === false && schedule.readyCount(subscription) >= burst) return 0;
+  if (pending >= burst) return 0;
+  return subscription && pending >= (request.batch ?? limits.popBatchDefault) ? 0 : queue.options.minPopWaitTime;
 }

@@ -1,12 +1,17 @@
 /**
  * Parked pops. When a partition becomes claimable, one pop that could claim it is woken: the pop of its group that has
- * waited longest for this partition, else the one that has waited longest for any. A woken pop that finds nothing parks
- * again.
+ * waited longest for this partition, else for any of the queue, else for its labels. A woken pop that finds nothing
+ * parks again.
  */
 
 import {
   type BrokerState,
+  hasLimits,
+  type Labels,
+  labelKey,
+  labelKeysOf,
   type Queue,
+  queuesWith,
   type ReadyListener,
   type Refusal,
   type Subscription,
@@ -24,6 +29,10 @@ export abstract class Waiter extends ListNode<Waiter> {
   abstract readonly queueName: string;
   /** null = any partition of the queue. */
   abstract readonly partition: string | null;
+  /** Null = the pop names its queue. */
+  labels: Labels | null = null;
+  /** Of a pop by labels: the subscription for which it was woken, though it may take another's messages. */
+  wokenFor: Subscription | null = null;
   /** Who asks; null = not known. */
   worker: Worker | null = null;
   /** Stamp since which the pop waits; 0 = it never did. */
@@ -37,7 +46,7 @@ export abstract class Waiter extends ListNode<Waiter> {
   abstract release(failure: Refusal): void;
 }
 
-const nobody: readonly Subscription[] = [];
+const nobody: readonly never[] = [];
 
 type AppendListener = Pick<ReadyListener, 'slotAppended' | 'queueRemoved'>;
 
@@ -49,6 +58,8 @@ export class Waiters implements ReadyListener {
   readonly #pinned = new TenantNames<Map<string, Map<string, LinkedList<Waiter>>>>();
   /** Pops that wait for room within their group's limits, by queue name and group, oldest first. */
   readonly #limited = new TenantNames<Map<string, LinkedList<Waiter>>>();
+  /** Pops by labels, by group and `labelKey`, oldest first. They wait for messages and for room alike. */
+  readonly #labelled = new TenantNames<Map<string, LinkedList<Waiter>>>();
   count = 0;
   readonly #appends: AppendListener | null;
   readonly #pace: ParkedCount;
@@ -67,10 +78,12 @@ export class Waiters implements ReadyListener {
 
   park(waiter: Waiter): void {
     this.#count(waiter, 1);
-    if (waiter.partition === null) {
-      waitersOf(mapOfQueue(this.#anywhere, waiter), waiter.group).add(waiter);
+    if (waiter.labels !== null) {
+      waitersOf(mapOfName(this.#labelled, waiter, waiter.group), labelKey(waiter.labels)).add(waiter);
+    } else if (waiter.partition === null) {
+      waitersOf(mapOfName(this.#anywhere, waiter), waiter.group).add(waiter);
     } else {
-      waitersOf(mapOf(mapOfQueue(this.#pinned, waiter), waiter.partition), waiter.group).add(waiter);
+      waitersOf(mapOf(mapOfName(this.#pinned, waiter), waiter.partition), waiter.group).add(waiter);
     }
   }
 
@@ -78,33 +91,64 @@ export class Waiters implements ReadyListener {
   parkForRoom(waiter: Waiter): void {
     this.#count(waiter, 1);
     waiter.awaitsRoom = true;
-    waitersOf(mapOfQueue(this.#limited, waiter), waiter.group).add(waiter);
+    waitersOf(mapOfName(this.#limited, waiter), waiter.group).add(waiter);
   }
 
-  #removeLimited(waiter: Waiter): boolean {
-    const byGroup = this.#limited.get(waiter.caller.tenant, waiter.queueName);
-    const waiters = byGroup?.get(waiter.group);
-    if (byGroup === undefined || waiters === undefined || !waiters.remove(waiter)) return false;
+  #removeFrom(maps: TenantNames<Map<string, LinkedList<Waiter>>>, name: string, key: string, waiter: Waiter): boolean {
+    const map = maps.get(waiter.caller.tenant, name);
+    const waiters = map?.get(key);
+    if (map === undefined || waiters === undefined || !waiters.remove(waiter)) return false;
     this.#count(waiter, -1);
-    waiter.awaitsRoom = false;
     if (waiters.size > 0) return true;
-    byGroup.delete(waiter.group);
-    if (byGroup.size === 0) this.#limited.delete(waiter.caller.tenant, waiter.queueName);
+    map.delete(key);
+    if (map.size === 0) maps.delete(waiter.caller.tenant, name);
     return true;
   }
 
   /** Wakes the pop that has waited longest for room. A woken pop wakes the next one, unless it finds no room. */
   wakeForRoom(tenant: number, queueName: string, group: string): void {
-    if (this.#limited.size > 0) this.#wakeFirst(this.#limited.get(tenant, queueName)?.get(group));
+    if (this.#limited.size > 0 && this.#wakeFirst(this.#limited.get(tenant, queueName)?.get(group))) return;
+    if (this.#labelled.size === 0) return;
+    const subscription = this.#state.queues.get(tenant, queueName)?.forGroup(group).subscription(group);
+    if (subscription !== undefined && hasLimits(subscription)) this.#wakeLabelled(subscription);
+  }
+
+  /** The waiting pops of a group whose labels select the queue. */
+  #labelledOf(queue: Queue, group: string): readonly LinkedList<Waiter>[] {
+    const byLabels = this.#labelled.size === 0 ? undefined : this.#labelled.get(queue.tenant, group);
+    return byLabels === undefined ? nobody : labelKeysOf(queue.base).flatMap((key) => byLabels.get(key) ?? []);
+  }
+
+  #wakeLabelled(subscription: Subscription): boolean {
+    const [waiters] = this.#labelledOf(subscription.queue, subscription.group);
+    if (waiters?.oldest) waiters.oldest.wokenFor = subscription;
+    return this.#wakeFirst(waiters);
+  }
+
+  /** A pop of each group registers it on the queue, which then wakes the others as needed. */
+  labelsChanged(queue: Queue): void {
+    for (const group of [...this.#labelled.of(queue.tenant).keys()]) {
+      for (const waiters of this.#labelledOf(queue, group)) this.#wakeFirst(waiters);
+    }
+  }
+
+  /** The names of the queues for which a pop waits. */
+  queuesOf({ caller, labels, queueName }: Waiter): readonly string[] {
+    return labels === null ? [queueName] : queuesWith(this.#state, caller.tenant, labels).map(({ name }) => name);
   }
 
   roomAgain(subscription: Subscription): void {
-    this.wakeForRoom(subscription.queue.tenant, subscription.queue.name, subscription.group);
+    const { queue, group } = subscription;
+    if (!this.#wakeFirst(this.#limited.get(queue.tenant, queue.name)?.get(group))) this.#wakeLabelled(subscription);
   }
 
   /** False when the pop was not parked. */
   remove(waiter: Waiter): boolean {
-    if (waiter.awaitsRoom) return this.#removeLimited(waiter);
+    if (waiter.labels !== null) return this.#removeFrom(this.#labelled, waiter.group, labelKey(waiter.labels), waiter);
+    if (waiter.awaitsRoom) {
+      waiter.awaitsRoom = false;
+      return this.#removeFrom(this.#limited, waiter.queueName, waiter.group, waiter);
+    }
     const byPartition = waiter.partition === null ? null : this.#pinned.get(waiter.caller.tenant, waiter.queueName);
     const byGroup =
       waiter.partition === null
@@ -144,8 +188,9 @@ export class Waiters implements ReadyListener {
   /** All parked pops, those for room within limits first. */
   all(): Waiter[] {
     const found: Waiter[] = [];
-    for (const byGroup of this.#limited.values()) for (const waiters of byGroup.values()) found.push(...waiters);
-    for (const byGroup of this.#anywhere.values()) for (const waiters of byGroup.values()) found.push(...waiters);
+    for (const maps of [this.#limited, this.#anywhere, this.#labelled]) {
+      for (const map of maps.values()) for (const waiters of map.values()) found.push(...waiters);
+    }
     for (const byPartition of this.#pinned.values()) {
       for (const byGroup of byPartition.values()) for (const waiters of byGroup.values()) found.push(...waiters);
     }
@@ -164,8 +209,16 @@ export class Waiters implements ReadyListener {
   passOn(woken: Waiter): void {
     const { caller, queueName, partition, group } = woken;
     const { tenant } = caller;
+    if (woken.labels !== null) {
+      // The next one also registers the group, in case a new queue was the cause.
+      this.#wakeFirst(this.#labelled.get(tenant, group)?.get(labelKey(woken.labels)));
+      if (woken.wokenFor !== null) this.subscriptionReady(woken.wokenFor);
+      return;
+    }
     const pinned = partition === null ? undefined : this.#pinned.get(tenant, queueName)?.get(partition)?.get(group);
-    if (!this.#wakeFirst(pinned)) this.#wakeFirst(this.#anywhere.get(tenant, queueName)?.get(group));
+    if (this.#wakeFirst(pinned) || this.#wakeFirst(this.#anywhere.get(tenant, queueName)?.get(group))) return;
+    const subscription = this.#state.queues.get(tenant, queueName)?.forGroup(group).subscription(group);
+    if (subscription !== undefined) this.#wakeLabelled(subscription);
   }
 
   rowReady(subscription: Subscription, row: number): void {
@@ -180,13 +233,19 @@ export class Waiters implements ReadyListener {
 
   waitingGroups(queue: Queue): readonly Subscription[] {
     const byGroup = this.count === 0 ? undefined : this.#anywhere.get(queue.tenant, queue.name);
+    if (this.#labelled.size > 0 && this.#labelled.of(queue.tenant).size > 0) {
+      const waits = (group: string) => byGroup?.has(group) || this.#labelled.get(queue.tenant, group) !== undefined;
+      return queue.subscriptions.filter(({ group }) => waits(group));
+    }
     if (byGroup === undefined) return nobody;
     return [...byGroup.keys()].flatMap((group) => queue.subscription(group) ?? []);
   }
 
   subscriptionReady(subscription: Subscription): void {
     if (this.count === 0) return;
-    this.#wakeFirst(this.#anywhere.get(subscription.queue.tenant, subscription.queue.name)?.get(subscription.group));
+    const { queue, group } = subscription;
+    if (this.#wakeFirst(this.#anywhere.get(queue.tenant, queue.name)?.get(group))) return;
+    if (this.#labelled.size > 0) this.#wakeLabelled(subscription);
   }
 
   slotAppended(queue: Queue, slot: number): void {
@@ -216,6 +275,8 @@ export class Waiters implements ReadyListener {
       this.#wakeFirst(byGroup.get(group));
     const anywhere = this.#anywhere.get(queue.tenant, queue.name)?.get(group);
     for (let woken = 0; woken < rows && this.#wakeFirst(anywhere); woken++);
+    // Each pop by labels wakes the next while partitions are left.
+    if (rows > 0) this.#wakeLabelled(subscription);
   }
 
   subscriptionRemoved(subscription: Subscription): void {
@@ -223,22 +284,25 @@ export class Waiters implements ReadyListener {
     const { group, queue } = subscription;
     // The registration of these pops was deleted: they end empty, and the next pop registers the group again.
     const byPartition = [...(this.#pinned.get(queue.tenant, queue.name)?.values() ?? [])];
-    for (const byGroup of [this.#anywhere.get(queue.tenant, queue.name), ...byPartition]) {
-      for (const waiter of [...(byGroup?.get(group) ?? [])]) {
-        this.remove(waiter);
-        waiter.end();
-      }
+    const byQueue = [this.#anywhere, this.#limited].map((maps) => maps.get(queue.tenant, queue.name));
+    const named = [...byQueue, ...byPartition].flatMap((byGroup) => byGroup?.get(group) ?? []);
+    for (const waiter of [...named, ...this.#labelledOf(queue, group)].flatMap((waiters) => [...waiters])) {
+      this.remove(waiter);
+      waiter.end();
     }
   }
 
-  /** Number of a group's pops that wait for messages of a queue. */
-  countOf({ tenant, name }: Queue, group: string): number {
+  /** Number of a group's pops that wait for messages of a queue, or for room within its limits. */
+  countOf(queue: Queue, group: string): number {
+    const { tenant, name } = queue;
     let count = this.#anywhere.get(tenant, name)?.get(group)?.size ?? 0;
+    count += this.#limited.get(tenant, name)?.get(group)?.size ?? 0;
+    for (const waiters of this.#labelledOf(queue, group)) count += waiters.size;
     for (const byGroup of this.#pinned.get(tenant, name)?.values() ?? []) count += byGroup.get(group)?.size ?? 0;
     return count;
   }
 
-  /** Number of pops that wait for messages of a queue, or for room within its limits. */
+  /** Number of pops that name a queue and wait. */
   countOfQueue({ tenant, name }: Queue): number {
     if (this.count === 0) return 0;
     let count = 0;
@@ -267,11 +331,15 @@ export class Waiters implements ReadyListener {
   }
 }
 
-function mapOfQueue<Value>(maps: TenantNames<Map<string, Value>>, { caller, queueName }: Waiter): Map<string, Value> {
-  let map = maps.get(caller.tenant, queueName);
+function mapOfName<Value>(
+  maps: TenantNames<Map<string, Value>>,
+  { caller, queueName }: Waiter,
+  name = queueName,
+): Map<string, Value> {
+  let map = maps.get(caller.tenant, name);
   if (map === undefined) {
     map = new Map();
-    maps.set(caller.tenant, queueName, map);
+    maps.set(caller.tenant, name, map);
   }
   return map;
 }

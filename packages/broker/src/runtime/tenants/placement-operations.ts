@@ -27,11 +27,11 @@ export class PlacementOperations implements PlacementEngine {
     return epoch !== undefined && epoch < (this.#session.state.tenants.find(tenant)?.epoch ?? 0);
   }
 
-  /** The queue has begun to change since the request was routed. */
+  /** The queue has begun to change since the request was routed. '' = any, for a pop by labels. */
   hasMoved(caller: Caller, queue: string): boolean {
     if (!this.isStale(caller)) return false;
     const { lastChanged } = this.#session.state.tenants.of(caller.tenant);
-    return lastChanged.queue === queue && (caller.epoch ?? 0) < lastChanged.epoch;
+    return (queue === '' || lastChanged.queue === queue) && (caller.epoch ?? 0) < lastChanged.epoch;
   }
 
   #write(record: PlacementRecord): void {
@@ -39,7 +39,7 @@ export class PlacementOperations implements PlacementEngine {
     journal.write.placement(record);
     if (record.state !== 'changing') return;
     for (const pop of parkedPops.all())
-      if (pop.caller.tenant === record.tenant && pop.queueName === record.queue) pop.end();
+      if (pop.caller.tenant === record.tenant && (pop.labels !== null || pop.queueName === record.queue)) pop.end();
   }
 
   place(change: PlacementRecord, reply: Reply<TenantPlacements>): void {

@@ -70,11 +70,13 @@ export class ClaimSums {
       return sum;
     };
     let looked = 0;
-    for (const { caller, group, queueName, worker } of parkedPops.all()) {
-      if (++looked % walkStepRows === 0) yield walkStepRows;
-      const queue = state.queues.get(caller.tenant, queueName);
-      const subscription = queue?.forGroup(group).subscription(group);
-      if (subscription !== undefined) sumOf(subscription.number).workers.add(nameOf(worker));
+    for (const pop of parkedPops.all()) {
+      const { caller, group, worker } = pop;
+      for (const name of parkedPops.queuesOf(pop)) {
+        if (++looked % walkStepRows === 0) yield walkStepRows;
+        const subscription = state.queues.get(caller.tenant, name)?.forGroup(group).subscription(group);
+        if (subscription !== undefined) sumOf(subscription.number).workers.add(nameOf(worker));
+      }
     }
     for (let claim = 0; claim < cursors.claimLimit; claim++) {
       if (claim % walkStepRows === walkStepRows - 1) yield walkStepRows;

@@ -69,6 +69,8 @@ export class OpenPops {
       const isMeant = target.kind === 'discover' ? this.queuesOf(request).includes(queue) : target.queue === queue.name;
       if (!isMeant) return false;
       const start = requestedStart(request, submittedUs);
+      // A group gets all of a queue that was created while it was polling by labels.
+      if (target.kind === 'discover' && start.mode === 'new' && facts.mode === 'all') return true;
       if (start.mode !== facts.mode) return false;
       return start.mode === 'new'
         ? facts.sinceUs >= submittedUs && facts.sinceUs <= nowUs
