@@ -86,7 +86,7 @@ export interface Pop {
   pop: PopResponses & { route: 'GET pop/queue/{queue}'; query: PopQuery };
   /** Leases messages from one partition. */
   popPartition: PopResponses & { route: 'GET pop/queue/{queue}/partition/{partition}'; query: PopQuery };
-  /** Leases messages from all queues with a `namespace` or `task` label. Each message names its `queue`. */
+  /** Leases messages from all queues with a `namespace` or `task` label. Each message names its `queue`, except with `frames`. */
   popByLabels: PopResponses & { route: 'GET pop'; query: PopQuery & Q.ByLabels };
 }
 

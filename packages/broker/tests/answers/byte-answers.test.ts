@@ -210,6 +210,7 @@ describe('the answer of a pop', () => {
                 createdAt: isoTime(append.stampUs),
                 partitionId: String(each.pid),
                 partition: each.partition,
+                ...(made.queue === '' && { queue: 'shop.mail' }),
                 leaseId,
                 consumerGroup: made.group,
                 deliveryAttempt: each.attempt,
@@ -220,6 +221,7 @@ describe('the answer of a pop', () => {
           });
           const names = Buffer.from(each.partition);
           return {
+            queue: 'shop.mail',
             pid: each.pid,
             names,
             nameStart: 0,
@@ -248,7 +250,9 @@ describe('the answer of a pop', () => {
         const writer = new ByteWriter(16);
         const isFramed = new FramedPopWriter(writer, identity, times).write(outcome, made.tellsLease);
         assert.equal(isFramed, !made.conflation && !made.conflationConflict);
-        if (isFramed) assert.deepEqual(readFramedPop(writer.take()), JSON.parse(JSON.stringify(expected)));
+        // Frames do not name the queue of a message.
+        const framed = { ...expected, messages: messages.map((message) => ({ ...message, queue: undefined })) };
+        if (isFramed) assert.deepEqual(readFramedPop(writer.take()), JSON.parse(JSON.stringify(framed)));
       }),
     );
   });
