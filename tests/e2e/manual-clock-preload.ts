@@ -19,6 +19,8 @@ const timers = new Set<Timer>();
 hostSources.wallUs = () => (state.originMs + state.elapsedMs + state.aheadMs) * 1000;
 hostSources.monotonicUs = () => state.elapsedMs * 1000;
 hostSources.uptimeUs = hostSources.monotonicUs;
+// The threads pass through the same times, one after the other.
+hostSources.catchUpUsMax = 0;
 hostSources.boot = () => `boot ${state.boot}`;
 
 SystemScheduler.prototype.after = (delayMs, task) => {

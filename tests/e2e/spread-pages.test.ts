@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import type { Activity, ChangedPage, FetchedEntry, Redrive, TenantPage, TenantRow } from '@lanemq/protocol';
 import type { PopBody } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed, until } from './clock.ts';
+import { until } from './clock.ts';
 
 const lanes = Array.from({ length: 20 }, (_, i) => `lane-${String(i).padStart(2, '0')}`);
 
@@ -20,8 +20,6 @@ describe('a spread queue with twenty lanes', () => {
 
   async function push(partition: string, more: object = {}): Promise<void> {
     await send('POST', '/api/v1/push', { items: [{ queue: 'orders', partition, payload: partition, ...more }] });
-    // Lists merge the shards by stamp, and the clocks of two shards can differ by a few milliseconds.
-    await passed(25);
   }
 
   before(async () => {

@@ -7,14 +7,14 @@ import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { createHasher } from '../codec/mod.ts';
-import { allMembersHave } from '../engine/mod.ts';
+import { allMembersHave, awaitsMembers } from '../engine/mod.ts';
 import { buildHttpServer } from '../http/mod.ts';
 import type { BrokerConfig, LogLine } from '../platform/config/mod.ts';
 import { version } from '../platform/config/version.ts';
 import type { SharedLog } from '../platform/ports/mod.ts';
 import { CronCalendar } from '../platform/system/cron-calendar.ts';
 import { NodeDisk } from '../platform/system/node-disk.ts';
-import { SystemClock } from '../platform/system/system-clock.ts';
+import { hostSources, SystemClock } from '../platform/system/system-clock.ts';
 import { SystemRandom } from '../platform/system/system-random.ts';
 import { SystemScheduler } from '../platform/system/system-scheduler.ts';
 import { Shard } from '../runtime/mod.ts';
@@ -91,7 +91,11 @@ export async function startBroker(
       `${location} belonged to a cluster and is served without --cluster: it can no longer rejoin that cluster`,
     );
   const background = new WorkerBackground(disk, (text) => say('warn', text));
-  const clock = new SystemClock();
+  const isClustered = config.cluster.length > 0;
+  // In a cluster, a shard continues the stamps of its previous leader instead.
+  const timesUs =
+    isClustered || config.shards === 1 ? null : new Float64Array(new SharedArrayBuffer(8 * config.shards));
+  const clock = new SystemClock(hostSources, timesUs && { timesUs, shard: 0 });
   const failure = new AbortController();
   const fail = (error: Error, text = error.message): void => {
     if (failure.signal.aborted) return;
@@ -104,7 +108,6 @@ export async function startBroker(
   const cipher = cipherOf(config);
   const reserved = new ReservedDisk(disk);
   const random = new SystemRandom();
-  const isClustered = config.cluster.length > 0;
   const sharesPort = threadsListen(config);
   const instance = isClustered ? instanceOf(config) : drawnInstance();
   const folder = new KeptFolder({
@@ -151,7 +154,7 @@ export async function startBroker(
     await rememberKey(disk, config, say);
     authentication = await openAuthentication(config, location, log);
     if (config.shards > 1) {
-      threads = new ShardThreads({ config, location, instance, openConnections, answerMemory, log, fail });
+      threads = new ShardThreads({ config, location, instance, openConnections, answerMemory, timesUs, log, fail });
       if (store !== null) await threads.start(firstShardOf(store.state));
       if (cluster !== null) further = new FurtherShards(cluster, threads, log, fail);
     }
@@ -175,6 +178,7 @@ export async function startBroker(
       servingChanged: () => cluster?.servingChanged(),
       hasFollowers: cluster !== null,
       allMembersHave: (feature) => allMembersHave(cluster, feature),
+      awaitsMembers: () => awaitsMembers(cluster),
       isDiskFull: () => folder.isDiskFull(),
       diskUsedShare: () => folder.diskUsedShare(),
       roomToCopy: () => folder.roomToCopy(),

@@ -33,16 +33,20 @@ export const features = [
 
 export type Feature = (typeof features)[number];
 
+type Members = { nodes(): readonly Pick<NodeFacts, 'features' | 'knowsMembers'>[] };
+
+/** True during the first seconds of a cluster, when a running member may not have reported yet. */
+export function awaitsMembers(cluster: Members | null): boolean {
+  return cluster !== null && !cluster.nodes().some((node) => node.knowsMembers);
+}
+
 /**
  * True when every known member has the feature. False during the first seconds of a cluster, before the members have
  * reported. A silent member counts until it is forgotten, after an hour.
  *
  * @param cluster null for a standalone broker
  */
-export function allMembersHave(
-  cluster: { nodes(): readonly Pick<NodeFacts, 'features' | 'knowsMembers'>[] } | null,
-  feature: Feature,
-): boolean {
+export function allMembersHave(cluster: Members | null, feature: Feature): boolean {
   if (cluster === null) return true;
   const nodes = cluster.nodes();
   return nodes.some((node) => node.knowsMembers) && nodes.every((node) => node.features?.includes(feature));

@@ -2,7 +2,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../../codec/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
-import { allMembersHave } from '../../engine/mod.ts';
+import { allMembersHave, awaitsMembers } from '../../engine/mod.ts';
 import {
   buildHttpServer,
   type HttpOptions,
@@ -15,7 +15,7 @@ import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
 import { CronCalendar } from '../../platform/system/cron-calendar.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { SystemClock } from '../../platform/system/system-clock.ts';
+import { hostSources, SystemClock } from '../../platform/system/system-clock.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { Shard } from '../../runtime/mod.ts';
@@ -54,6 +54,8 @@ export interface ShardOrder {
   readonly openConnections: Int32Array | null;
   /** See HttpOptions. */
   readonly answerMemory: Float64Array;
+  /** See ShardTimes. */
+  readonly timesUs: Float64Array | null;
   /** Null = the broker runs alone. */
   readonly cluster: ShardMembership | null;
 }
@@ -99,7 +101,7 @@ const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ leve
 
 const disk = new NodeDisk(location);
 const background = new WorkerBackground(disk, (text) => say('warn', text));
-const clock = new SystemClock();
+const clock = new SystemClock(hostSources, order.timesUs && { timesUs: order.timesUs, shard: identity.shard });
 const scheduler = new SystemScheduler();
 const random = new SystemRandom();
 const reserved = new ReservedDisk(disk);
@@ -142,6 +144,7 @@ async function serve(): Promise<void> {
       servingChanged: () => member?.side.servingChanged(),
       hasFollowers: member !== null,
       allMembersHave: (feature) => allMembersHave(member?.side ?? null, feature),
+      awaitsMembers: () => awaitsMembers(member?.side ?? null),
       isDiskFull: () => folder.isDiskFull(),
       diskUsedShare: () => folder.diskUsedShare(),
       roomToCopy: () => folder.roomToCopy(),

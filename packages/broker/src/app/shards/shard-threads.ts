@@ -22,6 +22,7 @@ export interface ThreadsOrder {
   /** Null = only the main thread listens. */
   readonly openConnections: Int32Array | null;
   readonly answerMemory: Float64Array;
+  readonly timesUs: Float64Array | null;
   readonly log: (line: LogLine) => void;
   /** Called when a thread that has served ends by itself. */
   readonly fail: (error: Error) => void;
@@ -187,7 +188,7 @@ class ShardThread {
   /** Resolves when it serves. Does nothing when the broker stops already. */
   async start({ identity, tenantsOf }: FirstShard): Promise<void> {
     if (this.#isStopping) return;
-    const { answerMemory, config, fail, instance, location, log, openConnections } = this.#order;
+    const { answerMemory, config, fail, instance, location, log, openConnections, timesUs } = this.#order;
     const { shard } = this;
     const askedPorts = [this.#requests.port2, ...this.#asked];
     const askingPorts = [this.#toMain.port2, ...this.#asking];
@@ -203,6 +204,7 @@ class ShardThread {
       siblingPort: this.siblingCalls.port2,
       openConnections,
       answerMemory,
+      timesUs,
       cluster: isAlone ? null : { port: viewPort, isNew: tenantsOf(shard) === 0 },
     };
     const worker = startThread(new URL('./shard-thread.js', import.meta.url), {

@@ -151,7 +151,7 @@ export function nameRefusal(
 
 /** Refuses what an older member of the cluster could not read from the log, or would not enforce as the leader. */
 export function controlsRefusal({ fanOut }: DecisionContext): Refusal | null {
-  if (fanOut?.isSupported('partition-controls') !== false) return null;
+  if (fanOut?.requireFeature('partition-controls') !== false) return null;
   return { ok: false, code: 'retry', message: 'this needs every member of the cluster to be upgraded' };
 }
 

@@ -10,7 +10,7 @@ export function hasBracketPath({ from, where, partitionBy }: RouteRecord): boole
 }
 
 export function bracketPathRefusal({ fanOut }: DecisionContext, record: RouteRecord): Refusal | null {
-  if (!hasBracketPath(record) || fanOut?.isSupported('bracket-paths') === true) return null;
+  if (!hasBracketPath(record) || fanOut?.requireFeature('bracket-paths') === true) return null;
   return { ok: false, code: 'retry', message: 'a key in brackets needs every member of the cluster to be upgraded' };
 }
 

@@ -2,7 +2,7 @@
  * Frees other queues from links whose origin is cancelled or deleted. Pops skip such links by themselves, but only once
  * they get there: a link that is delayed or in backoff would hold up its partition until then.
  */
-import { controlsRefusal, type DecisionContext } from '../decisions/decision.ts';
+import type { DecisionContext } from '../decisions/decision.ts';
 import { decideTryNow } from '../decisions/groups.ts';
 import { currentRecord, isFirstFrom } from '../decisions/next-record.ts';
 import { isLive } from '../decisions/retention.ts';
@@ -72,7 +72,7 @@ export function cancelAt(context: DecisionContext, { pid, offset }: Place, group
     const current = currentRecord(state, subscription, row, nowUs);
     if (isFirstFrom(state, pid, current, offset)) decideTryNow(context, subscription, slot);
   }
-  if (controlsRefusal(context) !== null) return;
+  if (fanOut?.isSupported('partition-controls') === false) return;
   const hasGroups = groups.length > 0 && fanOut?.isSupported('cancelled-groups') !== false;
   journal.messageCancelled({ pid, offset, ...(hasGroups && { groups }) });
 }

@@ -29,7 +29,7 @@ export function readingQueueRefusal({ name, route }: Queue): Refusal {
 
 /** Refuses the first route or link while a member of the cluster could not read it. */
 export function upgradeRefusal({ state, fanOut }: DecisionContext): Refusal | null {
-  if (state.links.isUsed || fanOut?.isSupported('links') === true) return null;
+  if (state.links.isUsed || fanOut?.requireFeature('links') === true) return null;
   return refusal('retry', 'filters, reading queues and links need every member of the cluster to be upgraded');
 }
 

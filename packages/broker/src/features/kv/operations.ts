@@ -28,7 +28,7 @@ export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
     const { context, host } = session;
     session.decide<KvOutcome>(() => {
       if (storesKeys(operations) && host.isDiskFull()) return storageFull;
-      return scopeRefusal(host, operations) ?? decideKv(context, operations);
+      return scopeRefusal(session, operations) ?? decideKv(context, operations);
     }, reply);
   },
 };

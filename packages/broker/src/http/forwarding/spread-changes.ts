@@ -1,11 +1,12 @@
 /** Hands requests that configure or delete a spread queue to the coordinator. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ErrorBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { hasReadersRefusal } from '../../core/mod.ts';
-import { allMembersHave } from '../../engine/mod.ts';
+import { allMembersHave, awaitsMembers } from '../../engine/mod.ts';
 import { type Called, isRefused } from '../../routing/called.ts';
 import type { Coordinator, QueueChange } from '../../routing/coordinator.ts';
 import { isObject, type JsonObject, parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
@@ -15,9 +16,13 @@ import { Forward, noBody } from './forward.ts';
 import { respond } from './relay.ts';
 import type { ShardAnswer, SpreadRequest } from './spread-request.ts';
 
-const notReady =
-  'a queue can be spread once every shard has started and every broker of the cluster has reported that it supports ' +
-  'spread queues: finish the upgrade, or retry if the cluster has just started';
+const notReady: Refusal = {
+  ok: false,
+  code: 'retry',
+  message:
+    'a queue can be spread once every broker of the cluster is upgraded, and has started at least two shards (serve --shards)',
+};
+const startPollMs = 100;
 
 function orRefusal(answer: ShardAnswer): ShardAnswer {
   if (isRefused(answer) || answer.status < 400) return answer;
@@ -81,7 +86,6 @@ export class ConfigureEverywhere extends SpreadChange {
     const body = Buffer.from(read);
     const sent = parseJson(body) as JsonObject;
     const { routing, tenant } = this.spread;
-    const { cluster } = this.services.options;
     const parsed = v.safeParse(configureBody, sent, { abortEarly: true });
     const { queue = '', options: { spread = 0 } = {} } = parsed.success
       ? forShards(parsed.output.request, routing.map.count)
@@ -90,22 +94,31 @@ export class ConfigureEverywhere extends SpreadChange {
     const isPlain = !spread && !tenant.queues.has(queue);
     if (!routing.router.isOwner(0) && (!isPlain || tenant.home === 0)) this.spread.pass(this, 'coordinator', body);
     else if (isPlain) this.spread.pass(this, tenant.home, body);
-    else {
-      const widthMax = cluster?.further?.widthMax() ?? routing.map.count;
-      const isReady = tenant.queues.has(queue) || (widthMax > 1 && allMembersHave(cluster?.view ?? null, 'placements'));
-      if (isReady)
-        this.run(this.#configure(queue, sent, body, widthMax > 1 ? Math.min(spread ?? 0, widthMax) : 0, asked));
-      else this.fail('retry', notReady);
+    else this.run(this.#configure(queue, sent, body, spread ?? 0, asked));
+  }
+
+  /** The number of shards that a queue can be spread over. Waits while the cluster is starting. */
+  async #widthMax(): Promise<number> {
+    const { cluster } = this.services.options;
+    if (cluster?.further === undefined) return this.spread.routing.map.count;
+    const { further, holdMs, view } = cluster;
+    for (let ms = 0; ms < holdMs && (awaitsMembers(view) || further.widthMax() === 0); ms += startPollMs) {
+      await sleep(startPollMs);
     }
+    return further.widthMax();
   }
 
   async #configure(
     queue: string,
     sent: JsonObject,
     body: Uint8Array,
-    wanted: number,
+    spread: number,
     asked: number,
   ): Called<ForwardedResponse | null> {
+    const widthMax = await this.#widthMax();
+    const canSpread = widthMax > 1 && allMembersHave(this.services.options.cluster?.view ?? null, 'placements');
+    if (!canSpread && !this.spread.tenant.queues.has(queue)) return notReady;
+    const wanted = widthMax > 1 ? Math.min(spread, widthMax) : 0;
     // `true` would mean another width on a broker with more shards.
     const isExact = (width: number): boolean => !asksForSpread(sent) || (width === wanted && !this.services.cluster);
     let actual = 0;

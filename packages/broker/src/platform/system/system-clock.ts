@@ -24,6 +24,8 @@ export interface ClockSources {
   uptimeUs(): number;
   /** A text that changes with each start of the machine; '' = not known. */
   boot(): string;
+  /** A shard catches up with another by at most this. One that is further ahead has yet to notice a step of the wall clock. */
+  catchUpUsMax?: number;
 }
 
 const slewShareMax = 0.0005;
@@ -64,10 +66,18 @@ export const hostSources: ClockSources = {
   monotonicUs: () => performance.now() * 1000,
   uptimeUs: () => uptime() * 1_000_000,
   boot: bootId,
+  catchUpUsMax: 100_000,
 };
+
+/** The time that each shard of a standalone broker has read last, in shared memory. */
+export interface ShardTimes {
+  readonly timesUs: Float64Array;
+  readonly shard: number;
+}
 
 export class SystemClock implements Clock {
   readonly #sources: ClockSources;
+  readonly #shards: ShardTimes | null;
   /** The stamp was #anchorUs when the monotonic clock showed #monotonicUs and the time since boot #uptimeUs. */
   #anchorUs: number;
   #monotonicUs: number;
@@ -84,8 +94,10 @@ export class SystemClock implements Clock {
   /** Stamp at which the newest of these minutes began. */
   #minuteUs: number;
 
-  constructor(sources: ClockSources = hostSources) {
+  /** @param shards with it, no stamp has an earlier time than one that another shard has given before */
+  constructor(sources: ClockSources = hostSources, shards: ShardTimes | null = null) {
     this.#sources = sources;
+    this.#shards = shards;
     this.#anchorUs = sources.wallUs();
     this.#monotonicUs = sources.monotonicUs();
     this.#uptimeUs = sources.uptimeUs();
@@ -99,6 +111,21 @@ export class SystemClock implements Clock {
   }
 
   nowUs(): number {
+    if (this.#shards === null) return this.#ownUs();
+    const { timesUs, shard } = this.#shards;
+    // Read before the clock, so that a pause of this thread does not look like a lag of its clock.
+    let latestUs = 0;
+    for (const timeUs of timesUs) latestUs = Math.max(latestUs, timeUs);
+    const behindUs = latestUs - (this.#ownUs() - this.#facts.aheadUs);
+    if (behindUs > 0 && behindUs <= (this.#sources.catchUpUsMax ?? 0)) {
+      this.#anchorUs += behindUs;
+      this.#lastUs += behindUs;
+    }
+    timesUs[shard] = this.#lastUs - this.#facts.aheadUs;
+    return this.#lastUs;
+  }
+
+  #ownUs(): number {
     const monotonicUs = this.#sources.monotonicUs();
     const isDue = monotonicUs - this.#monotonicUs >= checkIntervalUs;
     if (isDue || this.#wasSetBack(monotonicUs)) this.#check(monotonicUs);

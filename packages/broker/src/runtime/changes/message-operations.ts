@@ -23,6 +23,7 @@ import {
 } from '../../core/mod.ts';
 import type { Caller, PopRequest, ReadReply, Reply, SentTransaction } from '../../engine/mod.ts';
 import { TransactionLinks } from '../links/transaction-links.ts';
+import { requireFeature } from '../loop/feature-gate.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
@@ -205,7 +206,7 @@ export class MessageOperations implements LargePushHost {
     });
     this.#session.submit(
       new SimpleOperation(() => {
-        const refused = refusal() ?? scopeRefusal(this.#session.host, kv);
+        const refused = refusal() ?? scopeRefusal(this.#session, kv);
         if (refused !== null) return refused;
         const sent = readyItems === null ? null : readyItems();
         const push = links === undefined || sent === null || 'ok' in sent ? sent : links.resolve(sent);
@@ -216,7 +217,7 @@ export class MessageOperations implements LargePushHost {
           if (tooLong !== null) return tooLong;
         }
         const removesPositions = positions.some(({ offset }) => offset === null);
-        if (removesPositions && this.#session.host.allMembersHave?.('position-removed') === false) return notUpgraded;
+        if (removesPositions && !requireFeature(this.#session, 'position-removed')) return notUpgraded;
         if (storesKeys(kv) && this.#session.host.isDiskFull()) return storageFull;
         const timers = readyTimers();
         if ('ok' in timers) return timers;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
 import fc from 'fast-check';
-import { SystemClock } from '../../../src/platform/system/system-clock.ts';
+import { hostSources, type ShardTimes, SystemClock } from '../../../src/platform/system/system-clock.ts';
 
 const second = 1_000_000;
 const minute = 60 * second;
@@ -16,13 +16,15 @@ class Host {
   boot = 'first';
   clock = this.process();
 
-  process(): SystemClock {
-    return new SystemClock({
+  process(shards: ShardTimes | null = null): SystemClock {
+    const sources = {
       wallUs: () => Math.floor(this.wall / 1000) * 1000,
       monotonicUs: () => this.monotonic,
       uptimeUs: () => Math.floor(this.uptime / 10_000) * 10_000,
       boot: () => this.boot,
-    });
+      catchUpUsMax: hostSources.catchUpUsMax,
+    };
+    return new SystemClock(sources, shards);
   }
 
   pass(us: number): void {
@@ -339,4 +341,29 @@ test('the clock of this host shows about the time of day, and knows its boot', (
   const clock = new SystemClock();
   assert.ok(Math.abs(clock.nowUs() / 1000 - Date.now()) < 100);
   assert.match(clock.facts.boot, /^[0-9a-f-]{36}$/);
+});
+
+test('the shards of a broker give times in order, although they start and slew apart', () => {
+  const step = fc.record({ shard: fc.nat(2), passUs: fc.nat(300_000), setUs: fc.constantFrom(0, 0, 0, -4000, 4000) });
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 20, maxLength: 200 }), (steps) => {
+      const host = new Host();
+      const timesUs = new Float64Array(3);
+      const clocks = [0, 1, 2].map((shard) => {
+        host.pass(1370);
+        return host.process({ timesUs, shard });
+      });
+      let lastUs = 0;
+      let setInAllUs = 0;
+      for (const { shard, passUs, setUs } of steps) {
+        host.pass(passUs);
+        host.wall += setUs;
+        setInAllUs += Math.abs(setUs);
+        const nowUs = clocks[shard].nowUs();
+        assert.ok(nowUs >= lastUs, `shard ${shard} is ${lastUs - nowUs} µs behind another`);
+        assert.ok(Math.abs(nowUs - host.wall) <= 2000 + setInAllUs, 'the shards do not push each other ahead');
+        lastUs = nowUs;
+      }
+    }),
+  );
 });

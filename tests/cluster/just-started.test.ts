@@ -1,0 +1,37 @@
+/** What waits for an upgrade of every member must not be refused by a cluster that has only just started. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+
+const partition = '/api/v1/resources/queues/q/partitions/p';
+const scope = { queue: 'q', partition: 'p' };
+const gated: readonly (readonly [method: string, path: string, json?: object])[] = [
+  ['POST', '/api/v1/configure', { queue: 'spread', options: { spread: true } }],
+  ['POST', '/api/v1/configure', { queue: 'schedule', options: { retrySchedule: [1000] } }],
+  [
+    'POST',
+    '/api/v1/kv',
+    { operations: [{ op: 'put', ns: { name: 'n', ...scope }, key: 'k', value: 1, forever: true }] },
+  ],
+  ['POST', '/api/v1/transaction', { positions: [{ ...scope, consumerGroup: 'g', offset: null }] }],
+  ['GET', '/api/v1/pop/queue/q?consumerGroup=filtered&subscriptionMode=all&where=data=1'],
+  ['POST', `${partition}/rate`, { maxPerSecond: 5 }],
+  ['DELETE', `${partition}/messages/second`],
+  ['DELETE', '/api/v1/resources/queues/q/partitions/deleted'],
+];
+
+it('a cluster that has just started serves every gated feature', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ brokers: 1, shards: 2, args: ['--cluster-hold-ms', '60000'] });
+  t.after(() => cluster.dispose());
+  const [broker] = cluster.brokers;
+  const items = ['first', 'second'].map((transactionId) => ({ ...scope, transactionId, payload: 1 }));
+  await broker.client.push([...items, { queue: 'q', partition: 'deleted', payload: 1 }]);
+  await broker.restart();
+  await Promise.all(
+    gated.map(async ([method, path, json]) => {
+      const { status, bytes } = await broker.client.request(method, path, { json });
+      assert.ok(status < 300, `${method} ${path}: ${status} ${bytes}`);
+    }),
+  );
+});
