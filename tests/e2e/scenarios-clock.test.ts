@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { freshName, type PushItem } from './broker-client.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { passed } from './clock.ts';
+import { passed, until } from './clock.ts';
 import { EdgeClient } from './edge-client.ts';
 import { assertParked, endsAfter } from './long-polls.ts';
 import { clock } from './manual-clock.ts';
@@ -280,6 +280,43 @@ describe('a clock that was wrong when the broker started', () => {
       await passMinutes(65, broker);
       for (const queue of queues) assert.deepEqual(await take(queue), [], `${queue}: an hour is over`);
     }));
+
+  for (const restarts of [false, true]) {
+    it(`a day ahead, and set right ${restarts ? 'between two processes' : 'while the broker runs'}: cron timers follow`, async () => {
+      // Half a minute past noon, so that no date is near.
+      await clock.advance((dayMs + dayMs / 2 + 30_000 - (clock.nowMs() % dayMs)) % dayMs);
+      await onMachine(dayMs, async (broker) => {
+        const { client } = broker;
+        const schedule = async (queue: string, more: object): Promise<void> => {
+          const operations = [{ op: 'schedule', queue, timerKey: 'k', txn: 't', payload: btoa('1'), ...more }];
+          const { status, bytes } = await client.request('POST', '/api/v1/timers', { json: { operations } });
+          assert.equal(status, 200, `${bytes}`);
+        };
+        const runs = (...queues: string[]) => Promise.all(queues.map(async (queue) => retained(broker, queue)));
+        const queues = ['has-run', 'daily', 'not-run', 'own-start'];
+        for (const queue of queues) await client.configure(queue, {});
+        await schedule('has-run', { cron: '* * * * *' });
+        await schedule('daily', { cron: '1 12 * * *' });
+        await schedule('own-start', { cron: '* * * * *', dueAt: isoOf(clock.nowMs() + 3 * dayMs) });
+        await passMinutes(1, broker);
+        await until(async () => String(await runs('has-run', 'daily')) === '1,1', 'the first runs');
+        await schedule('not-run', { cron: '* * * * *' });
+
+        if (restarts) await broker.stop();
+        await clock.set({ aheadMs: 0 });
+        if (restarts) await broker.launch();
+        await client.pop('nothing-is-ever-pushed-here');
+        await passMinutes(1, broker);
+        await until(async () => (await runs('not-run'))[0] > 0, 'a run by the corrected clock');
+        assert.deepEqual(await runs(...queues), [2, 1, 1, 0]);
+
+        // The daily job has run for the next day already.
+        await clock.advance(dayMs);
+        await until(async () => (await runs('not-run'))[0] > 1, 'the next day');
+        assert.deepEqual(await runs('daily', 'own-start'), [1, 0]);
+      });
+    });
+  }
 
   it('and is set back: a date that is given right after it is the right one', () =>
     onMachine(hourMs, async (broker) => {

@@ -36,6 +36,7 @@ export {
 } from './decisions/due.ts';
 export { declareEphemeral, removeEphemeral } from './decisions/ephemeral.ts';
 export {
+  correctCronRun,
   type DueTimer,
   decideFire,
   decideTimerLetter,

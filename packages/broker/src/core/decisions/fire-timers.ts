@@ -105,6 +105,30 @@ function nextRun(
   return date === null ? null : date * usPerMs + aheadUs;
 }
 
+/**
+ * Moves the next run of a cron timer to the first date by the corrected clock, unless it waits for a start date of its
+ * own. The date that ran last is not repeated.
+ *
+ * @param step the time of the correction, by the clock before and after it
+ */
+export function correctCronRun(
+  { state, journal, nowUs }: DecisionContext,
+  { row, scheduledUs, index }: DueTimer,
+  step: { readonly wrongMs: number; readonly rightMs: number },
+  nextDate: NextDate,
+): void {
+  const { timers, timeline } = state;
+  if (timers.scheduledUsOf(row) !== scheduledUs || timers.indexOf(row) !== index || !timers.isDate(row)) return;
+  const notes = timers.notesOf(row);
+  const { cron, timeZone } = notes.repeat as TimerRepeat;
+  const runMs = nextDate(cron, timeZone, step.rightMs);
+  if (runMs === null || runMs >= notes.runMs || nextDate(cron, timeZone, step.wrongMs) !== notes.runMs) return;
+  if (notes.hasRun && nextDate(cron, timeZone, runMs) === notes.runMs) return;
+  const { tenant, name: queue } = timers.queueOf(row);
+  const dueUs = Math.max(runMs * usPerMs + timeline.aheadUs, nowUs);
+  journal.timerWaits({ tenant, queue, timerKey: timers.keyOf(row), dueUs, isDate: true, notes: { ...notes, runMs } });
+}
+
 /** Wait before the next try, after a number of failed ones. */
 export function timerRetryUs(attempts: number): number {
   return Math.min(limits.timerRetryMsMin * 2 ** (attempts - 1), limits.timerRetryMsMax) * usPerMs;

@@ -381,6 +381,11 @@ export class TimerTable {
     return this.#notes.get(row) ?? noNotes;
   }
 
+  /** Rows of the timers that have a cron expression. */
+  cronRows(): number[] {
+    return [...this.#notes.keys()].filter((row) => this.notesOf(row).repeat?.everyMs === 0);
+  }
+
   /** Null = there are none. */
   storedNotesOf(row: number): TimerNotes | null {
     return this.#notes.get(row) ?? null;

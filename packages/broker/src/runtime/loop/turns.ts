@@ -12,6 +12,7 @@ import { defaultTenant, type Refusal, stalePlacement, tenantGone, unknownTenant 
 import { FairQueue } from '../../platform/base/fair-queue.ts';
 import { Fifo } from '../../platform/base/fifo.ts';
 import type { ClockFacts } from '../../platform/ports/mod.ts';
+import { correctCronTimers } from '../changes/cron-correction.ts';
 import { asError } from '../reads/failed-read.ts';
 import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
 import { type Operation, refusals } from './operations.ts';
@@ -205,6 +206,7 @@ export class Turns {
     const laterUs = state.timeline.aheadUs - facts.aheadUs;
     journal.write.clock({ ...facts, stampUs: nowUs });
     if (laterUs === 0) return;
+    if (laterUs < 0) correctCronTimers(this.#session, nowUs, -laterUs);
     const seconds = `${Math.abs(Math.round(laterUs / usPerSecond))} s`;
     const direction = laterUs > 0 ? 'forward' : 'back';
     host.log(

@@ -1,0 +1,39 @@
+/** Reschedules cron timers after the machine's clock was set back, since their next runs were computed from the wrong time. */
+import { correctCronRun, type DueTimer, type NextDate } from '../../core/mod.ts';
+import { defaultCaller } from '../../engine/mod.ts';
+import type { Session } from '../loop/session.ts';
+import { FetchedFacts } from '../store/store-access.ts';
+
+const timersPerTurn = 1000;
+
+/** @param backUs by how much the clock was set back at the stamp `atUs` */
+export function correctCronTimers(session: Session, atUs: number, backUs: number): void {
+  const { context, state, host, turns } = session;
+  const { timers } = state;
+  const pending: DueTimer[] = timers
+    .cronRows()
+    .map((row) => ({ row, scheduledUs: timers.scheduledUsOf(row), index: timers.indexOf(row) }));
+  if (pending.length === 0) return;
+  const rightUs = atUs - state.timeline.aheadUs;
+  const step = { rightMs: Math.floor(rightUs / 1000), wrongMs: Math.floor((rightUs + backUs) / 1000) };
+  // Timers share few expressions, and each date is costly.
+  const dates = new Map<string, number | null>();
+  const nextDate: NextDate = (cron, timeZone, afterMs) => {
+    const key = `${afterMs} ${timeZone} ${cron}`;
+    if (!dates.has(key)) dates.set(key, host.calendar.next(cron, timeZone, afterMs));
+    return dates.get(key) ?? null;
+  };
+  session.submit({
+    caller: defaultCaller,
+    facts: new FetchedFacts(),
+    decide: () => {
+      for (let count = 0; count < timersPerTurn && (count === 0 || !turns.budget.isTimeOver); count++) {
+        const timer = pending.pop();
+        if (timer === undefined) return 'done';
+        correctCronRun(context, timer, step, nextDate);
+      }
+      return 'later';
+    },
+    release: () => undefined,
+  });
+}
