@@ -18,7 +18,11 @@ const entries = {
     'src/app/shards/shard-thread.js',
     'src/app/background-worker.js',
     'src/http/exchange/body-worker.js',
-    // For tests that host the bundled broker, set its clock or plant a fault in it.
+    // For tests that host the bundled broker, set its clock, hold its background work or plant a fault in it.
+    'src/app/cluster/balance.js',
+    'src/runtime/upkeep/housekeeping.js',
+    'src/runtime/upkeep/reclaimer.js',
+    'src/runtime/upkeep/snapshot-keeper.js',
     'src/app/server.js',
     'src/cli/serve.js',
     'src/core/decisions/push.js',

@@ -1,7 +1,7 @@
 /** Which test files each suite runs. Files are named by the start of their source path. */
 import { readdirSync } from 'node:fs';
 
-/** @typedef {{ file: string, shards?: string }} Job */
+/** @typedef {{ file: string, shards?: string, node?: string }} Job */
 
 /** Files that need more than Node (NATS, Chromium, Python, OpenSSL, a registry) or take long. All others are quick. */
 const extended = [
@@ -13,6 +13,7 @@ const extended = [
   'tests/crash/',
   'tests/hostile/',
   'tests/tier/',
+  'tests/runtimes/',
   'tests/parity/single-broker',
   'tests/e2e/browser',
   'tests/e2e/contract-on-shards',
@@ -58,7 +59,39 @@ const extended = [
 /** Exceptions to `extended`. */
 const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
 
-/** Files that the extended suite runs a second time, on brokers with three shards, beside the `-on-shards` files. */
+/** Files that repeat the assertions of another with other settings or older data. */
+const soakOnly = ['tests/cluster/faults-on-shards', 'tests/crash/spread-state', 'tests/hostile/connections-over-tls'];
+
+/** Start-up, the HTTP fast path, TLS and the SDK's transports: what depends most on the version of Node. */
+const onEveryNode = [
+  'packages/broker/tests/cli/process',
+  'packages/broker/tests/http/http-server',
+  'packages/broker/tests/http/exchange/connection',
+  'packages/broker/tests/http/exchange/whole-request',
+  'tests/e2e/contract-http',
+  'tests/e2e/tls',
+  'tests/client/addresses',
+  'tests/client/binary-forms',
+  'tests/client/node-dispatch',
+];
+
+const simulation = 'packages/broker/tests/simulation/';
+
+/** The parts of the soak. A file belongs to the first one that matches it. */
+export const soakParts = {
+  worlds: [`${simulation}worlds`],
+  tiering: [`${simulation}tier/`, 'packages/broker/tests/runtime/tier/', 'tests/tier/'],
+  simulations: [simulation],
+  units: ['packages/broker/tests/'],
+  crashes: ['tests/crash/'],
+  clusters: ['tests/cluster/'],
+  releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/'],
+  scale: ['tests/e2e/'],
+  clients: ['tests/'],
+  shards: [],
+};
+
+/** The part `shards` of the soak runs these on brokers with three shards. */
 const alsoOnShards = [
   'tests/e2e/behaviours',
   'tests/e2e/command-line.',
@@ -87,12 +120,14 @@ const alsoOnShards = [
 /** Files that start first, so that no core waits for one of them at the end. */
 const longest = [
   'tests/install/',
+  'tests/runtimes/',
   'tests/tier/',
   'tests/cluster/faults',
-  'tests/cluster/spread',
+  'tests/cluster/shards',
   'tests/crash/',
   'tests/e2e/shards',
-  'packages/broker/tests/simulation/',
+  'tests/examples',
+  simulation,
 ];
 
 /** Tests that are not run with several shards, by the beginning of their paths, and why. */
@@ -138,12 +173,6 @@ const matches = (file, prefixes) => prefixes.some((prefix) => file.startsWith(pr
 export const isCluster = ({ file }) => matches(file, ['tests/cluster/', 'tests/tier/cluster.']);
 
 /**
- * Tests in virtual time, which a starved CPU cannot fail.
- * @type {(job: Job) => boolean}
- */
-export const isSimulation = ({ file }) => /^packages\/broker\/tests\/(simulation|runtime\/(tier|upkeep))\//.test(file);
-
-/**
  * Tests on a simulated host, which run with untracked-promises.cjs.
  * @type {(job: Job) => boolean}
  */
@@ -156,24 +185,42 @@ const runsOnShards = (file) =>
   !file.endsWith('-on-shards.test.ts') &&
   !matches(file.slice('tests/'.length), Object.keys(oneShardFiles));
 
-/**
- * Lists sources rather than compiled files, so that output left by a deleted test never runs.
- * @param {string} suite quick, extended or full
- * @param {string} [shards] runs every file that allows it with this many shards
- * @returns {Job[]}
- */
-export function jobsOf(suite, shards) {
+/** Lists sources rather than compiled files, so that output left by a deleted test never runs. */
+function testFiles() {
   const files = ['tests', 'packages/broker/tests'].flatMap((folder) =>
     readdirSync(new URL(`../${folder}`, import.meta.url), { recursive: true })
       .filter((name) => name.endsWith('.test.ts'))
       .map((name) => `${folder}/${name}`)
       .sort(),
   );
-  files.sort((a, b) => Number(matches(b, longest)) - Number(matches(a, longest)));
-  const quick = files.filter((file) => !matches(file, extended) || matches(file, alwaysQuick));
-  const chosen = { quick, extended: files.filter((file) => !quick.includes(file)), full: files }[suite];
+  return files.sort((a, b) => Number(matches(b, longest)) - Number(matches(a, longest)));
+}
+
+/**
+ * @param {string} suite quick, extended, full, or all, which includes the files that only the soak runs
+ * @param {{ shards?: string, nodes?: string[] }} options `shards` runs every file that allows it with this many shards;
+ *   `nodes` are further Node executables
+ * @returns {Job[]}
+ */
+export function jobsOf(suite, { shards, nodes = [] } = {}) {
+  const all = testFiles();
+  const full = all.filter((file) => !matches(file, soakOnly));
+  const quick = full.filter((file) => !matches(file, extended) || matches(file, alwaysQuick));
+  const chosen = { quick, extended: full.filter((file) => !quick.includes(file)), full, all }[suite];
   if (chosen === undefined) throw new Error(`unknown suite "${suite}": use quick, extended or full`);
   if (shards !== undefined) return chosen.filter(runsOnShards).map((file) => ({ file, shards }));
-  const repeated = suite === 'quick' ? [] : files.filter((file) => matches(file, alsoOnShards) && runsOnShards(file));
-  return [...chosen.map((file) => ({ file })), ...repeated.map((file) => ({ file, shards: '3' }))];
+  const repeated = nodes.flatMap((node) =>
+    full
+      .filter((file) => matches(file, onEveryNode) && !(node === process.execPath && chosen.includes(file)))
+      .map((file) => ({ file, node })),
+  );
+  return [...chosen.map((file) => ({ file })), ...repeated];
+}
+
+/** @type {(part: string) => Job[]} */
+export function soakJobsOf(part) {
+  const names = Object.keys(soakParts);
+  if (!names.includes(part)) throw new Error(`unknown part of the soak "${part}": use ${names.join(', ')}`);
+  if (part === 'shards') return jobsOf('all', { shards: '3' }).filter(({ file }) => matches(file, alsoOnShards));
+  return jobsOf('all').filter(({ file }) => names.find((name) => matches(file, soakParts[name])) === part);
 }

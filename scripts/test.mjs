@@ -1,23 +1,29 @@
 /**
  * Runs compiled test files, each in its own process, and ends with one line of totals.
  *
- *   node scripts/test.mjs [--suite quick|extended|full] [--only SUBSTRING]... [--shards N] [--concurrency N] [--verbose] [--again]
+ *   node scripts/test.mjs [--suite quick|extended|full] [--soak PART] [--only SUBSTRING]... [--changed COMMIT]
+ *                         [--shards N] [--node EXECUTABLE]... [--concurrency N] [--verbose] [--again]
  *
- * The default suite is quick, or full with --only or --shards. --verbose prints the output of passing files too.
- * --again reruns failed files alone, to show whether a failure depends on load; the first result still counts.
+ * The default suite is quick, or every file with --only or --shards. --changed keeps the files that the changes since a
+ * commit can affect. --node repeats the files that depend most on Node's version. --verbose prints the output of passing
+ * files too. --again reruns failed files alone, to show whether a failure depends on load; the first result still counts.
  * The exit code is 1 when a test failed or none ran.
  */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
-import { availableParallelism, setPriority } from 'node:os';
+import { readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { isCluster, isPromiseHeavy, isSimulation, jobsOf } from './test-suites.mjs';
+import { isCluster, isPromiseHeavy, jobsOf, soakJobsOf } from './test-suites.mjs';
 
 const { values } = parseArgs({
   options: {
     suite: { type: 'string' },
+    soak: { type: 'string' },
+    changed: { type: 'string' },
+    node: { type: 'string', multiple: true },
     only: { type: 'string', multiple: true },
     shards: { type: 'string' },
     concurrency: { type: 'string' },
@@ -26,14 +32,32 @@ const { values } = parseArgs({
   },
 });
 const root = fileURLToPath(new URL('..', import.meta.url));
+// The files that the soak repeats on three shards keep their usual size.
+if (values.soak !== undefined && values.soak !== 'shards') process.env.LANEMQ_TEST_SLOW = '1';
+const isSlow = process.env.LANEMQ_TEST_SLOW === '1';
+process.env.LANEMQ_TEST_SEED ??= String(isSlow ? randomInt(2 ** 31) : 1);
 /** Ends a file that hangs. */
-const fileMinutesMax = process.env.LANEMQ_TEST_SLOW === '1' ? 120 : 20;
+const minutesMax = isSlow ? 45 : 20;
 
-/** A test process is too short-lived for eager optimization and parallel collection to pay. Child processes keep the defaults. */
-const v8Flags = [
+const versions = new Map(
+  [process.execPath, ...(values.node ?? [])].map((node) => [node, String(execFileSync(node, ['--version'])).trim()]),
+);
+
+/**
+ * A test process is too short-lived for eager optimization and parallel collection to pay.
+ * @type {(job: import('./test-suites.mjs').Job) => string[]}
+ */
+const nodeArgsOf = (job) => [
   '--min-semi-space-size=16',
   '--single-threaded-gc',
-  process.version.startsWith('v20.') ? '--interrupt-budget=2000000' : '--invocation-count-for-turbofan=30000',
+  versions.get(job.node ?? process.execPath).startsWith('v20.')
+    ? '--interrupt-budget=2000000'
+    : '--invocation-count-for-turbofan=30000',
+  ...(isPromiseHeavy(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : []),
+  ...(readFileSync(root + job.file, 'utf8').includes("'fast-check'")
+    ? ['--import', `${root}scripts/seed-properties.mjs`]
+    : []),
+  '--test-reporter=spec',
 ];
 
 const compiled = (file) => file.replace('tests/', 'dist/tests/').replace(/\.ts$/, '.js');
@@ -55,29 +79,16 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => p
 /** With NODE_EXTRA_CA_CERTS, each Node process parses all certificates at its start. Only npm needs it: see tests/install/sandbox.ts. */
 const { NODE_EXTRA_CA_CERTS: NPM_EXTRA_CA_CERTS, ...inherited } = process.env;
 
-/**
- * Leaves a process only the CPU time that others do not want.
- * @param {number} pid
- */
-function giveWay(pid) {
-  setPriority(pid, 19);
-  // Where Linux shares the CPU between sessions first, the priority of the session counts.
-  if (existsSync(`/proc/${pid}/autogroup`)) writeFileSync(`/proc/${pid}/autogroup`, '19');
-}
-
 /** @param {import('./test-suites.mjs').Job} job */
-async function run(job, isFiller = false) {
+async function run(job) {
   const startedAtMs = performance.now();
-  const preload = isPromiseHeavy(job) ? ['--require', `${root}scripts/untracked-promises.cjs`] : [];
-  const child = spawn(process.execPath, [...v8Flags, ...preload, '--test-reporter=spec', compiled(job.file)], {
+  const child = spawn(job.node ?? process.execPath, [...nodeArgsOf(job), compiled(job.file)], {
     cwd: root,
     env: { ...inherited, NPM_EXTRA_CA_CERTS, ...(job.shards && { LANEMQ_TEST_SHARDS: job.shards }) },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });
   groups.add(child.pid);
-  if (isFiller) giveWay(child.pid);
-  const minutesMax = isFiller ? 120 : fileMinutesMax;
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text));
   const timer = setTimeout(() => {
@@ -94,46 +105,54 @@ async function run(job, isFiller = false) {
   const isBroken = code !== 0 || count('tests') + count('suites') === 0 || /^✖ /m.test(plain);
   const failed = count('fail') + count('cancelled') || Number(isBroken);
   const skipped = count('skipped') + count('todo');
-  const name = job.shards ? `${job.file} (${job.shards} shards)` : job.file;
+  const variant = job.shards ? ` (${job.shards} shards)` : job.node ? ` (Node ${versions.get(job.node)})` : '';
+  const name = job.file + variant;
   const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
   if (failed > 0 || values.verbose) print(output);
   print(`${failed > 0 ? 'FAIL' : 'ok  '} ${seconds.padStart(6)} s  ${name}${skipped ? `, ${skipped} skipped` : ''}`);
   return { job, name, passed: count('pass'), failed, skipped };
 }
 
-const suite = values.suite ?? (values.only || values.shards ? 'full' : 'quick');
-const jobs = jobsOf(suite, values.shards).filter(
-  ({ file }) => values.only?.some((word) => file.includes(word) || compiled(file).includes(word)) ?? true,
-);
-if (values.suite !== undefined && suite !== 'quick') {
-  const { missingPrerequisites } = await import('../dist/tests/prerequisites.js');
+const suite = values.suite ?? (values.only || values.shards ? 'all' : 'quick');
+let jobs = (
+  values.soak === undefined ? jobsOf(suite, { shards: values.shards, nodes: values.node }) : soakJobsOf(values.soak)
+).filter(({ file }) => values.only?.some((word) => file.includes(word) || compiled(file).includes(word)) ?? true);
+if (values.changed !== undefined) {
+  const { affectedBy, changedSince } = await import('./affected-tests.mjs');
+  const changed = changedSince(values.changed);
+  const isAffected = affectedBy(changed);
+  const edited = jobsOf('all').filter(({ file }) => changed.includes(file) && !jobs.some((job) => job.file === file));
+  jobs = [...edited, ...jobs.filter(({ file }) => isAffected(file))];
+}
+if (isSlow) print(`LANEMQ_TEST_SEED=${process.env.LANEMQ_TEST_SEED}`);
+if (
+  values.soak === undefined ? ['extended', 'full'].includes(suite) : jobs.some(({ file }) => file.startsWith('tests/'))
+) {
+  const { buildReleases, missingPrerequisites } = await import('../dist/tests/prerequisites.js');
   const missing = await missingPrerequisites();
   if (missing.length > 0) {
-    print(`The ${suite} suite cannot run:\n${missing.join('\n')}\n\n0 passed, ${missing.length} failed`);
+    print(`These tests cannot run:\n${missing.join('\n')}\n\n0 passed, ${missing.length} failed`);
     process.exit(1);
   }
+  await buildReleases();
 }
 
 const results = [];
-/** @type {(queue: import('./test-suites.mjs').Job[], concurrency: number) => Promise<unknown>} */
-function runAll(queue, concurrency) {
-  const workers = Array.from({ length: Number(values.concurrency ?? concurrency) }, async () => {
-    while (queue.length > 0) results.push(await run(queue.shift()));
-  });
-  return Promise.all(workers);
-}
-
-const clusters = jobs.filter(isCluster);
-const others = jobs.filter((job) => !isCluster(job));
-/** Simulations have no real clock, so they can run in the time that clusters spend waiting. */
-async function fillIdleTime() {
-  while (values.concurrency === undefined && clusters.length > 0 && others.some(isSimulation)) {
-    results.push(await run(others.splice(others.findIndex(isSimulation), 1)[0], true));
+let clusters = 0;
+async function work() {
+  for (;;) {
+    // Clusters mostly wait, so they start first. Each gets a core, because some of their tests have short leases.
+    const cluster = clusters < availableParallelism() ? jobs.findIndex(isCluster) : -1;
+    const next = cluster >= 0 ? cluster : jobs.findIndex((job) => !isCluster(job));
+    if (next < 0) return;
+    if (next === cluster) clusters++;
+    results.push(await run(jobs.splice(next, 1)[0]));
+    if (next === cluster) clusters--;
   }
 }
-// One cluster per core, because starved leaders fail over. Other files are more, because they also wait for disks and sockets.
-await Promise.all([runAll(clusters, availableParallelism()), fillIdleTime()]);
-await runAll(others, availableParallelism() + 2);
+// More files than cores, because they also wait for disks and sockets.
+const concurrency = Number(values.concurrency ?? availableParallelism() + (isSlow ? 0 : 2));
+await Promise.all(Array.from({ length: concurrency }, work));
 
 for (const { job, name } of results.filter(({ failed }) => failed > 0)) {
   print(`failed: ${name}`);

@@ -4,6 +4,12 @@ import { withoutNats } from './cluster/nats-servers.ts';
 import { pythonClient, schemathesis } from './conformance/python-client.ts';
 import { without } from './deploy/programs.ts';
 import { withoutBrowser } from './e2e/chromium.ts';
+import { buildRelease, builtReleases } from './install/release-build.ts';
+
+/** Builds the earlier releases before any server runs, which a compiler beside it would starve. */
+export async function buildReleases(): Promise<void> {
+  await Promise.all(builtReleases.map(buildRelease));
+}
 
 /** One line per missing program. Installs Python packages, before test files run in parallel and share them. */
 export async function missingPrerequisites(): Promise<string[]> {

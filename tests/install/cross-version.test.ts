@@ -13,6 +13,7 @@ import { buildRelease, latestRelease, mainOf } from './release-build.ts';
 import { checkout, environment } from './sandbox.ts';
 
 const withoutFilters = await buildRelease('63253c20');
+const withoutControls = await buildRelease('1a8a4eaa');
 const latest = await buildRelease(latestRelease);
 const scratch = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 after(() => rm(scratch, { recursive: true, force: true }));
@@ -121,6 +122,8 @@ async function assertControlsRefused(client: LaneClient, warnings: readonly stri
 for (const [name, sdkRoot, brokerRoot] of [
   ['this SDK works with the broker of 63253c20', checkout, withoutFilters],
   ['the SDK of 63253c20 works with this broker', withoutFilters, checkout],
+  ['this SDK works with the broker of 1a8a4eaa', checkout, withoutControls],
+  ['the SDK of 1a8a4eaa works with this broker', withoutControls, checkout],
   [`this SDK works with the broker of ${latestRelease}`, checkout, latest],
   [`the SDK of ${latestRelease} works with this broker`, latest, checkout],
 ]) {
@@ -144,7 +147,7 @@ for (const [name, sdkRoot, brokerRoot] of [
     const logger = { info() {}, error() {}, warn: (line) => warnings.push(line) };
     await using client: LaneClient = new sdk.LaneClient({ url: url(), logger });
     await exercise(client);
-    if (sdkRoot === checkout) await assertControlsRefused(client, warnings);
+    if (sdkRoot === checkout && brokerRoot !== latest) await assertControlsRefused(client, warnings);
     if (brokerRoot === withoutFilters) await assertFiltersRefused(client);
     else if (sdkRoot !== withoutFilters) await exerciseFilters(client);
   });

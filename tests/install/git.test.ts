@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { soakTest } from '../e2e/broker-process.ts';
 import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
 
@@ -21,13 +22,13 @@ describe('installing from a git URL', () => {
     await checkClient(project, 'lanemq/client');
   });
 
-  it('works globally', async () => {
+  soakTest('works globally', async () => {
     const prefix = await sandbox.project();
     await run(prefix, ['npm', 'install', '--global', '--prefix', prefix, sandbox.gitUrl]);
     await checkCommand(prefix, join(prefix, 'bin/lanemq'));
   });
 
-  it('works with npx', async (t) => {
+  soakTest('works with npx', async (t) => {
     const project = await sandbox.project();
     // npx installs into npm's cache; the command reports where, so that the test can clean up.
     const script = 'lanemq --version && command -v lanemq';

@@ -5,24 +5,29 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { checkout, run } from './sandbox.ts';
 
-export const latestRelease = '1a8a4eaa';
+export const latestRelease = 'dfd9ba6b';
+/** The latest first. */
+export const builtReleases = [latestRelease, '1a8a4eaa', '63253c20'];
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
 
-export const mainOf = (root: string): string => join(root, 'packages/broker/dist/src/cli/main.js');
+/** Releases before 0.4 have no bundle. */
+export const mainOf = (root: string): string =>
+  ['bundle', 'src/cli'].map((folder) => join(root, 'packages/broker/dist', folder, 'main.js')).find(existsSync) ?? '';
 
 /** Resolves with the root of the built release, which tests must not change. */
 export async function buildRelease(commit: string): Promise<string> {
-  const root = join(cache, `${commit}-node-${process.versions.node}`);
+  const root = join(cache, commit);
   if (existsSync(root)) return root;
   await mkdir(cache, { recursive: true });
   const draft = await mkdtemp(`${root}-`);
   try {
-    const paths = ['package.json', 'package-lock.json', 'tsconfig.base.json', 'packages'];
+    const paths = ['package.json', 'package-lock.json', 'tsconfig.base.json', 'packages', 'scripts'];
     await run(checkout, ['git', 'archive', '-o', join(draft, 'source.tar'), commit, ...paths]);
     await run(draft, ['tar', '-xf', 'source.tar']);
     await run(draft, ['npm', 'ci', '--ignore-scripts', '--include=dev']);
     await run(draft, [join(draft, 'node_modules/.bin/tsc'), '-b', '--noCheck', 'packages/broker/src/cli']);
+    if (existsSync(join(draft, 'scripts/bundle.mjs'))) await run(draft, [process.execPath, 'scripts/bundle.mjs']);
     await rename(draft, root);
   } catch (error) {
     await rm(draft, { recursive: true, force: true });

@@ -18,36 +18,6 @@ export const corrections: readonly Correction[] = [
     accepts: /^\/body\/messages\/\d+\/queue: was absent/,
   },
   {
-    reason: 'A write reports the fields that it ignores',
-    request: /\[unknown member]$|^POST \S+\/extend \[/,
-    accepts: /^\/headers\/lanemq-warning: was absent/,
-  },
-  {
-    reason: 'The age of the last erasure pass is a new metric',
-    request: /^GET \/metrics/,
-    accepts: /erasure\w+: was absent/,
-  },
-  {
-    reason: 'New metrics',
-    request: /^GET \/metrics\/prometheus/,
-    accepts: /^\/body\/lanemq_(queue|tenant)_empty_partitions: was absent/,
-  },
-  {
-    reason: 'Deleting a partition, its rate limit, and cancellation and status of a message are new',
-    request: /^\w+ \S+\/partitions\/controlled\b/,
-  },
-  { reason: 'Batches of transactions are new', request: /^POST \S+\/transaction\/batch\b/ },
-  {
-    reason: 'A message that every group has consumed is completed, not pending',
-    request: /^GET \S+\/messages\?\S*status=pending\S* \[unknown names]$/,
-    accepts: /^\/body\/(messages\/\d+: was .*"status":"pending"|total: )/,
-  },
-  {
-    reason: 'Deleting a queue also cancels the delayed links into it, which takes further records',
-    request: /^GET \S+\/audit\?/,
-    accepts: /^\/body\/entries\/\d+\/effects\/records: /,
-  },
-  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
