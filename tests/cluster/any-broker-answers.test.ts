@@ -83,7 +83,9 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
   let clients: readonly BrokerClient[];
 
   before(async () => {
-    cluster = await BrokerCluster.start({ args: ['--stop-grace-ms', '12000', '--cluster-hold-ms', '60000'] });
+    cluster = await BrokerCluster.start({
+      args: ['--stop-grace-ms', '12000', '--cluster-hold-ms', '60000', '--cluster-lease-ms', '8000'],
+    });
     clients = cluster.brokers.map(({ client }) => client);
   });
   after(() => cluster.dispose());

@@ -1,6 +1,6 @@
 /**
- * Several real brokers over real NATS servers. Each broker reaches each server through a network of its own, and the other brokers reach it
- * through one more; tests can disturb them all. Clients reach the brokers directly.
+ * Several real brokers over real NATS servers. Unless a test asks for it, no leader changes by itself: the lease is a minute, and shards are
+ * balanced only in `ready`. A killed leader is still replaced at once, because its port refuses connections.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { BackgroundWork } from '../e2e/background-work.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { operatorVariables, testedShards } from '../e2e/tested-shards.ts';
@@ -36,8 +37,13 @@ export interface ClusterSettings {
   readonly args?: readonly string[];
   /** Further environment variables of every broker. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Brokers reach each other without `fromBrokers`, which accepts connections for a dead broker too. */
-  readonly isDirect?: boolean;
+  /**
+   * Each broker reaches each NATS server through a proxy, and the other brokers reach it through one more: see `networksOf`. A proxy accepts
+   * connections for a dead broker too.
+   */
+  readonly hasProxies?: boolean;
+  /** The lease is the default one, for tests in which a frozen or unreachable leader is replaced. */
+  readonly hasShortLease?: boolean;
   /** Folder of a broker that ran alone, with which the first broker begins. */
   readonly dataFolder?: string;
 }
@@ -53,12 +59,13 @@ export interface BrokerNetworks {
 export class BrokerCluster {
   readonly nats: NatsServers;
   readonly brokers: BrokerProcess[] = [];
+  readonly background = new BackgroundWork('balancing');
   readonly #networks = new Map<BrokerProcess, BrokerNetworks>();
   readonly #folder: string;
   readonly #args: readonly string[];
   #shards: number;
   #main = brokerMain;
-  #isDirect = false;
+  #hasProxies = false;
   /** Variables of every broker at its next start. */
   readonly #env: Record<string, string> = {};
 
@@ -82,14 +89,15 @@ export class BrokerCluster {
     await writeFile(join(folder, 'token'), '5'.repeat(32));
     const cluster = new BrokerCluster(servers, folder, args, shards);
     cluster.#main = settings.main ?? brokerMain;
-    cluster.#isDirect = settings.isDirect ?? false;
+    cluster.#hasProxies = settings.hasProxies ?? false;
+    if (!settings.hasShortLease) cluster.#env['LANEMQ_CLUSTER_LEASE_MS'] = '60000';
     Object.assign(cluster.#env, settings.env);
     try {
       const data = dataFolder === undefined ? [] : ['--data', dataFolder];
       const size = ['--replicas', String(nats), '--shards', String(shards)];
       await cluster.command('create', ...size, '--cluster', servers.addresses.join(), ...data);
       for (let i = 0; i < brokers; i++) await cluster.addBroker(i === 0 ? dataFolder : undefined);
-      await cluster.ready(true);
+      await cluster.ready(cluster.#main !== brokerMain);
     } catch (error) {
       await cluster.dispose();
       throw error;
@@ -107,22 +115,27 @@ export class BrokerCluster {
   /** Starts one more broker; by default on an empty folder, and with as many shards as the others. */
   async addBroker(dataFolder?: string, shards?: number, main = this.#main): Promise<BrokerProcess> {
     const [port] = (await freePorts(1)) as [number];
-    const toLog = await Promise.all(this.nats.all.map(({ port: server }) => FaultyNetwork.start(server)));
-    const fromBrokers = await FaultyNetwork.start(port);
-    const servers = toLog.map(({ address }) => `nats://${address}`).join();
+    const networks = this.#hasProxies && {
+      toLog: await Promise.all(this.nats.all.map(({ port: server }) => FaultyNetwork.start(server))),
+      fromBrokers: await FaultyNetwork.start(port),
+    };
+    const servers = networks
+      ? networks.toLog.map(({ address }) => `nats://${address}`)
+      : this.nats.all.map(({ address }) => address);
     const broker = await BrokerProcess.prepare({
       port,
-      env: shards === undefined ? this.#env : { LANEMQ_SHARDS: String(shards) },
+      background: this.background,
+      env: shards === undefined ? this.#env : { ...this.#env, LANEMQ_SHARDS: String(shards) },
       ...(dataFolder === undefined ? {} : { dataFolder }),
       args: [
-        ...['--cluster', servers, '--node', `b${this.brokers.length + 1}`],
-        ...['--advertise', `http://${this.#isDirect ? `127.0.0.1:${port}` : fromBrokers.address}`],
+        ...['--cluster', servers.join(), '--node', `b${this.brokers.length + 1}`],
+        ...['--advertise', `http://${networks ? networks.fromBrokers.address : `127.0.0.1:${port}`}`],
         ...['--cluster-token-file', join(this.#folder, 'token'), ...this.#args],
       ],
     });
     broker.main = main;
     this.brokers.push(broker);
-    this.#networks.set(broker, { toLog, fromBrokers });
+    if (networks) this.#networks.set(broker, networks);
     await broker.launch();
     return broker;
   }
@@ -143,7 +156,7 @@ export class BrokerCluster {
 
   /**
    * Waits until each shard has a leader, and no broker has two more than another one.
-   * @param isHastened requests the hand-overs instead of waiting for automatic rebalancing
+   * @param isHastened requests the hand-overs, for a release whose balancing tests cannot trigger
    */
   async #spread(isHastened = false): Promise<void> {
     const isSpread = async (): Promise<boolean> => {
@@ -159,7 +172,8 @@ export class BrokerCluster {
       await passed(250);
       return false;
     };
-    await eventually(isSpread, spreadMs, 'the shards are spread over the brokers');
+    const spread = (): Promise<void> => eventually(isSpread, spreadMs, 'the shards are spread over the brokers');
+    await (isHastened ? spread() : this.background.during('balancing', spread));
   }
 
   networksOf(broker: BrokerProcess): BrokerNetworks {
@@ -248,6 +262,7 @@ export class BrokerCluster {
     for (const { toLog, fromBrokers } of this.#networks.values())
       await Promise.all([...toLog, fromBrokers].map((network) => network.close()));
     await this.nats.dispose();
+    this.background[Symbol.dispose]();
     await rm(this.#folder, { recursive: true, force: true });
     for (const stop of stops) if (stop.status === 'rejected') throw stop.reason;
   }

@@ -28,8 +28,8 @@ describe('a follower', { skip: withoutNats }, () => {
 
   before(async () => {
     root = await mkdtemp(join(tmpdir(), 'lanemq-cut-off-'));
-    const args = ['--cluster-lease-ms', '30000', '--cluster-hold-ms', '3000'];
-    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args });
+    const args = ['--cluster-hold-ms', '3000'];
+    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args, hasProxies: true });
     await cluster.ready();
   });
   beforeEach(async () => {

@@ -24,14 +24,13 @@ it("a new member copies from a follower when the leader's log is damaged", { ski
   t.after(() => alone.removeFolder());
   for (const payload of payloads) await alone.operator.push([{ queue: 'q', partition: 'p', payload }]);
   await alone.stop();
-  const args = [...segments, '--cluster-lease-ms', '30000'];
-  const cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args, dataFolder: alone.dataFolder });
+  const cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args: segments, dataFolder: alone.dataFolder });
   try {
     const leader = await cluster.owner();
     const [follower] = cluster.brokers.filter((broker) => broker !== leader);
     await damageOldestSegment(leader);
     const added = await cluster.addBroker();
-    const copied = `copy of http://${cluster.networksOf(follower).fromBrokers.address}`;
+    const copied = `copy of ${follower.url}`;
     await eventually(async () => added.output.includes(copied), 60_000, "the follower's directory is copied");
     await follower.stop();
     await leader.stop();

@@ -19,7 +19,7 @@ describe('a silent leader', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
 
   before(async () => {
-    cluster = await BrokerCluster.start({ brokers: 2, shards, isDirect: true, args: ['--cluster-lease-ms', '60000'] });
+    cluster = await BrokerCluster.start({ brokers: 2, shards });
   });
   after(() => cluster.dispose());
 

@@ -3,12 +3,12 @@
  * answered may be lost, doubled or out of order, and writes must go on. The failover benchmark measures how soon.
  *
  *   LANEMQ_CLUSTER_SEED   the seed of a run that failed
- *   LANEMQ_TEST_SLOW=1    longer outages, and all faults with several shards too
+ *   LANEMQ_TEST_SLOW=1    longer outages, and combined faults
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseSeed } from '../crash/seeded-random.ts';
-import { type BrokerProcess, sized, slow } from '../e2e/broker-process.ts';
+import { type BrokerProcess, sized, soakTest } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { testedShards } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
@@ -26,7 +26,12 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
 
   before(async () => {
     process.stdout.write(`LANEMQ_CLUSTER_SEED=${seed}\n`);
-    cluster = await BrokerCluster.start({ nats: 3, args: ['--snapshot-log-bytes', '256KiB'] });
+    cluster = await BrokerCluster.start({
+      nats: 3,
+      hasProxies: true,
+      hasShortLease: true,
+      args: ['--snapshot-log-bytes', '256KiB'],
+    });
   });
   after(() => cluster.dispose());
 
@@ -70,14 +75,14 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
     });
   });
 
-  it('goes on when the NATS server that leads the log dies with it', async () => {
+  soakTest('goes on when the NATS server that leads the log dies with it', async () => {
     await survives('owner and leading NATS server killed', async (_, owner) => {
       const leader = await cluster.nats.leaderOf(stream);
       await Promise.all([owner.kill(), leader.kill()]);
     });
   });
 
-  it('goes on when the broker that decides hands over', async () => {
+  soakTest('goes on when the broker that decides hands over', async () => {
     await survives('hand-over', async (_, owner) => {
       process.stdout.write(`the brokers say: ${await cluster.handOver(owner)}`);
     });
@@ -93,9 +98,6 @@ describe('a cluster of three brokers and three NATS servers', { skip: withoutNat
       owner.thaw();
     });
   });
-
-  // With several shards, each test also waits until they are balanced again.
-  if (testedShards > 1 && !slow) return;
 
   it('goes on when a minority of the NATS servers is lost', async () => {
     await survives('leading NATS server killed', async () => {

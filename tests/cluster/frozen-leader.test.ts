@@ -16,7 +16,7 @@ function push({ client }: BrokerProcess, queue: string, payload: string) {
 describe('requests relayed to a silent leader', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
   before(async () => {
-    cluster = await BrokerCluster.start({ brokers: 2 });
+    cluster = await BrokerCluster.start({ brokers: 2, hasProxies: true, hasShortLease: true });
   });
   after(() => cluster.dispose());
 

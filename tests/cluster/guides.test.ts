@@ -23,7 +23,7 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
   let machines: Server;
 
   before(async () => {
-    cluster = await BrokerCluster.start({ args: ['--cluster-lease-ms', '20000'] });
+    cluster = await BrokerCluster.start();
     folder = await mkdtemp(join(tmpdir(), 'lanemq-guides-'));
     machines = createServer((request, response) => {
       const [, letter, action] = (request.url ?? '').split('/');

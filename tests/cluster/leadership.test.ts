@@ -15,7 +15,7 @@ describe('leadership', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
 
   before(async () => {
-    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, env, args: ['--cluster-lease-ms', '30000'] });
+    cluster = await BrokerCluster.start({ brokers: 2, shards: 1, env });
   });
   after(() => cluster.dispose());
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { chooseCount, chooseSeed, SeededRandom } from '../crash/seeded-random.ts';
-import { sized } from '../e2e/broker-process.ts';
+import { soakTest } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { AuditedWriter } from './audited-writer.ts';
 import { LogConnections } from './log-connections.ts';
@@ -13,7 +13,7 @@ import { type NatsServer, NatsServers, withoutNats } from './nats-servers.ts';
 
 const patienceMs = 120_000;
 /** Faults in the test of many faults. */
-const rounds = chooseCount('LANEMQ_CLUSTER_ROUNDS', sized(3, 20));
+const rounds = chooseCount('LANEMQ_CLUSTER_ROUNDS', 20);
 
 describe('a log in three NATS servers', { skip: withoutNats }, () => {
   let nats: NatsServers;
@@ -151,7 +151,7 @@ describe('a log in three NATS servers', { skip: withoutNats }, () => {
     });
   });
 
-  it('loses nothing over many faults of all kinds', async () => {
+  soakTest('loses nothing over many faults of all kinds', async () => {
     const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
     process.stdout.write(`LANEMQ_CLUSTER_SEED=${seed} LANEMQ_CLUSTER_ROUNDS=${rounds}\n`);
     const random = new SeededRandom(seed);
@@ -160,7 +160,7 @@ describe('a log in three NATS servers', { skip: withoutNats }, () => {
         const server = random.pick(nats.all);
         const fault = random.pick(faults);
         await fault.begin(server, nats);
-        await passed(random.integer(sized(2000, 12_000)));
+        await passed(random.integer(12_000));
         await fault.end(server, nats);
         await nats.ready();
         await writer.confirms(10, patienceMs);

@@ -1,7 +1,7 @@
 /** A cluster of the latest release and this build, with spread queues, responds as a single broker of the release does. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
+import { BrokerProcess, brokerMain, soakTest } from '../e2e/broker-process.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
 import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
 import { compare } from '../parity/compare.ts';
@@ -27,16 +27,16 @@ const alsoExpected: readonly Correction[] = [
 /** Calls of recovery, membership changes and background work, which the scenario does not reliably cause. */
 const unreached = ['handOver', 'inventory', 'knownTenants', 'noteRefused', 'remove', 'shareLimits'];
 
-for (const [name, mains] of [
-  ['the release', [releaseMain, brokerMain]],
-  ['this build', [brokerMain, releaseMain]],
+for (const [name, mains, declare] of [
+  ['the release', [releaseMain, brokerMain], test],
+  ['this build', [brokerMain, releaseMain], soakTest],
 ] as const) {
-  test(`${name} leads shard 0 and calls the other build`, { skip: withoutNats }, async (t) => {
+  declare(`${name} leads shard 0 and calls the other build`, { skip: withoutNats }, async (t) => {
     const reference = await BrokerProcess.prepare({ env });
     t.after(() => reference.dispose());
     reference.main = releaseMain;
     const [cluster] = await Promise.all([
-      BrokerCluster.start({ main: mains[0], brokers: 1, shards: 3, env }),
+      BrokerCluster.start({ main: mains[0], brokers: 1, shards: 3, env, hasProxies: true }),
       reference.launch(),
     ]);
     t.after(() => cluster.dispose());

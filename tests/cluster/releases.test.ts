@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
+import { soakTest } from '../e2e/broker-process.ts';
 import { assertResponses, keyEnvironment, openFixture } from '../releases/fixture.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
@@ -12,24 +13,28 @@ for (const [name, shards] of [
   ['63253c20-shards', 3],
   ['1a8a4eaa-member', 1],
 ] as const) {
-  test(`a new member serves the data of ${name} after a failover`, { skip: withoutNats }, async (t) => {
-    const { folder, nodeArgs, reads, writes } = await openFixture(t, name);
-    const env = { ...keyEnvironment, NODE_OPTIONS: nodeArgs.join(' ') };
-    // `lanemq cluster create` inherits these.
-    Object.assign(process.env, env);
-    execFileSync(process.execPath, [brokerEntry, 'migrate', '--data', folder]);
-    const cluster = await BrokerCluster.start({ brokers: 2, shards, dataFolder: folder, env });
-    try {
-      const [first, second] = cluster.brokers;
-      await first.kill();
-      for (let shard = 0; shard < shards; shard++) await cluster.owner([second], shard);
-      // A cluster does not count a short outage toward leases and delays, so their deadlines move.
-      const recorded = JSON.stringify([...reads, ...writes], (field, value) =>
-        ['leaseExpiresAt', 'dueAt', 'deliverAt'].includes(field) ? undefined : value,
-      );
-      await assertResponses(second.url, JSON.parse(recorded));
-    } finally {
-      await cluster.dispose();
-    }
-  });
+  (name.startsWith('1a8a4eaa') ? test : soakTest)(
+    `a new member serves the data of ${name} after a failover`,
+    { skip: withoutNats },
+    async (t) => {
+      const { folder, nodeArgs, reads, writes } = await openFixture(t, name);
+      const env = { ...keyEnvironment, NODE_OPTIONS: nodeArgs.join(' ') };
+      // `lanemq cluster create` inherits these.
+      Object.assign(process.env, env);
+      execFileSync(process.execPath, [brokerEntry, 'migrate', '--data', folder]);
+      const cluster = await BrokerCluster.start({ brokers: 2, shards, dataFolder: folder, env });
+      try {
+        const [first, second] = cluster.brokers;
+        await first.kill();
+        for (let shard = 0; shard < shards; shard++) await cluster.owner([second], shard);
+        // A cluster does not count a short outage toward leases and delays, so their deadlines move.
+        const recorded = JSON.stringify([...reads, ...writes], (field, value) =>
+          ['leaseExpiresAt', 'dueAt', 'deliverAt'].includes(field) ? undefined : value,
+        );
+        await assertResponses(second.url, JSON.parse(recorded));
+      } finally {
+        await cluster.dispose();
+      }
+    },
+  );
 }

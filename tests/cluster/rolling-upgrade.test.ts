@@ -9,7 +9,7 @@ import type { BrokerProcess } from '../e2e/broker-process.ts';
 Object.assign(process.env, { LANEMQ_TEST_SHARDS: '3' });
 const { chooseSeed } = await import('../crash/seeded-random.ts');
 const { ackOf } = await import('../e2e/broker-client.ts');
-const { brokerMain } = await import('../e2e/broker-process.ts');
+const { brokerMain, soakTest } = await import('../e2e/broker-process.ts');
 const { eventually } = await import('../e2e/clock.ts');
 const { buildRelease, latestRelease, mainOf } = await import('../install/release-build.ts');
 const { BrokerCluster } = await import('./broker-cluster.ts');
@@ -165,7 +165,16 @@ const handOvers = [
 test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders nothing`, {
   skip: withoutNats,
 }, async (t) => {
-  const { cluster, brokers, load, upgrade, handOver, lead } = await begin(t, latestRelease);
+  const { brokers, load, upgrade, lead } = await begin(t, latestRelease);
+  await upgrade(brokers[0]);
+  for (const [shard, to] of handOvers) await lead(shard, to);
+  for (const broker of brokers.slice(1)) await upgrade(broker);
+  await usePeerProtocol(brokers[2]);
+  await load.audit();
+});
+
+soakTest('a rolling upgrade from 1a8a4eaa holds back partition controls', { skip: withoutNats }, async (t) => {
+  const { cluster, brokers, load, upgrade, handOver, lead } = await begin(t, '1a8a4eaa');
   await upgrade(brokers[0]);
   await assertControlsRefused(brokers[0], () => handOver(2, 'b1'));
   // The old build can lead afterwards only if nothing that it cannot read was written.
@@ -176,49 +185,53 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   await assertControlsSurviveFailover(cluster);
 });
 
-test('a rolling upgrade from 63253c20 also holds back what that release cannot read', {
-  skip: withoutNats,
-}, async (t) => {
-  const { brokers, load, upgrade, lead } = await begin(t, '63253c20');
-  const [first, second, third] = brokers;
-  await upgrade(first);
-  for (const [shard, to] of handOvers) {
-    await lead(shard, to);
-    // A new leader of shard 0 refuses to spread, and an old one ignores the option.
-    for (const { client } of [first, second]) {
-      const json = { queue: randomUUID(), options: { spread: true } };
-      const { status, body } = await client.request<{ options: { spread: number } }>('POST', '/api/v1/configure', {
-        json,
-      });
-      assert.ok(status === 503 || body.options.spread === 0, JSON.stringify(body));
+soakTest(
+  'a rolling upgrade from 63253c20 also holds back what that release cannot read',
+  {
+    skip: withoutNats,
+  },
+  async (t) => {
+    const { brokers, load, upgrade, lead } = await begin(t, '63253c20');
+    const [first, second, third] = brokers;
+    await upgrade(first);
+    for (const [shard, to] of handOvers) {
+      await lead(shard, to);
+      // A new leader of shard 0 refuses to spread, and an old one ignores the option.
+      for (const { client } of [first, second]) {
+        const json = { queue: randomUUID(), options: { spread: true } };
+        const { status, body } = await client.request<{ options: { spread: number } }>('POST', '/api/v1/configure', {
+          json,
+        });
+        assert.ok(status === 503 || body.options.spread === 0, JSON.stringify(body));
+      }
     }
-  }
-  const oldMain = third.main;
-  await upgrade(second);
-  // An upgraded leader writes no links while a member could not read them.
-  const json = { shard: 2, to: 'b1' };
-  const leads = async () =>
-    JSON.parse(await send(first.operator, 'POST', '/api/v1/raft/hand-over', { json })).to === 'b1';
-  const filtered = '/api/v1/pop/queue/large?where=data=1';
-  const refuses = async () =>
-    /to be upgraded/.test(
-      (await first.client.request('GET', `${filtered}&consumerGroup=${randomUUID()}`)).bytes.toString(),
-    );
-  await eventually(async () => (await leads()) && refuses(), patienceMs, 'a filter is refused');
-  await upgrade(third);
-  assert.match(await send(third.client, 'GET', `${filtered}&consumerGroup=g`), /"filtered":true/);
-  await usePeerProtocol(third);
-  await load.audit();
+    const oldMain = third.main;
+    await upgrade(second);
+    // An upgraded leader writes no links while a member could not read them.
+    const json = { shard: 2, to: 'b1' };
+    const leads = async () =>
+      JSON.parse(await send(first.operator, 'POST', '/api/v1/raft/hand-over', { json })).to === 'b1';
+    const filtered = '/api/v1/pop/queue/large?where=data=1';
+    const refuses = async () =>
+      /to be upgraded/.test(
+        (await first.client.request('GET', `${filtered}&consumerGroup=${randomUUID()}`)).bytes.toString(),
+      );
+    await eventually(async () => (await leads()) && refuses(), patienceMs, 'a filter is refused');
+    await upgrade(third);
+    assert.match(await send(third.client, 'GET', `${filtered}&consumerGroup=g`), /"filtered":true/);
+    await usePeerProtocol(third);
+    await load.audit();
 
-  const spread = { queue: 'spread', options: { spread: true } };
-  assert.match(await send(third.client, 'POST', '/api/v1/configure', { json: spread }), /"spread":3/);
-  // An old build that returns cannot read the placement, so it leads nothing.
-  await third.stop();
-  await send(first.client, 'POST', '/api/v1/configure', { json: { ...spread, queue: 'later' } });
-  third.main = oldMain;
-  await third.launch();
-  await eventually(async () => /newer release/.test(third.output), patienceMs, 'the old build reports the record');
-  assert.equal((await third.client.request('GET', '/health')).status, 503);
-  const items = Array.from({ length: 30 }, (_, i) => ({ queue: 'later', partition: `${i}`, payload: i }));
-  await send(second.client, 'POST', '/api/v1/push', { json: { items } });
-});
+    const spread = { queue: 'spread', options: { spread: true } };
+    assert.match(await send(third.client, 'POST', '/api/v1/configure', { json: spread }), /"spread":3/);
+    // An old build that returns cannot read the placement, so it leads nothing.
+    await third.stop();
+    await send(first.client, 'POST', '/api/v1/configure', { json: { ...spread, queue: 'later' } });
+    third.main = oldMain;
+    await third.launch();
+    await eventually(async () => /newer release/.test(third.output), patienceMs, 'the old build reports the record');
+    assert.equal((await third.client.request('GET', '/health')).status, 503);
+    const items = Array.from({ length: 30 }, (_, i) => ({ queue: 'later', partition: `${i}`, payload: i }));
+    await send(second.client, 'POST', '/api/v1/push', { json: { items } });
+  },
+);

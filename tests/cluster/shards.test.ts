@@ -53,9 +53,10 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
 
   before(async () => {
-    // On a loaded machine, a deposed leader of shard 0 would refuse the requests of its own clients.
-    const lease = ['--cluster-lease-ms', '8000', '--cluster-hold-ms', '25000'];
-    cluster = await BrokerCluster.start({ shards, args: ['--trust-tenant-header', 'true', ...lease] });
+    cluster = await BrokerCluster.start({
+      shards,
+      args: ['--trust-tenant-header', 'true', '--cluster-hold-ms', '25000'],
+    });
   });
   after(() => cluster.dispose());
 

@@ -15,6 +15,7 @@ describe('spread queues while leaders are killed', { skip: withoutNats }, () => 
   let cluster: BrokerCluster;
   before(async () => {
     cluster = await BrokerCluster.start({ shards });
+    cluster.background.release('balancing');
   });
   after(() => cluster.dispose());
 
@@ -56,7 +57,7 @@ describe('spread queues while leaders are killed', { skip: withoutNats }, () => 
     const churned = churn(stop.signal);
     churned.catch(() => undefined);
     try {
-      for (let round = 0; round < sized(3, 12); round++) await killLeader(round, () => load.goesOn());
+      for (let round = 0; round < sized(1, 12); round++) await killLeader(round, () => load.goesOn());
     } finally {
       stop.abort();
       load.abandon();

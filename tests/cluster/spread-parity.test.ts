@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseSeed } from '../crash/seeded-random.ts';
-import { until } from '../e2e/clock.ts';
 import { linkTests } from '../e2e/link-cases.ts';
 import { accepted, groupCases, limitCases, quotaCases, replayCases, tenantsOn } from '../e2e/parity-cases.ts';
 import { compareSequence } from '../e2e/parity-sequence.ts';
-import { lanes, ParityTenant } from '../e2e/parity-tenant.ts';
+import { lanes } from '../e2e/parity-tenant.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
@@ -15,14 +14,7 @@ describe('a queue spread over three brokers', { skip: withoutNats }, () => {
   const create = tenantsOn(() => cluster.brokers);
 
   before(async () => {
-    // An unplanned failover on a loaded machine would change the responses.
-    cluster = await BrokerCluster.start({
-      shards: 3,
-      args: ['--trust-tenant-header', 'true', '--cluster-lease-ms', '15000'],
-    });
-    const tenant = new ParityTenant(cluster.brokers);
-    const request = { queue: 'q', options: { spread: true } };
-    await until(async () => (await tenant.send('POST', 'configure', request)).status === 200, 'queues can be spread');
+    cluster = await BrokerCluster.start({ shards: 3, args: ['--trust-tenant-header', 'true'] });
   });
   after(() => cluster?.dispose());
 

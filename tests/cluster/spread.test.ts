@@ -71,7 +71,8 @@ describe('spread queues in a cluster', { skip: withoutNats }, () => {
     // With a long lease, a busy machine causes no failover.
     cluster = await BrokerCluster.start({
       shards: 3,
-      args: [...args, '--cluster-lease-ms', '20000'],
+      args,
+      hasProxies: true,
       dataFolder: solo.dataFolder,
     });
     const first = () => rotated(0)[0].request('POST', 'configure', { queue: 'first', spread: true });

@@ -1,10 +1,10 @@
-/** A batch of transactions reaches each one's shard and leader, in a cluster of this build and the latest release. */
+/** A batch of transactions reaches each one's shard and leader, in a cluster of this build and a release without batches. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { FaultyProxy } from '../client/faulty-proxy.ts';
 import { brokerMain } from '../e2e/broker-process.ts';
-import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
+import { buildRelease, mainOf } from '../install/release-build.ts';
 import { admin, brokerEnvironment } from '../parity/requests.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
@@ -14,7 +14,7 @@ const partitions = Array.from({ length: 20 }, (_, n) => `p${n}`);
 test('transactions of a tenant with spread queues commit through either build', { skip: withoutNats }, async (t) => {
   const env = { ...brokerEnvironment, LANEMQ_SHARDS: '3', LANEMQ_PUBLIC_PATHS: '/api/v1/raft/status' };
   const cluster = await BrokerCluster.start({
-    main: mainOf(await buildRelease(latestRelease)),
+    main: mainOf(await buildRelease('1a8a4eaa')),
     brokers: 1,
     shards: 3,
     env,

@@ -1,9 +1,10 @@
 /** Unreadable snapshots are reported and kept, and a folder that needs one is not reported as damaged. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { lstat, rename, rm, symlink } from 'node:fs/promises';
+import { rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { it } from 'node:test';
+import { BackgroundWork } from '../e2e/background-work.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 import { filesOf } from './log-reader.ts';
@@ -30,7 +31,11 @@ function verify(folder: string): Promise<string> {
 }
 
 it('a snapshot that cannot be read is not damage: an older one serves, and without any the start names it', async () => {
-  const broker = await BrokerProcess.start({ args: ['--segment-bytes', '64KiB', '--snapshot-log-bytes', '64KiB'] });
+  using background = new BackgroundWork();
+  const broker = await BrokerProcess.start({
+    background,
+    args: ['--segment-bytes', '64KiB', '--snapshot-log-bytes', '64KiB'],
+  });
   try {
     const { client, dataFolder } = broker;
     await client.pushAll('kept', 'p', ['one', 'two']);
@@ -39,6 +44,7 @@ it('a snapshot that cannot be read is not damage: an older one serves, and witho
     const isReclaimed = async (): Promise<boolean> => Number((await client.metrics())['reclaimedSegments']) >= 3;
     await eventually(isReclaimed, 60_000, 'segments are given back');
     await broker.stop();
+    background.hold('snapshots');
 
     const listSnapshots = () => filesOf(dataFolder, 'snapshots', '.snap').map((file) => join(dataFolder, file));
     assert.equal(listSnapshots().length, 2);
@@ -49,18 +55,20 @@ it('a snapshot that cannot be read is not damage: an older one serves, and witho
     assert.match(report, /\nproblems found: 1/);
     await broker.launch();
     assert.match(broker.output, /cannot be read: ELOOP.*using the snapshot before it/);
-    // Further snapshots may be taken, and one of them may replace the unreadable one.
     await client.pushAll('gone', 'p', [{ text }]);
     await broker.stop();
 
     const snapshots = listSnapshots();
-    for (const path of snapshots) if ((await lstat(path)).isFile()) await makeUnreadable(path);
+    assert.deepEqual(snapshots.slice(1), [newest]);
+    await makeUnreadable(snapshots[0]);
     assert.match(await verify(dataFolder), /cannot be read: ELOOP/);
     const refused = await broker.launchToExit(60_000);
     assert.match(refused.output, /snapshots\S+ cannot be read: ELOOP/);
     assert.doesNotMatch(refused.output, /damaged/);
     for (const path of snapshots) await makeReadable(path);
     await broker.launch();
+    background.triggerSnapshot();
+    await eventually(async () => listSnapshots().at(-1) !== newest, 60_000, 'snapshots are taken again');
     const messages = await client.pop('kept', { batch: 10 });
     assert.deepEqual(
       messages.map(({ data }) => data),

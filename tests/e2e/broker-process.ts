@@ -11,7 +11,9 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import type { BackgroundWork } from './background-work.ts';
 import { BrokerClient } from './broker-client.ts';
 import type { ServeOrder } from './broker-host.ts';
 import { freezeProcess } from './frozen-process.ts';
@@ -39,6 +41,12 @@ export function sized(small: number, full: number): number {
   return slow ? full : small;
 }
 
+/** Declares a test in the soak only: one that repeats the assertions of another with other settings or older data. */
+export const soakTest = (slow ? test : () => undefined) as typeof test;
+
+/** Like the test processes, most brokers end before eager optimization and parallel collection pay. */
+const lazyV8 = slow ? [] : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)-/.test(flag));
+
 export interface BrokerSettings {
   /** Default: a fresh temporary folder, removed by `dispose`. */
   readonly dataFolder?: string;
@@ -53,6 +61,8 @@ export interface BrokerSettings {
   readonly openFilesMax?: number;
   /** Default: real time. */
   readonly clock?: ManualClock;
+  /** Default: background work runs as in production. */
+  readonly background?: BackgroundWork;
   /** See `BrokerProcess.pooled`. */
   readonly isPooled?: boolean;
 }
@@ -97,7 +107,7 @@ function setHeld(child: ChildProcess, isHeld: boolean): void {
 
 /** Runs `lanemq serve` in a new process, or in an idle host. */
 function serve(settings: BrokerSettings, executable: string, order: ServeOrder): ChildProcess {
-  const { clock, isPooled = false, nodeArgs = [], openFilesMax } = settings;
+  const { background, clock, isPooled = false, nodeArgs = [], openFilesMax } = settings;
   for (const [host, hostClock] of isPooled ? idleHosts : []) {
     if (hostClock !== clock) continue;
     idleHosts.delete(host);
@@ -110,7 +120,10 @@ function serve(settings: BrokerSettings, executable: string, order: ServeOrder):
   const [command, ...args] = [
     ...limited,
     process.execPath,
+    ...lazyV8,
     ...nodeArgs,
+    // Another release has other classes.
+    ...(executable === brokerMain ? (background?.nodeArgs ?? []) : []),
     ...(clock?.nodeArgs ?? []),
     ...main,
     ...order.args,
@@ -165,7 +178,9 @@ export class BrokerProcess {
    * Like `start`, but reuses the process of a pooled broker that has stopped, which is several times cheaper. `kill` still
    * ends the process. Not for tests of the executable, or of a process's memory.
    */
-  static pooled(settings: Omit<BrokerSettings, 'nodeArgs' | 'openFilesMax'> = {}): Promise<BrokerProcess> {
+  static pooled(
+    settings: Omit<BrokerSettings, 'background' | 'nodeArgs' | 'openFilesMax'> = {},
+  ): Promise<BrokerProcess> {
     return BrokerProcess.start({ ...settings, isPooled: true });
   }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
+import { soakTest } from '../e2e/broker-process.ts';
 import { buildRelease, mainOf } from '../install/release-build.ts';
 import { assertResponses, keyEnvironment, openFixture } from './fixture.ts';
 
@@ -33,35 +34,38 @@ for (const [name, shards] of [
   ['1a8a4eaa-shards', 3],
   ['1a8a4eaa-member', 1],
 ] as const) {
-  test(`${name} is converted under kill -9, and then refused by its release`, async (t) => {
-    const { folder, nodeArgs, reads, writes, serve } = await openFixture(t, name);
-    const args = ['--shards', String(shards)];
-    assert.ok(packsOf(folder).versions.includes(1));
-    for (let life = 0; life < 3; life++) {
-      const { names, versions } = packsOf(folder);
-      if (!versions.includes(1)) break;
+  (name.endsWith('-compacted') ? test : soakTest)(
+    `${name} is converted under kill -9, and then refused by its release`,
+    async (t) => {
+      const { folder, nodeArgs, reads, writes, serve } = await openFixture(t, name);
+      const args = ['--shards', String(shards)];
+      assert.ok(packsOf(folder).versions.includes(1));
+      for (let life = 0; life < 3; life++) {
+        const { names, versions } = packsOf(folder);
+        if (!versions.includes(1)) break;
+        const broker = await serve(args);
+        while (packsOf(folder).names === names) await sleep(1);
+        await sleep(life * 15);
+        await broker.kill();
+      }
       const broker = await serve(args);
-      while (packsOf(folder).names === names) await sleep(1);
-      await sleep(life * 15);
+      while (packsOf(folder).versions.includes(1)) await sleep(20);
+      assert.ok(packsOf(folder).versions.includes(2));
+      await assertResponses(broker.url, [...reads, ...writes]);
       await broker.kill();
-    }
-    const broker = await serve(args);
-    while (packsOf(folder).versions.includes(1)) await sleep(20);
-    assert.ok(packsOf(folder).versions.includes(2));
-    await assertResponses(broker.url, [...reads, ...writes]);
-    await broker.kill();
-    const run = (entry: string, ...words: string[]) =>
-      spawnSync(process.execPath, [...nodeArgs, entry, ...words, '--data', folder], {
-        encoding: 'utf8',
-        env: { ...process.env, ...keyEnvironment },
-      });
-    assert.equal(run(brokerEntry, 'verify').status, 0);
-    if (shards > 1) return;
-    const stored = () => filesOf(folder, /^(segments|snapshots)\//);
-    const before = stored();
-    const { status, stdout, stderr } = run(mainOf(await buildRelease('1a8a4eaa')), 'serve', '--port', '0');
-    assert.equal(status, 1);
-    assert.match(stdout + stderr, /format version 2 of packed segments is not known/);
-    assert.deepEqual(stored(), before);
-  });
+      const run = (entry: string, ...words: string[]) =>
+        spawnSync(process.execPath, [...nodeArgs, entry, ...words, '--data', folder], {
+          encoding: 'utf8',
+          env: { ...process.env, ...keyEnvironment },
+        });
+      assert.equal(run(brokerEntry, 'verify').status, 0);
+      if (shards > 1) return;
+      const stored = () => filesOf(folder, /^(segments|snapshots)\//);
+      const before = stored();
+      const { status, stdout, stderr } = run(mainOf(await buildRelease('1a8a4eaa')), 'serve', '--port', '0');
+      assert.equal(status, 1);
+      assert.match(stdout + stderr, /format version 2 of packed segments is not known/);
+      assert.deepEqual(stored(), before);
+    },
+  );
 }

@@ -1,4 +1,4 @@
-/** Three real brokers hold ten times their budget in a real SeaweedFS, while the leader and the store are killed. */
+/** Three real brokers hold several times their budget in a real SeaweedFS, while the leader and the store are killed. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -10,13 +10,14 @@ import { ClusterLoad } from '../cluster/cluster-load.ts';
 import { lanemq } from '../cluster/lanemq-command.ts';
 import { withoutNats } from '../cluster/nats-servers.ts';
 import { chooseSeed } from '../crash/seeded-random.ts';
+import { sized } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { assertHistory, customers, diskBytes, pushRound } from './history.ts';
 
 const miB = 1024 * 1024;
 const budget = 8 * miB;
 const bytes = 128 * 1024;
-const rounds = (10 * budget) / bytes / customers.length;
+const rounds = (sized(4, 10) * budget) / bytes / customers.length;
 const patienceMs = 300_000;
 
 /** Passes connections on to the store. `during` runs a fault while the response to a request for a pack is withheld. */
@@ -98,8 +99,12 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
   await pushRound(client, 'doomed', 0, 100);
   let load = await ClusterLoad.begin(cluster, 'uploads', seed);
   try {
-    await Promise.all([pushRounds(0, rounds / 2), killLeaderAt('PUT')]);
-    await Promise.all([pushRounds(rounds / 2, rounds), killStoreAt('PUT')]);
+    cluster.background.hold('uploads');
+    await pushRounds(0, rounds / 2);
+    await cluster.background.during('uploads', () => killLeaderAt('PUT'));
+    await pushRounds(rounds / 2, rounds);
+    cluster.background.release('uploads');
+    await killStoreAt('PUT');
     await load.audit();
     // A queue that is deleted before its upload leaves no object to delete.
     await settle();

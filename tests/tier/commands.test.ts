@@ -8,6 +8,7 @@ import { inflateRawSync } from 'node:zlib';
 import { LaneClient } from '@lanemq/client';
 import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { lanemq } from '../cluster/lanemq-command.ts';
+import { BackgroundWork } from '../e2e/background-work.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { passed, until } from '../e2e/clock.ts';
 import { assertHistory, pushRound, textOf } from './history.ts';
@@ -15,6 +16,7 @@ import { assertHistory, pushRound, textOf } from './history.ts';
 const [rounds, bytes] = [150, 4000];
 const root = mkdtempSync(join(tmpdir(), 'lanemq-tier-'));
 const original = join(root, 'original');
+const background = new BackgroundWork();
 let bucket: S3Mock;
 let env: Record<string, string>;
 let url: string[];
@@ -30,6 +32,7 @@ function prepare(
   nodeArgs: readonly string[] = [],
 ): Promise<BrokerProcess> {
   return BrokerProcess.prepare({
+    background,
     dataFolder,
     env,
     nodeArgs,
@@ -108,6 +111,7 @@ describe('a tiered data directory', () => {
   });
   after(async () => {
     await bucket.down();
+    background[Symbol.dispose]();
     rmSync(root, { recursive: true, force: true });
   });
 

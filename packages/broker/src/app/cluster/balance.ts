@@ -1,7 +1,6 @@
 /** Spreads the shards of a cluster over its brokers: one that decides for two more than another hands one over to it, and looks again after ten seconds. */
 import type { ClusterNode, ClusterView, KnownNode } from '../../engine/mod.ts';
 
-const lookMs = 10_000;
 /** A broker of which nothing was heard for so long gets nothing. */
 const silentMs = 3000;
 /** One that is further behind would need longer to take over. */
@@ -61,6 +60,9 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
   return null;
 }
 
+/** Tests shorten the interval, and hold the balancing. */
+export const balancing = { intervalMs: 10_000, findMove };
+
 /** Looks regularly, until the returned function is called. */
 export function keepBalance({ views, log }: BalanceOptions): () => void {
   const avoided = new Set<string>();
@@ -68,7 +70,7 @@ export function keepBalance({ views, log }: BalanceOptions): () => void {
   const misses = new Map<string, number>();
   let isMoving = false;
   const look = async (): Promise<void> => {
-    const move = isMoving ? null : findMove(views, avoided);
+    const move = isMoving ? null : balancing.findMove(views, avoided);
     if (move === null) return;
     const { shard, to } = move;
     isMoving = true;
@@ -89,7 +91,7 @@ export function keepBalance({ views, log }: BalanceOptions): () => void {
     avoided.add(to.url);
     setTimeout(() => avoided.delete(to.url), avoidedMs).unref();
   };
-  const timer = setInterval(() => void look(), lookMs);
+  const timer = setInterval(() => void look(), balancing.intervalMs);
   timer.unref();
   return () => clearInterval(timer);
 }
