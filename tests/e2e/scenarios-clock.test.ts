@@ -293,11 +293,11 @@ describe('a clock that was wrong when the broker started', () => {
           assert.equal(status, 200, `${bytes}`);
         };
         const runs = (...queues: string[]) => Promise.all(queues.map(async (queue) => retained(broker, queue)));
-        const queues = ['has-run', 'daily', 'not-run', 'own-start'];
+        const queues = ['has-run', 'daily', 'not-run', 'dated'];
         for (const queue of queues) await client.configure(queue, {});
         await schedule('has-run', { cron: '* * * * *' });
         await schedule('daily', { cron: '1 12 * * *' });
-        await schedule('own-start', { cron: '* * * * *', dueAt: isoOf(clock.nowMs() + 3 * dayMs) });
+        await schedule('dated', { dueAt: isoOf(clock.nowMs() + dayMs + hourMs) });
         await passMinutes(1, broker);
         await until(async () => String(await runs('has-run', 'daily')) === '1,1', 'the first runs');
         await schedule('not-run', { cron: '* * * * *' });
@@ -310,10 +310,8 @@ describe('a clock that was wrong when the broker started', () => {
         await until(async () => (await runs('not-run'))[0] > 0, 'a run by the corrected clock');
         assert.deepEqual(await runs(...queues), [2, 1, 1, 0]);
 
-        // The daily job has run for the next day already.
-        await clock.advance(dayMs);
-        await until(async () => (await runs('not-run'))[0] > 1, 'the next day');
-        assert.deepEqual(await runs('daily', 'own-start'), [1, 0]);
+        const daily = await client.request<{ deliverAt: string }>('GET', '/api/v1/timers/daily/k');
+        assert.ok(Date.parse(daily.body.deliverAt) > clock.nowMs() + dayMs, "it has run for tomorrow's date already");
       });
     });
   }

@@ -53,6 +53,7 @@ export async function createSandbox(): Promise<Sandbox> {
   for (const name of [
     '.gitignore',
     'ARCHITECTURE.md',
+    'CHANGELOG.md',
     'CONTRIBUTING.md',
     'LICENSE',
     'README.md',

@@ -106,23 +106,21 @@ function nextRun(
 }
 
 /**
- * Moves the next run of a cron timer to the first date by the corrected clock, unless it waits for a start date of its
- * own. The date that ran last is not repeated.
- *
- * @param step the time of the correction, by the clock before and after it
+ * Moves the next run of a cron timer to the first date after `correctedMs`, the time that the clock was set back to. The date
+ * that ran last is not repeated.
  */
 export function correctCronRun(
   { state, journal, nowUs }: DecisionContext,
   { row, scheduledUs, index }: DueTimer,
-  step: { readonly wrongMs: number; readonly rightMs: number },
+  correctedMs: number,
   nextDate: NextDate,
 ): void {
   const { timers, timeline } = state;
   if (timers.scheduledUsOf(row) !== scheduledUs || timers.indexOf(row) !== index || !timers.isDate(row)) return;
   const notes = timers.notesOf(row);
   const { cron, timeZone } = notes.repeat as TimerRepeat;
-  const runMs = nextDate(cron, timeZone, step.rightMs);
-  if (runMs === null || runMs >= notes.runMs || nextDate(cron, timeZone, step.wrongMs) !== notes.runMs) return;
+  const runMs = nextDate(cron, timeZone, correctedMs);
+  if (runMs === null || runMs >= notes.runMs) return;
   if (notes.hasRun && nextDate(cron, timeZone, runMs) === notes.runMs) return;
   const { tenant, name: queue } = timers.queueOf(row);
   const dueUs = Math.max(runMs * usPerMs + timeline.aheadUs, nowUs);

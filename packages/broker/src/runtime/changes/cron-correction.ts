@@ -6,16 +6,15 @@ import { FetchedFacts } from '../store/store-access.ts';
 
 const timersPerTurn = 1000;
 
-/** @param backUs by how much the clock was set back at the stamp `atUs` */
-export function correctCronTimers(session: Session, atUs: number, backUs: number): void {
+/** @param atUs the stamp of the correction */
+export function correctCronTimers(session: Session, atUs: number): void {
   const { context, state, host, turns } = session;
   const { timers } = state;
   const pending: DueTimer[] = timers
     .cronRows()
     .map((row) => ({ row, scheduledUs: timers.scheduledUsOf(row), index: timers.indexOf(row) }));
   if (pending.length === 0) return;
-  const rightUs = atUs - state.timeline.aheadUs;
-  const step = { rightMs: Math.floor(rightUs / 1000), wrongMs: Math.floor((rightUs + backUs) / 1000) };
+  const correctedMs = Math.floor(state.timeline.timeOf(atUs) / 1000);
   // Timers share few expressions, and each date is costly.
   const dates = new Map<string, number | null>();
   const nextDate: NextDate = (cron, timeZone, afterMs) => {
@@ -30,7 +29,7 @@ export function correctCronTimers(session: Session, atUs: number, backUs: number
       for (let count = 0; count < timersPerTurn && (count === 0 || !turns.budget.isTimeOver); count++) {
         const timer = pending.pop();
         if (timer === undefined) return 'done';
-        correctCronRun(context, timer, step, nextDate);
+        correctCronRun(context, timer, correctedMs, nextDate);
       }
       return 'later';
     },

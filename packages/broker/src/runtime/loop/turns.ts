@@ -206,7 +206,7 @@ export class Turns {
     const laterUs = state.timeline.aheadUs - facts.aheadUs;
     journal.write.clock({ ...facts, stampUs: nowUs });
     if (laterUs === 0) return;
-    if (laterUs < 0) correctCronTimers(this.#session, nowUs, -laterUs);
+    if (laterUs < 0) correctCronTimers(this.#session, nowUs);
     const seconds = `${Math.abs(Math.round(laterUs / usPerSecond))} s`;
     const direction = laterUs > 0 ? 'forward' : 'back';
     host.log(
