@@ -107,14 +107,14 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Lanes of {{ $labels.queue }} wait for a worker of {{ $labels.group }} for {{ $value | humanizeDuration }}
+          summary: Lanes of {{ $labels.queue }} wait for a worker of {{ $labels.group | reReplaceAll `^__QUEUE_MODE__$` `default group` }} for {{ $value | humanizeDuration }}
           description: There are too few workers, or none. `lanemq workers {{ $labels.queue }}` lists them.
           dashboard: "http://127.0.0.1:6632/#/groups/{{ $labels.group | urlquery | reReplaceAll `[+]` `%20` }}/{{ $labels.queue | urlquery | reReplaceAll `[+]` `%20` }}"
       - alert: LaneMQLaneFails
         expr: lanemq_group_retrying_seconds > 300
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.group }} fails on a message of {{ $labels.queue }} for {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.group | reReplaceAll `^__QUEUE_MODE__$` `default group` }} fails on a message of {{ $labels.queue }} for {{ $value | humanizeDuration }}"
           description: >-
             `lanemq status` says on how many lanes, and with which error. Fix the cause soon: unless the queue has a retry limit of its
             own, a message is dead-lettered after 15 minutes of failures.
@@ -128,7 +128,7 @@ groups:
               == last_over_time(lanemq_group_settled_total{result="dead"}[1d] offset 10m))
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.group }} has dead-lettered messages of {{ $labels.queue }}"
+          summary: "{{ $labels.group | reReplaceAll `^__QUEUE_MODE__$` `default group` }} has dead-lettered messages of {{ $labels.queue }}"
           description: "`lanemq dead {{ $labels.queue }} --causes` says why."
           dashboard: "http://127.0.0.1:6632/#/dead?queue={{ $labels.queue | urlquery | reReplaceAll `[+]` `%20` }}"
       - alert: LaneMQTenantDeadLetters

@@ -67,12 +67,16 @@ const writeFiles = {
   },
 };
 
-/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, and its HTTP client for Node. */
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, parts of its pops, and its HTTP client for Node. */
 const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/]consumer\.js$/ }, () => ({
       contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
+    }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/](start-check|binary-pop)\.js$/ }, () => ({
+      contents:
+        'function unused() { throw new Error("the dashboard does not pop") } export { unused as checkStart, unused as readPopped }',
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]socket-dispatcher\.js$/ }, () => ({
       contents: 'export const socketDispatcher = undefined',

@@ -153,6 +153,7 @@ test('a pop and a consumer by labels of a group that begins behind messages', as
   assertLines(await heard(consume('said-post')), [
     /^lanemq: group sorting is new on queue said-letters, said-mails and skips the backlog of 60 messages/,
   ]);
+  await client.queue('said-post.later').push(1);
   assertLines(await heard(consume('said-post')), []);
   assertLines(await heard(consume('said-pots')), [
     /^lanemq: a queue labelled said-pots\.\* does not exist yet: group sorting/,

@@ -49,9 +49,9 @@ function assertWithin(startsMs: readonly number[], rate: number): void {
   }
 }
 
-for (const seed of upTo(sized(16, 400))) {
+function planOf(seed: number) {
   const pick = picker(seed);
-  const plan = {
+  return {
     limit: pick('queue', 'partition', 'override'),
     rate: pick(1, 5, 10, 40),
     concurrency: pick(1, 1, 4),
@@ -61,6 +61,14 @@ for (const seed of upTo(sized(16, 400))) {
     handler: pick('each', 'each', 'wide', 'batch'),
     source: pick('queue', 'namespace', 'filter'),
   };
+}
+
+/** Prefetched messages wait behind a slow job. */
+const crowded = { limit: 'partition', rate: 1, concurrency: 1, partitions: 3, slowMs: 900, handler: 'each' };
+const plans = upTo(sized(16, 400)).map(planOf);
+plans.push({ ...plans[0], ...crowded }, { ...plans[0], ...crowded, handler: 'wide', source: 'namespace' });
+
+for (const [seed, plan] of plans.entries()) {
   test(`handlers see the rate: ${Object.values(plan).join(' ')} (seed ${seed})`, async () => {
     const { limit, rate, concurrency, slowMs, minPopWaitTime, handler, source } = plan;
     const queue = client.queue<Job>(namespace);

@@ -170,6 +170,20 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.equal((await lanemq(['try-now', 'mails', '--group', 'nobody', '--all'])).code, 5);
   });
 
+  it('names the default group, which needs no --group, and counts a failing message as lag', async () => {
+    await done('push plain a "poison"');
+    await done('configure plain retryLimit=20 retryDelay=60000');
+    await broker.client.ack(await broker.client.pop('plain'), 'failed');
+    const { out } = await lanemq(['lanes', 'plain', '--output', 'table']);
+    assert.match(out, /a +default group +waits .* 1 +Message 0 failed once for the default group/);
+    assert.match(
+      String((await done('why plain a'))[0]?.['text']),
+      /it will be dead-lettered if it reaches 21 failures/,
+    );
+    assert.equal((await done('try-now plain a'))[0]?.['consumerGroup'], '__QUEUE_MODE__');
+    assert.equal((await done('give-up plain a'))[0]?.['nextOffset'], 1);
+  });
+
   it('tells why a lane is stuck, gives its message up, and redrives it', async () => {
     await done('push refunds customer-7 "poison"');
     await done('configure refunds retryLimit=0 deadLetterQueue=true');

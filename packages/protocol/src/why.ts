@@ -125,6 +125,8 @@ export interface InLineReason extends ReasonFacts {
   readonly lanesBefore: number;
   /** A queue of higher priority that filled the group's last pop by namespace or task. */
   readonly outrankedBy?: string;
+  /** True: its leases expired repeatedly, so the message waits for a worker that has no other such message. */
+  readonly suspect?: true;
 }
 
 /** A reason why the next message of a partition has not been acked yet. `kind` tells which, and which fields there are. */

@@ -53,7 +53,12 @@ export const laneOperand: OperandFacts = {
   completes: 'lane',
   meaning: 'Lane (partition). Default: all.',
 };
-export const groupFlag: FlagFacts = { flag: '--group', value: 'name', completes: 'group', meaning: 'Consumer group.' };
+export const groupFlag: FlagFacts = {
+  flag: '--group',
+  value: 'name',
+  completes: 'group',
+  meaning: 'Consumer group. The name of the default group is __QUEUE_MODE__.',
+};
 export const limitFlag: FlagFacts = { flag: '--limit', value: 'count', meaning: 'Maximum number of rows.' };
 
 /** Flags of commands that destroy something. */

@@ -335,6 +335,7 @@ export {
   type ReadyListener,
   Schedule,
 } from './readiness/schedule.ts';
+export { mayCrashWorker } from './readiness/suspects.ts';
 export type { CancelledGroup, PartitionRateRecord } from './record-kinds.ts';
 export {
   type AuditRecord,

@@ -54,7 +54,8 @@ export async function checkStart(
       return;
     const known = await beginnings(ask, group, partition);
     const unseen = filled.filter((row) => !known.has(row.name));
-    if (unseen.length === 0) return;
+    // A group that knows some queues of its labels is not new, and gets later queues in full.
+    if (unseen.length === 0 || (queue === '' && found.some((row) => known.has(row.name)))) return;
     const mode = pop.subscriptionMode ?? objectIn<Health>(await ask('/health')).defaultSubscriptionMode;
     if (pop.where !== null) warnOfFiltered(context, queue, group, mode === 'new');
     else if (mode === 'new') warnOfSkipped(context, group, partition, unseen);

@@ -12,7 +12,7 @@ import {
   limitFlag,
   queueOperand,
 } from '../call.ts';
-import { age, count } from '../printer.ts';
+import { age, count, groupText } from '../printer.ts';
 import { UsageError } from '../values.ts';
 
 /** One filter for listing, replaying and deleting. */
@@ -58,7 +58,7 @@ async function showRows(call: Call): Promise<void> {
     FAILED: ({ failedAt }: DeadLetter) => age(failedAt),
     LANE: ({ partition }) => partition,
     OFFSET: ({ offset }) => offset,
-    GROUP: ({ consumerGroup }) => consumerGroup,
+    GROUP: ({ consumerGroup }) => groupText(consumerGroup),
     ERROR: ({ errorMessage }) => errorMessage,
     ID: ({ id }) => id,
   });

@@ -155,7 +155,7 @@ export const find = callCommand({
     printer.rows(rows, {
       KIND: ({ kind }) => kind,
       QUEUE: ({ queue }) => queue,
-      GROUP: ({ group }) => group,
+      GROUP: ({ group }) => group && groupText(String(group)),
       LANE: ({ partition }) => partition,
       OFFSET: ({ offset }) => offset,
     });

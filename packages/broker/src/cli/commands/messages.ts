@@ -4,7 +4,7 @@ import type { Ackable, Message } from '@lanemq/client';
 import { limits, type PeekRecord } from '@lanemq/protocol';
 import { callCommand, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
 import { type InputRecord, jsonRecords, parseJson } from '../json-input.ts';
-import { type Columns, count } from '../printer.ts';
+import { type Columns, count, groupText } from '../printer.ts';
 import { exitCode, type Terminal } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 
@@ -133,7 +133,7 @@ export const peek = callCommand({
     printer.rows(records, {
       OFFSET: ({ offset }: PeekRecord) => offset,
       PUSHED: ({ createdAt }) => createdAt,
-      STATE: ({ states }) => states.map(({ group, state }) => `${group}: ${state}`).join(', ') || '-',
+      STATE: ({ states }) => states.map(({ group, state }) => `${groupText(group)}: ${state}`).join(', ') || '-',
       PAYLOAD: ({ data }) => data,
     });
   },

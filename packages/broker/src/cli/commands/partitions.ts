@@ -3,7 +3,7 @@
 import { type DeliveryStatus, LaneError, type QueueBuilder } from '@lanemq/client';
 import type { OperandFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
-import { count } from '../printer.ts';
+import { count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 
@@ -45,8 +45,9 @@ export const cancel = callCommand({
     const result = await laneOf(call).cancel(id);
     const notes = [result.changed ? `${id} is cancelled` : `${id} was already cancelled or completed`];
     for (const { queue, processedBy, leasedBy } of [result, ...result.readers]) {
-      if (processedBy.length > 0) notes.push(`already processed in ${queue} by ${processedBy.join(', ')}`);
-      if (leasedBy.length > 0) notes.push(`still leased in ${queue} by ${leasedBy.join(', ')}`);
+      if (processedBy.length > 0)
+        notes.push(`already processed in ${queue} by ${processedBy.map(groupText).join(', ')}`);
+      if (leasedBy.length > 0) notes.push(`still leased in ${queue} by ${leasedBy.map(groupText).join(', ')}`);
     }
     call.printer.result(result, notes.join('; '));
   },

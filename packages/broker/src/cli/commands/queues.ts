@@ -13,7 +13,7 @@ import {
   limitFlag,
   queueOperand,
 } from '../call.ts';
-import { count, lengthText } from '../printer.ts';
+import { count, groupText, lengthText } from '../printer.ts';
 import { readingOptionNames, routeLines, sourcesIn } from '../queue-route.ts';
 import { UsageError } from '../values.ts';
 import { deleteLane } from './partitions.ts';
@@ -89,7 +89,7 @@ export const groups = callCommand({
     const workersOf = workerCounts(workers);
     if (rows.length === 0) printer.say('there are no groups: the first pop of a group creates it');
     printer.rows(rows, {
-      GROUP: ({ name }: GroupRow) => name,
+      GROUP: ({ name }: GroupRow) => groupText(name),
       QUEUE: ({ queueName }) => queueName,
       WORKERS: workersOf,
       LAG: ({ totalLag }) => totalLag,

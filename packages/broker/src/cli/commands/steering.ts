@@ -102,7 +102,7 @@ export const seek = callCommand({
     const target = seekTarget(call);
     const counts = await client.admin.countSeek(group, name, target, lane ?? null);
     const { repeated, skipped, partitions } = counts;
-    const effect = `${group} gets ${count(repeated, 'message')} again and skips ${skipped.toLocaleString('en-US')}, in ${count(partitions, 'lane')} of ${name}`;
+    const effect = `${groupText(group)} gets ${count(repeated, 'message')} again and skips ${skipped.toLocaleString('en-US')}, in ${count(partitions, 'lane')} of ${name}`;
     const isAsked = skipped > 0 || given.has('--dry-run');
     if (isAsked && !(await isWanted(call, { sentence: effect, counts, name, isGrave: false }))) return;
     const queue = client.queue(name).group(group);

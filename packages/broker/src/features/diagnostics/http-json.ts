@@ -157,6 +157,9 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       );
     case 'in_line': {
       const { lanesBefore, outrankedBy } = reason;
+      if (reason.suspect) {
+        return sentence(`message ${head} may crash its worker, so it waits for one that has no other such message`);
+      }
       if (outrankedBy !== undefined) {
         return sentence(`message ${head} is ready, but queue ${outrankedBy} has a higher priority and is served first`);
       }

@@ -7,8 +7,10 @@
 import { limits, type Verdict } from '@lanemq/protocol';
 import {
   type BrokerState,
+  CursorRecord,
   currentRecord,
   cursorBit,
+  mayCrashWorker,
   namesakeIn,
   nextRecord,
   type PauseTerms,
@@ -169,9 +171,20 @@ function reasonsOf(
   if (hasWorker(session, subscription)) {
     const lanesBefore = schedule.lanesBefore(subscription, slot, row);
     const { outrankedBy } = subscription;
-    return [...reasons, { kind: 'in_line', sinceUs: 0, untilUs: 0, lanesBefore, ...(outrankedBy && { outrankedBy }) }];
+    const suspect = isSuspect(state, subscription, row, standing);
+    const causes = { ...(outrankedBy && { outrankedBy }), ...(suspect && { suspect }) };
+    return [...reasons, { kind: 'in_line', sinceUs: 0, untilUs: 0, lanesBefore, ...causes }];
   }
   return [{ kind: 'no_worker', sinceUs: subscription.lastPopUs, untilUs: 0 }, ...reasons];
+}
+
+function isSuspect(state: BrokerState, { queue }: Subscription, row: number, standing: GroupStanding): boolean {
+  if (row < 0 || standing.attemptCount === 0) return false;
+  const record = new CursorRecord();
+  state.cursors.read(row, state.partitions.pid[state.cursors.slot[row]], record);
+  // The cursor counts an expired lease only at the next pop.
+  record.lostCount = standing.lostCount;
+  return mayCrashWorker(queue, record);
 }
 
 function pausesOf(state: BrokerState, subscription: Subscription, pid: number): ReasonView[] {

@@ -104,6 +104,7 @@ export async function lockFolder(
       },
     };
   } catch (error) {
+    if (error instanceof Error) error.message = error.message.replaceAll(`/proc/self/fd/${handle.fd}`, () => location);
     if (named !== null) await close(named);
     await handle.close();
     throw error;

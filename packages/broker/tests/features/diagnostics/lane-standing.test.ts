@@ -51,6 +51,25 @@ describe('a lane whose next message fails', () => {
   }
 });
 
+describe('a lane whose leases expire', () => {
+  it('has a suspect from the second expiry on', async () => {
+    const machine = new MessageMachine(65_536);
+    await machine.start();
+    await machine.push([{ id: 'a' }]);
+    await machine.push([{ id: 'b', partition: 'other' }]);
+    for (const isSuspect of [false, true]) {
+      assert.equal((await machine.pop('g', 1, 1, 'q', true)).records[0].id, 'a');
+      await machine.pass(2 * minute);
+      // Another partition comes first, and shows that the group has a worker.
+      const { leaseStamp } = await machine.pop('g', 1, 1, 'q', true);
+      await machine.ack('g', leaseStamp, [{ id: 'b', pid: 2, status: 'retry' }]);
+      const inLine = (await standing(machine)).reasons.find((reason) => reason.kind === 'in_line');
+      assert.deepEqual([inLine?.kind, inLine?.suspect === true], ['in_line', isSuspect]);
+    }
+    await machine.stop();
+  });
+});
+
 describe('a lane whose next message is not due', () => {
   it('waits for it only until the message expires', async () => {
     const machine = new MessageMachine(65_536);

@@ -137,3 +137,9 @@ test('a copied data folder is not locked by the original, whatever the copy made
   await (await new NodeDisk(copy).lock()).release();
   await lock.release();
 });
+
+test('an error while locking names the directory, not its descriptor', async () => {
+  const location = newFolder();
+  await writeFile(join(location, 'lock'), '');
+  await assert.rejects(new NodeDisk(location).lock(), ({ message }: Error) => message.includes(join(location, 'lock')));
+});
