@@ -64,6 +64,7 @@ for (const [name, entryPoints] of Object.entries(entries)) {
     entryNames: '[name]',
     outdir,
     bundle: true,
+    inject: name === 'client' ? ['./real-time.js'] : [],
     splitting: true,
     packages: 'external',
     format: 'esm',

@@ -7,6 +7,7 @@ const entryPoints: readonly string[] = [
   'packages/protocol/src/mod.ts',
   'packages/client/src/mod.ts',
   'packages/client/src/operator.ts',
+  'packages/client/src/real-time.ts',
   'packages/dashboard/src/main.tsx',
   'packages/broker/src/app/mod.ts',
   'packages/broker/src/cli/main.ts',
@@ -14,6 +15,7 @@ const entryPoints: readonly string[] = [
   'scripts/demo/main.ts',
   'scripts/openapi/api.ts',
   'scripts/openapi/mod.ts',
+  'scripts/signatures/mod.ts',
   'tests/fuzz/main.ts',
   'tests/conformance/queen-rust.ts',
   'benchmarks/chart.ts',
@@ -82,6 +84,7 @@ const suiteFolders: readonly string[] = [
   'tests/install/',
   'tests/parity/',
   'tests/releases/',
+  'tests/runtimes/',
   'tests/tidy/',
   'tests/tier/',
 ];

@@ -163,11 +163,19 @@ const nothingDone: readonly string[] = [
   'standby',
 ];
 /** System codes of connections that were never made: nothing was sent. */
-const neverConnected: readonly unknown[] = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'];
+const neverConnected: readonly unknown[] = [
+  'ECONNREFUSED',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'UND_ERR_CONNECT_TIMEOUT',
+  'ConnectionRefused',
+];
 
 function isOutcomeUnknown(code: string, status: number, cause: unknown): boolean {
   if (code === 'no_token') return false;
   if (status !== 0) return status !== 429 && !nothingDone.includes(code);
   const inner = cause instanceof Error ? (cause.cause as { readonly code?: unknown } | undefined) : undefined;
-  return !neverConnected.includes(inner?.code);
+  // Bun has the code on the error itself, and Deno has only a message.
+  const isDenoRefusal = /client error \(Connect\)/.test(`${cause} ${inner}`);
+  return !isDenoRefusal && !neverConnected.includes(inner?.code ?? Object(cause).code);
 }

@@ -14,11 +14,23 @@ interface HostProcess {
   exit(code: number): unknown;
 }
 
-const hostProcess = (globalThis as { readonly process?: Partial<HostProcess> }).process;
+interface Host {
+  readonly process?: Partial<HostProcess>;
+  readonly Deno?: { readonly permissions?: { querySync?(permission: object): { readonly state: string } } };
+  readonly setImmediate?: (work: () => void) => void;
+}
+
+/** The edge runtime of Next.js has stand-ins for Node's APIs that throw. */
+const host: Host = 'EdgeRuntime' in globalThis ? {} : (globalThis as Host);
+const hostProcess = host.process;
+
+/** Deno prompts or throws when a program uses a permission that it lacks. */
+const isGranted = (permission: object): boolean =>
+  (host.Deno?.permissions?.querySync?.(permission).state ?? 'granted') === 'granted';
 
 /** An environment variable; undefined where there is no environment. */
 export function environmentVariable(name: string): string | undefined {
-  return hostProcess?.env?.[name];
+  return isGranted({ name: 'env', variable: name }) ? hostProcess?.env?.[name] : undefined;
 }
 
 /** False in a browser. */
@@ -48,14 +60,16 @@ export const buffers = (builtinModule?.('node:buffer') as { Buffer: NodeBuffers 
 
 /** Name of this program for people, `host:process`, as far as the host tells. */
 export function programName(): string {
-  const os = builtinModule?.('node:os');
-  const host = (os as { hostname(): string } | undefined)?.hostname() ?? environmentVariable('HOSTNAME') ?? 'unknown';
-  return `${host.slice(0, 100)}:${hostProcess?.pid ?? 0}`;
+  const os = isGranted({ name: 'sys', kind: 'hostname' }) ? builtinModule?.('node:os') : undefined;
+  const name = (os as { hostname(): string } | undefined)?.hostname() ?? environmentVariable('HOSTNAME') ?? 'unknown';
+  return `${name.slice(0, 100)}:${hostProcess?.pid ?? 0}`;
 }
 
 /** Runs `work` after the I/O callbacks of this event-loop turn; in a browser, in a microtask. */
 export const afterTurn: (work: () => void) => void = (
-  (globalThis as { readonly setImmediate?: (work: () => void) => void }).setImmediate ?? queueMicrotask
+  (builtinModule?.('node:timers') as Host | undefined)?.setImmediate ??
+  host.setImmediate ??
+  queueMicrotask
 ).bind(globalThis);
 
 /** `setTimeout` fires at once when its delay overflows 32 bits. This fires after 24.8 days instead. */
@@ -116,7 +130,8 @@ function raise(signal: string): void {
   if (hostProcess?.pid === 1) hostProcess.exit?.(signal === 'SIGINT' ? 130 : 143);
   // Keeps the event loop alive until signal-exit has received the signal.
   startTimer(() => {}, 1000);
-  hostProcess?.kill?.(hostProcess.pid ?? 0, signal);
+  if (isGranted({ name: 'run' })) hostProcess?.kill?.(hostProcess.pid ?? 0, signal);
+  else hostProcess?.exit?.(signal === 'SIGINT' ? 130 : 143);
 }
 
 /** Stops consumers on a signal. Clients close when the process ends, and the signal then takes its usual effect. */
@@ -124,6 +139,8 @@ class SignalHandlers {
   readonly #closers = new Map<Closer, () => Promise<unknown>>();
   readonly #listeners = new Map<string, () => void>();
   #isEnding = false;
+  /** Whether the program had a handler of its own for the latest signal. */
+  #isHandled = false;
 
   /** `finish` runs last, and must not reject. */
   add(close: Closer, finish: () => Promise<unknown> = async () => {}): void {
@@ -143,20 +160,25 @@ class SignalHandlers {
   }
 
   async #end(signal: string): Promise<void> {
-    // npm passes on a signal that its child has got already.
+    // npm passes on a signal that its child has got already. NestJS removes its handler and raises the signal again.
+    this.#isHandled = handlerCount(signal) > 1;
     if (this.#isEnding) return;
     this.#isEnding = true;
-    const isHandled = handlerCount(signal) > 1;
     const stopped = await Promise.all([...this.#closers.keys()].map((close) => close()));
     const reports = stopped.filter((report) => report !== null);
     const finishers = [...this.#closers.values()];
     const finish = () => Promise.all(finishers.map((each) => each()));
+    // A signal that has been raised but not yet received is lost if its listener is removed.
+    for (let count = -1; count !== handlerCount(signal); ) {
+      count = handlerCount(signal);
+      await new Promise<void>((resolve) => afterTurn(() => afterTurn(resolve)));
+    }
     this.#closers.clear();
     this.#detach();
     this.#isEnding = false;
     // A program with its own signal handler ends when it wants to; without one, the signal would have ended the
     // process.
-    if (isHandled || hostProcess === undefined || handlerCount(signal) > 0) {
+    if (this.#isHandled || hostProcess === undefined || handlerCount(signal) > 0) {
       hostProcess?.once?.('beforeExit', () => void finish());
       return;
     }

@@ -58,6 +58,11 @@ setFlagsFromString('--no-parallel-scavenge');
 // for a fifth of its processor time.
 setFlagsFromString('--heap-growing-percent=100');
 
+// As process 1, as in a container, a signal without a handler is ignored.
+for (const [signal, code] of process.pid === 1 ? Object.entries({ SIGINT: 130, SIGTERM: 143 }) : []) {
+  process.on(signal, () => process.listenerCount(signal) === 1 && process.exit(code));
+}
+
 // The broker goes on when nobody reads its output any more.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 /** Why a result did not reach stdout. */

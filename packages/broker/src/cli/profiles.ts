@@ -31,12 +31,24 @@ export interface Target extends Profile {
 
 export const urlDefault = `http://${optionTable.host.default}:${optionTable.port.default}`;
 
+/** Empty for a user without a passwd entry, as in a container. */
+function homeOfUser(): string {
+  try {
+    return homedir();
+  } catch {
+    return '';
+  }
+}
+
+const hasHome = ({ XDG_CONFIG_HOME, HOME }: Environment): boolean => Boolean(XDG_CONFIG_HOME || HOME || homeOfUser());
+
 export function profilePath({ XDG_CONFIG_HOME, HOME }: Environment): string {
   return join(XDG_CONFIG_HOME || join(HOME || homedir(), '.config'), 'lanemq', 'config.json');
 }
 
 /** The profiles of the user; none when there is no file. @throws UsageError when the file cannot be understood. */
 export async function readProfiles(environment: Environment): Promise<ProfileFile> {
+  if (!hasHome(environment)) return { current: null, profiles: {} };
   const path = profilePath(environment);
   let text: string;
   try {
@@ -62,6 +74,8 @@ function parsed(text: string): ProfileFile | null {
 
 /** Replaces the file as a whole: a command that is killed leaves the old one. */
 export async function writeProfiles(environment: Environment, file: ProfileFile): Promise<void> {
+  if (!hasHome(environment))
+    throw new UsageError('there is no home directory for profiles: set HOME or XDG_CONFIG_HOME');
   const path = profilePath(environment);
   const draft = `${path}.${process.pid}`;
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });

@@ -112,11 +112,9 @@ export class Producer {
     const path = '/api/v1/push';
     const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
     const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
-    const bodyText = bodyBytes === null ? json() : undefined;
-    const call = { method: 'POST', path, affinityKey, signal, retriesRefusal, callerRepeats, bodyText } as const;
-    if (bodyBytes === null) return this.#transport.send(call);
+    const call = { method: 'POST', path, affinityKey, signal, retriesRefusal, callerRepeats } as const;
     const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
-    const binary = { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
+    const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
     return sendInBestForm(this.#transport, call, binary, json, () => {
       this.#usesBinary = false;
     });

@@ -51,7 +51,8 @@ function targetOf(url: string): Target {
 /** Leaves redirects to the caller, except in a browser, which hides their target. */
 export function plainFetch(url: string, { stop, ...init }: FetchInit): Promise<HttpResponse> {
   const redirect = isProcess && !('document' in globalThis) ? 'manual' : 'follow';
-  return fetch(url, { ...init, signal: stop.signal, redirect });
+  // Next.js caches responses, even to a POST.
+  return fetch(url, { ...init, signal: stop.signal, redirect, cache: 'no-store' });
 }
 
 /**

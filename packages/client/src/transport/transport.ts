@@ -371,7 +371,8 @@ export class Transport {
       this.#passOnWarning(call, response.headers.get('lanemq-warning'));
       return await readAnswer(response, call.parse ?? this.parse, call.accepts);
     } catch (error) {
-      if (error instanceof LaneError) throw error;
+      // Next.js throws to learn that a route cannot be rendered at build time.
+      if (error instanceof LaneError || Object(error).digest === 'DYNAMIC_SERVER_USAGE') throw error;
       if (late) {
         const message = `no complete response to ${nameOf(call)} within ${timeoutMillis} ms`;
         throw new LaneError({ code: 'deadline', message, cause: error });
@@ -504,7 +505,9 @@ export function refusalOf(status: number, text: string, retryAfterSeconds: numbe
   const isEdge = typeof body?.message === 'string' && body.status === status;
   // Refusals of keys have a word in `error`, and the text for people beside it.
   const said = isEdge ? body.message : (body?.['detail'] ?? body?.error);
-  const message = typeof said === 'string' ? said : text.slice(0, 500) || `HTTP status ${status}`;
+  const isProxyLimit = status === 413 && !text.startsWith('body over the limit');
+  const plain = isProxyLimit ? 'a proxy refused the request as too large: raise its body limit' : text.slice(0, 500);
+  const message = typeof said === 'string' ? said : plain || `HTTP status ${status}`;
   const code = typeof body?.code === 'string' ? body.code : codeOf(status, isEdge);
   // A push that was stored in part: the producer resends only the rest.
   const listed: readonly PushResult[] = Array.isArray(body?.['results']) ? body['results'] : [];
