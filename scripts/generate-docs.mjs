@@ -1,6 +1,6 @@
 /**
- * Generates the OpenAPI document and the tables in docs/reference from the code, and copies each example into the code
- * block that follows its marker, such as <!-- examples/replay.ts -->.
+ * Generates the OpenAPI document, the tables in docs/reference and the SDK's table of signatures from the code, and
+ * copies each example into the code block that follows its marker, such as <!-- examples/replay.ts -->.
  *
  *   node scripts/generate-docs.mjs           writes the files
  *   node scripts/generate-docs.mjs --check   fails when a file differs from what would be written
@@ -10,6 +10,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { withApiReference } from '../dist/scripts/openapi/mod.js';
+import { signaturesSource } from '../dist/scripts/signatures/mod.js';
 import { routes } from '../packages/broker/dist/src/app/routes.js';
 import { flagText, meaningText, operandsText } from '../packages/broker/dist/src/cli/arguments.js';
 import { commands } from '../packages/broker/dist/src/cli/commands.js';
@@ -288,7 +289,11 @@ for (const path of ['README.md', ...manual.filter((name) => name.endsWith('.md')
   );
 }
 
-const stale = Object.entries(withApiReference(pages, routes, version)).filter(([path, text]) => current(path) !== text);
+const files = {
+  ...withApiReference(pages, routes, version),
+  'packages/client/src/arguments/signatures.ts': signaturesSource(),
+};
+const stale = Object.entries(files).filter(([path, text]) => current(path) !== text);
 for (const [path, text] of stale) {
   if (isCheck) process.stderr.write(`${path} is out of date; run node scripts/generate-docs.mjs\n`);
   else writeFileSync(new URL(path, root), text);

@@ -67,10 +67,17 @@ const writeFiles = {
   },
 };
 
-/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, parts of its pops, and its HTTP client for Node. */
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, argument checks, parts of its pops, and its HTTP client for Node. */
 const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
+    builder.onLoad({ filter: /client[\\/]dist[\\/]arguments[\\/]/ }, ({ path }) => ({
+      contents: [...readFileSync(path, 'utf8').matchAll(/^export (?:const|function) (\w+)/gm)]
+        .map(
+          ([, name]) => `export function ${name}(${name === 'readArgument' ? 'a, b, value) { return value }' : ') {}'}`,
+        )
+        .join('\n'),
+    }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/]consumer\.js$/ }, () => ({
       contents: 'export function runConsumer() { throw new Error("the dashboard has no consumer") }',
     }));

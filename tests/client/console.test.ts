@@ -210,7 +210,7 @@ test('an ack that comes after the end of its lease', async () => {
     await new Promise((resolve) => setTimeout(resolve, 1500));
     await client.ack(messages);`;
   assertLines(await heard(program), [
-    /^lanemq: the ack 'completed' of message \S+ of group __QUEUE_MODE__ was refused: invalid or expired lease\. When a lease expires .*client\.renew/,
+    /^lanemq: the ack 'completed' of message \S+ of group __QUEUE_MODE__ was refused: invalid or expired lease\. A lease ends .*'dlq'.*deletion.*client\.renew/,
   ]);
 });
 
@@ -228,13 +228,10 @@ test('push options that do not exist are refused, and an envelope is called one'
       `pushMany([{ order: 9137 }])`,
       /^bad_argument an entry of pushMany has what is pushed as its value: pushMany\(\[\{ value: event \}\]\)$/,
     ],
-    [`pushMany({ order: 9137 })`, /^bad_argument pushMany needs an array, .*, got an object$/],
+    [`pushMany({ order: 9137 })`, /^bad_argument pushMany\(\): entries must be an array, got an object$/],
     [`push(1, { partition: undefined })`, /^bad_argument the partition of a push must be a string, got undefined$/],
-    [`push(1, { transactionId: 9137 })`, /^bad_argument the transactionId of a push must be a string, got 9137$/],
-    [
-      `each().consume()`,
-      /^bad_argument consume needs a handler, as in consume\(async \(message\) => \{ … \}\), got undefined$/,
-    ],
+    [`push(1, { transactionId: 1.5 })`, /^bad_argument push\(\): options.transactionId must be a string, got 1.5$/],
+    [`each().consume()`, /^bad_argument consume\(\): handler must be a function, got undefined$/],
   ] as const;
   assertLines(
     await heard(refusals.map(([push]) => refused(push)).join('\n')),
@@ -254,8 +251,7 @@ test('push options that do not exist are refused, and an envelope is called one'
 test('a partition or a group without a name is refused where it is named', async () => {
   const refused = (call: string) =>
     `try { client.queue('said-names').${call}; } catch (error) { console.error(error.code, error.message); }`;
-  assertLines(await heard(['partition(42)', 'partition(undefined)', 'group(undefined)'].map(refused).join('\n')), [
-    /^bad_argument the name of a partition must be a string, got 42$/,
+  assertLines(await heard(['partition(undefined)', 'group(undefined)'].map(refused).join('\n')), [
     /^bad_argument the name of a partition must be a string, got undefined$/,
     /^bad_argument the name of a group must be a string, got undefined$/,
   ]);

@@ -147,7 +147,7 @@ test('options and missing values that would widen a call are refused', async () 
     () => queue.delete({ dryRun: true }),
     () => queue.delete({ partition: 'alice' }),
     () => queue.group('g').delete({ dryRun: true }),
-    () => queue.partition('alice').delete({ dryRun: 'true' }),
+    () => queue.partition('alice').delete({ dryRun: 'yes' }),
     () => queue.partition('alice').delete({ dry_run: true }),
     () => queue.partition('').delete(),
     () => queue.partition('..').delete(),

@@ -92,7 +92,7 @@ describe('a chain', () => {
       [() => chain().windowCron({ every: 'month' }), /second, minute, hour, day, week/],
       [() => chain().windowTumbling({ seconds: 0 }), /above 0/],
       [() => chain().windowTumbling({ seconds: 1, onLate: 'keep' }).aggregate(one), /onLate/],
-      [() => chain().map('x'), /needs a function/],
+      [() => chain().map('x'), /must be a function/],
       [() => chain().windowTumbling({ seconds: 1 }).aggregate({}), /at least one field/],
       [() => Stream.from(client.queue('')), /needs its name/],
     ];

@@ -4,6 +4,8 @@
 import type { AckStatus, GroupDeletion, GroupStart } from '@lanemq/protocol';
 import { counted, parseBoolean } from '@lanemq/protocol';
 import { Admin } from './admin/admin.ts';
+import { checkMethods } from './arguments/check-methods.ts';
+import * as signatures from './arguments/signatures.ts';
 import { type LaneClientConfig, readClientConfig } from './client-options.ts';
 import {
   type Ackable,
@@ -187,7 +189,7 @@ export abstract class BrokerClient {
 
   /**
    * Extends leases to end at least `seconds` from now, in all partitions that they cover; never shortens one. One
-   * request per lease. Never throws: a failure is in the outcome.
+   * request per lease. Throws only for an invalid argument: a failure is in the outcome.
    *
    * @example
    * const { success, newExpiresAt } = await client.renew(message, 120);
@@ -359,3 +361,4 @@ export abstract class BrokerClient {
     };
   }
 }
+checkMethods(BrokerClient, signatures.BrokerClient);

@@ -1,5 +1,7 @@
 /** Options of a client. */
 
+import { readArgument } from './arguments/read-argument.ts';
+import { LaneClientOptionsShape } from './arguments/signatures.ts';
 import { CLIENT_DEFAULTS } from './defaults.ts';
 import { LaneError } from './errors.ts';
 import type { Logger } from './log.ts';
@@ -9,11 +11,11 @@ import type { LoadBalancingStrategy } from './transport/endpoints.ts';
 
 /** How calls are repeated after status 429. */
 export interface Retry429Options {
-  /** Tries in all. Default 10; a waiting pop has no limit unless one is set. */
+  /** Tries in all. Default 10, or `Infinity`; a waiting pop has no limit unless one is set. */
   readonly maxAttempts?: number;
   /** First pause in milliseconds when the broker names none; doubles each time. Default 500. */
   readonly baseMs?: number;
-  /** Longest pause in milliseconds. Default 30,000. */
+  /** Longest pause in milliseconds, or `Infinity`. Default 30,000. */
   readonly capMs?: number;
 }
 
@@ -56,7 +58,7 @@ export interface LaneClientOptions {
    */
   readonly bearerToken?: string | TokenFunction | null;
   /** Headers sent with every request. */
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | Headers;
   /**
    * `Host` header; connections still go to the given addresses. Needs Node 20.16; not available in browsers. Default
    * none.
@@ -125,7 +127,9 @@ export interface ClientSettings {
 }
 
 export function optionsOf(config: LaneClientConfig): LaneClientOptions {
-  return typeof config === 'string' ? { url: config } : isList(config) ? { urls: config } : config;
+  const shape = { or: 'string', list: 'string', ...(LaneClientOptionsShape as object) };
+  const read = readArgument('the client', 'options', config, shape) ?? {};
+  return typeof read === 'string' ? { url: read } : isList(read) ? { urls: read } : read;
 }
 
 /** @throws LaneError `bad_argument` when an option is out of its bounds. */
@@ -172,7 +176,7 @@ export function atLeast(name: string, value: number, min: number): number {
 
 function headersOf({ headers, hostHeader }: LaneClientOptions): Record<string, string> {
   return {
-    ...headers,
+    ...(headers as Record<string, string>),
     ...(hostHeader == null ? {} : { host: hostHeader }),
   };
 }

@@ -1,4 +1,7 @@
 /** `LaneClient`, the entry point of new programs. */
+import { checkMethods } from './arguments/check-methods.ts';
+import { readArgument } from './arguments/read-argument.ts';
+import * as signatures from './arguments/signatures.ts';
 import { BrokerClient } from './broker-client.ts';
 import { type LaneClientConfig, type LaneClientOptions, optionsOf } from './client-options.ts';
 import { laneConventions } from './conventions.ts';
@@ -26,7 +29,8 @@ export class LaneClient extends BrokerClient {
    * @throws LaneError `bad_argument` when an option is out of its bounds.
    */
   constructor(config: LaneClientConfig, options?: Omit<LaneClientOptions, 'url' | 'urls'>) {
-    super(options === undefined ? config : { ...optionsOf(config), ...options }, laneConventions);
+    const further = readArgument('the client', 'options', options, signatures.LaneClientOptionsShape);
+    super({ ...optionsOf(config), ...further }, laneConventions);
     this.timers = new Timers(this.context.transport);
   }
 
@@ -56,3 +60,4 @@ export class LaneClient extends BrokerClient {
     return new Transaction(this.context);
   }
 }
+checkMethods(LaneClient, signatures.LaneClient);

@@ -30,6 +30,6 @@ export function clientTlsAdvice({ code, message }: LaneError, url: string, envir
   const isClosed = code === 'network' && /other side closed|ECONNRESET|EPIPE|\balert /.test(message);
   if (!isClosed || !url.includes('https://')) return '';
   return environment['LANEMQ_CLIENT_CERT']
-    ? '; check that the broker trusts the CA of LANEMQ_CLIENT_CERT'
-    : '; if the broker requires a client certificate, set LANEMQ_CLIENT_CERT and LANEMQ_CLIENT_KEY';
+    ? '; unless the broker has stopped, check that the broker trusts the CA of LANEMQ_CLIENT_CERT'
+    : '; the broker may have stopped, or if the broker requires a client certificate, set LANEMQ_CLIENT_CERT and LANEMQ_CLIENT_KEY';
 }

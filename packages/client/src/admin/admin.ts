@@ -1,4 +1,5 @@
 /** Calls for operators: `client.admin`. One method per route; answers are returned unchanged. */
+
 import type {
   AnalyticsPage,
   AuditPage,
@@ -45,6 +46,8 @@ import type {
   WorkerMetrics,
   Workload,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { LaneError } from '../errors.ts';
 import { pathSegment } from '../transport/answers.ts';
 import { type ReplayTarget, replayBody } from './dead-letters.ts';
@@ -590,6 +593,7 @@ export class Admin extends Inventory {
     return removed('moveMessageToDLQ', "client.ack(message, 'dlq')");
   }
 }
+checkMethods(Admin, signatures.Admin);
 
 function messagePath(partitionId: string, transactionId: string): string {
   return `/api/v1/messages/${pathSegment(partitionId)}/${pathSegment(transactionId)}`;

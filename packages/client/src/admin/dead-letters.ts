@@ -1,4 +1,5 @@
 /** Dead letters: read, replay and delete them. */
+
 import type {
   DeadLetter,
   DeadLetterCount,
@@ -9,6 +10,8 @@ import type {
   ReplayResult,
   ShownRedrive,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import type { Conventions } from '../conventions.ts';
 import { errorText } from '../log.ts';
@@ -46,9 +49,9 @@ export interface RedriveOptions {
   readonly from?: string;
   /** Failed at this time or earlier, ISO-8601. */
   readonly to?: string;
-  /** Most messages to move, from 1. */
+  /** Most messages to move, from 1 to `Infinity`. */
   readonly max?: number;
-  /** Messages per second, from 1. Default: as fast as it goes. */
+  /** Messages per second, from 1 to `Infinity`. Default: as fast as it goes. */
   readonly perSecond?: number;
   /** Default: each message's own queue and partition. */
   readonly destination?: Pick<ReplayTarget, 'queue' | 'partition'>;
@@ -294,3 +297,4 @@ export class DeadLetterQueue<T = unknown> {
     return new DeadLetterQueue<T>(this.#context, this.#queue, this.#settings, this.#schema, page);
   }
 }
+checkMethods(DeadLetterQueue, signatures.DeadLetterQueue);

@@ -252,10 +252,12 @@ export class Diagnosis {
     return this.send('DELETE', `${groupPath(group, queue)}?dryRun=true`);
   }
 
+  /** @internal */
   protected get<Shape>(path: string, parameters: ListParameters = {}): Promise<Shape> {
     return this.send('GET', `${path}${queryOf(parameters)}`);
   }
 
+  /** @internal */
   protected async send<Shape>(
     method: 'GET' | 'POST' | 'DELETE',
     path: string,

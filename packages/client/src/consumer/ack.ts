@@ -23,7 +23,7 @@ export interface Ackable {
   /** Overrides the status of the call. */
   readonly _status?: AckStatus | boolean;
   /** Overrides the error of the call. */
-  readonly _error?: string;
+  readonly _error?: string | Error;
 }
 
 /** Group of an ack and, for other statuses than `completed`, its reason. */
@@ -31,7 +31,7 @@ export interface AckContext {
   /** Default: the group in which the message was delivered. */
   readonly group?: string | null;
   /** Kept with the message if it becomes a dead letter. */
-  readonly error?: string;
+  readonly error?: string | Error;
   /** With `failed` or `retry`: the partition waits this long for its next delivery, instead of the queue's backoff. */
   readonly delayMs?: number;
 }
@@ -113,8 +113,8 @@ function warnOfRefused(
   const who = group === null ? '' : ` of group ${group}`;
   const more = refused.length === 1 ? '' : ` and ${refused.length - 1} more`;
   const text =
-    `the ack '${status}' of message ${transactionId}${who}${more} was refused: ${error}. When a lease expires ` +
-    'before its ack, the message is redelivered: client.renew(message) extends the lease';
+    `the ack '${status}' of message ${transactionId}${who}${more} was refused: ${error}. A lease ends ` +
+    "with a nack or 'dlq' ack in its partition, a seek or a deletion, or it expires: client.renew(message) extends the lease";
   client.log.warn('ack.refused', text, { group, transactionId, partitionId, error });
 }
 
@@ -164,7 +164,7 @@ export function ackItems(
   { error, delayMs }: AckContext,
 ): AckItem[] {
   const items = messages.map((message) =>
-    ackItem(message, statusWord(message._status ?? status), message._error ?? error),
+    ackItem(message, statusWord(message._status ?? status), (message._error ?? error) as string | undefined),
   );
   if (delayMs === undefined) return items;
   const delay = { delayMs: wholeDelay(delayMs) };

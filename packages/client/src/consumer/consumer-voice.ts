@@ -106,7 +106,7 @@ export class ConsumerVoice {
     }
     const [message, ...others] = messages;
     const more = others.length === 0 ? '' : ` and ${others.length} more`;
-    const text = `${this.#who()}, ${this.#place(message)}${more}: ${reason.message}. Unacked messages are redelivered`;
+    const text = `${this.#who()}, ${this.#place(message)}${more}: ${reason.message}. Unacked messages are redelivered, unless they were deleted`;
     this.#context.log.warn('lease.lost', text, this.#facts(message, reason.message));
   }
 

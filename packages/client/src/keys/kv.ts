@@ -1,4 +1,5 @@
 /** Keys with values. */
+
 import {
   type KvChanges,
   type KvOperationBody,
@@ -8,6 +9,8 @@ import {
   limits,
   parseDate,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import { durationSeconds } from '../duration.ts';
 import { isLaneError } from '../errors.ts';
@@ -131,6 +134,7 @@ function expiryFields(expiry: KvExpiry): Pick<KvOperationBody, 'ttlSeconds' | 'f
   }
   if ('ttlSeconds' in expiry) return { ttlSeconds: expiry.ttlSeconds };
   if ('ttl' in expiry) return { ttlSeconds: durationSeconds('ttl', expiry.ttl) };
+  if ('forever' in expiry && expiry.forever !== true) throw badArgument('forever must be true: else give ttl or until');
   return 'until' in expiry ? { ttlSeconds: secondsUntil(expiry.until) } : { forever: true };
 }
 
@@ -464,3 +468,4 @@ export class KeyValue {
     return (await this.#one(operation())) as KvWritten<T>;
   }
 }
+checkMethods(KeyValue, signatures.KeyValue);

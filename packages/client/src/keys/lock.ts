@@ -1,6 +1,9 @@
 /** The handle of a lock or a semaphore: acquires, renews in the background, and tells when the lock is lost. */
 /// <reference lib="esnext.disposable" preserve="true" />
+
 import type { KvOperationBody, LockAcquireResult, LockGrant, LockRenewResult } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { durationMillis } from '../duration.ts';
 import { LaneError, LOCK_NOT_HELD } from '../errors.ts';
 import { idleTimer, programName } from '../host.ts';
@@ -449,3 +452,4 @@ export class Lock {
     this.#locks.noteFree(this);
   }
 }
+checkMethods(Lock, signatures.Lock);

@@ -1,4 +1,5 @@
 /** Locks and semaphores as the broker has them: the caller keeps the token. `lock.ts` has the handle that keeps it. */
+
 import type {
   LockAcquireResult,
   LockGetResult,
@@ -8,6 +9,8 @@ import type {
   LockResult,
 } from '@lanemq/protocol';
 import { limits } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import { durationSeconds } from '../duration.ts';
 import { errorText, type Log } from '../log.ts';
@@ -237,3 +240,4 @@ export class Locks {
     });
   }
 }
+checkMethods(Locks, signatures.Locks);

@@ -23,11 +23,11 @@ import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
 
 /** Options of a buffer. Numbers of 0 or less count as not given. */
 export interface BufferOptions {
-  /** Messages that make a request full; a full request is sent at once. Default 100. */
+  /** Messages that make a request full; a full request is sent at once. Default 100; may be `Infinity`. */
   readonly messageCount?: number;
-  /** Milliseconds after which a request is sent although it is not full. Default 1,000. */
+  /** Milliseconds after which a request is sent although it is not full. Default 1,000; may be `Infinity`. */
   readonly timeMillis?: number;
-  /** Most messages in the buffer; further adds wait for room. Default 4 × `messageCount`, at least `messageCount`. */
+  /** Most messages in the buffer, or `Infinity`; further adds wait for room. Default 4 × `messageCount`, at least `messageCount`. */
   readonly maxSize?: number;
   /** Pause in milliseconds after a request that failed. Default 250. */
   readonly retryDelayMillis?: number;

@@ -1,5 +1,8 @@
 /** Pushes: values into items, and results into callbacks. */
+
 import { closestName, type MessageHeaders, type NewMessage, type PushResult } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import { LaneError } from '../errors.ts';
 import { type StandardSchema, validated } from '../queues/schema.ts';
@@ -148,6 +151,7 @@ export class PushOperation<Result> extends Promise<Result> {
     return this as PushOperation<Result | null>;
   }
 }
+checkMethods(PushOperation, signatures.PushOperation);
 
 /** An item with its payload as JSON text, taken at the call of the push. */
 export interface OutgoingItem {

@@ -1,10 +1,13 @@
 /** Timers in the calls of `queen-mq`. */
+
 import type { MessageHeaders, TimerOperationBody, TimerPage, TimerPeek, TimerResult } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { durationMillis } from '../duration.ts';
 import { newTransactionId } from '../producer/transaction-id.ts';
 import { base64Of, cancelTimer, checkKey, listTimers, peekTimer, sendTimers } from '../queues/timers.ts';
 import { badArgument } from '../transport/answers.ts';
-import { snapshot } from '../transport/snapshot.ts';
+import { jsonOf, snapshot } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
 
 /** Facts of a timer that were given so far. */
@@ -85,7 +88,7 @@ abstract class TimerFactsBuilder<Self> {
    * const timer = client.timer('reminders').payload({ orderId: 9137 });
    */
   payload(payload: unknown): Self {
-    const text = payload instanceof Uint8Array ? payload : JSON.stringify(payload);
+    const text = payload instanceof Uint8Array ? payload : jsonOf(payload, 'the payload of a timer');
     if (text === undefined) throw badArgument('the payload of a timer is not JSON-serializable');
     return this.with({ payload: base64Of(text) });
   }
@@ -206,6 +209,7 @@ export class TimerBuilder extends TimerFactsBuilder<TimerBuilder> {
     return await listTimers(this.#transport, this.facts.queue, page);
   }
 }
+checkMethods(TimerBuilder, signatures.TimerBuilder);
 
 /** Made by `timer(queue)` of a transaction of a `Queen`: its last call returns the transaction. */
 export class TransactionTimerBuilder<Owner> extends TimerFactsBuilder<TransactionTimerBuilder<Owner>> {
@@ -252,3 +256,4 @@ export class TransactionTimerBuilder<Owner> extends TimerFactsBuilder<Transactio
     });
   }
 }
+checkMethods(TransactionTimerBuilder, signatures.TransactionTimerBuilder);

@@ -11,6 +11,9 @@ import type {
   TransactionDone,
   TransactionRolledBack,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import { readArgument } from '../arguments/read-argument.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { BrokerClient } from '../broker-client.ts';
 import type { LaneClientConfig } from '../client-options.ts';
 import type { Ackable, AckContext } from '../consumer/ack.ts';
@@ -22,7 +25,7 @@ import { LaneError } from '../errors.ts';
 import type { KvExpiry } from '../keys/kv.ts';
 import type { Lock } from '../keys/lock.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
-import { isUuid, type OutgoingItem, outgoingItem, type PushOperation } from '../producer/push.ts';
+import { isUuid, type OutgoingItem, outgoingItem, PushOperation } from '../producer/push.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from '../queues/queue-calls.ts';
 import type { StandardSchema } from '../queues/schema.ts';
 import { TransactionError, TransactionOperations } from '../transactions/transaction.ts';
@@ -97,6 +100,7 @@ export class Queen extends BrokerClient {
     return new QueenTransaction(this.context);
   }
 }
+checkMethods(Queen, signatures.Queen);
 
 /** An envelope: a payload with the options of its message. */
 export interface PushItem<T> {
@@ -204,6 +208,7 @@ export class QueenQueue<In = unknown, Out = In, Modes extends Mode = never> exte
     return this.changed({ commitOnDelivery: on });
   }
 }
+checkMethods(QueenQueue, signatures.QueenQueue, { PushOperation });
 
 /** As {@link AckContext}; `consumerGroup` is another name of `group`. */
 export interface QueenAckContext extends AckContext {
@@ -313,6 +318,7 @@ export class QueenTransaction {
     throw new TransactionError(answer, this.#operations.mayBeDone);
   }
 }
+checkMethods(QueenTransaction, signatures.QueenTransaction);
 
 /** A queue inside of a transaction of a `Queen`. */
 export class QueenTransactionQueue {
@@ -358,12 +364,18 @@ export class QueenTransactionQueue {
     return this.#transaction;
   }
 }
+checkMethods(QueenTransactionQueue, signatures.QueenTransactionQueue);
 
 /** What is sent for an item: an envelope, or a payload as it is. */
 function queenItem(queue: string, partition: string | null, item: unknown): OutgoingItem {
   const envelope = envelopeOf(item);
   const payload = envelope === null ? item : 'payload' in envelope ? envelope.payload : envelope.data;
-  const { traceId, ...options }: PushItem<unknown> = envelope ?? {};
+  const { traceId, ...options }: PushItem<unknown> = readArgument(
+    'push()',
+    'item',
+    envelope ?? {},
+    signatures.PushItemShape,
+  );
   const trace = traceId !== undefined && isUuid(traceId) ? { traceId } : {};
   return outgoingItem(queue, partition ?? 'Default', payload, { ...options, ...trace });
 }

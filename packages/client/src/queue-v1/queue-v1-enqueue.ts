@@ -4,9 +4,9 @@
  */
 import type { EnqueueResult } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
-import { LaneError } from '../errors.ts';
 import { arrayIn, badArgument, objectIn } from '../transport/answers.ts';
 import { Merger } from '../transport/merger.ts';
+import { jsonOf } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
 import { longText } from './longs.ts';
 
@@ -72,10 +72,5 @@ export class Enqueuer {
 
 function messageText({ key, seq, value, dedupId }: EnqueueItem<unknown>): string {
   const digits = longText('seq', seq);
-  try {
-    const fields = JSON.stringify({ key, value, dedupId });
-    return `{"seq":${digits},${fields.slice(1)}`;
-  } catch (error) {
-    throw new LaneError({ code: 'bad_argument', message: 'the value of a message is not JSON', cause: error });
-  }
+  return `{"seq":${digits},${jsonOf({ key, value, dedupId }, 'the value of a message')?.slice(1)}`;
 }

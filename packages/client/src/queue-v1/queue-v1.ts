@@ -3,6 +3,8 @@
 import type * as Json from '@lanemq/protocol';
 import type { EnqueueResult, QueueV1Description, QueueV1Row } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { refuseUnknownOptions, warnOfUnknownOptions } from '../option-warnings.ts';
@@ -122,6 +124,7 @@ export class NamespaceV1 {
     return arrayIn<QueueV1Row>(answer, objectIn<Partial<Json.QueueV1List>>(answer).queues);
   }
 }
+checkMethods(NamespaceV1, signatures.NamespaceV1);
 
 /**
  * A queue of queue/v1, made by `client.v1(namespace).queue(name)`. The messages of a partition are in the order of
@@ -403,3 +406,4 @@ export class QueueV1<T = unknown> {
     return this.#context.transport.send({ method, path: queue + path, affinityKey: queue, ...more });
   }
 }
+checkMethods(QueueV1, signatures.QueueV1);

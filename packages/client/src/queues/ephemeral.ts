@@ -1,4 +1,5 @@
 /** `client.ephemeral`: queues that live in the memory of the broker alone. */
+
 import type {
   EphemeralAcked,
   EphemeralAckStatus,
@@ -15,6 +16,8 @@ import type {
   MissedEvent,
   PushResult,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
 import { popUntil } from '../consumer/pop-stop.ts';
 import type { ClientContext } from '../context.ts';
@@ -386,6 +389,7 @@ export class Ephemeral {
     }
   }
 }
+checkMethods(Ephemeral, signatures.Ephemeral);
 
 /** Ephemeral messages have no transactionId. */
 const noId = { transactionId: '' } as const;

@@ -1,4 +1,6 @@
 /** Promises with callbacks declared on the same expression: the work begins a microtask later, when they are known. */
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { ConsumeCallbacks } from '../consumer/consumer.ts';
 
 /** A call in progress: a promise, with callbacks for its result and its error. */
@@ -61,6 +63,7 @@ export class CallbackOperation<Result> extends Promise<Result> {
     return result;
   }
 }
+checkMethods(CallbackOperation, signatures.CallbackOperation);
 
 /**
  * A running consumer: a promise of its end. Its callbacks may ack messages by themselves; the consumer then does not
@@ -117,3 +120,4 @@ export class ConsumeOperation<Handled> extends Promise<void> {
     return this;
   }
 }
+checkMethods(ConsumeOperation, signatures.ConsumeOperation);

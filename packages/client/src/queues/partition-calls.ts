@@ -24,7 +24,7 @@ export interface PartitionDeleteOptions {
 
 /** Options of `status`. */
 export interface StatusOptions {
-  /** Waits for a final state: true without a limit, or at most so many milliseconds. Default false. */
+  /** Waits for a final state: true or `Infinity` without a limit, or at most so many milliseconds. Default false. */
   readonly wait?: boolean | number;
   /** Ends the call. */
   readonly signal?: AbortSignal;
@@ -50,10 +50,6 @@ export class PartitionCalls {
 
   delete(options: PartitionDeleteOptions): Promise<PartitionDeletion> {
     refuseUnknownOptions('partition().delete', options);
-    for (const [name, value] of Object.entries(options)) {
-      if (value === undefined || typeof value === 'boolean') continue;
-      throw badArgument(`${name} must be true or false, got ${shown(value)}. Nothing was changed`);
-    }
     const query = queryOf({ dryRun: options.dryRun || null, force: options.force || null });
     return this.#change('deleting a partition', { method: 'DELETE', path: this.#path + query });
   }

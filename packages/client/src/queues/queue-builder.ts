@@ -1,5 +1,8 @@
 /** Queues of `LaneClient`: `push` takes a plain value, and the options of its message beside it. */
+
 import type { PushResult } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
 import {
@@ -9,9 +12,9 @@ import {
   messageOptionNames,
   type OutgoingItem,
   outgoingItem,
-  type PushOperation,
+  PushOperation,
 } from '../producer/push.ts';
-import { badArgument, shown } from '../transport/answers.ts';
+import { badArgument } from '../transport/answers.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
 import type { StandardSchema } from './schema.ts';
 
@@ -82,18 +85,14 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
     callOptions: CallOptions = {},
   ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
     warnOfUnknownOptions(this.context.log, 'pushMany', callOptions);
-    const make = () => {
-      if (!Array.isArray(entries)) {
-        throw badArgument(`pushMany needs an array, as in pushMany([{ value: event }]), got ${shown(entries)}`);
-      }
-      return entries.map((entry: PushEntry<In>) => {
+    const make = () =>
+      entries.map((entry: PushEntry<In>) => {
         if (!('value' in Object(entry))) {
           throw badArgument('an entry of pushMany has what is pushed as its value: pushMany([{ value: event }])');
         }
         const { value, ...options } = entry;
         return this.#outgoing(value, options);
       });
-    };
     return this.pushed(make, callOptions.signal, (results) => results);
   }
 
@@ -177,6 +176,7 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
     this.context.log.warn('push.envelope', text, { queue: this.name });
   }
 }
+checkMethods(QueueBuilder, signatures.QueueBuilder, { PushOperation });
 
 /** Options that payloads hardly ever have as keys. */
 const tellingNames = ['transactionId', 'delayMs', 'dueAt'];

@@ -2,6 +2,7 @@
  * Calls on a queue: a name, then options one behind the other, then a call that sends a request. Subclasses add pushes:
  * `QueueBuilder`, and `QueenQueue` for programs written for `queen-mq`.
  */
+
 import type {
   ConfigureBody,
   DeliveryStatus,
@@ -26,6 +27,8 @@ import { isDefaultOption, sparseQueueOptions } from '@lanemq/protocol';
 import { DeadLetterQueue } from '../admin/dead-letters.ts';
 import { changeDue, type DueFilter, type DueTime, listDue } from '../admin/due.ts';
 import { deleteGroup, type PauseTerms, type SeekTarget, seekGroup, setFilter, setPaused } from '../admin/groups.ts';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { atLeast } from '../client-options.ts';
 import {
   type BatchHandler,
@@ -221,12 +224,13 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /**
    * Names one partition. Default: pushes go to `Default`, pops and consumers look at every partition.
    *
-   * @throws LaneError `bad_argument` when the name is no string. (`Queen`: a missing name means `Default`.)
+   * @throws LaneError `bad_argument` when the name is no string or number. (`Queen`: a missing name means `Default`.)
    *
    * @example
    * await client.queue<Order>('orders').partition('customer-42').push({ orderId: 9137 });
    */
-  partition(name: string): this {
+  partition(name: string | number): this {
+    if (typeof name === 'number') return this.partition(String(name));
     if (this.context.conventions.isOutspoken) checkName('the name of a partition', name);
     return this.changed({ partition: name || 'Default', isPartitionEmpty: !name });
   }
@@ -542,7 +546,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /**
    * Deletes the queue with its partitions, groups and dead letters. After `group()`, deletes only that group from the
    * queue. After `partition()`, deletes only that partition, with its dead letters, timers, scoped keys and stream state,
-   * and counts them. Deleting what does not exist is no error. (`Queen`: always deletes the queue, and warns.)
+   * and counts them. Deleting what does not exist is no error. (`Queen`: refuses after `partition()`; after `group()`, deletes the
+   * queue and warns.)
    *
    * @throws LaneError `has_readers` if other queues read it or link to its messages. With `force`, they lose them.
    * `bad_argument` after both `partition()` and `group()`, or after a `where()` that is not the group's filter.
@@ -569,6 +574,10 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       if (context.conventions.isOutspoken && settings.partition !== null) {
         const deletion = await this.#partitionCalls('delete()', 'it deletes the whole partition').delete(given);
         return { ...deletion, deleted: deletion.existed && !deletion.dryRun };
+      }
+      if (settings.partition !== null) {
+        const advice = 'use LaneClient to delete a partition, or queue(name).delete() for the queue';
+        throw badArgument(`delete() of Queen cannot honour partition(): ${advice}. Nothing was changed`);
       }
       refuseUnknownOptions('delete', given);
       const effect = group === null ? 'it deletes the whole queue' : 'it deletes the whole group';
@@ -664,12 +673,6 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       if (this.settings.commitOnDelivery) {
         throw badArgument('commitOnDelivery() is a pop() option; consume() always leases its messages');
       }
-      if (typeof handler !== 'function') {
-        const parameter = this.settings.each ? 'message' : 'messages';
-        throw badArgument(
-          `consume needs a handler, as in consume(async (${parameter}) => { … }), got ${shown(handler)}`,
-        );
-      }
       await runConsumer(this.#job(handler, given, callbacks as ConsumeCallbacks<Out>));
     });
   }
@@ -706,18 +709,15 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * for (const { offset, payload } of read.get('customer-42')?.records ?? []) console.log(offset, payload);
    */
   async fetch(
-    partitions: string | readonly string[],
+    partitions: string | number | readonly (string | number)[],
     options: FetchOptions = {},
   ): Promise<Map<string, FetchedPartition<In>>> {
     warnOfUnknownOptions(this.context.log, 'fetch', options);
     this.#refuseFilter('fetch');
     const { offsets = {}, after = {} } = options;
-    return await fetchPartitions<In>(
-      this.context.transport,
-      this.name,
-      typeof partitions === 'string' ? partitions : [...partitions],
-      { ...options, ...snapshot({ offsets, after }) },
-    );
+    const names = [partitions].flat().map((name) => (typeof name === 'number' ? String(name) : name));
+    const given = { ...options, ...snapshot({ offsets, after }) };
+    return await fetchPartitions<In>(this.context.transport, this.name, names, given);
   }
 
   /**
@@ -766,10 +766,10 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * @example
    * const { partitions } = await client.queue('orders').changedSince(Date.now() - 60_000);
    */
-  changedSince(since?: Date | number | string): Promise<ChangedPartitions> {
+  changedSince(since?: Date | number | string | null): Promise<ChangedPartitions> {
     this.checkScope({ call: 'changedSince()', ignores: ['partition', 'where'], effect: 'it lists the whole queue' });
     warnOfSeconds(this.context.log, 'the time of changedSince', since);
-    return changedSince(this.context.transport, this.name, since);
+    return changedSince(this.context.transport, this.name, since ?? undefined);
   }
 
   /**
@@ -1076,9 +1076,12 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /** @internal A copy with other settings. The caller knows the type that the settings give it. */
   protected changed<Changed = this>(changes: Partial<QueueSettings>): Changed {
     const Same = this.constructor as new (...parts: ConstructorParameters<typeof QueueCalls>) => Changed;
-    return new Same(this.context, this.name, this.schema, { ...this.settings, ...changes });
+    // Untyped code may leave out an argument.
+    const given = Object.values(changes).includes(undefined as never) ? {} : changes;
+    return new Same(this.context, this.name, this.schema, { ...this.settings, ...given });
   }
 }
+checkMethods(QueueCalls, signatures.QueueCalls, { CallbackOperation, ConsumeOperation });
 
 /** Runs `make` now. The returned function returns or throws what `make` did. */
 function attempt<Value>(make: () => Value): () => Value {

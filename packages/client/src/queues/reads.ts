@@ -23,7 +23,7 @@ import type { Answer, Transport } from '../transport/transport.ts';
 /** Limits of a fetch. */
 export interface FetchOptions {
   /** First offset to read, by partition. Default 0 each. */
-  readonly offsets?: Readonly<Record<string, number>>;
+  readonly offsets?: Readonly<Record<string, number>> | ReadonlyMap<string | number, number>;
   /**
    * Last record that was read, by partition; takes precedence over `offsets`. Unlike a bare offset it is checked, with one more request:
    * see `restarted` in the result.
@@ -142,7 +142,8 @@ async function fetchFromOffsets<T>(
   options: FetchOptions,
 ): Promise<Map<string, FetchedPartition<T>>> {
   const names = [...new Set(typeof partitions === 'string' ? [partitions] : partitions)];
-  const { offsets = {}, maxBytes = maxBytesDefault, signal } = options;
+  const { maxBytes = maxBytesDefault, signal } = options;
+  const offsets = options.offsets as Readonly<Record<string, number>>;
   checkFetch(queue, names, offsets, maxBytes);
   const progress = new Map<string, Progress<T>>(
     names.map((name) => [

@@ -1,4 +1,5 @@
 /** Timers: messages that the broker pushes later, unless they are cancelled before. */
+
 import type {
   MessageHeaders,
   TimerAgenda,
@@ -10,6 +11,8 @@ import type {
   TimerResult,
   TimerRow,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { durationMillis } from '../duration.ts';
 import { refuseUnknownOptions, warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
 import { type OutgoingItem, validateOutgoing } from '../producer/push.ts';
@@ -333,6 +336,7 @@ export class Timers {
     return { ...found, rows: arrayIn(answer, found.rows) };
   }
 }
+checkMethods(Timers, signatures.Timers);
 
 /** Adds operations on timers to a transaction. Each method returns the transaction. Their results follow those of keys. */
 export class TransactionTimers<Owner> {
@@ -368,3 +372,4 @@ export class TransactionTimers<Owner> {
     return this.#add({ op: 'cancel', queue: queue.name, timerKey: key, ...(partition === null ? {} : { partition }) });
   }
 }
+checkMethods(TransactionTimers, signatures.TransactionTimers);

@@ -1,5 +1,7 @@
 /** `Stream`: a chain of steps on the messages of a queue. Building it sends nothing; `run` starts it. */
 
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import type { Message } from '../consumer/message.ts';
 import type { SourceQueue } from '../consumer/pop.ts';
 import type { Log } from '../log.ts';
@@ -236,7 +238,6 @@ class Chain {
     if (this.#stage === 'end') throw badArgument(`${name} must come before .to() and .foreach()`);
     if (this.#stage === 'windowed')
       throw badArgument(`${name} cannot come between a window and its reduce or aggregate`);
-    checkFunction(name, run);
     const plan = this.#plan;
     const step: Step = { kind, run };
     const shape = [...plan.shape, kind];
@@ -301,7 +302,6 @@ class Chain {
   }
 
   reduce(run: StepFunction, initial: unknown, merge?: (earlier: unknown, later: unknown) => unknown): Chain {
-    checkFunction('.reduce()', run);
     return this.#folded('.reduce()', customReducer(run, initial, merge));
   }
 
@@ -311,7 +311,6 @@ class Chain {
 
   gate(run: Gate): Chain {
     this.#events('.gate()');
-    checkFunction('.gate()', run);
     return new Chain({ ...this.#plan, gate: run, shape: [...this.#plan.shape, 'gate'] }, 'results');
   }
 
@@ -319,7 +318,6 @@ class Chain {
     this.#events('.join()');
     if (!(other instanceof Chain)) throw badArgument(`.join() needs another stream, got ${shown(other)}`);
     other.#events('.join()');
-    checkFunction('.join()', run);
     const [right] = other.#plan.branches;
     const [left] = this.#plan.branches;
     if (left.source.target.queue === right.source.target.queue) {
@@ -367,7 +365,6 @@ class Chain {
   }
 
   foreach(run: StepFunction): Chain {
-    checkFunction('.foreach()', run);
     return this.#ended({ kind: 'function', run }, 'foreach');
   }
 
@@ -377,7 +374,4 @@ class Chain {
     return await startStream(this.#plan, this.shape, options);
   }
 }
-
-function checkFunction(name: string, run: unknown): void {
-  if (typeof run !== 'function') throw badArgument(`${name} needs a function, got ${shown(run)}`);
-}
+checkMethods(Chain, { ...signatures.Stream, ...signatures.WindowedStream });

@@ -1,5 +1,8 @@
 /** Operations on keys inside of a transaction. */
+
 import type { KvOperationBody } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { type KvBounds, type KvCondition, type KvExpiry, type KvScope, kvOperation, scopingOf } from '../keys/kv.ts';
 import type { Log } from '../log.ts';
 import { warnOfUnknownOptions } from '../option-warnings.ts';
@@ -137,3 +140,4 @@ export class TransactionKeys<Owner> {
     return { required };
   }
 }
+checkMethods(TransactionKeys, signatures.TransactionKeys);

@@ -1,4 +1,5 @@
 /** Transactions: their acks, pushes and operations on keys and timers take effect together or not at all. */
+
 import type {
   AckItem,
   AckStatus,
@@ -10,6 +11,8 @@ import type {
   TransactionPosition,
   TransactionRolledBack,
 } from '@lanemq/protocol';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
 import { type Ackable, type AckContext, ackItems, commonGroup, ownAcks } from '../consumer/ack.ts';
 import { checkDelaySupport } from '../consumer/ack-delays.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
@@ -64,9 +67,9 @@ export class TransactionError extends LaneError {
   readonly result: TransactionRolledBack;
 
   /** @internal */
-  constructor(result: TransactionRolledBack, outcomeUnknown = false, hint = '') {
+  constructor(result: TransactionRolledBack, outcomeUnknown = false, hint = '', text = result.error) {
     const more = outcomeUnknown ? '. An earlier attempt may have committed: its response was lost' : hint;
-    super({ code: 'rolled_back', message: result.error + more, status: 200, outcomeUnknown });
+    super({ code: 'rolled_back', message: text + more, status: 200, outcomeUnknown });
     this.reason = result.reason;
     this.result = result;
   }
@@ -468,6 +471,7 @@ export class Transaction {
   async commit(options: CommitOptions = {}): Promise<TransactionOutcome> {
     const { signal, onDuplicate = 'throw' } = options;
     warnOfUnknownOptions(this.#log, 'commit', options);
+    if (onDuplicate !== 'ack' && onDuplicate !== 'throw') throw badArgument("onDuplicate must be 'ack' or 'throw'");
     const answer = await this.#operations.commit(signal);
     if (answer.success) return { status: 'committed', results: answer.results };
     if (answer.alreadyDone === true) return { status: 'duplicate', results: [] };
@@ -479,13 +483,14 @@ export class Transaction {
     throw refusalOf(settled, settling);
   }
 }
+checkMethods(Transaction, signatures.Transaction);
 
 const duplicateHint =
   ". All that it pushes was stored before, as in a replay: commit({ onDuplicate: 'ack' }) then acks its " +
   'messages and continues';
 
 function refusalOf(answer: TransactionRolledBack, { mayBeDone }: TransactionOperations, hint = ''): LaneError {
-  const refusal = new TransactionError(answer, mayBeDone, hint);
+  const refusal = new TransactionError(answer, mayBeDone, hint, answer.error?.replace(/^QTXN /, ''));
   if (!mayBeDone) return refusal;
   const message =
     'the transaction may have committed: the response to an earlier attempt was lost, and the last attempt was ' +

@@ -49,8 +49,16 @@ export function checkName(what: string, name: unknown): void {
 /** Short text of any value, for error messages. */
 export function shown(value: unknown): string {
   if (typeof value === 'function') return 'a function';
-  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'an array' : 'an object';
-  return String(value);
+  if (typeof value === 'bigint') return `the BigInt ${value}`;
+  if (typeof value !== 'object' || value === null) return String(value);
+  const tag = tagOf(value);
+  if (tag === 'Date' && Number.isNaN(Number(value))) return 'an invalid Date';
+  return tag === 'Array' || tag === 'Object' ? `an ${tag.toLowerCase()}` : `an instance of ${tag}`;
+}
+
+/** `Map`, `Date` and so on. Unlike `instanceof`, it works for values of another realm, as under Jest. */
+export function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
 }
 
 export function badArgument(message: string): LaneError {

@@ -21,6 +21,7 @@ export function checkedHeaders(headers: Readonly<Record<string, string>>): Recor
     if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) throw badArgument(`${what} has an invalid name`);
     if (/^(transfer-encoding|keep-alive|upgrade|expect)$/i.test(name))
       throw badArgument(`${what} belongs to the connection, and cannot be set`);
+    if (value === undefined || value === null) throw badArgument(`${what} has no value`);
     return [name.toLowerCase(), headerValue(`the value of ${what}`, value)];
   });
   // Each request has its own length.
