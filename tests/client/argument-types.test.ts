@@ -210,3 +210,10 @@ test("a proxy's 413 is named as such", async (t) => {
   const { refusal } = await outcomeOf('QueueBuilder', 'push', () => [1]);
   assert.match(refusal.message, /^a proxy refused the request as too large/);
 });
+
+test("LaneClient leaves Queen MQ's prefix out of the message of a rollback", async (t) => {
+  const body = { success: false, reason: 'rejected_ack', error: 'QTXN the lease is invalid', results: [] };
+  t.mock.method(globalThis, 'fetch', async () => Response.json(body));
+  const { refusal } = await outcomeOf('TransactionKeys', 'get', () => ['n', 'k']);
+  assert.deepEqual([refusal.message, refusal.result.error], ['the lease is invalid', body.error]);
+});
