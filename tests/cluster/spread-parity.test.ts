@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseSeed } from '../crash/seeded-random.ts';
+import { slow } from '../e2e/broker-process.ts';
 import { linkTests } from '../e2e/link-cases.ts';
 import { accepted, groupCases, limitCases, quotaCases, replayCases, tenantsOn } from '../e2e/parity-cases.ts';
 import { compareSequence } from '../e2e/parity-sequence.ts';
@@ -25,7 +26,7 @@ describe('a queue spread over three brokers', { skip: withoutNats }, () => {
   describe('links', () => linkTests(() => cluster.brokers[1], { spread: true }));
 
   const first = chooseSeed('LANEMQ_PARITY_SEED');
-  for (const seed of [first, first + 1]) {
+  for (const seed of slow ? [first, first + 1] : [first + 1]) {
     it(`equals a plain queue in generated sequence ${seed}`, () =>
       compareSequence(cluster.brokers, { seed, steps: 80, isLimited: seed % 2 === 0 }));
   }

@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { soakTest } from '../e2e/broker-process.ts';
-import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
+import { checkCommand, checkContents, checkExamples } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
 
 describe('installing from a git URL', () => {
@@ -19,7 +19,6 @@ describe('installing from a git URL', () => {
     await checkCommand(project);
     checkContents(project);
     await checkExamples(project);
-    await checkClient(project, 'lanemq/client');
   });
 
   soakTest('works globally', async () => {

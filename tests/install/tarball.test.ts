@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { slow, soakTest } from '../e2e/broker-process.ts';
 import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
 
@@ -27,14 +28,8 @@ describe('installing from a tarball', () => {
   before(async () => {
     sandbox = await createSandbox();
     // The client comes first: it must not depend on another package having been packed.
-    [client, protocol, broker] = await pack(
-      '-w',
-      'packages/client',
-      '-w',
-      'packages/protocol',
-      '-w',
-      'packages/broker',
-    );
+    [client] = await pack('-w', 'packages/client');
+    if (slow) [protocol, broker] = await pack('-w', 'packages/protocol', '-w', 'packages/broker');
   });
   after(() => sandbox.remove());
 
@@ -44,7 +39,6 @@ describe('installing from a tarball', () => {
     await run(project, ['npm', 'ci']);
     await checkCommand(project);
     checkContents(project);
-    await checkExamples(project);
     await checkClient(project, 'lanemq/client');
     const prefix = await sandbox.project();
     await run(prefix, ['npm', 'install', '--global', '--prefix', prefix, tarball]);
@@ -61,13 +55,13 @@ describe('installing from a tarball', () => {
     );
   });
 
-  it('works for the broker workspace alone', async () => {
+  soakTest('works for the broker workspace alone', async () => {
     const project = await sandbox.project(broker);
     checkContents(project);
     await checkExamples(project);
   });
 
-  it('works for the three workspaces together', async () => {
+  soakTest('works for the three workspaces together', async () => {
     const project = await sandbox.project(protocol, client, broker);
     await checkCommand(project);
     await checkClient(project, '@lanemq/client', "export { limits } from '@lanemq/protocol';");

@@ -10,7 +10,7 @@ import { ClusterLoad } from '../cluster/cluster-load.ts';
 import { lanemq } from '../cluster/lanemq-command.ts';
 import { withoutNats } from '../cluster/nats-servers.ts';
 import { chooseSeed } from '../crash/seeded-random.ts';
-import { sized } from '../e2e/broker-process.ts';
+import { sized, slow } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { assertHistory, customers, diskBytes, pushRound } from './history.ts';
 
@@ -104,7 +104,7 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
     await cluster.background.during('uploads', () => killLeaderAt('PUT'));
     await pushRounds(rounds / 2, rounds);
     cluster.background.release('uploads');
-    await killStoreAt('PUT');
+    if (slow) await killStoreAt('PUT');
     await load.audit();
     // A queue that is deleted before its upload leaves no object to delete.
     await settle();
@@ -112,7 +112,8 @@ it('a cluster keeps one cold copy through kills of its leader and its store', {
 
     load = await ClusterLoad.begin(cluster, 'deletes', seed + 1);
     // The killed leader never learns that its delete succeeded, so the next one repeats it.
-    await Promise.all([killLeaderAt('DELETE'), killStoreAt('DELETE'), client.queue('doomed').delete({ force: true })]);
+    const kills = [slow && killLeaderAt('DELETE'), killStoreAt('DELETE')];
+    await Promise.all([...kills, client.queue('doomed').delete({ force: true })]);
     await load.goesOn();
     await load.audit();
     await until(async () => (await packs()).every(([key]) => key !== doomed), 'the deleted queue has left the bucket');
