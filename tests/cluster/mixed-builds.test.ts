@@ -5,7 +5,7 @@ import { BrokerProcess, brokerMain, soakTest } from '../e2e/broker-process.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
 import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
 import { compare } from '../parity/compare.ts';
-import type { Correction } from '../parity/corrections.ts';
+import { type Correction, spreadCorrections } from '../parity/corrections.ts';
 import { peerCalls } from '../parity/peer-calls.ts';
 import { admin, brokerEnvironment } from '../parity/requests.ts';
 import { BrokerCluster } from './broker-cluster.ts';
@@ -15,6 +15,7 @@ const releaseMain = mainOf(await buildRelease(latestRelease));
 const env = { ...brokerEnvironment, LANEMQ_SHARDS: '3', LANEMQ_PUBLIC_PATHS: '/api/v1/raft/status' };
 
 const alsoExpected: readonly Correction[] = [
+  ...spreadCorrections,
   { reason: 'They describe the cluster', request: /^GET \S*\/(raft\/|health|metrics)/, accepts: /^\/body/ },
   {
     reason: 'A page is cut by time, and the clocks of shards in a cluster differ',

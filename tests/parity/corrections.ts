@@ -11,7 +11,20 @@ export interface Correction {
   readonly accepts?: RegExp;
 }
 
+/** For rounds with spread queues. */
+export const spreadCorrections: readonly Correction[] = [
+  {
+    reason: 'Pops by labels rotate over the shards by themselves, so they lease another partition',
+    request: /^GET \S+\/pop\?/,
+  },
+];
+
 export const corrections: readonly Correction[] = [
+  {
+    reason: 'The default group is called by that name',
+    request: /^GET \S+\/why\?/,
+    accepts: /\/text: was "Queue mode .*", now "The default group /,
+  },
   {
     reason: 'A pop by labels names the queue of each message',
     request: /^GET \S+\/pop\?/,

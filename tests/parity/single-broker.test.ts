@@ -5,6 +5,7 @@ import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
 import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
 import { compare } from './compare.ts';
+import { spreadCorrections } from './corrections.ts';
 import { brokerEnvironment, routedVariants } from './requests.ts';
 
 const mains = [mainOf(await buildRelease(latestRelease)), brokerMain];
@@ -36,6 +37,7 @@ describe(`responses equal those of ${latestRelease}`, { concurrency: true }, () 
           ports: [released, current],
           variables: { ...variablesOf(round, isSpread), ...(isTenant && { tenant }) },
           variants,
+          alsoExpected: isSpread ? spreadCorrections : [],
         });
         findings.push(...found.map((text) => `${isSpread ? 'spread' : 'plain'}: ${text}`));
       }
