@@ -2,9 +2,11 @@
 import { type LedgerEntry, readLedger, restoreLedger } from '../http/tokens/mod.ts';
 import * as backups from '../storage/backup/backup.ts';
 import type { CopyFacts, CopyWatcher } from '../storage/backup/folder-copy.ts';
+import { restoredTokens } from './restored-tokens.ts';
 
 const ledgers: backups.TokenLedgers = {
   read: async (location) => (await readLedger(location)).ledger.entries(),
+  toRestore: restoredTokens,
   restore: (location, entries) => restoreLedger(location, entries as readonly LedgerEntry[]),
 };
 
@@ -16,7 +18,7 @@ export function restoreBackup(
   from: string,
   dataFolder: string,
   watcher: CopyWatcher,
-  takesOver = false,
+  options: backups.RestoreOptions = {},
 ): Promise<CopyFacts> {
-  return backups.restoreBackup(from, dataFolder, watcher, ledgers, takesOver);
+  return backups.restoreBackup(from, dataFolder, watcher, ledgers, options);
 }

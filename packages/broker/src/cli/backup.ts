@@ -1,7 +1,7 @@
 /** `lanemq backup` copies a data folder; `lanemq restore` makes a data folder of a copy. */
 
 import { sizeText } from '../platform/config/mod.ts';
-import type { BackupOrder } from '../storage/backup/backup.ts';
+import type { BackupOrder, RestoreOptions } from '../storage/backup/backup.ts';
 import { BackupError } from '../storage/backup/backup-manifest.ts';
 import type { CopyFacts, CopyWatcher } from '../storage/backup/folder-copy.ts';
 import { type FlagFacts, readFlags, usage } from './arguments.ts';
@@ -13,7 +13,7 @@ export type RestoreBackup = (
   from: string,
   dataFolder: string,
   watcher: CopyWatcher,
-  takesOver?: boolean,
+  options?: RestoreOptions,
 ) => Promise<CopyFacts>;
 
 export const backupFlags: readonly FlagFacts[] = [
@@ -36,6 +36,13 @@ export const restoreFlags: readonly FlagFacts[] = [
     flag: '--take-over',
     meaning: 'Let the restored broker delete the objects in the bucket. The original must never run again.',
   },
+  {
+    flag: '--tokens-from',
+    value: 'folder',
+    meaning:
+      'Old data directory, or a later backup, that says which tokens are still valid. Default: the original path.',
+  },
+  { flag: '--keep-tokens', meaning: 'Keep tokens that cannot be checked, even if they were revoked after the backup.' },
 ];
 
 /** Time between two status lines of long work. */
@@ -109,7 +116,11 @@ export async function restore(
   if (!flags.ok) return usage('restore', flags.errors, terminal);
   const { '--from': from = '', '--data': dataFolder = '' } = Object.fromEntries(flags.values);
   return watched('restore', `${dataFolder} is unchanged`, terminal, async (watcher) => {
-    const facts = await restoreBackup(from, dataFolder, watcher, flags.values.has('--take-over'));
+    const facts = await restoreBackup(from, dataFolder, watcher, {
+      takesOver: flags.values.has('--take-over'),
+      tokensFrom: flags.values.get('--tokens-from'),
+      keepsTokens: flags.values.has('--keep-tokens'),
+    });
     const data = `--data ${dataFolder}${facts.objects === undefined ? '' : ' --tier-url URL'}`;
     if (facts.objects === undefined) terminal.out(`${dataFolder} holds ${reach(facts)}; all of it was checked`);
     else {

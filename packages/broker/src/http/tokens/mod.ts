@@ -1,6 +1,6 @@
 /** Tokens: who makes a request, by a JWT of the broker itself or of an identity provider. Wraps `jose`. */
 export { createToken, listTokens, revokeTokens } from './issued-tokens.ts';
-export type { LedgerEntry, ListedToken } from './ledger.ts';
+export { Ledger, type LedgerEntry, type ListedToken, revocationOf } from './ledger.ts';
 export { algorithmFault, type ProviderOptions } from './provider.ts';
 export { type TokenLog, TokenReplication } from './replication.ts';
 export { readLedger, restoreLedger } from './stored-ledger.ts';

@@ -104,10 +104,9 @@ export async function readLedger(dataFolder: string): Promise<StoredLedger> {
   return stored;
 }
 
-/** Gives a restored data directory the ledger of its backup. Returns the number of tokens that are not revoked. */
-export async function restoreLedger(dataFolder: string, entries: readonly LedgerEntry[]): Promise<number> {
+/** Gives a restored data directory its ledger. */
+export async function restoreLedger(dataFolder: string, entries: readonly LedgerEntry[]): Promise<void> {
   const stored = await readLedger(dataFolder);
   stored.ledger.merge(entries);
   await stored.save();
-  return stored.ledger.list().length;
 }

@@ -20,6 +20,8 @@ export interface BackupManifest {
   readonly shards?: readonly number[];
   /** The ledger of built-in tokens. Earlier releases neither write nor restore it. */
   readonly tokens?: readonly object[];
+  /** The data directory of `tokens`, in which a restore looks for later revocations. */
+  readonly source?: string;
 }
 
 export interface BackupFile {

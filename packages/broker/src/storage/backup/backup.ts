@@ -29,8 +29,18 @@ import { strangerAmong, verifyDataFolder } from './verify.ts';
 /** Reads and restores the built-in tokens of a data directory, whose format belongs to the authentication code. */
 export interface TokenLedgers {
   read(location: string): Promise<readonly object[]>;
-  /** Resolves with the number of tokens that are not revoked. */
-  restore(location: string, entries: readonly object[]): Promise<number>;
+  /** The entries of a backup, with the revocations that a restore adds. */
+  toRestore(backup: BackupManifest, options: RestoreOptions, warn: (text: string) => void): Promise<readonly object[]>;
+  restore(location: string, entries: readonly object[]): Promise<void>;
+}
+
+export interface RestoreOptions {
+  /** True: the restored broker may delete the objects in the bucket. */
+  readonly takesOver?: boolean;
+  /** Data directory or later backup that knows which tokens were revoked; missing = the source of the backup. */
+  readonly tokensFrom?: string | undefined;
+  /** True: tokens stay valid unless they are known to be revoked. */
+  readonly keepsTokens?: boolean;
 }
 
 export interface BackupOrder {
@@ -99,10 +109,10 @@ async function tokensOf(
   { location }: NodeDisk,
   watcher: CopyWatcher,
   ledgers: TokenLedgers,
-): Promise<Pick<BackupManifest, 'tokens'>> {
+): Promise<Pick<BackupManifest, 'tokens' | 'source'>> {
   if (!existsSync(join(location, 'tokens'))) return {};
   try {
-    return { tokens: await ledgers.read(location) };
+    return { tokens: await ledgers.read(location), source: location };
   } catch (error) {
     // Only the owner of the data directory may read them.
     watcher.warn(`the backup lacks the built-in tokens: ${(error as Error).message}`);
@@ -150,18 +160,21 @@ export async function restoreBackup(
   dataFolder: string,
   watcher: CopyWatcher,
   ledgers: TokenLedgers,
-  takesOver = false,
+  options: RestoreOptions = {},
 ): Promise<CopyFacts> {
   const source = resolve(from);
-  const { shards: others = [], tokens, beganAt } = await requireBackup(source, watcher);
+  const { takesOver = false } = options;
+  const manifest = await requireBackup(source, watcher);
+  const { shards: others = [], beganAt } = manifest;
   const shards = [0, ...others];
   for (const shard of others) await requireBackup(shardLocation(source, shard), watcher);
+  // Before the copy, so that an operator who disagrees with a warning loses no time.
+  const tokens = manifest.tokens && (await ledgers.toRestore(manifest, options, (text) => watcher.warn(text)));
   const hasher = await createHasher(0, 0);
   return fillFolder(resolve(dataFolder), async (copy) => {
     const facts = await copyShards(copy, shards, async (shard, into) => {
-      const options = { earlier: null, fullShare: 1 };
       const whole = new NodeDisk(shardLocation(source, shard));
-      return (await copyFolder(whole, into, hasher, options, watcher)).facts;
+      return (await copyFolder(whole, into, hasher, { earlier: null, fullShare: 1 }, watcher)).facts;
     });
     watcher.status('all files are copied; verifying');
     const found = await unlessAborted(watcher.signal, verifyDataFolder(copy.location));
@@ -179,9 +192,7 @@ export async function restoreBackup(
     if (takesOver) {
       watcher.warn(`objects that the original uploaded after ${beganAt} are unknown to it: delete them yourself`);
     }
-    if (tokens !== undefined && (await ledgers.restore(copy.location, tokens)) > 0) {
-      watcher.warn('built-in tokens are restored, including any revoked after the backup: check lanemq token list');
-    }
+    if (tokens !== undefined) await ledgers.restore(copy.location, tokens);
     return heads === 0 ? facts : { ...facts, objects: heads };
   });
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -10,6 +10,7 @@ import { Ledger, type LedgerEntry } from '../../../src/http/tokens/ledger.ts';
 import { createToken, listTokens, revokeTokens } from '../../../src/http/tokens/mod.ts';
 import { signToken } from '../../../src/http/tokens/sign.ts';
 import type { TokenRow } from '../../../src/http/tokens/token-folder.ts';
+import type { RestoreOptions } from '../../../src/storage/backup/backup.ts';
 import { handmade } from './provider-tokens.ts';
 
 function rowOf(id: string, atMs: number): TokenRow {
@@ -65,6 +66,43 @@ test('a row signs to the bytes that release 0.2 issued', async () => {
   );
 });
 
+test('a restore revives a revoked token only when it is told to keep tokens', async (t) => {
+  const { root, data, a, b } = await directoryWithTokens(t);
+  const warnings: string[] = [];
+  const watcher = { signal: t.signal, status: () => undefined, warn: (text: string) => void warnings.push(text) };
+  const [target, later, moved] = ['backup', 'later', 'moved'].map((name) => join(root, name));
+  const restore = async (options: RestoreOptions = {}): Promise<string> => {
+    const restored = await mkdtemp(join(root, 'restored-'));
+    await restoreBackup(target, restored, watcher, options);
+    return restored;
+  };
+  const validAfter = async (options?: RestoreOptions) =>
+    (await listTokens(await restore(options))).map(({ name }) => name).sort();
+  await backUp({ dataFolder: data, target }, watcher);
+  await revokeTokens(data, { token: 'b' });
+  await backUp({ dataFolder: data, target: later }, watcher);
+  assert.deepEqual(await statuses(await restore(), a, b), [200, 401]);
+  assert.deepEqual(await validAfter({ keepsTokens: true }), ['a']);
+
+  await rename(data, moved);
+  for (const tokensFrom of [moved, later]) assert.deepEqual(await validAfter({ tokensFrom }), ['a']);
+  await assert.rejects(restore({ tokensFrom: data }), /--tokens-from: .* is not a data directory/);
+  await revokeTokens(moved, { all: true });
+  assert.deepEqual(await validAfter({ tokensFrom: moved, keepsTokens: true }), []);
+  assert.equal(warnings.length, 0);
+
+  const blind = await restore();
+  const fresh = await createToken(blind, { role: 'admin', name: 'fresh', tenant: null, days: 1 });
+  assert.deepEqual(await statuses(blind, a, b, fresh), [401, 401, 200]);
+  assert.match(warnings[0], /revoking 2 built-in tokens.*--keep-tokens/);
+  assert.deepEqual(await validAfter({ keepsTokens: true }), ['a', 'b']);
+  assert.match(warnings[1], /including any revoked after the backup/);
+
+  // Another broker at the old path confirms no token, and its own are not restored.
+  await createToken(data, { role: 'admin', name: 'stranger', tenant: null, days: 1 });
+  assert.deepEqual(await validAfter(), []);
+});
+
 test('a backup restores tokens and revocations, and holds no secret', async (t) => {
   const { root, data, a, b } = await directoryWithTokens(t);
   await revokeTokens(data, { token: 'b' });
@@ -76,7 +114,7 @@ test('a backup restores tokens and revocations, and holds no secret', async (t) 
   const key = (await readFile(join(data, 'tokens/key'), 'utf8')).trim();
   assert.ok(!manifest.includes(key) && !manifest.includes(a.token.split('.')[2]));
   await restoreBackup(target, restored, watcher);
-  assert.match(warnings.join(), /revoked after the backup/);
+  assert.deepEqual(warnings, []);
   assert.deepEqual(await listTokens(restored), [a.row]);
   assert.deepEqual(await statuses(restored, a, b, { token: `${a.token}A` }), [200, 401, 401]);
   await revokeTokens(restored, { token: 'a' });
