@@ -87,8 +87,11 @@ const logAgainMs = 3_600_000;
  */
 function tenantPolicy(config: BrokerConfig, log: (line: LogLine) => void): (identity: Identity) => boolean {
   const { jwtTenant, jwtTenantClaim } = config;
-  if (jwtTenant === 'required') return ({ tenant }) => tenant !== null;
   let usesTenants = jwtTenantClaim !== optionTable.jwtTenantClaim.default;
+  // Behind a gateway, the header names the tenant of such a token.
+  const isRequired =
+    jwtTenant === 'auto' ? usesTenants && config.trustTenantHeader !== 'true' : jwtTenant === 'required';
+  if (isRequired) return ({ tenant }) => tenant !== null;
   let logged = { subjects: new Set<string | null>(), untilMs: 0 };
   return ({ tenant, subject }) => {
     usesTenants ||= tenant !== null;

@@ -114,7 +114,7 @@ export class TokenCheck {
     const identity = identityOf(payload, claims, null);
     if (typeof identity === 'string') return identity;
     if (admitsTenant?.(identity) === false) {
-      return `Bad token: it has no tenant claim (${claims.tenantClaim})`;
+      return `Bad token: it has no tenant claim (${claims.tenantClaim}); see --jwt-tenant`;
     }
     const { alg, kid } = decodeProtectedHeader(token);
     return typeof kid !== 'string' || alg?.startsWith('HS') ? identity : { ...identity, keyId: kid };

@@ -425,15 +425,16 @@ export const optionTable = {
     flag: '--jwt-tenant-claim',
     variable: 'LANEMQ_JWT_TENANT_CLAIM',
     default: 'tenant',
-    meaning: 'Claim that holds the name of the tenant. Tokens without it belong to the default tenant.',
+    meaning: 'Claim that holds the name of the tenant. --jwt-tenant decides about tokens without it.',
   },
   jwtTenant: {
     kind: 'choice',
     flag: '--jwt-tenant',
     variable: 'LANEMQ_JWT_TENANT',
-    choices: ['optional', 'required'],
-    default: 'optional',
-    meaning: "required rejects the identity provider's tokens that lack the tenant claim.",
+    choices: ['auto', 'optional', 'required'],
+    default: 'auto',
+    meaning:
+      "required rejects the identity provider's tokens that lack the tenant claim; optional gives them the default tenant. auto is required if --jwt-tenant-claim is changed and --trust-tenant-header is off.",
   },
   jwtRoleAdmin: {
     kind: 'text',

@@ -13,7 +13,6 @@ const { publicKey, privateKey } = await generateKeyPair('ES256');
 const jwks = JSON.stringify({ keys: [{ ...(await exportJWK(publicKey)), kid: 'a' }] });
 const provider = createServer((_, response) => response.end(jwks)).listen(0, '127.0.0.1');
 await once(provider, 'listening');
-const logged: string[] = [];
 const options = {
   auth: 'tokens',
   jwtKeySetUrl: `http://127.0.0.1:${(provider.address() as AddressInfo).port}/`,
@@ -22,7 +21,9 @@ const options = {
   jwtRolesClaim: 'scope',
   jwtTenantClaim: 'kubernetes.io.namespace',
 } as const;
-const broker = await startBroker({ ...options, log: ({ text }) => logged.push(text) });
+const broker = await startBroker({ ...options, log: () => undefined });
+
+const inShop = { 'kubernetes.io': { namespace: 'shop' } };
 
 async function push(claims: object, url = broker.url): Promise<string> {
   const token = await new SignJWT({ aud: 'lanemq', scope: 'read-write', ...claims })
@@ -42,18 +43,18 @@ describe('identity provider claims', () => {
   });
 
   it('splits scopes at spaces, but not role names', async () => {
-    assert.match(await push({ scope: 'openid read-write email' }), /^201/);
-    assert.match(await push({ scope: 'openid', role: 'former admin' }), /^403/);
+    assert.match(await push({ ...inShop, scope: 'openid read-write email' }), /^201/);
+    assert.match(await push({ ...inShop, scope: 'openid', role: 'former admin' }), /^403/);
   });
 
   it('accepts 200 groups', async () => {
-    assert.match(await push({ groups: Array.from({ length: 200 }, () => randomUUID()) }), /^201/);
+    assert.match(await push({ ...inShop, groups: Array.from({ length: 200 }, () => randomUUID()) }), /^201/);
   });
 
   it('matches client_id only when there is no aud', async () => {
     const client = (id: string) => Object.fromEntries([['client_id', id]]);
-    assert.match(await push({ aud: undefined, ...client('lanemq') }), /^201/);
-    assert.match(await push({ aud: ['other', 'lanemq'] }), /^201/);
+    assert.match(await push({ ...inShop, aud: undefined, ...client('lanemq') }), /^201/);
+    assert.match(await push({ ...inShop, aud: ['other', 'lanemq'] }), /^201/);
     for (const claims of [{}, client('other'), { aud: 'not-lanemq', ...client('lanemq') }]) {
       assert.match(await push({ aud: undefined, ...claims }), /^401.*audience/);
     }
@@ -111,12 +112,26 @@ describe('identity provider claims', () => {
     assert.deepEqual(levels, ['info', 'warn']);
   });
 
-  it('warns once per subject about a missing tenant claim, or rejects the token if it is required', async (context) => {
-    for (const sub of ['a', 'b', 'a']) assert.match(await push({ sub }), /^201/);
-    assert.equal(logged.filter((text) => /"[ab]" lacks .*--jwt-tenant required/.test(text)).length, 2);
-    const strict = await startBroker({ ...options, jwtTenant: 'required' });
+  it('rejects a token without the configured tenant claim', async () => {
+    for (const claims of [{}, { tenant: 'shop' }, { 'kubernetes.io': { namespace: null } }]) {
+      assert.match(await push(claims), /^401.*no tenant claim/);
+    }
+    assert.match(await push({ 'kubernetes.io': { namespace: 'default' } }), /^201/);
+  });
+
+  it('admits it, with a warning per subject, if the claim is optional or a gateway names tenants', async (context) => {
+    for (const change of [{ jwtTenant: 'optional' }, { trustTenantHeader: 'true' }] as const) {
+      const logged: string[] = [];
+      const lenient = await startBroker({ ...options, ...change, log: ({ text }) => logged.push(text) });
+      context.after(() => lenient.stop());
+      for (const sub of ['a', 'b', 'a']) assert.match(await push({ sub }, lenient.url), /^201/);
+      assert.equal(logged.filter((text) => /"[ab]" lacks .*--jwt-tenant required/.test(text)).length, 2);
+    }
+  });
+
+  it('requires the claim under its default name on request', async (context) => {
+    const strict = await startBroker({ ...options, jwtTenantClaim: 'tenant', jwtTenant: 'required' });
     context.after(() => strict.stop());
     assert.match(await push({}, strict.url), /^401.*no tenant claim/);
-    assert.match(await push({ 'kubernetes.io': { namespace: 'default' } }, strict.url), /^201/);
   });
 });
