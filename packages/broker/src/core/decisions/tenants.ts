@@ -20,12 +20,16 @@ export interface TenantRoom {
   shards(): number;
 }
 
-/** The tenant of this name, created when it does not exist. `home`: the shard that has what it owns; missing = one with few tenants. */
+/**
+ * The tenant of this name, created when it does not exist. `home`: the shard that has what it owns; missing =
+ * `formerHome`, or else one with few tenants.
+ */
 export function ensureTenant(
   { state, journal, nowUs }: Scope,
   name: string,
   room: TenantRoom,
   home?: number,
+  formerHome?: number,
 ): Tenant | Refusal {
   const { tenants } = state;
   const existing = tenants.named(name);
@@ -43,7 +47,7 @@ export function ensureTenant(
   // This runs as the default tenant, whose queues the new one must not learn.
   if (pressure !== null) return { ...pressure, message: tenants.memory.detail };
   const begun = { number: tenants.nextNumber, name, createdAtUs: nowUs, exceptions: {}, isClosing: false };
-  const shard = home ?? (tenants.nextShard(room.shards()) || undefined);
+  const shard = home ?? ((formerHome ?? tenants.nextShard(room.shards())) || undefined);
   journal.tenant(shard === undefined ? begun : { ...begun, shard });
   return tenants.named(name) as Tenant;
 }

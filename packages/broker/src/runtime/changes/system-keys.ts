@@ -31,19 +31,28 @@ export function readSystemKeys(state: BrokerState, namespace: string): SystemKey
   };
 }
 
-/** Writes keys atomically, regardless of quotas and of the switch of the key-value store. */
+interface SystemKeyWrite {
+  readonly key: string;
+  readonly value: string;
+  readonly ttlMs?: number;
+}
+
+/** Writes a key as part of a decision, regardless of quotas and of the switch of the key-value store. */
+export function putSystemKey(session: Session, namespace: string, { key, value, ttlMs }: SystemKeyWrite): void {
+  const { state, journal, nowUs } = session.context;
+  const expiresUs = ttlMs === undefined ? 0 : nowUs + ttlMs * 1000;
+  journal.kvWritten({ tenant, namespace, key, value, version: state.kv.nextVersion, stampUs: nowUs, expiresUs });
+}
+
+/** Writes keys atomically. */
 export function writeSystemKeys(
   session: Session,
   namespace: string,
-  writes: readonly { readonly key: string; readonly value: string; readonly ttlMs?: number }[],
+  writes: readonly SystemKeyWrite[],
   reply: Reply<object>,
 ): void {
   const decide = (): object => {
-    const { state, journal, nowUs } = session.context;
-    for (const { key, value, ttlMs } of writes) {
-      const expiresUs = ttlMs === undefined ? 0 : nowUs + ttlMs * 1000;
-      journal.kvWritten({ tenant, namespace, key, value, version: state.kv.nextVersion, stampUs: nowUs, expiresUs });
-    }
+    for (const write of writes) putSystemKey(session, namespace, write);
     return {};
   };
   session.submit(new SimpleOperation(decide, reply));

@@ -23,12 +23,19 @@ import {
   type TenantList,
   type TenantView,
 } from '../../engine/mod.ts';
+import { putSystemKey, readSystemKeys } from '../changes/system-keys.ts';
 import { isRefusal, SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
 
 /** Queues, tables and keys of a deleted tenant that go in one turn. */
 const deletedInATurn = 500;
+
+/**
+ * System keys with the shard of each deleted tenant. Key versions and fencing tokens are counted per shard, so they only
+ * keep rising if a recreated tenant returns there.
+ */
+const homesNamespace = 'tenant-homes';
 
 /** On whose behalf the engine works when the tenant asks. */
 export function callerFor({ number, shard }: Tenant): Caller {
@@ -76,7 +83,10 @@ export class TenantOperations implements TenantEngine {
   }
 
   #ensure(name: string, home?: number): Tenant | Refusal {
-    return ensureTenant(this.#session.context, name, this.#session.tenancy, home);
+    const { context, state, tenancy } = this.#session;
+    const former = readSystemKeys(state, homesNamespace).get(name);
+    const formerHome = former !== null && Number(former) < tenancy.shards() ? Number(former) : undefined;
+    return ensureTenant(context, name, tenancy, home, formerHome);
   }
 
   create(name: string, reply: Reply<object>, home?: number): void {
@@ -106,6 +116,9 @@ export class TenantOperations implements TenantEngine {
     const begin = (): Tenant | null => {
       const tenant = this.#session.state.tenants.named(name);
       if (tenant === undefined) return null;
+      if (this.#session.tenancy.shards() > 1) {
+        putSystemKey(this.#session, homesNamespace, { key: name, value: String(tenant.shard ?? 0) });
+      }
       closeTenant(this.#session.context, tenant);
       this.#callers.delete(name);
       for (const waiting of this.#session.parked) waiting.endOf(tenant.number);
