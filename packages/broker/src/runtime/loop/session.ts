@@ -199,8 +199,8 @@ export class Session {
         backfills: this.backfills,
         store,
         submit: (operation) => this.submit(operation),
-        requestSnapshot: () => {
-          this.snapshots.request();
+        requestSnapshot: (unlessUnderWay) => {
+          this.snapshots.request(unlessUnderWay);
           this.turns.request();
         },
         roomToCopy: () => host.roomToCopy(),

@@ -39,8 +39,8 @@ export class FolderUpkeep {
         clock: host.clock,
         // Nobody reads from a folder that is only followed.
         access: null,
-        requestSnapshot: () => {
-          this.#snapshots.request();
+        requestSnapshot: (unlessUnderWay) => {
+          this.#snapshots.request(unlessUnderWay);
           this.#snapshots.consider();
         },
         roomToCopy: () => host.roomToCopy(),

@@ -21,8 +21,8 @@ import { mergeGroups } from './merge-groups.ts';
 import { type ReclaimCounts, Rewriter, type RewriterHost, type Steps, valueRowsPerStep } from './rewriter.ts';
 
 export interface ReclaimerHost extends RewriterHost {
-  /** Takes a snapshot soon, however little log was written since the last one. */
-  requestSnapshot(): void;
+  /** See `SnapshotKeeper.request`. */
+  requestSnapshot(unlessUnderWay?: boolean): void;
 }
 
 export interface ReclaimerOptions {
@@ -114,11 +114,12 @@ export class Reclaimer {
     this.#tailBefore = store.log.tail;
     const { newestBytes } = store.segments.snapshots();
     if (
-      (isQuiet && store.bytesSinceSnapshot() > Math.max(longLogBytes, newestBytes)) ||
       unsortedBytes > newestBytes * (isQuiet ? snapshotShare : sortingSnapshotShare) ||
       (await this.#isWorthSnapshot())
     ) {
       this.#host.requestSnapshot();
+    } else if (isQuiet && store.bytesSinceSnapshot() > Math.max(longLogBytes, newestBytes)) {
+      this.#host.requestSnapshot(true);
     }
   }
 

@@ -48,8 +48,10 @@ export class SnapshotKeeper {
    * Makes the next turn take a snapshot, because the reclaimer needs two snapshots behind all sealed segments. When
    * nothing was written since the newest one, the snapshot is taken one entry earlier: so there are two even when no
    * requests come.
+   * @param unlessUnderWay true when a snapshot that is being built serves as well
    */
-  request(): void {
+  request(unlessUnderWay = false): void {
+    if (unlessUnderWay && this.#due !== null) return;
     this.#requested = true;
   }
 
