@@ -30,8 +30,10 @@ export async function restoredTokens(
   const unconfirmed = ledger.list().filter(({ id }) => later?.find(id) === undefined || later.isRevoked(id));
   if (unconfirmed.length === 0) return ledger.entries();
   const count = counted(unconfirmed.length, 'built-in token');
-  if (keepsTokens) warn(`keeping ${count}, including any revoked after the backup: check lanemq token list`);
-  else {
+  // Backups of release 0.4 and earlier name no source, and were taken with the promise that their tokens are restored.
+  if (keepsTokens || location === undefined) {
+    warn(`keeping ${count}, including any revoked after the backup: check lanemq token list, or pass --tokens-from`);
+  } else {
     ledger.merge(unconfirmed.map((token) => revocationOf(token)));
     warn(
       `revoking ${count} that may have been revoked after the backup. Create new ones with lanemq token create, ` +

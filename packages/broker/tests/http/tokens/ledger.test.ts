@@ -66,7 +66,7 @@ test('a row signs to the bytes that release 0.2 issued', async () => {
   );
 });
 
-test('a restore revives a revoked token only when it is told to keep tokens', async (t) => {
+test('a restore keeps the tokens that a later ledger confirms, and others only on request', async (t) => {
   const { root, data, a, b } = await directoryWithTokens(t);
   const warnings: string[] = [];
   const watcher = { signal: t.signal, status: () => undefined, warn: (text: string) => void warnings.push(text) };
@@ -101,6 +101,10 @@ test('a restore revives a revoked token only when it is told to keep tokens', as
   // Another broker at the old path confirms no token, and its own are not restored.
   await createToken(data, { role: 'admin', name: 'stranger', tenant: null, days: 1 });
   assert.deepEqual(await validAfter(), []);
+
+  const { source: _, ...older } = JSON.parse(await readFile(join(target, 'backup.json'), 'utf8'));
+  await writeFile(join(target, 'backup.json'), JSON.stringify(older));
+  assert.deepEqual(await validAfter({ tokensFrom: later }), ['a']);
 });
 
 test('a backup restores tokens and revocations, and holds no secret', async (t) => {
