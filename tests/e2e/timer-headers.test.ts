@@ -42,9 +42,15 @@ describe('timer headers', () => {
 
   it('must be strings within the size limit', async () => {
     await using client = new LaneClient(broker.url);
-    for (const headers of ['a', ['a'], 1, { a: 1 }, { a: 'é'.repeat(8192) }]) {
+    for (const headers of ['a', ['a'], 1, { a: 'é'.repeat(8192) }]) {
       const options = { delay: '1h', headers: headers as MessageHeaders };
       await assert.rejects(client.timers.schedule(client.queue('q'), 'k', 1, options), /headers must/);
     }
+    const operations = [
+      { op: 'schedule', queue: 'q', timerKey: 'k', txn: 't', payload: btoa('1'), delayMs: 1, headers: { a: 1 } },
+    ];
+    const { status, bytes } = await broker.client.request('POST', '/api/v1/timers', { json: { operations } });
+    assert.equal(status, 400);
+    assert.match(`${bytes}`, /headers must/);
   });
 });

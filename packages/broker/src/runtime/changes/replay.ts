@@ -82,7 +82,8 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   if (view === undefined) return needsLoad;
   const { stampUs } = view;
   const payload = clearPayload(session, view, row.offset);
-  if (isCancelled(state, row.pid, row.offset, view)) return cancelled;
+  // The message of a timer's dead letter is stored as cancelled, so that no group gets it before the replay.
+  if (row.group !== timerGroup && isCancelled(state, row.pid, row.offset, view)) return cancelled;
   if (isGone(state, view)) return originGone;
   if (payload === null) {
     return refused(
