@@ -41,6 +41,11 @@ test('conditions add up, and a replaced filter applies to later pushes', async (
   assert.deepEqual(numbers(await group.where('headers.a b', 'in', [note]).pop()), [6]);
 });
 
+test('a Set is a list of values', async () => {
+  const group = (await filled('set')).group('g');
+  assert.deepEqual(numbers(await group.where('data.n', 'in', new Set([2, 4]) as never).pop()), [2, 4]);
+});
+
 test('a filtered consumer can start before its queue exists, and dead-letters and redrives', async () => {
   const group = queueOf('late').group('g').where('data.n', '>', 2).wait(true);
   const seen: number[] = [];

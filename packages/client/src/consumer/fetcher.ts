@@ -7,7 +7,7 @@ import { isLaneError, LaneError } from '../errors.ts';
 import { pause } from '../transport/transport.ts';
 import type { ConsumerJob } from './consumer.ts';
 import type { ConsumerVoice } from './consumer-voice.ts';
-import { type AutopilotChoice, type PopSettings, popMessages } from './pop.ts';
+import { type AutopilotChoice, type PopSettings, type PopTarget, popMessages } from './pop.ts';
 import { PopSizer } from './pop-sizer.ts';
 import { PopStop } from './pop-stop.ts';
 import { checkStart } from './start-check.ts';
@@ -70,10 +70,13 @@ export class Fetcher<T> {
    * this name, each poll would count as the first of a new group, and messages pushed between two polls would be skipped.
    */
   #emptyPoll = '0';
+  /** The first such poll does not wait: only its response has a name, and a broker that crashes sends none. */
+  #needsName: boolean;
 
   constructor(job: ConsumerJob<T>, voice: ConsumerVoice, events: FetcherEvents) {
     const { pop, settings, target } = job;
     this.#job = job;
+    this.#needsName = !registers(target) && target.group !== null && pop.subscriptionMode !== 'all';
     this.#voice = voice;
     this.#events = events;
     const isAdaptive = pop.autopilot && settings.each && settings.renewLease;
@@ -115,7 +118,7 @@ export class Fetcher<T> {
       if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
       const width = narrows ? Math.min(room, pop.partitions ?? this.sizer.width) : null;
       const batch = this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch;
-      const wait = isMain && pop.wait;
+      const wait = isMain && pop.wait && !this.#needsName;
       const asked = {
         ...pop,
         batch,
@@ -156,11 +159,11 @@ export class Fetcher<T> {
     const { context, target } = this.#job;
     const askedAtMs = performance.now();
     try {
-      const registers = target.partition === null && target.queue !== '';
-      const settings = registers ? asked : { ...asked, continues: this.#emptyPoll };
+      const settings = registers(target) ? asked : { ...asked, continues: this.#emptyPoll };
       const answer = await popMessages(context, target, settings, poll, true);
       const { messages, autopilot, leaseMillis, name, isRateLimited = false } = answer;
       this.#emptyPoll = name ?? this.#emptyPoll;
+      this.#needsName = false;
       this.#voice.answered();
       const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
       if (asked.wait && target.queue === '' && (messages.length === 0 || !wasPrompt)) this.waitsAtBroker = !wasPrompt;
@@ -168,7 +171,8 @@ export class Fetcher<T> {
         return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis, isRateLimited };
       }
       this.#credits = 0;
-      if (isMain && wasPrompt) await this.#pauseAfterEmptyPoll(autopilot, poll.signal);
+      const skippedWait = this.#job.pop.wait && !asked.wait;
+      if (isMain && wasPrompt && !skippedWait) await this.#pauseAfterEmptyPoll(autopilot, poll.signal);
     } catch (error) {
       if (!(error instanceof LaneError) || !error.retriable) throw error;
       this.#credits = 0;
@@ -200,6 +204,11 @@ export class Fetcher<T> {
     }
     await pause(pauseMillis, signal);
   }
+}
+
+/** Whether a pop always registers its group. */
+function registers({ queue, partition }: PopTarget): boolean {
+  return partition === null && queue !== '';
 }
 
 function byPartition(messages: readonly WireMessage[]): WireMessage[][] {

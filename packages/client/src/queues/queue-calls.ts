@@ -271,9 +271,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     ...test: FilterTest<FieldValue<T, Field>>
   ): this;
   where(...parts: unknown[]): this {
-    return this.changed({
-      where: snapshot(withConditions(this.settings.where, parts.length > 1 ? [parts] : parts[0])),
-    });
+    const filter = parts.length > 1 ? [parts.map((part) => (part instanceof Set ? [...part] : part))] : parts[0];
+    return this.changed({ where: snapshot(withConditions(this.settings.where, filter)) });
   }
 
   /**
