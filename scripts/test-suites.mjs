@@ -60,7 +60,12 @@ const extended = [
 const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
 
 /** Files that repeat the assertions of another with other settings or older data. */
-const soakOnly = ['tests/cluster/faults-on-shards', 'tests/crash/spread-state', 'tests/hostile/connections-over-tls'];
+const soakOnly = [
+  'tests/cluster/faults-on-shards',
+  'tests/cluster/transaction-batches',
+  'tests/crash/spread-state',
+  'tests/hostile/connections-over-tls',
+];
 
 /** Start-up, the HTTP fast path, TLS and the SDK's transports: what depends most on the version of Node. */
 const onEveryNode = [

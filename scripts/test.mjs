@@ -44,12 +44,13 @@ const versions = new Map(
 );
 
 /**
- * A test process is too short-lived for eager optimization and parallel collection to pay.
+ * A test process is too short-lived for eager optimization and parallel collection to pay. A compiler thread can also deadlock
+ * with the exit of its process: https://github.com/nodejs/node/issues/54918.
  * @type {(job: import('./test-suites.mjs').Job) => string[]}
  */
 const nodeArgsOf = (job) => [
   '--min-semi-space-size=16',
-  '--single-threaded-gc',
+  '--single-threaded',
   versions.get(job.node ?? process.execPath).startsWith('v20.')
     ? '--interrupt-budget=2000000'
     : '--invocation-count-for-turbofan=30000',

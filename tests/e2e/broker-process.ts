@@ -44,8 +44,8 @@ export function sized(small: number, full: number): number {
 /** Declares a test in the soak only: one that repeats the assertions of another with other settings or older data. */
 export const soakTest = (slow ? test : () => undefined) as typeof test;
 
-/** Like the test processes, most brokers end before eager optimization and parallel collection pay. */
-const lazyV8 = slow ? [] : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)-/.test(flag));
+/** The V8 flags of scripts/test.mjs suit short-lived brokers too. The soak keeps the defaults. */
+const lazyV8 = slow ? [] : process.execArgv.filter((flag) => /^--(single-threaded|interrupt|invocation)/.test(flag));
 
 export interface BrokerSettings {
   /** Default: a fresh temporary folder, removed by `dispose`. */

@@ -149,7 +149,7 @@ describe('a tiered data directory', () => {
 
   it('is refused without its bucket', async () => {
     const { code, output } = await (await prepare(original, [])).launchToExit();
-    assert.equal(code, 1);
+    assert.equal(code, 1, output);
     assert.match(output, /are in a bucket: pass its --tier-url, or bring them back with `lanemq recall`/);
   });
 
