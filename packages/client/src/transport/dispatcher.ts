@@ -34,7 +34,9 @@ interface Diagnostics {
 
 /** All copies of undici in a process share it. Node sets it on the first use of a fetch class. */
 const dispatcherKey = Symbol.for('undici.globalDispatcher.1');
-const holder = globalThis as { [dispatcherKey]?: Dispatcher };
+/** From Node 26 on, the dispatcher of version 1 only wraps this one. */
+const wrappedKey = Symbol.for('undici.globalDispatcher.2');
+const holder = globalThis as { [dispatcherKey]?: Dispatcher; [wrappedKey]?: Dispatcher };
 
 const diagnostics = builtinModule?.('node:diagnostics_channel') as Diagnostics | undefined;
 const events = ['request:create', 'request:headers', 'request:trailers', 'request:error', 'client:sendHeaders'];
@@ -75,8 +77,11 @@ export function globalDispatcher(): Dispatcher | undefined {
 /** True when no proxy, mock, option or instrumentation would notice that a request bypasses undici. */
 export function mayBypassUndici(): boolean {
   if (channels === undefined || channels.some((channel) => channel.hasSubscribers)) return false;
-  const dispatcher = holder[dispatcherKey];
-  if (dispatcher === undefined) return true;
+  const outer = holder[dispatcherKey];
+  if (outer === undefined) return true;
+  const isWrapper =
+    outer.constructor?.name === 'Dispatcher1Wrapper' && outer.dispatch === Object.getPrototypeOf(outer).dispatch;
+  const dispatcher = (isWrapper && holder[wrappedKey]) || outer;
   if (inspectedDispatcher !== dispatcher) {
     inspectedDispatcher = dispatcher;
     plainDispatch = isPlainAgent(dispatcher) ? Object.getPrototypeOf(dispatcher).dispatch : undefined;
