@@ -16,7 +16,6 @@ const extended = [
   'tests/runtimes/',
   'tests/parity/single-broker',
   'tests/e2e/browser',
-  'tests/e2e/contract-on-shards',
   'tests/e2e/foreign-pages',
   'tests/e2e/listening-threads',
   'tests/e2e/live-page',
@@ -24,7 +23,6 @@ const extended = [
   'tests/e2e/scenarios-',
   'tests/e2e/shards',
   'tests/e2e/spread-',
-  'tests/e2e/tenants-on-shards',
   'tests/e2e/tls',
   'tests/client/processes',
   'tests/client/type',
@@ -64,6 +62,8 @@ const soakOnly = [
   'tests/cluster/faults-on-shards',
   'tests/cluster/transaction-batches',
   'tests/crash/spread-state',
+  'tests/e2e/contract-on-shards',
+  'tests/e2e/tenants-on-shards',
   'tests/hostile/connections-over-tls',
 ];
 
