@@ -12,6 +12,10 @@ const seed = Number(process.env['LANEMQ_TEST_SEED'] ?? 1);
 let url = '';
 let calls = 0;
 const time = '2031-01-01T00:00:00.000Z';
+// Some calls send the time that is left until a deadline.
+const [nowMs, elapsedMs] = [Date.now(), Math.ceil(performance.now())];
+Date.now = () => nowMs;
+performance.now = () => elapsedMs;
 const integer = 2 + (seed % 50);
 let sent: unknown[] = [];
 globalThis.fetch = async (address, { method, headers, body }) => {

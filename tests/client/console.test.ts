@@ -279,15 +279,10 @@ test('what a handler threw is told with its causes, on the console and in the de
   const lines = (await heard(program)).filter((line) => line.includes('threw on'));
   const { messages } = await orders.dlq('billing').get();
   assert.equal(messages.length, thrown.length);
-  for (const { data, errorMessage } of messages) {
-    assert.match(errorMessage ?? '', thrown[data as number][1]);
-    // Only the first of many similar lines are shown.
-    if (Number(data) < 4)
-      assert.ok(
-        lines.some((line) => line.includes(`: ${errorMessage}. `)),
-        errorMessage ?? '',
-      );
-  }
+  for (const { data, errorMessage } of messages) assert.match(errorMessage ?? '', thrown[data as number][1]);
+  // Only five similar lines are shown, in the order in which the nacks were answered.
+  const shown = messages.filter(({ errorMessage }) => lines.some((line) => line.includes(`: ${errorMessage}. `)));
+  assert.ok(shown.length >= 5, lines.join('\n'));
 });
 
 test('addresses that are different brokers, and not the addresses of one', async () => {
