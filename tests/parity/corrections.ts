@@ -8,11 +8,22 @@ export interface Correction {
    * Matches the accepted differences as a failure prints them: `/body/count: was 1, now 2`. Without it the request is
    * not sent, which suits a new route, or a request that would leave the two brokers with different data.
    */
-  readonly accepts?: RegExp;
+  readonly accepts?: Pick<RegExp, 'test'>;
+}
+
+function isNextVersion(difference: string): boolean {
+  const [, was, now] =
+    /\/(?:version|token|expect|next|etag|state_versions\/\d+): was \D*(\d+)\D*, now \D*(\d+)/.exec(difference) ?? [];
+  return Number(now) === Number(was) + 1;
 }
 
 /** For rounds with spread queues. */
 export const spreadCorrections: readonly Correction[] = [
+  {
+    reason: "Deleting a tenant stores its shard in a key, which takes one of shard 0's versions",
+    request: /\/(kv|locks|transaction|cycle)\b/,
+    accepts: { test: isNextVersion },
+  },
   {
     reason: 'Pops by labels rotate over the shards by themselves, so they lease another partition',
     request: /^GET \S+\/pop\?/,
