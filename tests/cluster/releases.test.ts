@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
 import { soakTest } from '../e2e/broker-process.ts';
+import { latestRelease } from '../install/release-build.ts';
 import { assertResponses, keyEnvironment, openFixture } from '../releases/fixture.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
@@ -12,8 +13,9 @@ for (const [name, shards] of [
   ['63253c20-member', 1],
   ['63253c20-shards', 3],
   ['1a8a4eaa-member', 1],
+  ['dfd9ba6b-member', 1],
 ] as const) {
-  (name.startsWith('1a8a4eaa') ? test : soakTest)(
+  (name.startsWith(latestRelease) ? test : soakTest)(
     `a new member serves the data of ${name} after a failover`,
     { skip: withoutNats },
     async (t) => {

@@ -7,6 +7,7 @@ import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { brotliDecompressSync } from 'node:zlib';
 import { type BrokerChild, startBrokerChild } from '../../scripts/lib/broker-child.ts';
+import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { unpackFolder } from './folder-archive.ts';
 import { differenceFrom } from './questions.ts';
 
@@ -57,6 +58,19 @@ export interface Fixture extends Responses {
   serve(args?: readonly string[], folder?: string): Promise<BrokerChild>;
 }
 
+const readCompressed = async (file: string) =>
+  JSON.parse(brotliDecompressSync(await readFile(join(fixtureHome, file))).toString());
+
+/** Serves the objects of a tiered fixture until the test ends. Brokers inherit its credentials. */
+export async function openBucket(t: TestContext, name: string): Promise<S3Mock> {
+  const bucket = await S3Mock.start();
+  t.after(() => bucket.down());
+  for (const [key, base64] of await readCompressed(`${name}.objects`))
+    bucket.objects.set(key, Buffer.from(base64, 'base64'));
+  Object.assign(process.env, bucket.environment);
+  return bucket;
+}
+
 /** Unpacks a fixture. Its directory, its siblings and its brokers end with the test. */
 export async function openFixture(t: TestContext, name: string): Promise<Fixture> {
   const parent = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
@@ -67,9 +81,7 @@ export async function openFixture(t: TestContext, name: string): Promise<Fixture
   });
   const folder = join(parent, 'data');
   await unpackFolder(await readFile(join(fixtureHome, `${name}.archive`)), folder);
-  const responses: Responses = JSON.parse(
-    brotliDecompressSync(await readFile(join(fixtureHome, `${name}.responses`))).toString(),
-  );
+  const responses: Responses = await readCompressed(`${name}.responses`);
   const clock = join(parent, 'clock.cjs');
   const shiftMs = responses.writtenAtMs + 60_000 - Date.now();
   await writeFile(

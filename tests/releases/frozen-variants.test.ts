@@ -1,7 +1,12 @@
-/** Uncompacted logs, cluster members, shards and backups of earlier releases open. */
+/** Uncompacted logs, tiered directories, cluster members, shards and backups of earlier releases open. */
+import { soakTest } from '../e2e/broker-process.ts';
 import { opensWhole } from './opens-whole.ts';
 
-for (const name of ['942754bc-log', '63253c20-member', '1a8a4eaa-member']) opensWhole(name, 1);
-for (const name of ['63253c20-shards', '63253c20-backup', '1a8a4eaa-shards', '1a8a4eaa-backoff', '1a8a4eaa-backup']) {
-  opensWhole(name, 3);
+for (const name of ['942754bc-log', 'dfd9ba6b-tiered', 'dfd9ba6b-member']) opensWhole(name, 1);
+for (const name of ['63253c20-backup', 'dfd9ba6b-backup']) opensWhole(name, 3);
+
+// Each format and each kind of directory above, in the other combinations.
+for (const name of ['63253c20-member', '1a8a4eaa-member']) opensWhole(name, 1, soakTest);
+for (const name of ['63253c20-shards', '1a8a4eaa-shards', '1a8a4eaa-backoff', '1a8a4eaa-backup', 'dfd9ba6b-shards']) {
+  opensWhole(name, 3, soakTest);
 }

@@ -3,24 +3,27 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { brokerEntry } from '../../scripts/lib/broker-child.ts';
-import { assertResponses, openFixture } from './fixture.ts';
+import { assertResponses, openBucket, openFixture } from './fixture.ts';
 
 /** Declares the test of one fixture. */
-export function opensWhole(name: string, shards: number): void {
-  test(`${name} opens whole, and again after kill -9`, async (t) => {
+export function opensWhole(name: string, shards: number, declare = test): void {
+  declare(`${name} opens whole, and again after kill -9`, async (t) => {
     const fixture = await openFixture(t, name);
     const folder = name.endsWith('-backup') ? `${fixture.folder}-restored` : fixture.folder;
     if (folder !== fixture.folder) {
       const restore = ['restore', '--from', fixture.folder, '--data', folder];
       execFileSync(process.execPath, [...fixture.nodeArgs, brokerEntry, ...restore]);
     }
+    const bucket = name.endsWith('-tiered') ? await openBucket(t, name) : undefined;
+    const args = ['--shards', String(shards), ...(bucket ? ['--tier-url', bucket.url] : [])];
     for (const recorded of [fixture.reads, [...fixture.reads, ...fixture.writes]]) {
-      const broker = await fixture.serve(['--shards', String(shards)], folder);
+      const broker = await fixture.serve(args, folder);
       await assertResponses(broker.url, recorded);
       await broker.kill();
     }
+    assert.notEqual(bucket?.bytesServed, 0);
     if (fixture.tokens === undefined) return;
-    const { url } = await fixture.serve(['--shards', String(shards), '--auth', 'tokens'], folder);
+    const { url } = await fixture.serve([...args, '--auth', 'tokens'], folder);
     const statusWith = async (token: string): Promise<number> =>
       (await fetch(`${url}/api/v1/resources/queues`, { headers: { authorization: `Bearer ${token}` } })).status;
     assert.deepEqual([await statusWith(fixture.tokens.valid), await statusWith(fixture.tokens.revoked)], [200, 401]);

@@ -1,4 +1,5 @@
 /** Stores some of everything in a broker, and notes the requests that show whether it is still there. */
+import { randomBytes } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { type Probe, send } from './fixture.ts';
 
@@ -52,6 +53,38 @@ export class Workload {
       this.writes.push([retried]);
     }
     this.#probeQueue(queue, partitions);
+  }
+
+  /** A deleted partition, a cancelled message, a rate, a deferred message and the queue options that came with them. */
+  async partitionControls(tag: string, options: object): Promise<void> {
+    const queue = `controls-${tag}`;
+    const path = `${api}/resources/queues/${queue}/partitions`;
+    const partitions = ['deleted', 'cancelled', 'throttled', 'deferred'];
+    const controls = { retrySchedule: [1000, 2000], maxPerSecondPerPartition: 1000, partitionIdleSeconds: 86_400 };
+    await this.#configure(queue, { ...controls, ...options });
+    await this.#push(
+      partitions.flatMap((partition) =>
+        ['a', 'b'].map((transactionId) => ({ queue, partition, transactionId, payload: 1 })),
+      ),
+    );
+    await this.#send(`DELETE ${path}/deleted`);
+    await this.#send(`DELETE ${path}/cancelled/messages/a`);
+    await this.#send(`${path}/throttled/rate`, { maxPerSecond: 0.001 });
+    const [request, body] = ack((await this.#send(pop(queue, 'deferred', 1))).messages[0], 'retry');
+    await this.#send(request, { ...(body as object), delayMs: 3_600_000 });
+    this.#probeQueue(queue, partitions);
+    this.writes.push(...partitions.map((partition): Probe => [pop(queue, partition, 9)]));
+  }
+
+  /** Fills the disk until the oldest messages are uploaded, and deletes what filled it. */
+  async ballast(isUploaded: () => boolean): Promise<void> {
+    while (!isUploaded()) {
+      await this.#push([{ queue: 'ballast', payload: randomBytes(24_000).toString('base64') }]);
+      await setTimeout(1000);
+    }
+    await setTimeout(3000);
+    await this.#send(`DELETE ${api}/resources/queues/ballast`);
+    await setTimeout(20_000);
   }
 
   /** A filtered group, reading queues and links, with acks and dead letters of messages whose payload is elsewhere. */

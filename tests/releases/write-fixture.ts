@@ -8,6 +8,7 @@
  *   compacted  after snapshots, retention and compaction; killed
  *   shards     like compacted, with three shards and spread queues; also writes the fixture `backup`
  *   backoff    like shards, plus cursors in backoff and partition-scoped keys; no backup
+ *   tiered     like compacted, with the oldest messages in a bucket, whose objects are in the file `.objects`
  *   member     like compacted, the directory of a cluster member; stopped cleanly
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -19,6 +20,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { brotliCompressSync } from 'node:zlib';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { fixtureHome, keyEnvironment, type Probe, type Recorded, send } from './fixture.ts';
 import { packFolder } from './folder-archive.ts';
 import { Workload } from './workload.ts';
@@ -29,23 +31,31 @@ const parent = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 const data = join(parent, 'data');
 const [port] = await freePorts(1);
 const url = `http://127.0.0.1:${port}`;
-const isCompacted = ['compacted', 'shards', 'backoff', 'member'].includes(kind);
+const isCompacted = ['compacted', 'shards', 'backoff', 'tiered', 'member'].includes(kind);
 const isSharded = ['shards', 'backoff'].includes(kind);
+const bucket = kind === 'tiered' ? await S3Mock.start() : undefined;
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
   ...(isSharded ? ['--shards', '3'] : []),
+  ...(bucket ? ['--tier-url', bucket.url, '--tier-local-bytes', '1MiB', '--erase-within-ms', '30000'] : []),
   ...(kind === 'member' ? ['--cluster', natsUrl, '--advertise', url, '--node', 'a', '--cluster-copies', '1'] : []),
 ];
 
 /** Resolves with a function that ends the broker. */
 async function serve(...more: string[]): Promise<(signal: NodeJS.Signals) => Promise<unknown>> {
-  const env = { ...keyEnvironment, ...(kind === 'member' ? { LANEMQ_CLUSTER_TOKEN: 'fixture-'.repeat(4) } : {}) };
+  const env = {
+    ...keyEnvironment,
+    ...bucket?.environment,
+    ...(kind === 'member' ? { LANEMQ_CLUSTER_TOKEN: 'fixture-'.repeat(4) } : {}),
+  };
   const child = spawn(process.execPath, [main, 'serve', ...args, ...more], {
     env,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   process.once('exit', () => child.kill('SIGKILL'));
   await once(child.stdout, 'data');
+  // A member of 0.4 refuses gated features until it has read the members' versions.
+  if (kind === 'member') await setTimeout(5000);
   return (signal) => {
     child.kill(signal);
     return once(child, 'exit');
@@ -72,10 +82,13 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
   await workload.basics(tag, options);
   if (release !== '942754bc') await workload.keysAndTimers(tag);
   if (!['942754bc', '63253c20'].includes(release)) await workload.links(tag, options);
-  if (kind === 'backoff') await workload.backoffAndScopedKeys(tag, options);
+  const hasControls = !['942754bc', '63253c20', '1a8a4eaa'].includes(release);
+  if (kind === 'backoff' || hasControls) await workload.backoffAndScopedKeys(tag, options);
+  if (hasControls) await workload.partitionControls(tag, options);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);
+  if (bucket) await workload.ballast(() => [...bucket.objects.keys()].some((key) => key.endsWith('.pack')));
 }
 if (kind === 'compacting') {
   await workload.garbage();
@@ -90,6 +103,7 @@ await end(kind === 'log' || kind === 'member' ? 'SIGTERM' : 'SIGKILL');
 const writtenAtMs = Date.now();
 const archives = new Map([[kind, await packFolder(data)]]);
 if (kind === 'shards') archives.set('backup', await packFolder(join(parent, 'backup')));
+const objects = [...(bucket?.objects ?? [])].map(([key, bytes]) => [key, bytes.toString('base64')]);
 end = await serve();
 const positions: Probe = ['/api/v1/consumer-groups/positions', { consumerGroup: 'billing' }];
 const reads = await record([...workload.reads, positions], /^(now|safeTime|segments)$/);
@@ -98,9 +112,11 @@ const writes = [
   ...(await record(workload.newWrites, /^message_id$/)),
 ];
 await end('SIGTERM');
+await bucket?.down();
 for (const [name, archive] of archives) {
   const target = join(fixtureHome, `${release}-${name}`);
   await writeFile(`${target}.archive`, archive, { flag: 'wx' });
+  if (bucket) await writeFile(`${target}.objects`, brotliCompressSync(JSON.stringify(objects)), { flag: 'wx' });
   await writeFile(`${target}.responses`, brotliCompressSync(JSON.stringify({ writtenAtMs, reads, writes, tokens })), {
     flag: 'wx',
   });
