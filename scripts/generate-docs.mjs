@@ -177,7 +177,13 @@ function accessPage() {
     ...roles.map((role) => (accepted === null || accepted.includes(role) ? 'yes' : 'no')),
   ]);
   const actionOf = ({ audit }) => (audit === 'reading' || audit === 'traffic' ? '' : `\`${audit}\``);
-  const rows = routes.map((route) => [`\`${route.method} ${route.path}\``, `\`${route.access}\``, actionOf(route)]);
+  const grantOf = ({ access, grant }) => grant?.text ?? (access === 'public' || access === 'identified' ? 'Any' : '');
+  const rows = routes.map((route) => [
+    `\`${route.method} ${route.path}\``,
+    `\`${route.access}\``,
+    grantOf(route),
+    actionOf(route),
+  ]);
   return `${notice}
 
 # Routes and roles
@@ -190,7 +196,10 @@ A token may have several roles. Metrics are public unless \`--public-paths\` omi
 applies; \`*\` is a name and \`**\` a name that may contain slashes. Routes with an action are recorded in the
 [audit log](http/administration.md#audit-log).
 
-${table(['Route', 'Access', 'Action'], rows)}
+A scoped token needs the [grant](../operations/authentication.md#grants) in the third column, and is refused where that is
+empty. *Filtered*: the route covers only what the token has the grant on. *By ID*: other IDs are treated as unknown.
+
+${table(['Route', 'Access', 'Grant', 'Action'], rows)}
 `;
 }
 

@@ -294,6 +294,7 @@ const monitoring = reads(`
   system/maintenance system/maintenance/pop system/kv-timers system/ephemeral`);
 
 const groups = [
+  step('POST tokens', { grants: ['read:orders'], partition: 'p*', ttlSeconds: 60 }),
   ...[queue, `${queue}/partitions/p`, group].flatMap((path) => [
     step(`POST ${path}/pause`, { until: '$future', by: 'me', reason: 'r' }),
     step('GET why?queue=$queue&partition=p'),

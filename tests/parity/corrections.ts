@@ -31,6 +31,7 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
+  { reason: 'Short-lived tokens are new', request: /^POST \S+\/tokens\b/ },
   {
     reason: 'The default group is called by that name',
     request: /^GET \S+\/why\?/,

@@ -1,8 +1,15 @@
 /** Base class of the clients: all calls that do not belong to one queue. Subclasses add `queue()`. */
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import type { AckStatus, GroupDeletion, GroupStart } from '@lanemq/protocol';
-import { counted, parseBoolean } from '@lanemq/protocol';
+import {
+  type AckStatus,
+  counted,
+  type GroupDeletion,
+  type GroupStart,
+  type IssuedToken,
+  parseBoolean,
+  type TokenBody,
+} from '@lanemq/protocol';
 import { Admin } from './admin/admin.ts';
 import { checkMethods } from './arguments/check-methods.ts';
 import * as signatures from './arguments/signatures.ts';
@@ -35,6 +42,7 @@ import { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
 import { Ephemeral } from './queues/ephemeral.ts';
 import { Tracing } from './tracing.ts';
 import { TransactionSender } from './transactions/transaction-sender.ts';
+import { objectIn } from './transport/answers.ts';
 import { Transport } from './transport/transport.ts';
 
 const bufferMillis = 30_000;
@@ -124,6 +132,17 @@ export abstract class BrokerClient {
     );
     this.#handlesSignals = settings.handleSignals;
     this.#closeTimeoutMillis = settings.closeTimeoutMillis;
+  }
+
+  /**
+   * Issues a short-lived token for a browser or device, with a part of this client's rights. Rejects with `scope_denied`
+   * for a grant that the client lacks.
+   *
+   * @example
+   * const { token, expiresAt } = await client.issueToken({ grants: ['read:orders'], partition: 'acme:*', ttlSeconds: 300 });
+   */
+  async issueToken(options: TokenBody): Promise<IssuedToken> {
+    return objectIn(await this.context.transport.send({ method: 'POST', path: '/api/v1/tokens', body: options }));
   }
 
   /**

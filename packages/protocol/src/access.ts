@@ -38,6 +38,10 @@ export interface WhoAmI {
   /** Tenant that the token names; null = the default tenant. */
   readonly tenant: string | null;
   readonly roles: readonly Role[];
+  /** Only of a scoped token, which has no roles. */
+  readonly grants?: readonly string[];
+  /** Only of a short-lived token that is limited to these partitions. */
+  readonly partition?: string;
   /** Access levels that the roles grant. */
   readonly access: readonly Access[];
   /** ISO time at which the token expires; null = never. */

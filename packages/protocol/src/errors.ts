@@ -62,6 +62,11 @@ export const errorTable = {
     retriable: false,
     meaning: 'The token lacks a required role; `error` lists the accepted roles.',
   },
+  scope_denied: {
+    status: 403,
+    retriable: false,
+    meaning: 'The token lacks a grant, which `error` names. Nothing was stored.',
+  },
   not_found: { status: 404, retriable: false, meaning: 'The object named by the route does not exist.' },
   no_such_route: { status: 404, retriable: false, meaning: 'No route with this path.' },
   method_not_allowed: { status: 405, retriable: false, meaning: 'The path exists, but not with this method.' },

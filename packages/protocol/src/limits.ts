@@ -14,6 +14,12 @@ export const limits = {
   transactionIdBytesMax: 65_535,
   /** Characters of a token. */
   tokenLengthMax: 32_768,
+  /** Grants of one token, and their bytes together. Such a token fits the default limit on headers. */
+  grantsMax: 128,
+  grantsBytesMax: 8192,
+  /** Validity of a short-lived token. */
+  issuedTokenSecondsDefault: 300,
+  issuedTokenSecondsMax: 3600,
   /** Bytes of a token's subject, which is stored with every message pushed with the token. */
   subjectBytesMax: 255,
   /** Items of one push for one partition: they are stored as one append, which is decided in one go. */

@@ -83,6 +83,17 @@ export {
   filterText,
   parseFilter,
 } from './filters.ts';
+export {
+  type GrantAction,
+  grantActions,
+  grantsFault,
+  grantsOfRole,
+  type IssuedToken,
+  isNamePattern,
+  matchesPattern,
+  parseGrant,
+  type TokenBody,
+} from './grants.ts';
 export type {
   FailingLanes,
   GroupDeletion,

@@ -18,8 +18,10 @@ interface Maintenance {
 }
 
 export interface Identity {
-  /** Returns the caller's `subject`, `tenant`, `roles`, `access` and `expiresAt`. */
+  /** Returns the caller's `subject`, `tenant`, `roles` or `grants`, `access` and `expiresAt`. */
   whoAmI: { route: 'GET whoami'; aliases: ['/auth/me']; 200: P.WhoAmI };
+  /** Issues a short-lived token with a subset of the caller's `push` and `read` rights. */
+  issueToken: { route: 'POST tokens'; body: P.TokenBody; 200: P.IssuedToken };
 }
 
 export interface Tenants {

@@ -43,6 +43,7 @@ export async function openAuthentication(
       claims: {
         roleClaims: [config.jwtRoleClaim, config.jwtRolesClaim],
         tenantClaim: config.jwtTenantClaim,
+        grantsClaim: config.jwtGrantsClaim,
         roleNames: {
           admin: config.jwtRoleAdmin,
           'read-write': config.jwtRoleReadWrite,

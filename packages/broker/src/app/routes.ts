@@ -1,6 +1,8 @@
 /**
  * The table of routes: method, path, the right that a caller needs, the target, the handler, and what the audit log notes. `router.ts` finds
  * the row of a request. If several rows match, the first one counts.
+ *
+ * The outermost call of a row declares what a scoped token needs: see http/access/route-grants.ts.
  */
 
 import {
@@ -104,6 +106,8 @@ import {
 import { cancelTimer, listAllTimers, listTimers, peekTimer } from '../features/timers/http.ts';
 import { runTimerOperations } from '../features/timers/http-batch.ts';
 import { setSwitches, showSwitches } from '../features/timers/http-switches.ts';
+import { byId, filtered, guarded, inBody, inPath, inQuery } from '../http/access/route-grants.ts';
+import { issueToken } from '../http/access/token-route.ts';
 import { whoAmI } from '../http/access/whoami-route.ts';
 import type { Route } from '../http/call.ts';
 import { followEphemeral } from '../http/ephemeral/follow-route.ts';
@@ -138,6 +142,7 @@ import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
 import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
+import * as rules from './grant-rules.ts';
 
 const databases = '/graph/v3/databases';
 const tables = `${databases}/*/tables`;
@@ -153,156 +158,264 @@ const delayedTargets = {
 } as const;
 
 export const routes: readonly Route[] = [
-  traffic(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push)),
-  traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop)),
-  traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop)),
-  traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop)),
-  traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack)),
-  traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack)),
-  traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease)),
-  traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),
-  traffic(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch)),
-
-  noted('queue.configure', bodyRoute('POST', '/api/v1/configure', 'read-write', configuredQueue, configure)),
-  route('GET', queues, 'read-only', 'all', listQueues),
-  route('GET', `${queues}/*`, 'read-only', 'all', queueDetail),
-  narrowedBy(['dryRun'], noted('queue.delete', route('DELETE', `${queues}/*`, 'admin', deletedQueue, deleteQueue))),
-  route('GET', `${queues}/*/depth`, 'read-only', 'all', queueDepth),
-  route('GET', `${queues}/*/sizes`, 'read-only', 'all', queueSizes),
-  noted('queue.pause', bodyRoute('POST', `${queues}/*/pause`, 'read-write', 'all', pause('queue'))),
-  noted('queue.resume', route('POST', `${queues}/*/resume`, 'read-write', 'all', resume('queue'))),
-  narrowedBy(
-    ['dryRun'],
-    noted('partition.delete', route('DELETE', `${queues}/*/partitions/*`, 'admin', 'partition', deletePartition)),
+  inBody(rules.pushed, traffic(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push))),
+  filtered('consume', traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
+  inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
+  inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease))),
+  inBody(
+    rules.transaction,
+    traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),
   ),
-  noted(
-    'partition.rate',
-    bodyRoute('POST', `${queues}/*/partitions/*/rate`, 'read-write', 'partition', setPartitionRate),
-  ),
-  traffic(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage)),
-  route('GET', `${queues}/*/partitions/*/messages/*/status`, 'read-only', 'partition', messageStatus),
-  route('GET', `${queues}/*/partitions/*/peek`, 'read-only', 'partition', peekPartition),
-  endless(route('GET', `${queues}/*/partitions/*/events`, 'read-only', 'partition', followLane)),
-  noted(
-    'partition.pause',
-    bodyRoute('POST', `${queues}/*/partitions/*/pause`, 'read-write', 'partition', pause('partition')),
-  ),
-  noted(
-    'partition.resume',
-    route('POST', `${queues}/*/partitions/*/resume`, 'read-write', 'partition', resume('partition')),
+  guarded(
+    rules.transactionBatch,
+    traffic(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch)),
   ),
 
-  route('GET', groups, 'read-only', 'all', listGroups),
-  route('GET', `${groups}/lagging`, 'read-only', 'all', listLagging),
-  bodyRoute('POST', `${groups}/positions`, 'read-only', 'all', readPositions),
-  route('GET', `${groups}/*`, 'read-only', 'all', describeGroup),
-  narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*`, 'admin', 'all', deleteGroup))),
-  noted('group.seek', bodyRoute('POST', `${groups}/*/subscription`, 'read-write', 'all', startGroupFrom)),
-  narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*/queues/*`, 'admin', 'all', deleteGroup))),
-  noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/seek`, 'read-write', 'all', seekGroup)),
-  noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/partitions/*/seek`, 'read-write', 'all', seekGroup)),
-  route('GET', `${groups}/*/queues/*/progress`, 'read-only', 'all', showProgress),
-  noted('group.pause', bodyRoute('POST', `${groups}/*/queues/*/pause`, 'read-write', 'all', pause('group'))),
-  noted('group.resume', route('POST', `${groups}/*/queues/*/resume`, 'read-write', 'all', resume('group'))),
-  noted(
-    'message.giveUp',
-    bodyRoute('POST', `${groups}/*/queues/*/partitions/*/give-up`, 'read-write', 'partition', giveUp),
+  inBody(
+    rules.configuration,
+    noted('queue.configure', bodyRoute('POST', '/api/v1/configure', 'read-write', configuredQueue, configure)),
   ),
-  noted('group.tryNow', route('POST', `${groups}/*/queues/*/try-now`, 'read-write', 'all', tryAllNow)),
-  noted('lane.tryNow', route('POST', `${groups}/*/queues/*/partitions/*/try-now`, 'read-write', 'partition', tryNow)),
+  filtered('read', route('GET', queues, 'read-only', 'all', listQueues)),
+  inPath('read', route('GET', `${queues}/*`, 'read-only', 'all', queueDetail)),
+  inPath(
+    'manage',
+    narrowedBy(['dryRun'], noted('queue.delete', route('DELETE', `${queues}/*`, 'admin', deletedQueue, deleteQueue))),
+  ),
+  inPath('read', route('GET', `${queues}/*/depth`, 'read-only', 'all', queueDepth)),
+  inPath('read', route('GET', `${queues}/*/sizes`, 'read-only', 'all', queueSizes)),
+  inPath('manage', noted('queue.pause', bodyRoute('POST', `${queues}/*/pause`, 'read-write', 'all', pause('queue')))),
+  inPath('manage', noted('queue.resume', route('POST', `${queues}/*/resume`, 'read-write', 'all', resume('queue')))),
+  inPath(
+    'manage',
+    narrowedBy(
+      ['dryRun'],
+      noted('partition.delete', route('DELETE', `${queues}/*/partitions/*`, 'admin', 'partition', deletePartition)),
+    ),
+  ),
+  inPath(
+    'manage',
+    noted(
+      'partition.rate',
+      bodyRoute('POST', `${queues}/*/partitions/*/rate`, 'read-write', 'partition', setPartitionRate),
+    ),
+  ),
+  inPath(
+    'manage',
+    traffic(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage)),
+  ),
+  inPath('read', route('GET', `${queues}/*/partitions/*/messages/*/status`, 'read-only', 'partition', messageStatus)),
+  inPath('read', route('GET', `${queues}/*/partitions/*/peek`, 'read-only', 'partition', peekPartition)),
+  inPath('read', endless(route('GET', `${queues}/*/partitions/*/events`, 'read-only', 'partition', followLane))),
+  inPath(
+    'manage',
+    noted(
+      'partition.pause',
+      bodyRoute('POST', `${queues}/*/partitions/*/pause`, 'read-write', 'partition', pause('partition')),
+    ),
+  ),
+  inPath(
+    'manage',
+    noted(
+      'partition.resume',
+      route('POST', `${queues}/*/partitions/*/resume`, 'read-write', 'partition', resume('partition')),
+    ),
+  ),
 
-  route('GET', '/api/v1/why', 'read-only', 'all', why),
-  route('GET', '/api/v1/lanes', 'read-only', 'all', rankLanes),
-  route('GET', '/api/v1/consumers', 'read-only', 'all', listConsumers),
-  route('GET', '/api/v1/find', 'read-only', 'all', find),
-  route('GET', '/api/v1/activity', 'read-only', 'all', showActivity),
-  route('GET', '/api/v1/series', 'read-only', 'all', showSeries),
+  filtered('read', route('GET', groups, 'read-only', 'all', listGroups)),
+  filtered('read', route('GET', `${groups}/lagging`, 'read-only', 'all', listLagging)),
+  inBody(rules.entries, bodyRoute('POST', `${groups}/positions`, 'read-only', 'all', readPositions)),
+  filtered('read', route('GET', `${groups}/*`, 'read-only', 'all', describeGroup)),
+  filtered(
+    'manage',
+    narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*`, 'admin', 'all', deleteGroup))),
+  ),
+  inBody(
+    rules.subscription,
+    noted('group.seek', bodyRoute('POST', `${groups}/*/subscription`, 'read-write', 'all', startGroupFrom)),
+  ),
+  inPath(
+    'manage',
+    narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*/queues/*`, 'admin', 'all', deleteGroup))),
+  ),
+  inPath('manage', noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/seek`, 'read-write', 'all', seekGroup))),
+  inPath(
+    'manage',
+    noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/partitions/*/seek`, 'read-write', 'all', seekGroup)),
+  ),
+  inPath('read', route('GET', `${groups}/*/queues/*/progress`, 'read-only', 'all', showProgress)),
+  inPath(
+    'manage',
+    noted('group.pause', bodyRoute('POST', `${groups}/*/queues/*/pause`, 'read-write', 'all', pause('group'))),
+  ),
+  inPath(
+    'manage',
+    noted('group.resume', route('POST', `${groups}/*/queues/*/resume`, 'read-write', 'all', resume('group'))),
+  ),
+  inPath(
+    'manage',
+    noted(
+      'message.giveUp',
+      bodyRoute('POST', `${groups}/*/queues/*/partitions/*/give-up`, 'read-write', 'partition', giveUp),
+    ),
+  ),
+  inPath(
+    'manage',
+    noted('group.tryNow', route('POST', `${groups}/*/queues/*/try-now`, 'read-write', 'all', tryAllNow)),
+  ),
+  inPath(
+    'manage',
+    noted('lane.tryNow', route('POST', `${groups}/*/queues/*/partitions/*/try-now`, 'read-write', 'partition', tryNow)),
+  ),
 
-  route('GET', '/api/v1/analytics/dlq-signatures', 'read-only', 'all', deadLetterCauses),
-  route('GET', '/api/v1/analytics/partition-liveness', 'read-only', 'all', partitionLiveness),
-  route('GET', '/api/v1/analytics/queue-lag', 'read-only', 'all', queueLag),
-  route('GET', '/api/v1/analytics/queue-ops', 'read-only', 'all', queueOperations),
-  route('GET', '/api/v1/analytics/queue-parked-replicas', 'read-only', 'all', parkedPops),
+  inQuery('read', route('GET', '/api/v1/why', 'read-only', 'all', why), true),
+  inQuery('read', route('GET', '/api/v1/lanes', 'read-only', 'all', rankLanes)),
+  filtered('read', route('GET', '/api/v1/consumers', 'read-only', 'all', listConsumers)),
+  filtered('read', route('GET', '/api/v1/find', 'read-only', 'all', find)),
+  filtered('read', route('GET', '/api/v1/activity', 'read-only', 'all', showActivity)),
+  filtered('read', route('GET', '/api/v1/series', 'read-only', 'all', showSeries)),
+
+  inQuery('read', route('GET', '/api/v1/analytics/dlq-signatures', 'read-only', 'all', deadLetterCauses)),
+  filtered('read', route('GET', '/api/v1/analytics/partition-liveness', 'read-only', 'all', partitionLiveness)),
+  filtered('read', route('GET', '/api/v1/analytics/queue-lag', 'read-only', 'all', queueLag)),
+  filtered('read', route('GET', '/api/v1/analytics/queue-ops', 'read-only', 'all', queueOperations)),
+  filtered('read', route('GET', '/api/v1/analytics/queue-parked-replicas', 'read-only', 'all', parkedPops)),
   route('GET', '/api/v1/analytics/retention', 'read-only', 'all', retention),
   route('GET', '/api/v1/analytics/system-metrics', 'read-only', 'all', systemMetrics),
   route('GET', '/api/v1/analytics/worker-metrics', 'read-only', 'all', workerMetrics),
-  route('GET', '/api/v1/analytics/workload', 'read-only', 'all', workload),
+  filtered('read', route('GET', '/api/v1/analytics/workload', 'read-only', 'all', workload)),
 
-  bodyRoute('POST', '/api/v1/fetch', 'read-only', 'body', fetchRecords),
-  bodyRoute('POST', '/api/v1/fetch/offsets', 'read-only', 'body', fetchOffsets),
-  bodyRoute('POST', '/api/v1/partitions/changed', 'read-only', 'all', changedPartitions),
+  inBody(rules.entries, bodyRoute('POST', '/api/v1/fetch', 'read-only', 'body', fetchRecords)),
+  inBody(rules.entries, bodyRoute('POST', '/api/v1/fetch/offsets', 'read-only', 'body', fetchOffsets)),
+  inBody(rules.changedQueues, bodyRoute('POST', '/api/v1/partitions/changed', 'read-only', 'all', changedPartitions)),
 
-  route('GET', '/api/v1/messages', 'read-only', 'all', listMessages),
-  route('GET', '/api/v1/messages/*/*', 'read-only', 'id', showMessage),
-  noted('deadLetter.delete', route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress)),
-  noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
-  route('GET', '/api/v1/dlq', 'read-only', 'all', listDeadLetters),
-  narrowedBy(
-    ['queue', 'consumerGroup', 'partition', 'dryRun'],
-    noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters)),
+  filtered('read', route('GET', '/api/v1/messages', 'read-only', 'all', listMessages)),
+  byId('read', route('GET', '/api/v1/messages/*/*', 'read-only', 'id', showMessage)),
+  byId('manage', noted('deadLetter.delete', route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress))),
+  inBody(
+    rules.replayed,
+    noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
   ),
-  narrowedBy(
-    ['queue', 'consumerGroup', 'partition'],
-    noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
+  filtered('read', route('GET', '/api/v1/dlq', 'read-only', 'all', listDeadLetters)),
+  inQuery(
+    'manage',
+    narrowedBy(
+      ['queue', 'consumerGroup', 'partition', 'dryRun'],
+      noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters)),
+    ),
   ),
-  noted('deadLetter.redrive', bodyRoute('POST', '/api/v1/dlq/redrive', 'read-write', 'all', redrive)),
-  route('GET', '/api/v1/dlq/redrive', 'read-only', 'all', listRedrives),
-  route('GET', '/api/v1/dlq/redrive/*', 'read-only', 'all', showRedrive),
-  noted('deadLetter.cancelRedrive', route('DELETE', '/api/v1/dlq/redrive/*', 'read-write', 'all', cancelRedrive)),
-  route('GET', '/api/v1/due', 'read-only', 'all', listDue),
-  ...Object.entries(delayedTargets).flatMap(([path, target]) => [
-    traffic(bodyRoute('POST', path, 'read-write', target, moveDue)),
-    traffic(route('DELETE', path, 'read-write', target, cancelDue)),
-  ]),
+  inBody(
+    rules.replayed,
+    narrowedBy(
+      ['queue', 'consumerGroup', 'partition'],
+      noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
+    ),
+  ),
+  inBody(
+    rules.redriven,
+    noted('deadLetter.redrive', bodyRoute('POST', '/api/v1/dlq/redrive', 'read-write', 'all', redrive)),
+  ),
+  filtered('read', route('GET', '/api/v1/dlq/redrive', 'read-only', 'all', listRedrives)),
+  byId('read', route('GET', '/api/v1/dlq/redrive/*', 'read-only', 'all', showRedrive)),
+  byId(
+    'manage',
+    noted('deadLetter.cancelRedrive', route('DELETE', '/api/v1/dlq/redrive/*', 'read-write', 'all', cancelRedrive)),
+  ),
+  filtered('read', route('GET', '/api/v1/due', 'read-only', 'all', listDue)),
+  ...Object.entries(delayedTargets).flatMap(([path, target]) => {
+    const declared = target === 'id' ? byId : inPath;
+    return [
+      declared('manage', traffic(bodyRoute('POST', path, 'read-write', target, moveDue))),
+      declared('manage', traffic(route('DELETE', path, 'read-write', target, cancelDue))),
+    ];
+  }),
 
-  traffic(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral)),
-  traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral)),
-  traffic(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral)),
-  noted('ephemeral.configure', bodyRoute('POST', `${ephemeral}/configure`, 'read-write', 'tenant', configureEphemeral)),
-  noted('ephemeral.reset', bodyRoute('POST', `${ephemeral}/reset`, 'read-write', 'tenant', resetEphemeral)),
-  noted('ephemeral.delete', route('DELETE', `${ephemeral}/queue/*`, 'read-write', 'tenant', deleteEphemeral)),
-  route('GET', `${ephemeral}/queues`, 'read-only', 'tenant', listEphemeral),
-  route('GET', `${ephemeral}/queues/*/depth`, 'read-only', 'tenant', ephemeralDepth),
-  endless(route('GET', `${ephemeral}/queues/*/events`, 'read-only', 'tenant', followEphemeral)),
+  inBody(
+    rules.queueField('push'),
+    traffic(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral)),
+  ),
+  inQuery('consume', traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral))),
+  inBody(
+    rules.queueField('consume'),
+    traffic(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral)),
+  ),
+  inBody(
+    rules.queueField('manage'),
+    noted(
+      'ephemeral.configure',
+      bodyRoute('POST', `${ephemeral}/configure`, 'read-write', 'tenant', configureEphemeral),
+    ),
+  ),
+  inBody(
+    rules.queueField('manage'),
+    noted('ephemeral.reset', bodyRoute('POST', `${ephemeral}/reset`, 'read-write', 'tenant', resetEphemeral)),
+  ),
+  inPath(
+    'manage',
+    noted('ephemeral.delete', route('DELETE', `${ephemeral}/queue/*`, 'read-write', 'tenant', deleteEphemeral)),
+  ),
+  filtered('read', route('GET', `${ephemeral}/queues`, 'read-only', 'tenant', listEphemeral)),
+  inPath('read', route('GET', `${ephemeral}/queues/*/depth`, 'read-only', 'tenant', ephemeralDepth)),
+  guarded(
+    rules.followedEphemeral,
+    endless(route('GET', `${ephemeral}/queues/*/events`, 'read-only', 'tenant', followEphemeral)),
+  ),
 
-  traffic(bodyRoute('POST', '/api/v1/kv', 'read-write', keyShard, runKeyOperations)),
-  bodyRoute('POST', '/api/v1/kv/watch', 'read-only', keyShard, watchKeys),
-  route('GET', '/api/v1/kv/*/**', 'read-only', 'tenant', keyOperation('get')),
-  traffic(bodyRoute('PUT', '/api/v1/kv/*/**', 'read-write', 'tenant', keyOperation('put'))),
-  traffic(bodyRoute('DELETE', '/api/v1/kv/*/**', 'read-write', 'tenant', keyOperation('delete'))),
-  route('GET', '/api/v1/resources/kv/namespaces', 'read-only', 'tenant', listKeyNamespaces),
-  bodyRoute('POST', '/api/v1/resources/kv/list', 'read-only', keyShard, listKeysOfNamespace),
-  traffic(bodyRoute('POST', '/api/v1/locks', 'read-write', 'tenant', runLockOperations)),
-  route('GET', '/api/v1/resources/locks', 'read-only', 'tenant', showLocks),
+  inBody(rules.keyOperations, traffic(bodyRoute('POST', '/api/v1/kv', 'read-write', keyShard, runKeyOperations))),
+  inBody(rules.keyWatch, bodyRoute('POST', '/api/v1/kv/watch', 'read-only', keyShard, watchKeys)),
+  guarded(rules.keyInPath, route('GET', '/api/v1/kv/*/**', 'read-only', 'tenant', keyOperation('get'))),
+  guarded(rules.keyInPath, traffic(bodyRoute('PUT', '/api/v1/kv/*/**', 'read-write', 'tenant', keyOperation('put')))),
+  guarded(
+    rules.keyInPath,
+    traffic(bodyRoute('DELETE', '/api/v1/kv/*/**', 'read-write', 'tenant', keyOperation('delete'))),
+  ),
+  filtered('keys', route('GET', '/api/v1/resources/kv/namespaces', 'read-only', 'tenant', listKeyNamespaces)),
+  inBody(rules.keyList, bodyRoute('POST', '/api/v1/resources/kv/list', 'read-only', keyShard, listKeysOfNamespace)),
+  inBody(rules.lockOperations, traffic(bodyRoute('POST', '/api/v1/locks', 'read-write', 'tenant', runLockOperations))),
+  filtered('keys', route('GET', '/api/v1/resources/locks', 'read-only', 'tenant', showLocks)),
 
-  traffic(bodyRoute('POST', '/api/v1/timers', 'write-only', timerShard, runTimerOperations)),
-  route('GET', '/api/v1/timers', 'read-only', 'all', listAllTimers),
-  route('GET', '/api/v1/timers/*', 'read-only', 'all', listTimers),
-  route('GET', '/api/v1/timers/*/**', 'read-only', timerShard, peekTimer),
-  narrowedBy(['partition'], traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
+  inBody(
+    rules.timerOperations,
+    traffic(bodyRoute('POST', '/api/v1/timers', 'write-only', timerShard, runTimerOperations)),
+  ),
+  filtered('read', route('GET', '/api/v1/timers', 'read-only', 'all', listAllTimers)),
+  inPath('read', route('GET', '/api/v1/timers/*', 'read-only', 'all', listTimers)),
+  inPath('read', route('GET', '/api/v1/timers/*/**', 'read-only', timerShard, peekTimer)),
+  guarded(
+    rules.cancelledTimer,
+    narrowedBy(['partition'], traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
+  ),
 
-  noted('stream.register', bodyRoute('POST', '/streams/v1/queries', 'read-write', changedStream, registerStream)),
-  route('GET', '/streams/v1/queries', 'read-only', 'all', listStreams),
-  noted('stream.delete', route('DELETE', '/streams/v1/queries/*', 'admin', changedStream, deleteStream)),
-  bodyRoute('POST', '/streams/v1/state/get', 'read-only', streamShard, readStreamState),
-  bodyRoute('POST', '/streams/v1/state/partitions', 'read-only', stateShards, listStatePartitions),
-  traffic(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions)),
-  traffic(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle)),
+  inBody(
+    rules.streamQuery,
+    noted('stream.register', bodyRoute('POST', '/streams/v1/queries', 'read-write', changedStream, registerStream)),
+  ),
+  filtered('read', route('GET', '/streams/v1/queries', 'read-only', 'all', listStreams)),
+  byId(
+    'manage',
+    noted('stream.delete', route('DELETE', '/streams/v1/queries/*', 'admin', changedStream, deleteStream)),
+  ),
+  byId('consume', bodyRoute('POST', '/streams/v1/state/get', 'read-only', streamShard, readStreamState)),
+  byId('consume', bodyRoute('POST', '/streams/v1/state/partitions', 'read-only', stateShards, listStatePartitions)),
+  byId('consume', traffic(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions))),
+  inBody(rules.streamCycle, traffic(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle))),
 
-  traffic(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace)),
-  route('GET', '/api/v1/traces/names', 'read-only', 'all', traceNames),
+  inBody(rules.traced, traffic(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace))),
+  filtered('read', route('GET', '/api/v1/traces/names', 'read-only', 'all', traceNames)),
   // Must precede the traces of a message, whose path matches too.
-  route('GET', '/api/v1/traces/by-name/*', 'read-only', 'all', tracesByName),
-  route('GET', '/api/v1/traces/*/*', 'read-only', 'id', tracesOfMessage),
+  filtered('read', route('GET', '/api/v1/traces/by-name/*', 'read-only', 'all', tracesByName)),
+  byId('read', route('GET', '/api/v1/traces/*/*', 'read-only', 'id', tracesOfMessage)),
 
-  route('GET', '/api/v1/resources/partitions', 'read-only', 'all', partitionBacklogs),
-  route('GET', '/api/v1/resources/overview', 'read-only', 'all', resourceOverview),
-  route('GET', '/api/v1/resources/namespaces', 'read-only', 'all', resourceLabels('namespace')),
-  route('GET', '/api/v1/resources/tasks', 'read-only', 'all', resourceLabels('task')),
+  filtered('read', route('GET', '/api/v1/resources/partitions', 'read-only', 'all', partitionBacklogs)),
+  filtered('read', route('GET', '/api/v1/resources/overview', 'read-only', 'all', resourceOverview)),
+  filtered('read', route('GET', '/api/v1/resources/namespaces', 'read-only', 'all', resourceLabels('namespace'))),
+  filtered('read', route('GET', '/api/v1/resources/tasks', 'read-only', 'all', resourceLabels('task'))),
   route('GET', '/api/v1/status', 'read-only', 'all', showStatus),
   route('GET', '/api/v1/status/analytics', 'read-only', 'all', statusAnalytics),
-  route('GET', '/api/v1/status/queues', 'read-only', 'all', statusQueues),
-  route('GET', '/api/v1/status/queues/*', 'read-only', 'all', statusQueue),
+  filtered('read', route('GET', '/api/v1/status/queues', 'read-only', 'all', statusQueues)),
+  inPath('read', route('GET', '/api/v1/status/queues/*', 'read-only', 'all', statusQueue)),
   reading(route('POST', '/api/v1/stats/refresh', 'admin', 'tenant', refreshStats)),
   reading(route('GET', '/api/v1/system/maintenance', 'admin', 'tenant', showMaintenance('push'))),
   reading(bodyRoute('POST', '/api/v1/system/maintenance', 'admin', 'tenant', setMaintenance('push'))),
@@ -337,19 +450,32 @@ export const routes: readonly Route[] = [
   route('GET', '/metrics/prometheus', 'read-only', 'node', answerPrometheus),
   route('GET', '/api/v1/whoami', 'identified', 'node', whoAmI),
   route('GET', '/auth/me', 'identified', 'node', whoAmI),
+  bodyRoute('POST', '/api/v1/tokens', 'identified', 'node', issueToken),
 
-  noted('queue.create', bodyRoute('POST', edgeQueues, 'read-write', 'tenant', createQueue)),
-  route('GET', edgeQueues, 'read-only', 'tenant', listEdgeQueues),
-  route('GET', `${edgeQueues}/*`, 'read-only', 'tenant', getQueue),
-  noted('queue.delete', route('DELETE', `${edgeQueues}/*`, 'admin', 'tenant', deleteEdgeQueue)),
-  noted('queue.enable', route('PUT', `${edgeQueues}/*/enable`, 'read-write', 'tenant', setActive(true))),
-  noted('queue.disable', route('PUT', `${edgeQueues}/*/disable`, 'read-write', 'tenant', setActive(false))),
-  route('GET', `${edgeQueues}/*/partitions`, 'read-only', 'tenant', getPartitions),
-  route('GET', `${edgeQueues}/*/depth`, 'read-only', 'tenant', getDepth),
-  traffic(bodyRoute('POST', `${edgeQueues}/*/messages`, 'write-only', 'tenant', enqueue)),
-  noted('queue.purge', route('DELETE', `${edgeQueues}/*/messages`, 'admin', 'tenant', purgeQueue)),
-  route('GET', `${edgeQueues}/*/partitions/*/poll`, 'read-only', 'tenant', pollQueue),
-  traffic(route('DELETE', `${edgeQueues}/*/partitions/*/messages`, 'read-write', 'tenant', commitQueue)),
+  inBody(
+    rules.queueField('manage'),
+    noted('queue.create', bodyRoute('POST', edgeQueues, 'read-write', 'tenant', createQueue)),
+  ),
+  filtered('read', route('GET', edgeQueues, 'read-only', 'tenant', listEdgeQueues)),
+  inPath('read', route('GET', `${edgeQueues}/*`, 'read-only', 'tenant', getQueue)),
+  inPath('manage', noted('queue.delete', route('DELETE', `${edgeQueues}/*`, 'admin', 'tenant', deleteEdgeQueue))),
+  inPath(
+    'manage',
+    noted('queue.enable', route('PUT', `${edgeQueues}/*/enable`, 'read-write', 'tenant', setActive(true))),
+  ),
+  inPath(
+    'manage',
+    noted('queue.disable', route('PUT', `${edgeQueues}/*/disable`, 'read-write', 'tenant', setActive(false))),
+  ),
+  inPath('read', route('GET', `${edgeQueues}/*/partitions`, 'read-only', 'tenant', getPartitions)),
+  inPath('read', route('GET', `${edgeQueues}/*/depth`, 'read-only', 'tenant', getDepth)),
+  inPath('push', traffic(bodyRoute('POST', `${edgeQueues}/*/messages`, 'write-only', 'tenant', enqueue))),
+  inPath('manage', noted('queue.purge', route('DELETE', `${edgeQueues}/*/messages`, 'admin', 'tenant', purgeQueue))),
+  inPath('read', route('GET', `${edgeQueues}/*/partitions/*/poll`, 'read-only', 'tenant', pollQueue)),
+  inPath(
+    'consume',
+    traffic(route('DELETE', `${edgeQueues}/*/partitions/*/messages`, 'read-write', 'tenant', commitQueue)),
+  ),
 
   noted('database.create', bodyRoute('POST', databases, 'read-write', 'tenant', createDatabase)),
   route('GET', databases, 'read-only', 'tenant', listDatabases),

@@ -15,6 +15,8 @@ export interface FlagFacts {
   /** Name of the flag's value in the help text; undefined = the flag takes none. */
   readonly value?: string;
   readonly required?: boolean;
+  /** True: the flag may be given several times, each a line of the value. */
+  readonly repeats?: boolean;
   /** True: the flag may stand alone, and takes a value only behind an equals sign. */
   readonly isBareAllowed?: boolean;
   readonly completes?: Subject;
@@ -78,7 +80,8 @@ export function readFlags(
       else if (facts.value === undefined) errors.push(...readSwitch(facts.flag, token.value, values));
       else if (value === '' && facts.isBareAllowed !== true) {
         errors.push(`${facts.flag} needs a value: ${facts.value}`);
-      } else values.set(facts.flag, value);
+      } else if (facts.repeats && values.has(facts.flag)) values.set(facts.flag, `${values.get(facts.flag)}\n${value}`);
+      else values.set(facts.flag, value);
     } else if (token.kind === 'positional') {
       const facts = operands[Math.min(place++, operands.length - 1)];
       const earlier = facts === undefined ? undefined : values.get(facts.name);

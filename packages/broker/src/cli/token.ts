@@ -1,6 +1,6 @@
 /** `lanemq token create`, `list` and `revoke`: the tokens that a broker signs itself. */
 
-import { closestName, type Role, roles } from '@lanemq/protocol';
+import { closestName, grantActions, grantsFault, grantsOfRole, limits, type Role, roles } from '@lanemq/protocol';
 import type { createToken, ListedToken, listTokens, revokeTokens, TokenRow } from '../http/tokens/mod.ts';
 import { parseInUnit } from '../platform/config/mod.ts';
 import { type FlagFacts, flagsHelp, type OperandFacts, readFlags, usage, type Values } from './arguments.ts';
@@ -37,7 +37,13 @@ const subcommands: readonly Subcommand[] = [
     summary: 'Create a token and print it. It is not stored and cannot be shown again.',
     flags: [
       dataFlag,
-      { flag: '--role', value: 'role', required: true, meaning: `Role: ${roles.join(', ')}.` },
+      {
+        flag: '--grant',
+        value: 'action:pattern',
+        repeats: true,
+        meaning: `Allow one of ${grantActions.join(', ')} on a name or a prefix*. Repeatable, up to ${limits.grantsMax} times.`,
+      },
+      { flag: '--role', value: 'role', meaning: `Instead of grants, a role in the whole tenant: ${roles.join(', ')}.` },
       { flag: '--days', value: 'number', meaning: `Validity in days: 1 to ${daysMax}, default ${daysDefault}.` },
       { flag: '--name', value: 'name', meaning: 'Token subject. Stored with the messages pushed with this token.' },
       { flag: '--tenant', value: 'name', meaning: 'Tenant that the token can access. Default: the default tenant.' },
@@ -97,6 +103,15 @@ export async function token(args: readonly string[], terminal: Terminal, tools: 
   }
 }
 
+function rightsOf({ role }: TokenRow): string {
+  return grantsOfRole(role).join(' ') || role;
+}
+
+function jsonOf(row: ListedToken): object {
+  const grants = 'role' in row ? grantsOfRole(row.role) : [];
+  return grants.length === 0 ? row : { ...row, role: null, grants };
+}
+
 function lifeOf({ expiresAt }: TokenRow): string {
   return Date.parse(expiresAt) < Date.now() ? `expired on ${expiresAt}` : `valid until ${expiresAt}`;
 }
@@ -106,7 +121,11 @@ async function create(values: Values, terminal: Terminal, tools: TokenTools): Pr
   const name = values.get('--name') ?? null;
   const days = daysText === undefined ? daysDefault : (parseInUnit(daysText, 'days') ?? Number(daysText));
   const errors: string[] = [];
-  if (!roles.some((each) => each === role))
+  const grants = values.has('--grant') ? [...new Set(values.get('--grant')?.split('\n'))] : null;
+  const fault = grants && grantsFault(grants);
+  if (values.has('--role') === (grants !== null)) errors.push('give either --role <role> or --grant <action:pattern>');
+  else if (fault) errors.push(`--grant: ${fault}`);
+  else if (grants === null && !roles.some((each) => each === role))
     errors.push(`--role is ${JSON.stringify(role)}, but must be ${roles.join(' or ')}`);
   if (!Number.isInteger(days) || days < 1 || days > daysMax)
     errors.push(`--days must be a whole number from 1 to ${daysMax}`);
@@ -114,9 +133,9 @@ async function create(values: Values, terminal: Terminal, tools: TokenTools): Pr
     errors.push(`--name must have at most ${nameLengthMax} characters, and no control characters`);
   }
   if (errors.length > 0) return usage('token', errors, terminal);
-  const order = { role: role as Role, days, name, tenant: values.get('--tenant') ?? null };
+  const order = { role: grants ?? (role as Role), days, name, tenant: values.get('--tenant') ?? null };
   const { token: made, row } = await tools.create(dataFolder, order, terminal.err);
-  terminal.err(`token ${row.id} of ${row.name}, ${row.role}, ${lifeOf(row)}`);
+  terminal.err(`token ${row.id} of ${row.name}, ${rightsOf(row)}, ${lifeOf(row)}`);
   terminal.out(made);
   return exitCode.done;
 }
@@ -124,12 +143,12 @@ async function create(values: Values, terminal: Terminal, tools: TokenTools): Pr
 function lineOf(row: ListedToken): string {
   if (!('role' in row)) return `${row.id}  name, role and expiry unknown`;
   const tenant = row.tenant === null ? '' : `  tenant ${row.tenant}`;
-  return `${row.id}  ${row.role.padEnd(10)}  ${lifeOf(row)}  ${row.name}${tenant}`;
+  return `${row.id}  ${rightsOf(row).padEnd(10)}  ${lifeOf(row)}  ${row.name}${tenant}`;
 }
 
 async function list(values: Values, terminal: Terminal, tools: TokenTools): Promise<ExitCode> {
   const rows = await tools.list(values.get('--data') ?? '', terminal.err);
-  if (values.has('--json')) terminal.out(JSON.stringify(rows));
+  if (values.has('--json')) terminal.out(JSON.stringify(rows.map(jsonOf)));
   else if (rows.length === 0) terminal.err('there are no tokens: lanemq token create creates one');
   else for (const row of rows) terminal.out(lineOf(row));
   return exitCode.done;

@@ -176,6 +176,7 @@ export {
   clearStreamState,
   countLateEvents,
   deleteStream,
+  isStreamReachable,
   type ListedStream,
   listStreams,
   StateReader,
@@ -274,6 +275,17 @@ export {
 } from './edges/edge-table.ts';
 export { type JsonNode, readJsonNode } from './edges/json-node.ts';
 export { type KeyedRow, KeyedRows, type KeyRange } from './edges/keyed-rows.ts';
+export {
+  type GrantList,
+  type GrantScope,
+  Grants,
+  isKnown,
+  isListed,
+  isReachable,
+  isVisible,
+  type Viewer,
+  visibleQueues,
+} from './grants.ts';
 export {
   anyShard,
   auditIdIndex,
@@ -379,7 +391,7 @@ export { type PartitionScope, scopedTimerKey, unscopedTimerKey } from './state/s
 export { shardOfPartition } from './state/spread-place.ts';
 export { remainsOf } from './state/state-remains.ts';
 export { cancellationRows, StateLoader, type StatePiece, saveState, stateFormat } from './state/state-snapshot.ts';
-export { stateNamespace, stateScope } from './state/stream-keys.ts';
+export { stateNamespace, stateScope, streamNamespace } from './state/stream-keys.ts';
 export { defaultTenant, TenantNames, unknownTenant } from './state/tenant-names.ts';
 export { defaultTenantName, noQueue, noQuota, type Tenant, Tenants } from './state/tenants.ts';
 export { Timeline } from './state/timeline.ts';

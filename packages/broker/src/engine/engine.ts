@@ -19,6 +19,7 @@ import {
   type Conditions,
   defaultTenant,
   type ExtendOutcome,
+  type GrantScope,
   type PopOutcome,
   type PushItems,
   type PushOutcome,
@@ -43,6 +44,8 @@ export interface Caller {
   readonly tenant: number;
   /** Shard that has all that the tenant owns; missing = the one that was asked. */
   readonly shard?: number;
+  /** Missing unless the sender's token is scoped. */
+  readonly scope?: GrantScope;
   /** What the audit log is to say about the request; missing = it says nothing. */
   readonly audit?: AuditNote;
   /** The tenant's placement epoch by which the request was routed; missing = placements do not concern it. */

@@ -1,7 +1,8 @@
 /** A request as its handler receives it, and the type of the rows in the table of routes. */
 
-import type { Access } from '@lanemq/protocol';
+import type { Access, GrantAction } from '@lanemq/protocol';
 import type { GenericSchema } from 'valibot';
+import type { Grants } from '../core/mod.ts';
 import type { Caller } from '../engine/mod.ts';
 import type { TenantPlace } from '../routing/shard-map.ts';
 import type { Identity } from './access/identity.ts';
@@ -28,6 +29,8 @@ export interface Call extends Visit {
   readonly caller: Caller;
   /** Set when this thread routes the request by its shard map. */
   routed?: Routed;
+  /** The rule of the route. Set only for a scoped token. */
+  grant?: GrantRule | undefined;
 }
 
 /** Answers the call, at once or later. `body` is the schema with which it validates the request. */
@@ -38,12 +41,28 @@ export type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';
 /** What a request did, as the audit log names it: `queue.delete`. */
 export type AuditAction = `${string}.${string}`;
 
+/** Describes the grant that a part of a request lacks; null = none. */
+export type GrantCheck<Part> = (part: Part, grants: Grants) => string | null;
+
+/** The resources that a route touches; see access/route-grants.ts. */
+export interface GrantRule {
+  /** Lists and IDs reach the queues on which the token has this action. */
+  readonly action: GrantAction;
+  /** For the manual. */
+  readonly text: string;
+  readonly url: GrantCheck<Visit>;
+  /** Gets what the handler has parsed. */
+  readonly body?: GrantCheck<never>;
+}
+
 export interface Route {
   readonly method: Method;
   /** Begins with a slash; a segment `*` stands for a name, a last one `**` for a name with slashes. */
   readonly path: string;
   /** The right that a caller needs. */
   readonly access: Access;
+  /** What a scoped token needs. Missing: the route refuses scoped tokens. */
+  readonly grant?: GrantRule;
   /** False: a small body is dropped, and a large one refused. */
   readonly takesBody: boolean;
   /** Schema of the JSON body. Routes that scan their body have none. */

@@ -3,7 +3,15 @@
 export { PeerDisk } from '../cluster/transport/peer/peer-disk.ts';
 export { Peers } from '../cluster/transport/peer/peers.ts';
 export type { AdmissionOptions } from './access/admission.ts';
-export { everybody, type Identifier, type Identity, introducedOnly, withoutAuthentication } from './access/identity.ts';
+export {
+  everybody,
+  type Identifier,
+  type Identity,
+  introducedOnly,
+  issuedKeyId,
+  type TokenTerms,
+  withoutAuthentication,
+} from './access/identity.ts';
 export type { ClusterOptions } from './forwarding/options.ts';
 export { type ShardServer, serveShard } from './forwarding/shard-server.ts';
 export { buildHttpServer, type HttpServer } from './http-server.ts';

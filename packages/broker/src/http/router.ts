@@ -10,6 +10,7 @@ import type { Refusal } from '../core/mod.ts';
 import type { Finding } from './access/admission.ts';
 import { isPreflight, preflightHeaders, shareAnswer } from './access/cross-origin.ts';
 import { anonymousCall, enter } from './access/enter.ts';
+import { longLivedInQuery, moveQueryToken } from './access/query-token.ts';
 import type { Call, Route, Visit } from './call.ts';
 import { announcedBytes, unwantedBytesMax } from './exchange/broker-request.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
@@ -172,12 +173,14 @@ function dispatchPath(services: Services, request: ClientRequest, response: Clie
   count(services, request, found?.route);
   const shape = found ?? candidates[0];
   const names = shape === undefined ? noNames : decodeNames(shape.segments, segments);
-  const query = question < 0 ? '' : target.slice(question + 1);
-  const visit: Visit = { services, request, response, names: names ?? noNames, query };
+  const sent = question < 0 ? '' : target.slice(question + 1);
+  const query = found?.route.isEndless ? moveQueryToken(request, path, sent, services.identifier.isStrict) : sent;
+  const visit: Visit = { services, request, response, names: names ?? noNames, query: query ?? '' };
   // These refusals tell nothing that the documentation does not tell everybody.
   if (shape === undefined) refusePath(anonymousCall(visit), path);
   else if (names === undefined) refuseEncoding(anonymousCall(visit), shape.route);
   else if (found === undefined) refuseMethod(anonymousCall(visit), candidates);
+  else if (query === null) exchangeByPath(anonymousCall(visit)).fail('bad_request', longLivedInQuery);
   else if (!found.route.takesBody && announcesTooMuch(request)) {
     exchangeByPath(anonymousCall(visit)).refuseTooLarge(unwantedBytesMax);
   } else run(visit, found.route);

@@ -1,7 +1,7 @@
 /** What the threads of one broker tell each other. */
 
 import type { Role } from '@lanemq/protocol';
-import type { Refusal, TenantPlacements } from '../core/mod.ts';
+import type { GrantList, Refusal, TenantPlacements } from '../core/mod.ts';
 import type { Durations, HealthReport, Measurements } from '../engine/mod.ts';
 
 /** Counters since the start of the process. */
@@ -72,6 +72,7 @@ export interface Introduction {
   readonly version: number;
   readonly subject: string | null;
   readonly roles: readonly Role[];
+  readonly grants?: GrantList | undefined;
   /** Milliseconds since 1970. */
   readonly expiresAtMs: number;
   /** Name of the tenant. */

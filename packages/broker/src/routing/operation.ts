@@ -1,6 +1,6 @@
 /** How other shards call an operation, and how a shard executes such a call. */
 import type { Times } from '../answers/mod.ts';
-import { tenantGone } from '../core/mod.ts';
+import { Grants, tenantGone } from '../core/mod.ts';
 import {
   AuditNote,
   type Caller,
@@ -98,13 +98,14 @@ export function fenced({ tenant, shard }: Caller, epoch: number): Caller {
   return shard === undefined ? { tenant, epoch, isAdmitted: false } : { tenant, epoch, isAdmitted: false, shard };
 }
 
-function callerWith(caller: Caller, { epoch, audit: sent }: Context): Caller {
-  if (sent === undefined) return fenced(caller, epoch);
+function callerWith(known: Caller, { epoch, audit: sent, scope }: Context): Caller {
+  const scoped = scope && { scope: { grants: new Grants(scope), action: scope.action, missed: null } };
+  if (sent === undefined) return scoped ? { ...fenced(known, epoch), ...scoped } : fenced(known, epoch);
   const audit = new AuditNote(sent.facts);
   audit.request = sent.request;
   audit.isPart = sent.isPart;
   for (const [kind, change] of sent.effects) audit.add(kind, change);
-  return { ...caller, epoch, audit };
+  return { ...known, ...scoped, epoch, audit };
 }
 
 /** Executes a call on this thread's engine. */

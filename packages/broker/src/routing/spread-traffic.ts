@@ -21,6 +21,7 @@ import { ackPortions, joinAckOutcomes, joinPushOutcomes, type Portion, pushPorti
 import { refreshMap } from './refresh-map.ts';
 import type { Routing } from './router.ts';
 import { changing, changingRefusal, type ShardMap, type SpreadTenant, tenantChanging } from './shard-map.ts';
+import { scopedContext } from './transport.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -83,20 +84,21 @@ export class SpreadTraffic implements Traffic {
     if (this.#isLocal(reply.caller, shards)) this.#engine.ack(group, items, reply);
     // Which ids could be read depended on the map at the time.
     else if (tenant === undefined || tenant.epoch !== reply.caller.epoch) reply.send(tenantChanging);
-    else answer(reply, this.#ack(tenant, group, items, shards));
+    else answer(reply, this.#ack(tenant, reply.caller, group, items, shards));
   }
 
   #ack(
     tenant: SpreadTenant,
+    caller: Caller,
     group: string,
     items: AckItems,
     shards = this.#shardsOfAcks(items, tenant),
   ): Called<AckOutcome> {
-    const context = this.#map.contextOf(tenant);
+    const context = scopedContext(this.#map.contextOf(tenant), caller);
     return distribute(
       ackPortions(items, shards),
       (shard, part) => this.#router.call(shard, 'ack', { group, items: part }, context),
-      this.#retrying(tenant, (part: AckItems) => this.#ack(tenant, group, part)),
+      this.#retrying(tenant, (part: AckItems) => this.#ack(tenant, caller, group, part)),
       (parts) => joinAckOutcomes(items.count, parts),
     );
   }

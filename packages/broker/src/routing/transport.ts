@@ -1,4 +1,5 @@
 /** The contract between the router and its transports. Requests and responses belong to a front end, and are opaque here. */
+import type { GrantList, GrantScope, Viewer } from '../core/mod.ts';
 import type { AuditNote } from '../engine/mod.ts';
 
 export type Cancel = () => void;
@@ -9,10 +10,17 @@ export interface Context {
   readonly tenant: string;
   /** The tenant's placement epoch in the sender's map. */
   readonly epoch: number;
+  /** Of a scoped token: see `GrantScope`. */
+  readonly scope?: GrantList & Pick<GrantScope, 'action'>;
   readonly audit?: Pick<AuditNote, 'facts' | 'request' | 'isPart' | 'effects'>;
 }
 
 export const noTenant: Context = { tenant: '', epoch: 0 };
+
+/** The context of a call that is made for this caller. */
+export function scopedContext(context: Context, { scope }: Pick<Viewer, 'scope'>): Context {
+  return scope === undefined ? context : { ...context, scope: { ...scope.grants.plain, action: scope.action } };
+}
 
 /** A row of `operations` with its input. The field names of a call and its result are part of the peer protocol. */
 export interface ShardCall {

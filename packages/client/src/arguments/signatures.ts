@@ -7,6 +7,7 @@ export const DeadLetterShape: Shape = { fields: { id: 'string', queue: 'string',
 export const GiveUpBodyShape: Shape = { fields: { offset: 'number', reason: 'string' } };
 export const QuotaBodyShape: Shape = { fields: { tenant: 'string', maxBytes: 'number', maxEphemeralBytes: 'number', maxEphemeralMessagesPerSecond: 'number', maxEphemeralQueues: 'number', maxGroups: 'number', maxKeyBytes: 'number', maxMessagesPerSecond: 'number', maxParkedPolls: 'number', maxPartitions: 'number', maxPositions: 'number', maxQueues: 'number', maxTimers: 'number' } };
 export const KeySelectionShape: Shape = { fields: { prefix: 'string', after: 'string', limit: 'number' } };
+export const TokenBodyShape: Shape = { fields: { grants: { list: 'string' }, partition: 'string', ttlSeconds: 'number' } };
 export const AckableShape: Shape = { fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } };
 export const ReplayTargetShape: Shape = { fields: { queue: 'string', partition: 'string', toAllGroups: 'boolean' } };
 export const RedriveOptionsShape: Shape = { fields: { error: 'string', from: 'string', to: 'string', max: 'Infinity number', perSecond: 'Infinity number', destination: { fields: { queue: 'string', partition: 'string' } }, toAllGroups: 'boolean' } };
@@ -120,6 +121,7 @@ export const Admin = {
 } satisfies Signatures;
 
 export const BrokerClient = {
+  issueToken: [{ options: TokenBodyShape }, 'Promise'],
   v1: [{ namespace: 'string' }],
   lock: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
   semaphore: [{ name: 'string', limit: 'number', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],

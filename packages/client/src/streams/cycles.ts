@@ -38,7 +38,14 @@ const gatePauseMillis = 100;
 const accidentalKeys = ['undefined', '[object Object]'];
 
 /** Refusals that stay whatever is sent: the query has other steps now, or the program may not do this. */
-const finalCodes: readonly string[] = ['conflict', 'not_found', 'auth_required', 'forbidden', 'other_shard'];
+const finalCodes: readonly string[] = [
+  'conflict',
+  'not_found',
+  'auth_required',
+  'forbidden',
+  'scope_denied',
+  'other_shard',
+];
 
 /** True for errors that end a stream. All others pass, or concern some messages. */
 export function isFinal(error: unknown): boolean {

@@ -109,30 +109,32 @@ export const status = callCommand({
     'Checks cluster members, the newest 1,000 queues and, for an admin of the default tenant, the dead letters and quotas of all ' +
     'tenants. Exits with 1 if the broker rejects writes, or 3 if it is unreachable.',
   run: async ({ client: { admin }, target, printer }) => {
+    // A scoped token sees its queues, and nothing of the cluster.
+    const isScoped = (await admin.whoAmI().catch(() => null))?.grants !== undefined;
     const [health, overview, { queues }, groups, metrics, tenantConcerns, cluster] = await Promise.all([
       admin.health(),
       admin.getOverview(),
       admin.listQueues({ limit: 1000 }),
       admin.listConsumerGroups(),
-      admin.metrics(),
+      isScoped ? null : admin.metrics(),
       ofTenants(admin),
-      admin.getClusterMembers(),
+      isScoped ? null : admin.getClusterMembers(),
     ]);
     const shardConcerns = (health.failingShards ?? []).map(({ shard, detail }) => ({
       concern: `shard ${shard} rejects writes: ${detail}`,
       command: 'lanemq status --output json',
     }));
-    const { tier } = cluster;
+    const tier = cluster?.tier;
     const tierConcerns = (tier?.alerts ?? []).map((concern) => ({ concern, command: 'lanemq status --output json' }));
     const concerns = [
       ...shardConcerns,
       ...tierConcerns,
-      ...ofMembers(cluster),
+      ...(cluster === null ? [] : ofMembers(cluster)),
       ...queues.flatMap(ofQueue),
       ...groups.flatMap(ofGroup),
       ...tenantConcerns,
     ];
-    if (metrics['diskFull'] === 1) {
+    if (metrics?.['diskFull'] === 1) {
       concerns.unshift({ concern: 'the disk is over its watermark: pushes are refused', command: 'df -h' });
     }
     const behind = withReaders(queues, groups).reduce((sum, row) => sum + (row.behind ?? 0), 0);
@@ -159,9 +161,18 @@ export const status = callCommand({
   },
 });
 
-function identityText({ version, authentication, subject, tenant, roles, expiresAt }: WhoAmI): string {
+function identityText({
+  version,
+  authentication,
+  subject,
+  tenant,
+  roles,
+  grants,
+  partition,
+  expiresAt,
+}: WhoAmI): string {
   if (!authentication) return `lanemq ${version} has authentication off: all clients have full access`;
-  const names = roles.length === 0 ? 'no role' : roles.join(', ');
+  const names = ((grants ?? roles).join(', ') || 'no role') + (partition ? ` on the partitions ${partition}` : '');
   const end = expiresAt === null ? 'no expiry' : `valid until ${expiresAt}`;
   return `${subject ?? 'a token without a name'}: ${names}${tenant === null ? '' : ` in the tenant ${tenant}`}, ${end}`;
 }
@@ -169,7 +180,7 @@ function identityText({ version, authentication, subject, tenant, roles, expires
 export const whoAmI = callCommand({
   name: 'whoami',
   topic: 'broker',
-  summary: 'Show the identity and roles of the current token.',
+  summary: 'Show the identity and the roles or grants of the current token.',
   details: 'Uses LANEMQ_TOKEN, or else the profile. Exits with 4 if the broker rejects the token.',
   run: async ({ client, printer }) => {
     const identity = await client.admin.whoAmI();

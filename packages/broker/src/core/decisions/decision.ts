@@ -3,7 +3,9 @@
  * each at once; they change nothing else. When a decision needs data that is on disk, it reports this; the runtime
  * loads the data and decides again.
  */
-import { limits } from '@lanemq/protocol';
+
+import { type GrantAction, limits } from '@lanemq/protocol';
+import { type GrantScope, isReachable } from '../grants.ts';
 import type { FanOut } from '../links/fan-out.ts';
 import type { OriginPlace } from '../links/link-records.ts';
 import type { Schedule } from '../readiness/schedule.ts';
@@ -122,6 +124,8 @@ export interface DecisionContext {
   readonly fanOut?: FanOut;
   /** Number of the tenant whose command it is: the names in it are those of this tenant. */
   readonly tenant: number;
+  /** Missing unless the command comes with a scoped token. */
+  readonly scope?: GrantScope | undefined;
   /** Stamp of this command, greater than every stamp given before. */
   readonly nowUs: number;
 }
@@ -163,10 +167,15 @@ export function findQueue(
   return state.queues.get(tenant, name);
 }
 
-/** The slot of the partition that the command means by this number, or −1: there is none, or it is another tenant's. */
-export function findPartition({ state, tenant }: Pick<DecisionContext, 'state' | 'tenant'>, pid: number): number {
+/** The slot of the partition that the command means by this number, or −1: there is none, or it is out of the caller's reach. */
+export function findPartition(
+  context: Pick<DecisionContext, 'state' | 'tenant' | 'scope'>,
+  pid: number,
+  action?: GrantAction,
+): number {
+  const { state } = context;
   const slot = state.slotOf(pid);
-  return slot >= 0 && state.queueOfSlot(slot).tenant === tenant ? slot : -1;
+  return slot >= 0 && isReachable(context, state.queueOfSlot(slot), action) ? slot : -1;
 }
 
 /** The queue of this name, created with implicit options when it does not exist. */

@@ -2,7 +2,9 @@
  * Lease extension: every live lease under an id gets a later end, but none an earlier one, and none beyond the queue's
  * maxLeaseSeconds.
  */
+
 import { limits } from '@lanemq/protocol';
+import { isReachable } from '../grants.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import { usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
@@ -11,7 +13,7 @@ import type { ExtendOutcome } from './outcomes.ts';
 const record = new CursorRecord();
 
 export function decideExtend(context: DecisionContext, leaseStamp: number, seconds: number): ExtendOutcome {
-  const { state, journal, tenant, nowUs } = context;
+  const { state, journal, nowUs } = context;
   const { cursors, partitions } = state;
   const askedUs = nowUs + Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
   const pids: number[] = [];
@@ -19,7 +21,7 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
   for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0; ) {
     const next = cursors.nextOfLease[cursors.claim[row]];
     const subscription = state.subscriptionOf(row);
-    if (subscription?.queue.tenant === tenant && cursors.hasLiveLease(row, nowUs)) {
+    if (subscription !== undefined && isReachable(context, subscription.queue) && cursors.hasLiveLease(row, nowUs)) {
       const pid = partitions.pid[cursors.slot[row]];
       cursors.read(row, pid, record);
       const { leaseMaxUs } = subscription.queue;
@@ -37,10 +39,11 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
 }
 
 /** True when a group of the caller's tenant holds a partition under the lease. */
-export function isLiveLease({ state, tenant, nowUs }: DecisionContext, leaseStamp: number): boolean {
+export function isLiveLease(context: DecisionContext, leaseStamp: number): boolean {
+  const { state, nowUs } = context;
   const { cursors } = state;
   for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0; ) {
-    if (state.subscriptionOf(row)?.queue.tenant === tenant && cursors.hasLiveLease(row, nowUs)) return true;
+    if (isReachable(context, state.subscriptionOf(row)?.queue) && cursors.hasLiveLease(row, nowUs)) return true;
     row = cursors.nextOfLease[cursors.claim[row]];
   }
   return false;

@@ -5,6 +5,7 @@
  *
  * Each operation of a call is about another lock, so none sees the changes of the others; all are written together.
  */
+import type { Grants } from '../grants.ts';
 import type { KvExtendedRecord } from '../record-kinds.ts';
 import { type KvEntry, kvPlace } from '../state/kv-table.ts';
 import { usPerSecond } from '../state/queue.ts';
@@ -196,7 +197,30 @@ function hold(
 }
 
 /** A page of the slots that are held, of all locks. */
-export function listLocks(context: DecisionContext, { prefix, after, limit }: LockListRequest): LockPage {
+export function listLocks(context: DecisionContext, request: LockListRequest): LockPage {
+  if (context.scope === undefined) return locksWithPrefix(context, request);
+  const locks: LockPage['locks'][number][] = [];
+  for (const prefix of grantedPrefixes(context.scope.grants, request.prefix)) {
+    const last = locks.at(request.limit - 1);
+    if (last !== undefined) return { locks, nextAfter: lockKey(last.name, last.holder.slot) };
+    const page = locksWithPrefix(context, { ...request, prefix, limit: request.limit - locks.length });
+    locks.push(...page.locks);
+    if (page.nextAfter !== null) return { locks, nextAfter: page.nextAfter };
+  }
+  return { locks, nextAfter: null };
+}
+
+/** The disjoint ranges of keys within `wanted` that a token may list, in the order of the keys. */
+function grantedPrefixes(grants: Grants, wanted: string): string[] {
+  const { names, prefixes } = grants.patternsOf('keys');
+  const granted = [...prefixes, ...Array.from(names, (name) => lockKey(name, ''))];
+  if (granted.some((prefix) => wanted.startsWith(prefix))) return [wanted];
+  const inside = [...new Set(granted)].filter((prefix) => prefix.startsWith(wanted));
+  const widest = inside.filter((prefix) => !inside.some((other) => other !== prefix && prefix.startsWith(other)));
+  return widest.sort((a, b) => (kvPlace(0, '', a) < kvPlace(0, '', b) ? -1 : 1));
+}
+
+function locksWithPrefix(context: DecisionContext, { prefix, after, limit }: LockListRequest): LockPage {
   const operation = { op: 'getPrefix', namespace: lockNamespace, prefix, after, limit, keysOnly: false } as const;
   const { rows, nextAfter } = listKeys(context, operation, false);
   const locks = rows.flatMap((row) => {

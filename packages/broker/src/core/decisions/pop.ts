@@ -202,8 +202,8 @@ function effectiveWidth(
 }
 
 function popDiscover(context: DecisionContext, command: PopCommand, labels: Labels): PopDecision | Refusal {
-  const { state, schedule, tenant } = context;
-  const queues = queuesWith(state, tenant, labels).map((queue) => queue.forGroup(command.group));
+  const { state, schedule } = context;
+  const queues = queuesWith(state, context, labels).map((queue) => queue.forGroup(command.group));
   const firstUs = Math.min(command.arrivedUs, command.continuedUs ?? command.arrivedUs);
   const startsNew = requestedStart(command).mode === 'new';
   const polling = startsNew ? schedule.labelPolls.note(context, command.group, labels, queues, firstUs) : null;

@@ -3,7 +3,9 @@
  * needs to go on after a crash: its name, the shape of its steps, and its state. All of it are keys with values, and a cycle
  * of the program is a transaction (core/transaction.ts).
  */
+
 import { limits } from '@lanemq/protocol';
+import { isKnown, isListed, isReachable } from '../grants.ts';
 import { type KvEntry, kvPlace, namesOfPlace } from '../state/kv-table.ts';
 import {
   isStreamName,
@@ -48,7 +50,7 @@ export function countLateEvents(query: number, delta: number): KvOperation {
   return { op: 'incr', ...place, delta, min: 0, max: Number.MAX_SAFE_INTEGER, ttlSeconds: 0, isRequired: false };
 }
 
-type Scope = Pick<DecisionContext, 'state' | 'tenant' | 'nowUs'>;
+type Scope = Pick<DecisionContext, 'state' | 'tenant' | 'scope' | 'nowUs'>;
 
 function textAt({ state, tenant, nowUs }: Scope, key: string): string | null {
   return state.kv.find(kvPlace(tenant, streamNamespace, key), nowUs)?.value ?? null;
@@ -74,7 +76,13 @@ export function streamNamed(context: Scope, name: string): StreamQuery | null {
 /** The query with this number; null = the tenant has none. */
 export function streamNumbered(context: Scope, number: number): StreamQuery | null {
   const name = parseName(textAt(context, streamNumberKey(number)));
-  return name === null ? null : streamNamed(context, name);
+  const query = name === null ? null : streamNamed(context, name);
+  return query !== null && isStreamReachable(context, query) ? query : null;
+}
+
+/** A stream follows the grants on its source queue. */
+export function isStreamReachable(context: Scope, { source }: StreamQuery): boolean {
+  return isReachable(context, { tenant: context.tenant, name: source });
 }
 
 /**
@@ -96,7 +104,8 @@ export function streamGroupRefusal({ state, tenant, nowUs }: Scope, group: strin
 }
 
 /** Queries in the order of their names, behind `after`. */
-export function listStreams({ state, tenant, nowUs }: Scope, after: string, limit: number): readonly ListedStream[] {
+export function listStreams(context: Scope, after: string, limit: number): readonly ListedStream[] {
+  const { state, tenant, nowUs } = context;
   const found: StreamQuery[] = [];
   const start = kvPlace(tenant, streamNamespace, '');
   const afterPlace = kvPlace(tenant, streamNamespace, after);
@@ -104,12 +113,13 @@ export function listStreams({ state, tenant, nowUs }: Scope, after: string, limi
     if (!place.startsWith(start) || found.length === limit) return false;
     const { key } = namesOfPlace(place);
     const query = entry !== null && place !== afterPlace && isStreamName(key) ? parseQuery(key, entry.value) : null;
-    if (query !== null) found.push(query);
+    if (query !== null && isListed(context, query.source)) found.push(query);
     return true;
   });
   return found.map((query) => {
     const counter = state.kv.find(kvPlace(tenant, stateNamespace(query.number), lateEventsKey), nowUs);
-    return { ...query, lateEvents: Number(counter?.value) || 0 };
+    const sink = query.sink !== null && isKnown(context, query.sink) ? query.sink : null;
+    return { ...query, sink, lateEvents: Number(counter?.value) || 0 };
   });
 }
 

@@ -1,8 +1,10 @@
 /** Decisions that create and change reading queues and filtered groups. */
+
 import { type FilterCondition, filterLimits, filterText, type QueueOptions } from '@lanemq/protocol';
 import { type DecisionContext, findQueue } from '../decisions/decision.ts';
 import type { Refusal } from '../decisions/outcomes.ts';
 import { tooManyRefusal } from '../decisions/quota.ts';
+import { isKnown } from '../grants.ts';
 import { defaultOptions, type Queue, usPerSecond } from '../state/queue.ts';
 import { bracketPathRefusal, writeRoute } from './bracket-routes.ts';
 import type { Conditions, RouteRecord, RouteSource } from './link-records.ts';
@@ -220,13 +222,14 @@ function hasLetters({ base, subscriptions }: Queue): boolean {
 }
 
 /** Names of the other queues that read this one, or still have links to its payloads. */
-export function dependentsOf({ state }: DecisionContext, queue: Queue): string[] {
+export function dependentsOf(context: DecisionContext, queue: Queue): string[] {
+  const { state } = context;
   const holders = queue.linkHolds
     .map(({ holder }) => state.links.queue(holder))
     .filter((each) => hasLetters(each) || Math.min(each.retainedRecords, queue.retainedRecords) > 0);
   const names = new Set([...queue.readers, ...holders].map(({ name }) => name));
   names.delete(queue.name);
-  return [...names];
+  return [...new Set(Array.from(names, (name) => (isKnown(context, name) ? name : '(other queues)')))];
 }
 
 /** Refuses to delete a queue that has dependents. */

@@ -2,6 +2,7 @@
  * Pops by namespace or task: the queues that they cover, the order in which those are served, and where a group starts
  * in a queue that is created later. Which partition of a queue comes next is left to the schedule.
  */
+import { isListed, type Viewer } from '../grants.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 
@@ -20,10 +21,14 @@ export function labelKeysOf({ namespace, task }: Queue): string[] {
   return [labelKey({ namespace, task }), labelKey({ namespace, task: null }), labelKey({ namespace: null, task })];
 }
 
-export function queuesWith(state: BrokerState, tenant: number, { namespace, task }: Labels): Queue[] {
+export function queuesWith(state: BrokerState, viewer: Viewer, { namespace, task }: Labels): Queue[] {
   const found: Queue[] = [];
-  for (const queue of state.queues.of(tenant).values()) {
-    if ((namespace === null || queue.namespace === namespace) && (task === null || queue.task === task))
+  for (const queue of state.queues.of(viewer.tenant).values()) {
+    if (
+      (namespace === null || queue.namespace === namespace) &&
+      (task === null || queue.task === task) &&
+      isListed(viewer, queue.name)
+    )
       found.push(queue);
   }
   return found;
@@ -71,13 +76,13 @@ export class LabelPolls {
 
   /** Records a pop, and returns what was known before it. `arrivedUs`: of this pop, or of the first that it continues. */
   note(
-    { tenant, nowUs }: { readonly tenant: number; readonly nowUs: number },
+    { tenant, scope, nowUs }: Viewer & { readonly nowUs: number },
     group: string,
     labels: Labels,
     queues: readonly Queue[],
     arrivedUs: number,
   ): Polling {
-    const key = JSON.stringify([tenant, group, labels.namespace, labels.task]);
+    const key = JSON.stringify([tenant, group, labels.namespace, labels.task, scope?.grants.plain.list]);
     let before: Polling | undefined = this.#notes.get(key);
     if (before === undefined || this.#notes.get(key)?.wasDeleted) {
       const registered = queues.flatMap((queue) => queue.subscription(group) ?? []).filter((each) => each.registered);

@@ -3,7 +3,14 @@
 import type { CommittedV1, PurgedV1 } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { ScannedEnqueue } from '../../codec/mod.ts';
-import { type EnqueueOutcome, edgeQueueLimits, type QueueDepth, type Refusal, type Seq } from '../../core/mod.ts';
+import {
+  type EnqueueOutcome,
+  edgeQueueLimits,
+  isListed,
+  type QueueDepth,
+  type Refusal,
+  type Seq,
+} from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Call, Handler } from '../../http/call.ts';
 import { endpoint } from '../../http/endpoint.ts';
@@ -117,7 +124,8 @@ export const listEdgeQueues = endpoint({
   errors: actionbaseErrors,
   input: ({ names: [database] }) => database,
   operation: operations.listQueues,
-  respond: (queues) => ok(queueV1ListJson(queues)),
+  respond: (queues, _, { exchange }) =>
+    ok(queueV1ListJson(queues.filter(({ record }) => isListed(exchange.caller, record.name)))),
 });
 
 /** GET …/queues/{queue}/depth */

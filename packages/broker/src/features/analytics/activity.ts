@@ -4,7 +4,14 @@
  */
 
 import type { ActivityKind } from '@lanemq/protocol';
-import type { BrokerState, LaneWatcher, Queue, Schedule } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  isListed,
+  type LaneWatcher,
+  type Queue,
+  type Schedule,
+  type Viewer,
+} from '../../core/mod.ts';
 import type { ActivityRequest, ActivityView } from './views.ts';
 
 type Event = ActivityView['events'][number];
@@ -58,7 +65,8 @@ export class Activity implements LaneWatcher {
   }
 
   /** The events since the last call of a watcher. Begins to record, or goes on. */
-  watch(tenant: number, { queue, after }: ActivityRequest): ActivityView {
+  watch(viewer: Viewer, { queue, after }: ActivityRequest): ActivityView {
+    const { tenant } = viewer;
     const { nowUs } = this.#schedule;
     this.#endOld(nowUs);
     let ofTenant = this.#recordings.get(tenant);
@@ -77,7 +85,7 @@ export class Activity implements LaneWatcher {
     this.#schedule.watcher = this;
     // A cursor from before the start of the process is as good as none.
     const from = after > this.#sequence ? 0 : after;
-    const events = recording.events.filter(({ sequence }) => sequence > from);
+    const events = recording.events.filter((event) => event.sequence > from && isListed(viewer, event.queue));
     const { leftOut } = recording;
     recording.leftOut = 0;
     return { events, next: this.#sequence, leftOut, nowUs };

@@ -1,6 +1,6 @@
 /** Ranks partitions by backlog in slices, then looks up the age of the oldest pending message for the top rows only. */
 
-import { type NeedsLoad, needsLoad } from '../../core/mod.ts';
+import { type NeedsLoad, needsLoad, visibleQueues } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
@@ -58,7 +58,7 @@ export class BacklogRead extends SlicedOperation<BacklogView> {
       top.sort(byBacklog).splice(limit);
       last = top[limit - 1];
     };
-    for (const queue of name === null ? state.queues.of(tenant).values() : [state.queues.get(tenant, name)]) {
+    for (const queue of name === null ? visibleQueues(this.#session.context) : [state.queues.get(tenant, name)]) {
       if (queue === undefined) continue;
       yield* walkSlots(state, queue, 0, (slot) => {
         this.#walked++;

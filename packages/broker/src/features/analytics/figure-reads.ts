@@ -1,6 +1,6 @@
 /** Reads of time series, and of how recently partitions were written to. */
 
-import { type BrokerState, defaultTenant, findQueue, type Queue } from '../../core/mod.ts';
+import { type BrokerState, defaultTenant, findQueue, isVisible, type Queue, visibleQueues } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import { readersOf } from '../../runtime/reads/group-standing.ts';
@@ -33,8 +33,9 @@ export function readSeries(session: Session, queueName: string | null, stepSecon
     return { intervals: row < 0 ? [] : read(row), isKept: row >= 0 };
   }
   // The sums of the whole broker are the business of those who run it.
-  if (context.tenant === defaultTenant) return { intervals: read(brokerRow), isKept: true };
-  const own = table.queueNumbers().filter((number) => state.queueByNumber.get(number)?.tenant === context.tenant);
+  if (context.tenant === defaultTenant && context.scope === undefined)
+    return { intervals: read(brokerRow), isKept: true };
+  const own = table.queueNumbers().filter((number) => isVisible(context, state.queueByNumber.get(number)));
   return { intervals: sumOf(own.map((number) => read(table.rowOf(number)))), isKept: true };
 }
 
@@ -43,7 +44,6 @@ export function* readQueueSeries(
   range: SeriesRequest,
 ): Walk<{ readonly queues: readonly QueueSeriesView[] }> {
   const { context, series, state } = session;
-  const { tenant } = context;
   const table = series?.table ?? null;
   const minute = minuteOf(session);
   const stepSeconds = range.fromMinute >= minute - minutesKept ? 60 : 900;
@@ -51,7 +51,8 @@ export function* readQueueSeries(
   const found: QueueSeriesView[] = [];
   for (const number of table?.queueNumbers() ?? []) {
     const queue = state.queueByNumber.get(number);
-    if (queue?.tenant !== tenant || (range.queue !== null && queue.name !== range.queue)) continue;
+    if (queue === undefined || !isVisible(context, queue) || (range.queue !== null && queue.name !== range.queue))
+      continue;
     let processing = 0;
     for (const { number: reader } of readersOf(queue)) processing += leased.get(reader) ?? 0;
     found.push({
@@ -76,7 +77,7 @@ export function* readLiveness(
   { limit, spread }: LivenessRequest,
 ): Walk<{ readonly rows: readonly LivenessRow[] }> {
   const { context, state } = session;
-  const largest = [...state.queues.of(context.tenant).values()]
+  const largest = [...visibleQueues(context)]
     .filter((queue) => spread === undefined || queue.spread > 0 === spread)
     .sort((a, b) => b.slotCount - a.slotCount)
     .slice(0, limit);

@@ -81,8 +81,7 @@ const activityOf = perSession(({ state, schedule }) => new Activity(state, sched
 
 export const activity: Operation<ActivityRequest, ActivityView> = {
   peer: read('activity'),
-  run: (session, request, reply) =>
-    session.decide(() => activityOf(session).watch(session.context.tenant, request), reply),
+  run: (session, request, reply) => session.decide(() => activityOf(session).watch(session.context, request), reply),
   /**
    * What happens in all shards at this moment. Events are numbered by their time, because each shard has numbers of its own. Those that are newer
    * than what the slowest shard has told so far are left for the next call: so none is missed, and none is told twice.

@@ -1,6 +1,6 @@
 /** Totals over the queues of a tenant, for the overview and the status pages. */
 
-import { defaultTenant, type Queue } from '../../core/mod.ts';
+import { defaultTenant, type Queue, visibleQueues } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
 import { walkStepRows } from '../../runtime/loop/walk.ts';
@@ -76,7 +76,7 @@ export function* sumQueues(sight: Sight, isWanted: (queue: Queue) => boolean = (
   const leased = yield* leasedRecords(sight);
   const sums = new OverviewSums();
   let looked = 0;
-  for (const queue of sight.state.queues.of(sight.tenant).values()) {
+  for (const queue of visibleQueues(sight)) {
     const { namespace, task, slotCount: partitionCount, retainedRecords, deadLetterCount } = queue;
     const messages = countMessages(retainedRecords, deadLetterCount, readersIn(queue, leased));
     sums.add({ namespace, task, partitionCount, messages }, isWanted(queue));

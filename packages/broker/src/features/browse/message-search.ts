@@ -9,7 +9,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { BlockReader } from '../../codec/mod.ts';
-import { type BrokerState, defaultGroup, type Queue } from '../../core/mod.ts';
+import { type BrokerState, defaultGroup, type Queue, visibleQueues } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { comparedPerRow, type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
@@ -74,7 +74,7 @@ export function* findCandidates(
     return true;
   };
   const single = filter.queue === null ? undefined : state.queues.get(tenant, filter.queue);
-  const queues = filter.queue === null ? [...state.queues.of(tenant).values()] : single === undefined ? [] : [single];
+  const queues = filter.queue === null ? [...visibleQueues(sight)] : single === undefined ? [] : [single];
   const name = filter.partition === null ? null : utf8(filter.partition);
   let looked = 0;
   for (const queue of queues) {

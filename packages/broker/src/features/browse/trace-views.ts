@@ -1,7 +1,7 @@
 /** Reads of traces. Each read walks over all traces of a tenant that have not expired, of which there are at most `tracesMax`. */
 
 import { limits } from '@lanemq/protocol';
-import { type BrokerState, type TraceRecord, Traces, traceIdText } from '../../core/mod.ts';
+import { type BrokerState, isVisible, type TraceRecord, Traces, traceIdText } from '../../core/mod.ts';
 import type { PageOf } from '../../engine/mod.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import { partitionId, type Sight } from '../../runtime/reads/sight.ts';
@@ -26,10 +26,12 @@ function viewTrace(state: BrokerState, record: TraceRecord): TraceView {
  * Visits the kept traces of a tenant, newest first; `visit` returns the cost of a trace. Traces removed during a walk
  * may be missed.
  */
-function* walkTraces(
-  { state, schedule, tenant }: Sight,
-  visit: (record: TraceRecord) => number,
-): Generator<number, undefined, undefined> {
+function* walkTraces(sight: Sight, visit: (record: TraceRecord) => number): Generator<number, undefined, undefined> {
+  const { state, schedule, tenant, scope } = sight;
+  const isShown = ({ pid }: TraceRecord): boolean => {
+    const slot = pid === 0 ? -1 : state.slotOf(pid);
+    return slot >= 0 && isVisible(sight, state.queueOfSlot(slot));
+  };
   const expired = Traces.expiredBefore(schedule.nowUs);
   let beforeUs = Number.POSITIVE_INFINITY;
   for (;;) {
@@ -40,7 +42,7 @@ function* walkTraces(
     for (; place >= 0 && cost < walkStepRows; place--) {
       const record = rows[place];
       if (record.stampUs < expired) return;
-      cost += visit(record);
+      cost += scope === undefined || isShown(record) ? visit(record) : 1;
       beforeUs = record.stampUs;
     }
     if (place < 0) return;

@@ -2,8 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { type BlockReader, recordFlag } from '../../codec/mod.ts';
-import type { DecisionContext } from '../../core/mod.ts';
-import { type BrokerState, type DeadLetterRecord, idText } from '../../core/mod.ts';
+import { type BrokerState, type DeadLetterRecord, type DecisionContext, idText, isVisible } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8Text } from '../../runtime/loop/text.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
@@ -19,13 +18,16 @@ export interface FoundDeadLetters {
 }
 
 /** A page of the matching dead letters, newest first, and their total number. */
-export function* findDeadLetters({ state, tenant }: DecisionContext, filter: DeadLetterFilter): Walk<FoundDeadLetters> {
+export function* findDeadLetters(
+  { state, tenant, scope }: DecisionContext,
+  filter: DeadLetterFilter,
+): Walk<FoundDeadLetters> {
   const queue = filter.queue === null ? null : state.queues.get(tenant, filter.queue);
   if (queue === undefined) return { rows: [], total: 0 };
   const selection = {
     queueNumber: queue?.number ?? null,
     group: filter.group,
-    isWanted: (queueNumber: number) => state.queueByNumber.get(queueNumber)?.tenant === tenant,
+    isWanted: (queueNumber: number) => isVisible({ tenant, scope }, state.queueByNumber.get(queueNumber)),
     ...(isFiltering(filter) ? { matches: (row: DeadLetterRecord) => matchesFilter(state, row, filter) } : {}),
   };
   return yield* state.deadLetters.page(selection, filter.offset, filter.limit);

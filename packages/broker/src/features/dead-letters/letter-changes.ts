@@ -5,6 +5,7 @@ import {
   findQueue,
   type IdParts,
   idLookup,
+  isReachable,
   type LetterPlace,
   type LetterSelection,
   type NeedsLoad,
@@ -131,11 +132,11 @@ export function removeLetter(session: Session, { stampUs, index, pid }: DeadLett
 }
 
 export function rowWithId(session: Session, id: string): DeadLetterRecord | undefined {
-  const { state, tenant } = session.context;
+  const { state } = session.context;
   const bytes = utf8(id);
   if (!parseId(state.identity, bytes, 0, bytes.length, idParts)) return undefined;
   const row = state.deadLetters.get(idParts.stampUs, idParts.number, idParts.index);
-  return row !== undefined && state.queueByNumber.get(row.queueNumber)?.tenant === tenant ? row : undefined;
+  return row !== undefined && isReachable(session.context, state.queueByNumber.get(row.queueNumber)) ? row : undefined;
 }
 
 /** null: any. */

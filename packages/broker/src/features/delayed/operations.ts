@@ -5,6 +5,7 @@ import {
   findPartition,
   findQueue,
   type IdParts,
+  isVisible,
   type NeedsLoad,
   parseId,
   type Queue,
@@ -118,7 +119,9 @@ class ListOperation extends SlicedOperation<FoundPage> {
   protected slice(): FoundPage | Unfinished {
     const { state } = this.#session;
     const filter = this.#filter;
-    const waiting = state.due.waitingOf(this.caller.tenant);
+    // The total covers the whole tenant, so a scoped token gets the size of its page.
+    const isScoped = this.caller.scope !== undefined;
+    const waiting = isScoped ? 0 : state.due.waitingOf(this.caller.tenant);
     const queue = filter.queue === null ? null : findQueue(this.#session.context, filter.queue);
     if (queue === undefined) return { ...nowhere, waiting };
     const slot =
@@ -126,7 +129,8 @@ class ListOperation extends SlicedOperation<FoundPage> {
     if (slot === -1) return { ...nowhere, waiting };
     const outcome = this.#walk(queue, slot);
     if (outcome === 'more') return unfinished;
-    return { rows: this.#rows, next: outcome === 'full' ? (this.#rows.at(-1) ?? null) : null, waiting };
+    const next = outcome === 'full' ? (this.#rows.at(-1) ?? null) : null;
+    return { rows: this.#rows, next, waiting: isScoped ? this.#rows.length : waiting };
   }
 
   #walk(queue: Queue | null, wantedSlot: number | null): 'more' | 'full' | 'end' {
@@ -144,7 +148,7 @@ class ListOperation extends SlicedOperation<FoundPage> {
       const isWanted =
         isKept &&
         state.queueOfSlot(slot).group === null &&
-        state.queueOfSlot(slot).tenant === this.caller.tenant &&
+        isVisible(this.caller, state.queueOfSlot(slot)) &&
         (wantedSlot === null ? queue === null || partitions.queueNumber[slot] === queue.number : slot === wantedSlot);
       if (isWanted && this.#rows.length === filter.limit) {
         outcome = 'full';

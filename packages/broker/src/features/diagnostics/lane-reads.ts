@@ -5,6 +5,7 @@ import {
   type BrokerState,
   findQueue,
   idLookup,
+  isListed,
   type NeedsLoad,
   namesakeIn,
   needsLoad,
@@ -12,6 +13,7 @@ import {
   partitionRate,
   type Queue,
   type Subscription,
+  visibleQueues,
   type Worker,
 } from '../../core/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
@@ -220,7 +222,8 @@ export class LaneReads {
     const { tenant } = context;
     const found = new Map<string, FoundWorker>();
     const isWanted = (queue: string, group: string): boolean =>
-      (filter.queue === null || queue === filter.queue) && (filter.group === null || group === filter.group);
+      (filter.queue === null ? isListed(context, queue) : queue === filter.queue) &&
+      (filter.group === null || group === filter.group);
     let looked = 0;
     for (const pop of parkedPops.all()) {
       if (++looked % walkStepRows === 0) yield walkStepRows;
@@ -299,7 +302,7 @@ export class LaneReads {
       else isComplete = false;
     };
     let looked = 0;
-    for (const queue of state.queues.of(context.tenant).values()) {
+    for (const queue of visibleQueues(context)) {
       if (++looked % walkStepRows === 0) yield walkStepRows;
       if (queue.name.toLowerCase().includes(wanted)) add(queues, queue.name);
       for (const { group } of readersOf(queue)) {

@@ -10,6 +10,7 @@ import {
   CursorRecord,
   currentRecord,
   cursorBit,
+  isKnown,
   mayCrashWorker,
   namesakeIn,
   nextRecord,
@@ -172,7 +173,10 @@ function reasonsOf(
     const lanesBefore = schedule.lanesBefore(subscription, slot, row);
     const { outrankedBy } = subscription;
     const suspect = isSuspect(state, subscription, row, standing);
-    const causes = { ...(outrankedBy && { outrankedBy }), ...(suspect && { suspect }) };
+    const causes = {
+      ...(outrankedBy && isKnown(session.context, outrankedBy) && { outrankedBy }),
+      ...(suspect && { suspect }),
+    };
     return [...reasons, { kind: 'in_line', sinceUs: 0, untilUs: 0, lanesBefore, ...causes }];
   }
   return [{ kind: 'no_worker', sinceUs: subscription.lastPopUs, untilUs: 0 }, ...reasons];

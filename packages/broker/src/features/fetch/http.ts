@@ -69,6 +69,7 @@ abstract class ReadExchange<Request> extends SmallBodyExchange {
       this.fail('bad_request', error.message);
       return;
     }
+    if (!this.authorize(request)) return;
     const cancel = this.ask(request);
     if (this.answered) return;
     this.#cancel = cancel;

@@ -15,6 +15,7 @@ import {
   ensureSubscription,
   findQueue,
   foreseeSeek,
+  isVisible,
   type NeedsLoad,
   needsLoad,
   type PauseTerms,
@@ -240,7 +241,7 @@ abstract class QueueWalk<Outcome extends object> extends SlicedOperation<Outcome
     for (let weight = 0; weight < sliceLimits.queues; weight++) {
       if (this.#number >= nextQueueNumber) return this.outcome();
       const queue = queueByNumber.get(this.#number++);
-      if (queue?.tenant !== this.caller.tenant) continue;
+      if (queue === undefined || !isVisible(this.caller, queue)) continue;
       weight += sliceLimits.queueWeight;
       this.visit(queue);
     }

@@ -1,7 +1,7 @@
 /** Reads about groups: the list, one group, lagging partitions, and positions. */
 
 import { limits } from '@lanemq/protocol';
-import { cursorBit, findQueue, needsLoad, type Queue, type Subscription } from '../../core/mod.ts';
+import { cursorBit, findQueue, needsLoad, type Queue, type Subscription, visibleQueues } from '../../core/mod.ts';
 import type { Reply, RowsReply } from '../../engine/mod.ts';
 import { groupNameRefusal, slotOfName } from '../../runtime/changes/names.ts';
 import { filterView } from '../../runtime/links/route-views.ts';
@@ -29,10 +29,10 @@ import type {
 /** A group that popped within this time counts as having a member, even without leases and waiting pops. */
 const memberSeenUs = 60_000_000;
 
-export function* readNames({ context, state }: Session): Walk<GroupNames> {
+export function* readNames({ context }: Session): Walk<GroupNames> {
   const names = new Map<string, Map<string, boolean>>();
   let looked = 0;
-  for (const { name, spread, groups: subscriptions } of state.queues.of(context.tenant).values()) {
+  for (const { name, spread, groups: subscriptions } of visibleQueues(context)) {
     const groups = subscriptions.filter((subscription) => spread > 0 || isMember(subscription));
     names.set(name, new Map(groups.map((subscription) => [subscription.group, isMember(subscription)])));
     looked += 1 + subscriptions.length;

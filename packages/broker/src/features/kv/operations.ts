@@ -1,6 +1,7 @@
 /** The key-value store. */
 import {
   decideKv,
+  isListed,
   type KvChanges,
   type KvOperation,
   type KvWatchCommand,
@@ -49,7 +50,12 @@ export const keyChanges: Operation<{ readonly command: KvWatchCommand; readonly 
 export const keyNamespaces: Operation<null, readonly KvNamespaceRow[]> = {
   run(session, _, reply) {
     const { context, state } = session;
-    session.decide(() => kvOffRefusal(context) ?? state.kv.namespacesOf(context.tenant), reply);
+    session.decide(
+      () =>
+        kvOffRefusal(context) ??
+        state.kv.namespacesOf(context.tenant).filter(({ namespace }) => isListed(context, namespace)),
+      reply,
+    );
   },
 };
 

@@ -30,6 +30,12 @@ import type {
   QueueSummary,
 } from './views.ts';
 
+const sourcesDenied: Refusal = {
+  ok: false,
+  code: 'scope_denied',
+  message: 'the token lacks a read grant on a source of this reading queue',
+};
+
 export const configureQueue: Operation<ConfigureRequest, ConfiguredQueue> = {
   run(session, request, reply) {
     let warnings: string[] = [];
@@ -52,7 +58,11 @@ export const configureQueue: Operation<ConfigureRequest, ConfiguredQueue> = {
     const send = (failure: Refusal | null): void => {
       const queue = configured;
       // If the second look fails, the first response still holds.
-      const again = { caller: { tenant: caller.tenant }, encode, send: () => reply.send(null) };
+      const again = {
+        caller: { tenant: caller.tenant, ...(caller.scope && { scope: caller.scope }) },
+        encode,
+        send: () => reply.send(null),
+      };
       const look = (): void => session.decide(() => queue as Queue, again);
       if (failure !== null || queue === undefined) reply.send(failure);
       else if (!backfills.wait(queue, look)) look();
@@ -60,9 +70,14 @@ export const configureQueue: Operation<ConfigureRequest, ConfiguredQueue> = {
     session.decide(
       () => {
         const before = findQueue(context, request.queue)?.route ?? null;
+        // A new filter or key would show the caller other messages of the sources.
+        const keepsSources = request.reading !== undefined && request.reading.from === undefined;
+        const sources = keepsSources ? (before?.sources ?? []) : [];
+        if (sources.some(({ queue }) => caller.scope?.grants.allows('read', queue.name) === false))
+          return sourcesDenied;
         const queue = decideConfigure(context, { ...request, queueBytes: utf8Length(request.queue) });
         if (isRefusal(queue)) return queue;
-        warnings = routeWarnings(queue, before, request.reading?.start);
+        warnings = routeWarnings(context, queue, before, request.reading?.start);
         messages.noteEncrypted();
         backfills.start();
         // The shards of a spread queue are configured in turn, and nobody can use it meanwhile.

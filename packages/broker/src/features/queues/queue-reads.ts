@@ -3,10 +3,12 @@
 import {
   type BrokerState,
   defaultGroup,
+  isListed,
   namesakeIn,
   type Queue,
   type Schedule,
   type Subscription,
+  visibleQueues,
 } from '../../core/mod.ts';
 import type { PartitionPage } from '../../engine/mod.ts';
 import { filterView } from '../../runtime/links/route-views.ts';
@@ -108,14 +110,16 @@ export function* summarizePage(
   const { state, tenant } = sight;
   const leased = page.counted ? yield* leasedRecords(sight) : new Map<number, number>();
   const named = page.only?.flatMap((name) => state.queues.get(tenant, name) ?? []);
-  const numbers = Array.from(named ?? state.queues.of(tenant).values(), ({ number }) => number).reverse();
+  const numbers = Array.from(named ?? visibleQueues(sight), ({ number }) => number).reverse();
   yield walkStepRows;
   const sums = { total: numbers.length, keys: 0, keyBytes: 0, timers: 0, timerBytes: 0 };
-  for (const { keys, bytes } of state.kv.namespacesOf(tenant)) {
+  for (const { namespace, keys, bytes } of state.kv.namespacesOf(tenant)) {
+    if (sight.scope?.grants.allows('keys', namespace) === false) continue;
     sums.keys += keys;
     sums.keyBytes += bytes;
   }
-  for (const { timers, bytes } of state.timers.queuesOf(tenant)) {
+  for (const { name, timers, bytes } of state.timers.queuesOf(tenant)) {
+    if (!isListed(sight, name)) continue;
     sums.timers += timers;
     sums.timerBytes += bytes;
   }

@@ -1,5 +1,5 @@
 /** Configure warnings about options that do not take effect on a reading queue. */
-import type { Queue } from '../../core/mod.ts';
+import { isKnown, type Queue, type Viewer } from '../../core/mod.ts';
 
 const deliveryOptions = ['delayedProcessing', 'windowBuffer', 'ttl'] as const;
 
@@ -11,9 +11,16 @@ function notInherited(source: Queue, reader: Queue): string[] {
 }
 
 /** `before`: the queue's route before the configure. */
-export function routeWarnings(queue: Queue, before: Queue['route'], start: 'now' | 'all' | undefined): string[] {
-  const { route, readers } = queue;
-  const sources = route?.sources.map((source) => source.queue) ?? [];
+export function routeWarnings(
+  viewer: Viewer,
+  queue: Queue,
+  before: Queue['route'],
+  start: 'now' | 'all' | undefined,
+): string[] {
+  const { route } = queue;
+  const isShown = ({ name }: Queue): boolean => isKnown(viewer, name);
+  const readers = queue.readers.filter(isShown);
+  const sources = route?.sources.map((source) => source.queue).filter(isShown) ?? [];
   const warnings = [
     ...sources.flatMap((source) => notInherited(source, queue)),
     ...readers.flatMap((reader) => (reader.group === null ? notInherited(queue, reader) : [])),

@@ -240,6 +240,7 @@ class CycleExchange extends BodyExchange implements Reply<CycleOutcome> {
       return;
     }
     const { queryId, partitionId, shard, shape, state, push, ack, lateEvents } = scanned.items;
+    if (!this.authorize(push)) return;
     const query = queryNumber(this, queryId);
     const partition = partitionId === null ? null : partitionOf(this, partitionId);
     if (query === null || (partitionId !== null && partition === null)) {

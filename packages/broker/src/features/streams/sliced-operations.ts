@@ -3,6 +3,8 @@
 import {
   clearStreamState,
   deleteStream,
+  isListed,
+  isStreamReachable,
   kvOffRefusal,
   type Refusal,
   type StatePartition,
@@ -30,6 +32,12 @@ const readInATurn = 2000;
 
 export const notFound: Refusal = { ok: false, code: 'not_found', message: 'query or partition not found' };
 
+const nameTaken: Refusal = {
+  ok: false,
+  code: 'scope_denied',
+  message: 'the token lacks a consume grant on the source of the stream with this name: choose another name',
+};
+
 /** Registers a query. A reset deletes the state before the query gets its new steps; until then nobody can change the state. */
 export class Registration extends SlicedOperation<StreamRegistered> {
   readonly #session: Session;
@@ -45,6 +53,7 @@ export class Registration extends SlicedOperation<StreamRegistered> {
     const { context } = this.#session;
     const { reset, crossesPartitions, joined, ...description } = this.#registration;
     const known = streamNamed(context, description.name);
+    if (known !== null && !isListed(context, known.source)) return nameTaken;
     const refusal = streamQueueRefusal(context, description.source, description.sink);
     if (refusal !== null) return refusal;
     const shards = widthOf(context, description.source);
@@ -87,7 +96,7 @@ export class Removal extends SlicedOperation<{ readonly existed: boolean }> {
   protected slice(): { readonly existed: boolean } | Refusal | Unfinished {
     const { context } = this.#session;
     const known = streamNamed(context, this.#name);
-    if (known === null) return { existed: this.changed };
+    if (known === null || !isStreamReachable(context, known)) return { existed: this.changed };
     const erased = erase(context, known);
     if (typeof erased !== 'boolean') return erased;
     this.changed = true;

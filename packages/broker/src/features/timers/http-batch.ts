@@ -55,6 +55,7 @@ class OperationsExchange extends BodyExchange {
       return;
     }
     const { operations, unread } = scanned;
+    if (!this.authorize(operations)) return;
     if (unread.length > 0) this.warnings = unreadWarnings(unread, timerFields);
     this.#hasCancels = operations.some(({ op }) => op === 'cancel');
     const { supervisor, times } = this.services;

@@ -1,6 +1,6 @@
 /** Timers as lists show them, and the lists that may be too long for one turn. */
 
-import { promisedId, type TimerTable, widthOf } from '../../core/mod.ts';
+import { isListed, promisedId, type TimerTable, widthOf } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { shownTimerKey } from '../../runtime/changes/timer-firing.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -85,6 +85,7 @@ export function timerAgenda(
   const { dueUs, scheduledUs, index } = after ?? { dueUs: 0, scheduledUs: 0, index: -1 };
   let isMore = false;
   timers.forEachByTime(tenant, dueUs, scheduledUs, index + 1, (row) => {
+    if (!isListed(session.context, timers.queueOf(row).name)) return true;
     isMore = rows.length === limit;
     if (isMore) return false;
     rows.push(timerView(session, row));

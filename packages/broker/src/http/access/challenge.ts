@@ -20,7 +20,7 @@ export function refuseAccess(exchange: Exchange, refusal: Refusal): void {
 /** What is wrong with the token; empty when none was sent, null when no token is to blame. */
 function faultOf({ request, services }: Exchange, { code, message }: Refusal): string | null {
   if (!services.identifier.isStrict) return null;
-  if (code === 'forbidden') return ', error="insufficient_scope"';
+  if (code === 'forbidden' || code === 'scope_denied') return ', error="insufficient_scope"';
   if (code !== 'auth_required') return null;
   if (request.headers.authorization === undefined) return '';
   return `, error="invalid_token", error_description="${message.replace(/[^ !#-[\]-~]/g, "'")}"`;

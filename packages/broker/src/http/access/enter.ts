@@ -6,14 +6,14 @@
  * A caller whose token was seen before is let in at once, without a promise.
  */
 
-import { rolesByAccess } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
 import type { Call, Route, Visit } from '../call.ts';
 import { exchangeByPath } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
+import { entryRefusal } from './authorize.ts';
 import { refuseAccess } from './challenge.ts';
-import { anonymous, type Identity, mayUse } from './identity.ts';
+import { anonymous, type Identity } from './identity.ts';
 import { handleForTenant } from './tenancy.ts';
 
 /** A call for which nobody was identified: for refusals, and for routes that are open to everybody. */
@@ -48,24 +48,13 @@ export function enter(visit: Visit, route: Route): void {
 
 function admit(visit: Visit, route: Route, identified: Identity | Refusal): void {
   const isKnown = !('code' in identified);
-  const refusal = isKnown ? rightMissing(identified, route) : identified;
+  const refusal = isKnown ? entryRefusal(identified, route, visit) : identified;
   const identity = isKnown ? identified : anonymous;
   const { services, request, response, names, query } = visit;
   const call: Call = { services, request, response, identity, caller: defaultCaller, names, query };
   if (refusal === null) handleForTenant(call, route);
   else if (isPublicPath(visit)) route.handler(anonymousCall(visit));
   else refuseAccess(exchangeByPath(call), refusal);
-}
-
-function rightMissing(identity: Identity, { access }: Route): Refusal | null {
-  if (mayUse(identity, access)) return null;
-  const needed = (rolesByAccess[access] ?? []).join(' or ');
-  const had = identity.roles.size === 0 ? 'no role' : `the role ${[...identity.roles].join(', ')}`;
-  return {
-    ok: false,
-    code: 'forbidden',
-    message: `Insufficient permissions: the request needs the role ${needed}, and the token gives ${had}`,
-  };
 }
 
 /** True for a path that an operator has opened. An entry that ends in a slash, but for `/` itself, opens all paths below. */

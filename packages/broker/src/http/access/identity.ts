@@ -2,18 +2,32 @@
 
 import { type Access, type Role, roles, rolesByAccess } from '@lanemq/protocol';
 import type { SentTimerOperation } from '../../codec/mod.ts';
-import type { PushItems, Refusal } from '../../core/mod.ts';
+import type { GrantList, Grants, PushItems, Refusal } from '../../core/mod.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 
 export interface Identity {
   /** Name that is stored with pushed messages; null = not known. */
   readonly subject: string | null;
   readonly roles: ReadonlySet<Role>;
+  /** Only of a scoped token, which has no roles. */
+  readonly grants?: Grants | undefined;
   /** Name of the tenant; null = the default tenant. */
   readonly tenant: string | null;
   /** Milliseconds since 1970; Infinity = the identity does not end. */
   readonly expiresAtMs: number;
+  /** Only of a short-lived token that the holder of another has issued. */
+  readonly issuedAtMs?: number;
 }
+
+/** What a short-lived token allows. */
+export interface TokenTerms {
+  readonly grants: GrantList;
+  readonly tenant: string | null;
+  readonly expiresAtMs: number;
+}
+
+/** `kid` of short-lived tokens. */
+export const issuedKeyId = 'lanemq-issued';
 
 /** Finds out who makes requests. */
 export interface Identifier {
@@ -23,6 +37,8 @@ export interface Identifier {
   identify(request: Pick<ClientRequest, 'rawHeaders'>): Identity | Refusal | Promise<Identity | Refusal>;
   /** Says why an identity is not valid any more; null = it is. */
   endOf(identity: Identity): Refusal | null;
+  /** Signs a short-lived token. Missing when authentication is off. */
+  issue?(issuer: Identity, terms: TokenTerms): Promise<string>;
 }
 
 /** Identity of everybody on a broker without authentication. */
@@ -69,4 +85,9 @@ export function mayUse(identity: Identity, access: Access): boolean {
   if (accepted === null || access === 'identified') return true;
   for (const role of accepted) if (identity.roles.has(role)) return true;
   return false;
+}
+
+/** @param missing describes a grant */
+export function scopeDenied(missing: string): Refusal {
+  return { ok: false, code: 'scope_denied', message: `the token lacks ${missing}` };
 }

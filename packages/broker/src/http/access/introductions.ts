@@ -50,6 +50,16 @@ export class Introductions {
     const { subject, roles, expiresAtMs } = identity;
     const { tenant: number, shard: home = 0 } = caller;
     const placements = map.find(number)?.placements;
-    return { version: this.#version, subject, roles: [...roles], expiresAtMs, tenant, number, home, placements };
+    return {
+      version: this.#version,
+      subject,
+      roles: [...roles],
+      grants: identity.grants?.plain,
+      expiresAtMs,
+      tenant,
+      number,
+      home,
+      placements,
+    };
   }
 }

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { errorTable, type Role } from '@lanemq/protocol';
-import type { Refusal } from '../../core/mod.ts';
+import { Grants, type Refusal } from '../../core/mod.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import type { Introduction } from '../thread-messages.ts';
 import type { Identifier, Identity } from './identity.ts';
@@ -19,6 +19,7 @@ const confirmedForMs = 2000;
 class KnownSender implements Identity {
   readonly subject: string | null;
   readonly roles: ReadonlySet<Role>;
+  readonly grants: Grants | undefined;
   readonly tenant: string;
   readonly expiresAtMs: number;
   /** Why the sender may do nothing any more; null = he may. */
@@ -29,10 +30,11 @@ class KnownSender implements Identity {
   /** The headers by which he is known. */
   readonly headers: readonly string[];
 
-  constructor({ subject, roles, tenant, expiresAtMs }: Introduction, headers: readonly string[]) {
+  constructor({ subject, roles, grants, tenant, expiresAtMs }: Introduction, headers: readonly string[]) {
     this.headers = headers;
     this.subject = subject;
     this.roles = new Set(roles);
+    this.grants = grants && new Grants(grants);
     this.tenant = tenant;
     this.expiresAtMs = expiresAtMs;
   }

@@ -14,8 +14,9 @@ import { type RelayedRoute, relay } from '../forwarding/relay.ts';
 import { callThread } from '../forwarding/thread-calls.ts';
 import type { ListeningThread } from '../gates.ts';
 import type { Introduction, RefusedRequest } from '../thread-messages.ts';
+import { entryRefusal } from './authorize.ts';
 import { isPublicPath } from './enter.ts';
-import { type Identity, mayUse } from './identity.ts';
+import type { Identity } from './identity.ts';
 import { KnownSenders, type SenderSource } from './known-senders.ts';
 
 /** Reads that are daily work, too, by the beginnings of their paths. */
@@ -131,7 +132,7 @@ export class Listener implements ListeningThread {
   }
 
   #takeOf(sender: Identity | undefined, call: Call, route: Route, handle: (call: Call) => void): void {
-    if (sender === undefined || !isDaily(route) || !mayUse(sender, route.access)) {
+    if (sender === undefined || !isDaily(route) || entryRefusal(sender, route, call) !== null) {
       this.refer(call, route);
       return;
     }

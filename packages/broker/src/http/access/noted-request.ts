@@ -37,7 +37,7 @@ function parameterName(part: string): string {
 
 /** Path and query of a request target. */
 export function notedPath(target: string): string {
-  const sent = originForm(target);
+  const sent = originForm(target).replace(/([?&]access_token=)[^&]*/g, '$1…');
   const question = sent.indexOf('?');
   if (question < 0) return auditText(sent, limits.auditPathMax);
   const query = sent.slice(question + 1);

@@ -6,7 +6,7 @@
  */
 
 import { limits } from '@lanemq/protocol';
-import { type Refusal, refusedAction } from '../../core/mod.ts';
+import { defaultTenantName, type Refusal, refusedAction } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { AuditNote, auditText, defaultCaller, type Engine } from '../../engine/mod.ts';
 import type { RefusedRequests } from '../../routing/operations.ts';
@@ -73,8 +73,11 @@ export class RefusalNotes {
     const { code, message } = refusal;
     const named = name === null || !this.#engine.isServing ? undefined : this.#engine.tenants.callerOf(name);
     const { tenant } = named ?? (caller.tenant > 0 ? caller : defaultCaller);
-    const place = name === null || named?.shard === undefined ? null : { shard: named.shard, name };
-    const kind = `${tenant} ${code}`;
+    const home = name === null || named?.shard === undefined ? null : { shard: named.shard, name };
+    // A follower parses the bodies of tenants with spread queues, and so refuses some itself.
+    const isFollower = code === 'scope_denied' && !this.#engine.isServing;
+    const place = isFollower ? { shard: caller.shard ?? 0, name: name ?? defaultTenantName } : home;
+    const kind = `${isFollower ? name : tenant} ${code}`;
     const alike = this.#sources.get(kind) ?? new Map<string, Source>();
     this.#sources.set(kind, alike);
     // A foreign page chooses what the reason quotes.
@@ -116,7 +119,7 @@ export class RefusalNotes {
 
   async #note(source: Source): Promise<void> {
     // The next sum has them, if this broker decides by then.
-    if (!this.#engine.isServing) return;
+    if (!this.#engine.isServing && source.place === null) return;
     const { tenant, place, refusal, subject, address, method, target, count } = source;
     source.count = 0;
     // If a log is being opened again, the next sum has them.

@@ -12,6 +12,7 @@ import type { Call, Route } from '../call.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import { errorsBeforeRouting } from '../exchange/error-format.ts';
 import { Exchange, exchangeByPath } from '../exchange/exchange.ts';
+import { scopeOf } from './authorize.ts';
 import { refuseAccess } from './challenge.ts';
 import { mayUse } from './identity.ts';
 import { notedPath } from './noted-request.ts';
@@ -67,6 +68,7 @@ function mayStore({ method, access }: Route): boolean {
 export function runForTenant(call: Call, route: Route, known: Caller, name: string): void {
   const { placement, tenantTurns } = call.services;
   const { epoch } = call.request;
+  if (call.identity.grants !== undefined) call.grant = route.grant;
   const isFenced = epoch !== undefined && route.target !== 'tenant';
   const caller =
     placement !== null ? placement.route(call, route, known, name) : isFenced ? fenced(known, epoch) : known;
@@ -84,8 +86,10 @@ export function runForTenant(call: Call, route: Route, known: Caller, name: stri
 }
 
 /** Runs the handler at once, on behalf of `caller`. */
-function handle(call: Call, route: Route, caller: Caller): void {
+function handle(call: Call, route: Route, known: Caller): void {
   const { audit } = route;
+  const scope = scopeOf(call);
+  const caller = scope === undefined ? known : { ...known, scope };
   if (audit !== 'traffic' && audit !== 'reading') {
     route.handler({ ...call, caller: { ...caller, audit: noteOf(call, audit) } });
   } else if (caller === call.caller) route.handler(call);

@@ -8,7 +8,7 @@ const allAccess = Object.keys(rolesByAccess) as readonly Access[];
 
 export function whoAmI(call: Call): void {
   const { identity, services } = call;
-  const { subject, tenant, roles, expiresAtMs } = identity;
+  const { subject, tenant, roles, grants, expiresAtMs } = identity;
   const { version, traceUrl, identifier } = services.options;
   exchangeOf(call).answerValue(200, {
     version,
@@ -16,6 +16,8 @@ export function whoAmI(call: Call): void {
     subject,
     tenant,
     roles: [...roles],
+    ...(grants && { grants: grants.plain.list }),
+    ...(grants?.plain.partition && { partition: grants.plain.partition }),
     access: allAccess.filter((access) => mayUse(identity, access)),
     expiresAt: Number.isFinite(expiresAtMs) ? new Date(expiresAtMs).toISOString() : null,
     traceUrl,

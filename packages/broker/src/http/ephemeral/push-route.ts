@@ -45,6 +45,7 @@ class EphemeralPushExchange extends BodyExchange {
       this.badBody(error.message);
       return;
     }
+    if (!this.authorize({ queue, partition })) return;
     const refusal = this.services.engine.ephemeral.push(this.caller, queue, partition, { bytes: body, slices, count });
     if (refusal === null) this.answerJson(201, Buffer.from(`{"pushed":${count}}`));
     else this.refuse(refusal);

@@ -19,6 +19,7 @@ import type { Transform } from 'node:stream';
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
 import type { ErrorCode } from '@lanemq/protocol';
 import { zstdSize } from '../../codec/mod.ts';
+import { authorizeBody } from '../access/authorize.ts';
 import { notedBody } from '../access/noted-request.ts';
 import type { Call } from '../call.ts';
 import type { BodyBudget, BudgetedBody, BudgetPlace } from './body-budget.ts';
@@ -422,6 +423,13 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
   override refuseMalformed(status: number, message: string): void {
     this.#drop();
     super.refuseMalformed(status, message);
+  }
+
+  /** Checks the names in the parsed body against the token's grants. False: the request has been refused. */
+  protected authorize(parsed: unknown): boolean {
+    if (authorizeBody(this, parsed)) return true;
+    this.releaseBody();
+    return false;
   }
 
   protected badBody(reason: string): void {

@@ -9,6 +9,7 @@ import { type ErrorBody, type ErrorCode, errorTable } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
 import type { Caller, Cancel, Reply } from '../../engine/mod.ts';
 import type { RoutedOperation } from '../../routing/merge/asked-shards.ts';
+import { scopeDenied } from '../access/identity.ts';
 import type { Call } from '../call.ts';
 import type { Services } from '../services.ts';
 import { BadBody, BadInput } from './bad-input.ts';
@@ -300,6 +301,8 @@ export class Exchange implements Supervised {
       return;
     }
     this.answered = true;
+    const missed = this.caller.scope?.missed;
+    if (missed) services.refusalNotes.add(this.call, scopeDenied(missed));
     if (this.isLargeRead) services.readsRunning--;
     const { requestTimes, supervisor } = services;
     if (this.list !== null && this.#cancel === null)

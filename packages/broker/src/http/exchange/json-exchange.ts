@@ -2,6 +2,7 @@
 
 import type { ErrorCode } from '@lanemq/protocol';
 import * as v from 'valibot';
+import { authorizeBody } from '../access/authorize.ts';
 import type { Call, Handler } from '../call.ts';
 import { BadBody } from './bad-input.ts';
 import { noteIgnored } from './body-schema.ts';
@@ -91,7 +92,7 @@ export function withBody<Body>(
     const sent = bytes.length === 0 ? undefined : (parseJson(bytes) ?? null);
     const [body, warnings] = noteIgnored(() => parseBody(schema, sent));
     if (options.reportsUnknown !== true) exchange.warnings = warnings;
-    run(exchange, body, (sent ?? {}) as JsonObject);
+    if (authorizeBody(exchange, body)) run(exchange, body, (sent ?? {}) as JsonObject);
   };
   return Object.assign((call: Call) => new JsonExchange(call, options, validated).start(), { body: schema });
 }
@@ -103,5 +104,9 @@ export function withScannedBody<Body>(
   run: (exchange: Exchange, body: Body) => void,
 ): Handler {
   const scanning = { ...options, isScanned: true };
-  return (call) => new JsonExchange(call, scanning, (exchange, bytes) => run(exchange, scan(bytes))).start();
+  const scanned = (exchange: Exchange, bytes: Uint8Array): void => {
+    const body = scan(bytes);
+    if (authorizeBody(exchange, body)) run(exchange, body);
+  };
+  return (call) => new JsonExchange(call, scanning, scanned).start();
 }

@@ -28,6 +28,9 @@ export function soleShard(
   pids: readonly number[] = [],
 ): number | Refusal {
   const { queues, home } = spread.tenant;
+  const { grants } = spread.call.identity;
+  // The handler refuses it. An error from here would tell how the queue is spread.
+  if (grants !== undefined && items.some((item) => item !== undefined && !grants.knows(item.queue))) return home;
   const shards = new Set(pids.map((pid) => spread.routing.map.shardOfId(pid, home)));
   const widths = new Map<string, number>();
   for (const item of items) {

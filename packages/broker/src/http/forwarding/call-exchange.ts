@@ -1,6 +1,6 @@
 /** POST /internal/shards/N/call: another broker runs an operation in a shard that this one owns. */
 
-import { callType, decodeCall, encodeCall } from '../../cluster/transport/peer/call-encoding.ts';
+import { callType, decodeCall, encodeCall, scopedCallPrefix } from '../../cluster/transport/peer/call-encoding.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { isRefused } from '../../routing/called.ts';
 import { ownerMoved } from '../../routing/shard-owner.ts';
@@ -40,6 +40,7 @@ export class CallExchange extends BodyExchange {
     let sent: ShardCall & { readonly context?: Context };
     try {
       sent = this.isBinary() ? decodeCall(body) : JSON.parse(Buffer.from(body).toString());
+      if (sent.context?.scope !== undefined) sent = { ...sent, name: sent.name.slice(scopedCallPrefix.length) };
       if (!this.services.options.operations.has(sent.name))
         throw new Error(`unknown operation ${JSON.stringify(sent.name)}`);
     } catch (error) {

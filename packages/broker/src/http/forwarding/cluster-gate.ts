@@ -16,9 +16,10 @@ import type { Refusal } from '../../core/mod.ts';
 import { defaultTenantName } from '../../core/mod.ts';
 import type { ClusterNode } from '../../engine/mod.ts';
 import { ownerMoved, ShardOwner } from '../../routing/shard-owner.ts';
+import { entryRefusal } from '../access/authorize.ts';
 import { refuseAccess } from '../access/challenge.ts';
 import { anonymousCall } from '../access/enter.ts';
-import { type Identity, mayUse } from '../access/identity.ts';
+import type { Identity } from '../access/identity.ts';
 import { runForTenant, tenantWanted } from '../access/tenancy.ts';
 import type { Call, Route, Visit } from '../call.ts';
 import { exchangeByPath } from '../exchange/exchange.ts';
@@ -75,7 +76,7 @@ export class ClusterGate implements Cluster {
   }
 
   #route(visit: Visit, route: Route, identity: Identity | Refusal | null): void {
-    if (identity !== null && !('code' in identity) && mayUse(identity, route.access)) {
+    if (identity !== null && !('code' in identity) && entryRefusal(identity, route, visit) === null) {
       const call = { ...anonymousCall(visit), identity };
       const name = tenantWanted(call) ?? defaultTenantName;
       const caller = typeof name === 'string' ? visit.services.callerOf(name) : undefined;

@@ -1,5 +1,7 @@
 /** Who makes a request, as a text that goes along to the thread of his tenant's shard. */
+
 import type { Role } from '@lanemq/protocol';
+import { type GrantList, Grants } from '../../core/mod.ts';
 import type { Identity } from '../access/identity.ts';
 
 const texts = new WeakMap<Identity, string>();
@@ -7,26 +9,38 @@ const texts = new WeakMap<Identity, string>();
 export function senderText(identity: Identity): string {
   const known = texts.get(identity);
   if (known !== undefined) return known;
-  const text = JSON.stringify({ subject: identity.subject, roles: [...identity.roles] });
+  const text = JSON.stringify({
+    subject: identity.subject,
+    roles: [...identity.roles],
+    grants: identity.grants?.plain,
+  });
   texts.set(identity, text);
   return text;
 }
 
-/** Most tenants whose last sender is remembered. */
+/** Most senders that are remembered; then all are forgotten. */
 const rememberedMax = 10_000;
 
-/** Reads these texts. Consecutive requests of a tenant mostly have the same sender. */
+interface SentIdentity {
+  readonly subject: string | null;
+  readonly roles: readonly Role[];
+  readonly grants?: GrantList;
+}
+
+/** Reads these texts, each once. */
 export class Senders {
-  readonly #last = new Map<string, { readonly text: string; readonly identity: Identity }>();
+  readonly #known = new Map<string, Identity>();
 
   read(text: string, tenant: string): Identity {
-    const last = this.#last.get(tenant);
-    if (last?.text === text) return last.identity;
-    const { subject, roles } = JSON.parse(text) as { readonly subject: string | null; readonly roles: Role[] };
+    const key = text + tenant;
+    const known = this.#known.get(key);
+    if (known !== undefined) return known;
+    const { subject, roles, grants: sent } = JSON.parse(text) as SentIdentity;
+    const grants = sent && new Grants(sent);
     // The main thread ends requests whose token has ended.
-    const identity = { subject, roles: new Set(roles), tenant, expiresAtMs: Number.POSITIVE_INFINITY };
-    if (last === undefined && this.#last.size >= rememberedMax) this.#last.clear();
-    this.#last.set(tenant, { text, identity });
+    const identity = { subject, roles: new Set(roles), grants, tenant, expiresAtMs: Number.POSITIVE_INFINITY };
+    if (this.#known.size >= rememberedMax) this.#known.clear();
+    this.#known.set(key, identity);
     return identity;
   }
 }

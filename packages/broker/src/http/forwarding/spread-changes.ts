@@ -9,6 +9,8 @@ import { hasReadersRefusal } from '../../core/mod.ts';
 import { allMembersHave, awaitsMembers } from '../../engine/mod.ts';
 import { type Called, isRefused } from '../../routing/called.ts';
 import type { Coordinator, QueueChange } from '../../routing/coordinator.ts';
+import { scopedContext } from '../../routing/transport.ts';
+import { authorizeBody, scopeOf } from '../access/authorize.ts';
 import { isObject, type JsonObject, parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
 import type { OtherShards } from '../gates.ts';
 import { asksForSpread, configureBody, forShards } from '../operators/configure-body.ts';
@@ -87,6 +89,7 @@ export class ConfigureEverywhere extends SpreadChange {
     const sent = parseJson(body) as JsonObject;
     const { routing, tenant } = this.spread;
     const parsed = v.safeParse(configureBody, sent, { abortEarly: true });
+    if (parsed.success && !authorizeBody(this, parsed.output)) return;
     const { queue = '', options: { spread = 0 } = {} } = parsed.success
       ? forShards(parsed.output.request, routing.map.count)
       : {};
@@ -168,7 +171,7 @@ export class DeleteEverywhere extends SpreadChange {
     const { router, map } = this.spread.routing;
     const isForced = this.call.query.split('&').includes('force=true');
     const shards = isForced ? [] : this.spread.shards.filter((shard) => !router.isDown(shard));
-    const context = map.contextOf(this.spread.tenant);
+    const context = scopedContext(map.contextOf(this.spread.tenant), { scope: scopeOf(this.call) });
     const checks = await Promise.all(shards.map((shard) => router.call(shard, 'checkDelete', queue, context)));
     const readers = checks
       .filter(isRefused)

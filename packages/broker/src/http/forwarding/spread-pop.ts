@@ -87,7 +87,7 @@ function routedPop(
       ? changingWaitMs
       : waitMs;
   return new RoutedPop(spread.routing, {
-    key: `${queue}\n${group}${isByLabels ? labels : ''}`,
+    key: `${queue}\n${group}${isByLabels ? labels + (spread.call.identity.grants?.plain.list ?? '') : ''}`,
     isByLabels,
     shards: isByLabels ? spread.shards : spread.laneShards(queue),
     waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,

@@ -89,6 +89,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       this.failBody(scanned.message);
       return;
     }
+    if (!this.authorize(scanned.items)) return;
     const { placement, supervisor, traffic } = this.services;
     if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
     if (scanned.unread.length > 0) this.warnings = unreadWarnings(scanned.unread, pushFields);

@@ -89,6 +89,7 @@ class TransactionExchange extends BodyExchange implements Reply<Committed | Roll
       return;
     }
     const { items, unread, unknownStatuses } = scanned;
+    if (!this.authorize(items.request)) return;
     if (unread.length + unknownStatuses.length > 0) {
       this.warnings = [...unknownStatuses.map(statusWarning), ...unreadWarnings(unread, transactionFields)];
     }

@@ -1,7 +1,7 @@
 /** Reads an identity from the claims of a verified token. */
-import { limits, type Role, roles } from '@lanemq/protocol';
+import { grantsFault, grantsOfRole, limits, parseGrant, type Role, roles } from '@lanemq/protocol';
 import type { JWTPayload } from 'jose';
-import { tenantNameOf } from '../../core/mod.ts';
+import { Grants, tenantNameOf } from '../../core/mod.ts';
 import type { Identity } from '../mod.ts';
 
 /** Names under which a token tells what its holder may do. */
@@ -9,6 +9,8 @@ export interface ClaimNames {
   /** Claims that hold a role or a list of roles. A name with dots leads into objects, unless a claim has that very name. */
   readonly roleClaims: readonly string[];
   readonly tenantClaim: string;
+  /** Claim that holds grants, as a list or separated by spaces. Missing or empty: none does. */
+  readonly grantsClaim?: string;
   /** The provider's name of each role. */
   readonly roleNames: Readonly<Record<Role, string>>;
 }
@@ -41,13 +43,28 @@ export function identityOf(claims: JWTPayload, names: ClaimNames, ownId: string 
   if (tenant !== null && typeof tenant !== 'string')
     return `Bad token: its ${names.tenantClaim} is not a string or a list of one`;
   const given = new Set(names.roleClaims.flatMap((name) => rolesAt(claims, name)));
+  const held = roles.filter((role) => given.has(names.roleNames[role]));
+  const list = ownId === null ? grantsAt(claims, names) : grantsOfRole(claims['role']);
+  // A broker that does not read the grants would give such a token its whole role.
+  if (list.length > 0 && held.length > 0) return `Bad token: it has both grants and the role ${held[0]}`;
+  const fault = list.length > 0 ? grantsFault(list) : null;
+  if (fault !== null) return `Bad token: ${fault}`;
   return {
     subject: sub === undefined || sub === '' ? null : sub,
-    roles: new Set(roles.filter((role) => given.has(names.roleNames[role]))),
+    roles: new Set(held),
+    ...(list.length > 0 && { grants: new Grants({ list, partition: null }) }),
     tenant: tenant === null || tenant === '' ? null : tenantNameOf(tenant),
     expiresAtMs: exp === undefined ? Number.POSITIVE_INFINITY : Math.min(exp * 1000, latestMs),
     ownId,
   };
+}
+
+/** Other entries, such as the scope `openid` or the name of a role, are ignored. */
+function grantsAt(claims: object, { grantsClaim, roleNames }: ClaimNames): string[] {
+  const value = grantsClaim ? claimAt(claims, grantsClaim) : undefined;
+  const entries: unknown[] = typeof value === 'string' ? value.split(' ') : Array.isArray(value) ? value : [];
+  const texts = entries.filter((entry) => typeof entry === 'string');
+  return texts.filter((text) => parseGrant(text) !== null && !Object.values(roleNames).includes(text));
 }
 
 /** Unwraps a multivalued claim with one value. Keycloak's `organization` may also be an object keyed by alias. */

@@ -11,7 +11,8 @@ import { announce } from './token-notes.ts';
 type Warn = (text: string) => void;
 
 export interface TokenOrder {
-  readonly role: Role;
+  /** A role, or grants. */
+  readonly role: Role | readonly string[];
   /** null = the default tenant. */
   readonly tenant: string | null;
   readonly days: number;
@@ -37,7 +38,7 @@ export async function createToken(
   const row: TokenRow = {
     id,
     name: order.name ?? id,
-    role: order.role,
+    role: typeof order.role === 'string' ? order.role : (JSON.stringify(order.role) as TokenRow['role']),
     tenant: order.tenant,
     createdAt: new Date(nowMs).toISOString(),
     expiresAt: new Date(Date.now() + order.days * dayMs).toISOString(),

@@ -26,6 +26,8 @@ interface Replication {
 export class OwnTokens {
   readonly ledger: Ledger;
   readonly peers: PeerTokens;
+  /** Empty on a standalone broker. */
+  clusterToken = '';
   readonly #folder: TokenFolder;
   readonly #stored: StoredLedger;
   readonly #warn: Warn;
@@ -61,6 +63,7 @@ export class OwnTokens {
     await stored.load();
     const peers = await PeerTokens.open(folder, cluster?.token ?? '');
     const own = new OwnTokens(folder, stored, peers, warn);
+    own.clusterToken = cluster?.token ?? '';
     // The first start after an upgrade: this member's files overrule what the others remember of its gossip.
     if (cluster !== undefined && !stored.hasFile && peers.reports.size > 0) {
       peers.learn(cluster.url, { ...own.share(), ids: [] }, Date.now());

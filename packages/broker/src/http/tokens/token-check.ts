@@ -1,11 +1,14 @@
 /** Verifies a token: its signature, its times, its issuer and audience. */
+
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVerifyOptions, jwtVerify } from 'jose';
 import type { Refusal } from '../../core/mod.ts';
+import { issuedKeyId } from '../mod.ts';
 import { type ClaimNames, identityOf, ownClaims, type TokenIdentity } from './claims.ts';
 import { KeysUnavailable } from './key-set.ts';
 import { digestOf } from './ledger.ts';
 import type { OwnTokens } from './own-tokens.ts';
 import type { ProviderKeys } from './provider.ts';
+import { verifyShortLived } from './short-lived.ts';
 import { ownAlgorithm, ownKeyId } from './sign.ts';
 
 export interface CheckOptions {
@@ -61,8 +64,9 @@ export class TokenCheck {
 
   async run(token: string): Promise<TokenIdentity | Refusal> {
     try {
-      const isOwn = decodeProtectedHeader(token).kid === ownKeyId;
-      const identity = isOwn ? await this.#checkOwn(token) : await this.#checkForeign(token);
+      const { kid } = decodeProtectedHeader(token);
+      if (kid === issuedKeyId) return await verifyShortLived(this.#own, token);
+      const identity = kid === ownKeyId ? await this.#checkOwn(token) : await this.#checkForeign(token);
       return typeof identity === 'string' ? refused(identity) : identity;
     } catch (error) {
       if (error instanceof KeysUnavailable) {

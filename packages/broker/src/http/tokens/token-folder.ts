@@ -21,7 +21,11 @@ const keyBytes = 32;
 export interface TokenRow {
   readonly id: string;
   readonly name: string;
-  readonly role: Role;
+  /**
+   * A role, or the grants of a scoped token as JSON text. Release 0.4 takes that for an unknown role, which allows
+   * nothing, and signs the row to the same digest, so a rollback does not revoke the token.
+   */
+  readonly role: Role | `[${string}]`;
   readonly tenant: string | null;
   /** ISO times. */
   readonly createdAt: string;

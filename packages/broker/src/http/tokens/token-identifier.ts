@@ -2,14 +2,16 @@
  * Finds out who makes a request by its token. A verified token is remembered by its hash until it ends, so that later
  * requests with it pay for a hash and a look-up, not for a signature.
  */
+
 import { hash } from 'node:crypto';
 import { limits } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
-import type { Identifier, Identity } from '../mod.ts';
+import type { Identifier, Identity, TokenTerms } from '../mod.ts';
 import type { TokenIdentity } from './claims.ts';
 import type { KeySet } from './key-set.ts';
 import { type ClusterIdentity, OwnTokens } from './own-tokens.ts';
 import { ProviderKeys, type ProviderOptions } from './provider.ts';
+import { signShortLived } from './short-lived.ts';
 import { type CheckOptions, refused, revoked, TokenCheck } from './token-check.ts';
 
 /** Tokens that are remembered; beyond it the one that was verified first is forgotten, and verified again. */
@@ -134,6 +136,10 @@ export class TokenIdentifier implements Identifier {
     return end;
   }
 
+  issue(issuer: Identity, terms: TokenTerms): Promise<string> {
+    return signShortLived(this.own, issuer as TokenIdentity, terms);
+  }
+
   #forget(): void {
     this.#keySetChanges++;
     this.#remembered.clear();
@@ -143,10 +149,11 @@ export class TokenIdentifier implements Identifier {
   endOf(identity: Identity): Refusal | null {
     // A request to a public path has no token.
     if (!('ownId' in identity)) return null;
-    const { ownId, keyId, expiresAtMs } = identity as TokenIdentity;
+    const { ownId, keyId, issuedAtMs, expiresAtMs } = identity as TokenIdentity;
     if (keyId !== undefined && this.#keySet?.has(keyId) === false) return withdrawn;
     if (ownId !== null && !this.own.isValid(ownId)) return gone;
-    const graceMs = ownId === null ? this.#clockSkewMs : 0;
+    if (issuedAtMs !== undefined && issuedAtMs <= this.own.ledger.revokedUntilMs) return gone;
+    const graceMs = ownId === null && issuedAtMs === undefined ? this.#clockSkewMs : 0;
     return Date.now() < expiresAtMs + graceMs ? null : expired;
   }
 
@@ -158,6 +165,8 @@ export class TokenIdentifier implements Identifier {
     const changes = this.#keySetChanges;
     return this.#check.run(token).then((identity) => {
       this.#checksRunning--;
+      const end = 'issuedAtMs' in identity ? this.endOf(identity) : null;
+      if (end !== null) return end;
       // The key may have been withdrawn during the check.
       if (!('code' in identity) && changes === this.#keySetChanges) this.#remember(digest, identity);
       return identity;

@@ -420,6 +420,13 @@ export const optionTable = {
     default: 'roles',
     meaning: 'Claim that holds a list of roles. `scope` and `scp` may be space-separated.',
   },
+  jwtGrantsClaim: {
+    kind: 'text',
+    flag: '--jwt-grants-claim',
+    variable: 'LANEMQ_JWT_GRANTS_CLAIM',
+    default: '',
+    meaning: 'Claim that holds grants, as a list or separated by spaces, such as `scope`. Empty: JWTs have no grants.',
+  },
   jwtTenantClaim: {
     kind: 'text',
     flag: '--jwt-tenant-claim',

@@ -10,6 +10,7 @@ import { refreshMap } from '../refresh-map.ts';
 import type { Pending, Routing } from '../router.ts';
 import { changing, changingRefusal, type SpreadTenant, shardOfLane, shardsWithLanes } from '../shard-map.ts';
 import type { ShardTime } from '../shard-time.ts';
+import { scopedContext } from '../transport.ts';
 
 export { type Pending, Refused };
 
@@ -43,11 +44,13 @@ export class AskedShards {
   readonly engine: Engine;
   readonly #routing: Routing;
   readonly #tenant: SpreadTenant;
+  readonly #caller: Caller;
   readonly #audit: AuditNote | undefined;
 
   constructor(routing: Routing, tenant: SpreadTenant, caller: Caller, times: Times) {
     this.#routing = routing;
     this.#tenant = tenant;
+    this.#caller = caller;
     this.#audit = caller.audit;
     this.engine = routing.engine;
     this.times = times;
@@ -131,7 +134,7 @@ export class AskedShards {
     const { map, router } = this.#routing;
     const { peer } = operation;
     if (peer === undefined) throw new Error('an operation that other shards run needs a peer name');
-    const context = map.contextOf(this.#tenant);
+    const context = scopedContext(map.contextOf(this.#tenant), this.#caller);
     const note = audit && { facts: audit.facts, request: audit.request, isPart: audit.isPart, effects: audit.effects };
     const { answer, withdraw } = router.begin(shard, peer, argument, note ? { ...context, audit: note } : context);
     // A read is routed again whole. A write may be done in other shards, so only its refused part is repeated.

@@ -16,6 +16,8 @@ import {
   type DeadLetterRecord,
   findQueue,
   idText,
+  isKnown,
+  isListed,
   type LetterPlace,
   type Refusal,
   redriveIdIndex,
@@ -229,6 +231,11 @@ class RedriveJob {
   }
 }
 
+function isShown({ caller, request: { queue, target } }: RedriveJob, viewer: Caller): boolean {
+  const destination = (target.toAllGroups && target.queue) || queue;
+  return caller.tenant === viewer.tenant && isListed(viewer, queue) && isKnown(viewer, destination);
+}
+
 export class RedriveJobs {
   /** In order of their start; above `redrivesKept`, the oldest ended jobs of a tenant are forgotten. */
   readonly #jobs = new Map<string, RedriveJob>();
@@ -260,14 +267,14 @@ export class RedriveJobs {
   }
 
   /** Those of the caller's tenant, newest first. */
-  list({ tenant }: Caller): RedriveView[] {
-    const jobs = [...this.#jobs.values()].filter((job) => job.caller.tenant === tenant);
+  list(caller: Caller): RedriveView[] {
+    const jobs = [...this.#jobs.values()].filter((job) => isShown(job, caller));
     return jobs.map((job) => job.view()).reverse();
   }
 
-  #find(id: string, { tenant }: Caller): RedriveJob | undefined {
+  #find(id: string, caller: Caller): RedriveJob | undefined {
     const job = this.#jobs.get(id);
-    return job?.caller.tenant === tenant ? job : undefined;
+    return job !== undefined && isShown(job, caller) ? job : undefined;
   }
 
   get(id: string, caller: Caller): RedriveView | null {

@@ -14,7 +14,7 @@ import {
   type EphemeralQueueRow,
   limits,
 } from '@lanemq/protocol';
-import { type BrokerState, type Refusal, type Tenant, TenantNames } from '../../core/mod.ts';
+import { type BrokerState, isListed, type Refusal, type Tenant, TenantNames } from '../../core/mod.ts';
 import type {
   Caller,
   EphemeralAckItem,
@@ -529,10 +529,14 @@ export class EphemeralQueues implements EphemeralEngine {
 
   // What there is
 
-  queues({ tenant }: Caller): EphemeralQueueList {
+  queues(caller: Caller): EphemeralQueueList {
+    const { tenant } = caller;
     const { ephemeralQueues } = this.#state;
     const names = new Set([...ephemeralQueues.of(tenant).keys(), ...this.#queues.of(tenant).keys()]);
-    const queues = [...names].sort((a, b) => (a < b ? -1 : 1)).map((name) => this.#row(tenant, name));
+    const queues = [...names]
+      .filter((name) => isListed(caller, name))
+      .sort((a, b) => (a < b ? -1 : 1))
+      .map((name) => this.#row(tenant, name));
     return { queues, count: queues.length, cellBytes: this.#bytes };
   }
 

@@ -1,7 +1,7 @@
 /** How routes and filters appear in lists and details. */
 
 import type { FilteredGroup, LaneStanding } from '@lanemq/protocol';
-import { heldFromUs, type Queue } from '../../core/mod.ts';
+import { heldFromUs, isKnown, type Queue } from '../../core/mod.ts';
 import type { RouteReaderView, RouteView } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { walkStepRows } from '../loop/walk.ts';
@@ -36,7 +36,8 @@ export class RouteViews {
   summary(queue: Queue, oldest?: ReadonlyMap<Queue, number>): { readonly route?: RouteView } {
     const { route, readers, linkHolds, backfill } = queue;
     if (route === null && readers.length + linkHolds.length === 0) return {};
-    const { state, schedule, backfills } = this.#session;
+    const { context, state, schedule, backfills } = this.#session;
+    const isShown = ({ name }: Queue): boolean => isKnown(context, name);
     const expiredUs = state.timeline.expiredBefore(queue.completedUs, schedule.nowUs);
     const viewOf = (other: Queue, isHolder: boolean): RouteReaderView => {
       const names = { queue: other.name, ...(other.group !== null && { group: other.group }) };
@@ -47,14 +48,16 @@ export class RouteViews {
       return { ...names, oldestUs: Number.isFinite(sinceUs) ? sinceUs : 0, ...(isHolder && { holdsRetention }) };
     };
     const error = backfills.errorOf(queue);
-    const sources = route?.sources ?? [];
+    const sources = route?.sources.filter((each) => isShown(each.queue)) ?? [];
     return {
       route: {
         from: sources.map((each) => ({ queue: each.queue.name, where: each.text, conditions: each.where ?? [] })),
         partitionBy: route?.record.partitionBy ?? 'same',
         catchUp: backfill && { read: backfill.read, total: backfill.total, ...(error !== undefined && { error }) },
-        readers: readers.map((reader) => viewOf(reader, false)),
-        holders: this.#holdersOf(queue).map((holder) => viewOf(holder, true)),
+        readers: readers.filter(isShown).map((reader) => viewOf(reader, false)),
+        holders: this.#holdersOf(queue)
+          .filter(isShown)
+          .map((holder) => viewOf(holder, true)),
       },
     };
   }

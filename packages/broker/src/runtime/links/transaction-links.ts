@@ -98,7 +98,7 @@ export class TransactionLinks {
 
   #slotOf({ source }: SentLink): number {
     const { context } = this.#session;
-    if (typeof source === 'number') return findPartition(context, source);
+    if (typeof source === 'number') return findPartition(context, source, 'read');
     const queue = findQueue(context, source.queue)?.forGroup(source.group);
     return queue === undefined ? -1 : slotOfName(this.#session, queue, source.partition);
   }

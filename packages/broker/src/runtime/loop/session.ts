@@ -170,6 +170,7 @@ export class Session {
       ids: this.access,
       fanOut: pushFanOut(this),
       tenant: nobody,
+      scope: undefined,
       nowUs: 0,
     };
     this.context = context;

@@ -8,7 +8,14 @@
  * durable. A broken invariant ends the process: it must not guess.
  */
 
-import { defaultTenant, type Refusal, stalePlacement, tenantGone, unknownTenant } from '../../core/mod.ts';
+import {
+  defaultTenant,
+  type GrantScope,
+  type Refusal,
+  stalePlacement,
+  tenantGone,
+  unknownTenant,
+} from '../../core/mod.ts';
 import { FairQueue } from '../../platform/base/fair-queue.ts';
 import { Fifo } from '../../platform/base/fifo.ts';
 import type { ClockFacts } from '../../platform/ports/mod.ts';
@@ -59,6 +66,7 @@ export const nobody = -1;
 /** What changes in the context of decisions from one operation to the next. */
 interface MutableContext {
   tenant: number;
+  scope: GrantScope | undefined;
   nowUs: number;
 }
 
@@ -230,6 +238,7 @@ export class Turns {
     const nowUs = Math.max(this.#nowUs, state.lastStampUs + 1);
     this.#context.nowUs = nowUs;
     this.#context.tenant = tenant;
+    this.#context.scope = caller.scope;
     // What has ended by this operation's time has ended for all of it, whoever looks.
     if (schedule.deadlines.nextUs <= nowUs) schedule.advance(nowUs, turnLimits.deadlines);
     else schedule.nowUs = nowUs;
@@ -237,6 +246,7 @@ export class Turns {
     const recordsBefore = journal.recordCount;
     const result = audit === undefined ? operation.decide() : decideNoted(this.#session, operation, audit);
     this.#context.tenant = nobody;
+    this.#context.scope = undefined;
     if (isFenced) caller.isAdmitted = result === 'done' || result === 'parked' || journal.recordCount > recordsBefore;
     loader.decided(operation);
     // Blocks that were read for an operation stay until it is decided: each read brings the decision nearer.

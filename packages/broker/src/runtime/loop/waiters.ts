@@ -7,6 +7,7 @@
 import {
   type BrokerState,
   hasLimits,
+  isListed,
   type Labels,
   labelKey,
   labelKeysOf,
@@ -120,21 +121,32 @@ export class Waiters implements ReadyListener {
   }
 
   #wakeLabelled(subscription: Subscription): boolean {
-    const [waiters] = this.#labelledOf(subscription.queue, subscription.group);
-    if (waiters?.oldest) waiters.oldest.wokenFor = subscription;
-    return this.#wakeFirst(waiters);
+    const { queue, group } = subscription;
+    return this.#labelledOf(queue, group).some((waiters) => this.#wakeAllowed(waiters, queue, subscription));
+  }
+
+  /** Wakes the oldest pop whose token may consume the queue. */
+  #wakeAllowed(waiters: LinkedList<Waiter>, queue: Queue, wokenFor: Subscription | null): boolean {
+    for (const waiter of waiters) {
+      if (!isListed(waiter.caller, queue.name)) continue;
+      waiter.wokenFor = wokenFor;
+      this.remove(waiter);
+      waiter.wake();
+      return true;
+    }
+    return false;
   }
 
   /** A pop of each group registers it on the queue, which then wakes the others as needed. */
   labelsChanged(queue: Queue): void {
     for (const group of [...this.#labelled.of(queue.tenant).keys()]) {
-      for (const waiters of this.#labelledOf(queue, group)) this.#wakeFirst(waiters);
+      for (const waiters of this.#labelledOf(queue, group)) this.#wakeAllowed(waiters, queue, null);
     }
   }
 
   /** The names of the queues for which a pop waits. */
   queuesOf({ caller, labels, queueName }: Waiter): readonly string[] {
-    return labels === null ? [queueName] : queuesWith(this.#state, caller.tenant, labels).map(({ name }) => name);
+    return labels === null ? [queueName] : queuesWith(this.#state, caller, labels).map(({ name }) => name);
   }
 
   roomAgain(subscription: Subscription): void {

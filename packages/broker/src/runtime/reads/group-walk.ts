@@ -7,6 +7,7 @@ import {
   cursorBit,
   type DecisionContext,
   idLookup,
+  isVisible,
   type NeedsLoad,
   type Queue,
   type Refusal,
@@ -96,7 +97,7 @@ export abstract class GroupWalk<Outcome extends object | null> extends SlicedOpe
     const { queueByNumber, nextQueueNumber } = this.session.state;
     for (; this.queueNumber < nextQueueNumber; this.nextQueue()) {
       const queue = queueByNumber.get(this.queueNumber);
-      if (queue?.tenant === this.caller.tenant) return queue;
+      if (isVisible(this.caller, queue)) return queue;
     }
     return undefined;
   }

@@ -1,6 +1,14 @@
 /** What the reads of queues and partitions share. */
 
-import { type BrokerState, idText, partitionIdIndex, type Queue, queueIdIndex, type Schedule } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  type GrantScope,
+  idText,
+  partitionIdIndex,
+  type Queue,
+  queueIdIndex,
+  type Schedule,
+} from '../../core/mod.ts';
 import type { RouteViews } from '../links/route-views.ts';
 import type { Session } from '../loop/session.ts';
 import { walkStepRows } from '../loop/walk.ts';
@@ -10,6 +18,7 @@ export interface Sight {
   readonly state: BrokerState;
   /** Number of the tenant that asks: lists and sums leave out the queues of all others. */
   readonly tenant: number;
+  readonly scope?: GrantScope | undefined;
   readonly schedule: Schedule;
   readonly segmentCount: number;
   readonly routes?: RouteViews;
@@ -17,7 +26,7 @@ export interface Sight {
 
 /** Call it while an operation is being decided: only then is the tenant known. */
 export function sightOf({ state, schedule, store, context, routes }: Session): Sight {
-  return { state, tenant: context.tenant, schedule, segmentCount: store.segmentCount(), routes };
+  return { state, tenant: context.tenant, scope: context.scope, schedule, segmentCount: store.segmentCount(), routes };
 }
 
 /** Looks up the stamp of a record. */

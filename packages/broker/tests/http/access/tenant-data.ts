@@ -36,11 +36,14 @@ export class TenantClient {
   readonly #port: number;
   readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(port: number, number: number) {
+  constructor(port: number, number: number, token?: string) {
     this.word = `secret-${number}-`;
     this.#port = port;
     const digits = String(number).padStart(12, '0');
-    this.#headers = { 'x-queen-tenant': `7e7a2700-0000-4000-8000-${digits}`, 'content-type': 'application/json' };
+    const sender = token
+      ? { authorization: `Bearer ${token}` }
+      : { 'x-queen-tenant': `7e7a2700-0000-4000-8000-${digits}` };
+    this.#headers = { ...sender, 'content-type': 'application/json' };
   }
 
   call(method: string, path: string, body: object | null = null): Promise<RawAnswer> {

@@ -45,6 +45,7 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
       { kv: [{ op: 'get', ns: 'settings', key: 'a/b' }] },
     ],
   }),
+  'POST /api/v1/tokens': () => ({ grants: ['read:orders'] }),
   'POST /api/v1/raft/hand-over': () => ({}),
   'POST /api/v1/configure': () => ({ queue: 'orders', options: { leaseTime: 7 } }),
   'POST /api/v1/consumer-groups/positions': () => ({ ...group, entries: [entry] }),

@@ -8,6 +8,9 @@
 
 export const callType = 'application/x-lanemq-call';
 
+/** Precedes the name of a call for a scoped token, so that a broker that would ignore the scope rejects the call. */
+export const scopedCallPrefix = 'scoped:';
+
 const arrayTypes = {
   u8: Uint8Array,
   u16: Uint16Array,

@@ -2,7 +2,7 @@
 import { errorTable } from '@lanemq/protocol';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from '../../../routing/transport.ts';
 import type { ForwardedRequest, ForwardedResponse, HttpTransport } from '../forwarded.ts';
-import { callType, decodeCall, encodeCall } from './call-encoding.ts';
+import { callType, decodeCall, encodeCall, scopedCallPrefix } from './call-encoding.ts';
 import type { PeerClient } from './peer-client.ts';
 import { answerHeaders, internalPath, refusalOf, shardHeaders } from './peer-headers.ts';
 import type { PeerAnswer, PeerRequest } from './plain-client.ts';
@@ -19,6 +19,12 @@ const plainCalls: ReadonlySet<string> = new Set([
   'handOver',
   'remove',
 ]);
+
+const notUpgraded = {
+  ok: false,
+  code: 'retry',
+  message: 'a scoped token needs every member of the cluster to be upgraded',
+};
 
 export class PeerTransport implements HttpTransport {
   readonly kind = 'peer';
@@ -43,7 +49,10 @@ export class PeerTransport implements HttpTransport {
 
   call(context: Context, { name, argument }: ShardCall, sink: Sink<CallResult>): Cancel {
     const isPlain = plainCalls.has(name);
-    const body = isPlain ? Buffer.from(JSON.stringify({ name, argument })) : encodeCall({ name, argument, context });
+    const sentName = context.scope === undefined ? name : scopedCallPrefix + name;
+    const body = isPlain
+      ? Buffer.from(JSON.stringify({ name, argument }))
+      : encodeCall({ name: sentName, argument, context });
     const headers = ['Content-Type', isPlain ? 'application/json' : callType, 'Content-Length', String(body.length)];
     const answered = ({ status, body: pieces }: ForwardedResponse): void => {
       const bytes = Buffer.concat(pieces);
@@ -52,6 +61,7 @@ export class PeerTransport implements HttpTransport {
         const value = isPlain || status !== 200 ? JSON.parse(bytes.toString()) : decodeCall(bytes);
         if (status !== 200 && !Object.hasOwn(errorTable, value.code)) throw new Error('no error code');
         result = status === 200 ? value : { result: { ok: false, code: value.code, message: value.error } };
+        if (sentName !== name && status === 400) result = { result: notUpgraded };
       } catch {
         sink.failed('unknown', `${this.#url} sent an invalid response with status ${status}`);
         return;

@@ -1,0 +1,128 @@
+/** The grants of a scoped token, and the part of a tenant's queues that they show to one request. */
+import { type GrantAction, matchesPattern, parseGrant } from '@lanemq/protocol';
+import type { BrokerState } from './state/broker-state.ts';
+import type { Queue } from './state/queue.ts';
+
+/** Grants as they travel between threads and brokers. */
+export interface GrantList {
+  readonly list: readonly string[];
+  /** Pattern of the only partitions that they apply to; null = all. */
+  readonly partition: string | null;
+}
+
+class Patterns {
+  readonly names = new Set<string>();
+  readonly prefixes: string[] = [];
+
+  add(pattern: string): void {
+    if (pattern.endsWith('*')) this.prefixes.push(pattern.slice(0, -1));
+    else this.names.add(pattern);
+  }
+
+  has(name: string): boolean {
+    if (this.names.has(name)) return true;
+    for (const prefix of this.prefixes) if (name.startsWith(prefix)) return true;
+    return false;
+  }
+}
+
+/** Longest name that a refusal repeats. */
+const shownLengthMax = 200;
+
+export class Grants {
+  readonly plain: GrantList;
+  readonly #patterns = new Map<GrantAction, Patterns>();
+
+  /** Ignores texts that are not grants. */
+  constructor(plain: GrantList) {
+    this.plain = plain;
+    for (const { action, pattern } of plain.list.flatMap((text) => parseGrant(text) ?? [])) {
+      this.#add(action, pattern);
+      if (action === 'consume' || action === 'manage') this.#add('read', pattern);
+    }
+  }
+
+  #add(action: GrantAction, pattern: string): void {
+    if (!this.#patterns.has(action)) this.#patterns.set(action, new Patterns());
+    this.#patterns.get(action)?.add(pattern);
+  }
+
+  /** Without `partition`, the action is on the whole queue. A pattern as `name` asks for every name that it matches. */
+  allows(action: GrantAction, name: string, partition?: string): boolean {
+    const only = this.plain.partition;
+    if (only !== null && (partition === undefined || !matchesPattern(only, partition))) return false;
+    return this.#patterns.get(action)?.has(name) === true;
+  }
+
+  /** Like `allows`, but describes the grant that is missing; null = none is. */
+  missing(action: GrantAction, name: string, partition?: string): string | null {
+    if (this.allows(action, name, partition)) return null;
+    const grant = `the grant ${action}:${name.slice(0, shownLengthMax)}`;
+    if (this.plain.partition === null) return grant;
+    return `${grant} for ${partition === undefined ? 'all partitions' : `the partition ${partition.slice(0, shownLengthMax)}`}`;
+  }
+
+  /** Like `missing`, for a request that needs the action on anything at all. */
+  missingAny(action: GrantAction): string | null {
+    if (this.plain.partition !== null) return `a ${action} grant for all partitions`;
+    return this.#patterns.has(action) ? null : `a ${action} grant`;
+  }
+
+  /** True if any grant is about this queue, so that its holder may learn of it. */
+  knows(queue: string): boolean {
+    return this.#patterns.get('read')?.has(queue) === true || this.#patterns.get('push')?.has(queue) === true;
+  }
+
+  patternsOf(action: GrantAction): { readonly names: ReadonlySet<string>; readonly prefixes: readonly string[] } {
+    return this.#patterns.get(action) ?? new Patterns();
+  }
+}
+
+/**
+ * Limits what one request finds in a shard. The names in it have been authorised before; lists and IDs, which only the
+ * state can resolve, reach the queues on which the token has `action`.
+ */
+export interface GrantScope {
+  readonly grants: Grants;
+  readonly action: GrantAction;
+  /** Set when an ID belonged to a queue out of reach, for the audit log. */
+  missed: string | null;
+}
+
+export interface Viewer {
+  readonly tenant: number;
+  /** Missing unless the token is scoped. */
+  readonly scope?: GrantScope | undefined;
+}
+
+export function isListed({ scope }: Pick<Viewer, 'scope'>, name: string): boolean {
+  return scope === undefined || scope.grants.allows(scope.action, name);
+}
+
+/** True if a response may name this queue, which is connected to the one that was asked for. */
+export function isKnown({ scope }: Pick<Viewer, 'scope'>, queue: string): boolean {
+  return scope === undefined || scope.grants.knows(queue);
+}
+
+/** True if the queue belongs in the viewer's lists. */
+export function isVisible(viewer: Viewer, queue: Queue | undefined): boolean {
+  return queue?.tenant === viewer.tenant && isListed(viewer, queue.name);
+}
+
+export function visibleQueues(viewer: Viewer & { readonly state: BrokerState }): Iterable<Queue> {
+  const all = viewer.state.queues.of(viewer.tenant).values();
+  return viewer.scope === undefined ? all : [...all].filter(({ name }) => isListed(viewer, name));
+}
+
+/** True if an ID in this queue resolves for the viewer. One that does not is treated like an unknown ID. */
+export function isReachable(
+  { tenant, scope }: Viewer,
+  queue: Pick<Queue, 'tenant' | 'name'> | undefined,
+  action?: GrantAction,
+): boolean {
+  if (queue?.tenant !== tenant) return false;
+  if (scope === undefined) return true;
+  const missing = scope.grants.missing(action ?? scope.action, queue.name);
+  scope.missed ??= missing;
+  return missing === null;
+}

@@ -1,0 +1,49 @@
+/**
+ * Decides whether a caller may make a request, by the route's row: its access level for roles, and its `GrantRule` for
+ * scoped tokens. Names in the URL are checked before routing, and names in the body as soon as it is parsed. Lists and
+ * IDs are limited in the shard, by the `GrantScope` of the caller.
+ */
+import { rolesByAccess } from '@lanemq/protocol';
+import type { GrantScope, Refusal } from '../../core/mod.ts';
+import type { Call, Route, Visit } from '../call.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { refuseAccess } from './challenge.ts';
+import { type Identity, mayUse, scopeDenied } from './identity.ts';
+
+const rolesOnly: Refusal = {
+  ok: false,
+  code: 'scope_denied',
+  message: 'no grant allows this route: it needs a token with a role',
+};
+
+/** Why the caller must not enter the route; null = it may. */
+export function entryRefusal(identity: Identity, { access, grant }: Route, visit: Visit): Refusal | null {
+  if (mayUse(identity, access)) return null;
+  const { grants, roles } = identity;
+  if (grants !== undefined) {
+    if (grant === undefined) return rolesOnly;
+    const missing = grant.url(visit, grants);
+    return missing === null ? null : scopeDenied(missing);
+  }
+  const needed = (rolesByAccess[access] ?? []).join(' or ');
+  const had = roles.size === 0 ? 'no role' : `the role ${[...roles].join(', ')}`;
+  return {
+    ok: false,
+    code: 'forbidden',
+    message: `Insufficient permissions: the request needs the role ${needed}, and the token gives ${had}`,
+  };
+}
+
+/** Checks the names in a parsed body. False: the request has been refused. */
+export function authorizeBody(exchange: Exchange, body: unknown): boolean {
+  const { grant, identity } = exchange.call;
+  const missing = identity.grants && grant?.body?.(body as never, identity.grants);
+  if (!missing) return true;
+  refuseAccess(exchange, scopeDenied(missing));
+  return false;
+}
+
+/** What lists and IDs reach in the shard; undefined = all of the tenant. */
+export function scopeOf({ identity: { grants }, grant }: Call): GrantScope | undefined {
+  return grants && { grants, action: grant?.action ?? 'manage', missed: null };
+}

@@ -1,0 +1,222 @@
+/** The SDK with the narrowest grants, and short-lived tokens. tests/e2e/grants-routes.test.ts covers each route. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { createHmac } from 'node:crypto';
+import { after, before, it } from 'node:test';
+import { promisify } from 'node:util';
+import { LaneClient } from '@lanemq/client';
+import type * as tokens from '../../packages/broker/src/http/tokens/issued-tokens.ts';
+import { brokerModule } from '../e2e/broker-module.ts';
+import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+
+const { createToken, revokeTokens } = await brokerModule<typeof tokens>('http/tokens/issued-tokens.js');
+const secret = 's'.repeat(32);
+const origin = 'https://app.example';
+const denied = { code: 'scope_denied', status: 403 };
+const clients: LaneClient[] = [];
+let broker: BrokerProcess;
+let admin: LaneClient;
+
+function clientFor(bearerToken: string): LaneClient {
+  clients.push(new LaneClient({ url: broker.url, bearerToken, logger: null }));
+  return clients[clients.length - 1];
+}
+
+async function tokenWith(role, name: string | null = null): Promise<string> {
+  return (await createToken(broker.dataFolder, { role, name, tenant: null, days: 1 })).token;
+}
+
+const clientWith = async (...grants: string[]) => clientFor(await tokenWith(grants));
+const lanemq = (words: string[], token = '') =>
+  promisify(execFile)(process.execPath, [brokerMain, ...words], {
+    env: { ...process.env, LANEMQ_URL: broker.url, LANEMQ_TOKEN: token },
+  });
+const refusals = async () =>
+  (await admin.admin.getAuditLog()).entries.filter(({ outcome }) => outcome === 'scope_denied');
+
+function jwt(claims: object): string {
+  const parts = [{ alg: 'HS256' }, { exp: Math.floor(Date.now() / 1000) + 600, ...claims }];
+  const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+  return `${signed}.${createHmac('sha256', secret).update(signed).digest('base64url')}`;
+}
+
+before(async () => {
+  broker = await BrokerProcess.pooled({
+    args: ['--auth', 'tokens', '--jwt-grants-claim', 'scope', '--allowed-origins', origin],
+    env: { LANEMQ_JWT_SECRET: secret },
+  });
+  admin = clientFor(await tokenWith('admin'));
+});
+after(async () => {
+  await Promise.all(clients.map((client) => client.close()));
+  await broker.dispose();
+});
+
+it('pushes, consumes, filters, locks and streams without a single refusal', async () => {
+  const producer = await clientWith('push:in');
+  const worker = await clientWith('consume:in', 'consume:later', 'push:out', 'keys:job');
+  await worker.queue('later').group('g').where('data.n = 1').pop();
+  await producer
+    .queue('in')
+    .partition('a')
+    .pushMany([{ data: { n: 1 } }, { data: { n: 2 } }]);
+  const lock = worker.lock('job', { ttl: '1m' });
+  await lock.acquire();
+  const [first] = await worker.queue('in').group('tx').subscriptionMode('all').pop();
+  await worker.renew(first);
+  await worker
+    .transaction().guard(lock).ack(first).push(worker.queue('out'), 1).commit();
+  await lock.release();
+  const seen: unknown[] = [];
+  await worker
+    .queue('in')
+    .group('plain')
+    .subscriptionMode('all')
+    .limit(2)
+    .each()
+    .consume(async (message) => {
+      await message.trace({ data: {} });
+      seen.push(message.data);
+    });
+  assert.deepEqual(seen, [{ n: 1 }, { n: 2 }]);
+  const running = await worker
+    .stream('in')
+    .map(({ data }) => data)
+    .to('out')
+    .run({ queryId: 'copy', subscriptionMode: 'all' });
+  await until(async () => (await admin.admin.getQueue('out')).totals.total === 3);
+  await running.stop();
+  assert.deepEqual(await refusals(), []);
+});
+
+it('fails only the refused one of merged calls', async () => {
+  const client = await clientWith('push:merged', 'keys:a');
+  const results = await Promise.allSettled([
+    ...['merged', 'payroll', 'merged'].map((queue) => client.queue(queue).push(1)),
+    ...['merged', 'payroll'].map((queue) =>
+      client
+        .transaction().push(client.queue(queue), 1).commit(),
+    ),
+    ...['a', 'b'].map((namespace) => client.kv.put(namespace, 'k', 1, { forever: true })),
+  ]);
+  assert.deepEqual(
+    results.map((result) => (result.status === 'rejected' ? result.reason.code : 'ok')),
+    ['ok', 'scope_denied', 'ok', 'ok', 'scope_denied', 'ok', 'scope_denied'],
+  );
+  assert.equal((await admin.admin.getQueue('merged')).totals.total, 3);
+});
+
+it('wakes the namespace worker that may consume the queue', async () => {
+  const queues = ['ns.a', 'ns.b'];
+  const pops = [];
+  for (const queue of queues) {
+    await admin.queue(queue).namespace('ns').create();
+    pops.push(
+      (await clientWith(`consume:${queue}`)).queue().namespace('ns').group('g').wait(true).timeoutMillis(120_000).pop(),
+    );
+    await until(async () => (await admin.admin.listConsumers({ queue })).consumers.length > 0);
+  }
+  for (const index of [1, 0]) {
+    await admin.queue(queues[index]).push(index);
+    assert.deepEqual(
+      (await pops[index]).map(({ data }) => data),
+      [index],
+    );
+  }
+});
+
+it('pages through its own locks only', async () => {
+  for (const name of ['l.a', 'l.b1', 'l.b2', 'l.c', 'l.d']) await admin.lock(name, { ttl: '1h' }).acquire();
+  const client = await clientWith('keys:l.d', 'keys:l.b*', 'keys:l.b1');
+  const names: string[] = [];
+  for (let after: string | null | undefined; after !== null; ) {
+    const page = await client.admin.listLocks({ limit: 1, after });
+    names.push(...page.locks.map(({ name }) => name));
+    after = page.nextAfter;
+  }
+  assert.deepEqual(names, ['l.b1', 'l.b2', 'l.d']);
+});
+
+it('reads grants from OAuth scopes, and rejects a JWT that also has a role', async () => {
+  const client = clientFor(jwt({ scope: 'openid push:jwt.*' }));
+  assert.deepEqual((await client.admin.whoAmI()).grants, ['push:jwt.*']);
+  await client.queue('jwt.a').push(1);
+  await assert.rejects(async () => client.queue('jwt.a').pop(), denied);
+  await assert.rejects(clientFor(jwt({ scope: ['push:a'], role: 'admin' })).admin.whoAmI(), /both grants and the role/);
+  const { expiresAt } = await client.issueToken({ grants: ['push:jwt.a'], ttlSeconds: 3600 });
+  assert.equal(expiresAt, (await client.admin.whoAmI()).expiresAt);
+});
+
+it('issues only a subset of its rights, limited to partitions', async () => {
+  const issuer = await clientWith('push:chat.*', 'consume:chat.a');
+  for (const grant of ['push:chat*', 'read:chat.*'])
+    await assert.rejects(issuer.issueToken({ grants: [grant] }), denied);
+  for (const body of [
+    { grants: ['consume:chat.a'] },
+    { grants: [] },
+    { grants: ['read:chat.a'], ttlSeconds: 3601 },
+    { grants: ['read:chat.a'], partition: 'a*b' },
+  ]) {
+    await assert.rejects(issuer.issueToken(body), { status: 400 });
+  }
+  await assert.rejects(clientFor(await tokenWith('read-only')).issueToken({ grants: ['push:a'] }), denied);
+  const device = clientFor(
+    (await issuer.issueToken({ grants: ['push:chat.a', 'read:chat.a'], partition: 'acme:*' })).token,
+  );
+  const queue = device.queue('chat.a');
+  await queue.partition('acme:1').push(1);
+  assert.equal((await device.admin.peek('chat.a', 'acme:1')).records.length, 1);
+  for (const call of [
+    () =>
+      queue.pushMany([
+        { data: 1, partition: 'acme:1' },
+        { data: 1, partition: 'other' },
+      ]),
+    () => device.admin.peek('chat.a', 'other'),
+    () => device.admin.getQueue('chat.a'),
+    () => device.admin.listMessages({ queue: 'chat.a', partition: 'acme:1' }),
+    () => device.issueToken({ grants: ['read:chat.a'], partition: 'acme:1' }),
+  ]) {
+    await assert.rejects(async () => call(), denied);
+  }
+});
+
+it('streams events to another origin with the token in the URL, until the issuer is revoked', async () => {
+  const issuer = await tokenWith(['read:feed'], 'site');
+  await admin
+    .queue('feed')
+    .partition('p')
+    .push('hello');
+  const { token } = await clientFor(issuer).issueToken({ grants: ['read:feed'], partition: 'p' });
+  const open = (partition: string, sent: string) =>
+    fetch(`${broker.url}/api/v1/resources/queues/feed/partitions/${partition}/events?access_token=${sent}&from=all`, {
+      headers: { origin, accept: 'text/event-stream' },
+    });
+  const [stream, other, longLived] = [await open('p', token), await open('q', token), await open('p', issuer)];
+  assert.deepEqual([stream.status, other.status, longLived.status], [200, 403, 400]);
+  assert.equal(stream.headers.get('access-control-allow-origin'), origin);
+  await revokeTokens(broker.dataFolder, { token: 'site' });
+  assert.match(await stream.text(), /hello/);
+  assert.equal((await open('p', token)).status, 401);
+  assert.doesNotMatch(JSON.stringify(await admin.admin.getAuditLog()) + broker.output, /eyJ/);
+});
+
+it('creates a token with the most grants from the command line, and shows only its queues', async () => {
+  const create = (count: number) =>
+    lanemq([
+      'token',
+      'create',
+      '--data',
+      broker.dataFolder,
+      ...Array.from({ length: count }, (_, i) => `--grant=read:${String(i).padEnd(57, '-')}`).slice(1),
+      '--grant',
+      'read:feed',
+    ]);
+  await assert.rejects(create(129), /1 to 128 grants/);
+  const token = (await create(128)).stdout.trim();
+  assert.match((await lanemq(['whoami', '--output', 'table'], token)).stdout, /read:feed/);
+  assert.equal(JSON.parse((await lanemq(['status', '--output', 'json'], token)).stdout).queues, 1);
+  const listed = JSON.parse((await lanemq(['token', 'list', '--data', broker.dataFolder, '--json'])).stdout).at(-1);
+  assert.deepEqual([listed.role, listed.grants.length], [null, 128]);
+});
