@@ -56,17 +56,16 @@ after(async () => {
 it('pushes, consumes, filters, locks and streams without a single refusal', async () => {
   const producer = await clientWith('push:in');
   const worker = await clientWith('consume:in', 'consume:later', 'push:out', 'keys:job');
-  await worker.queue('later').group('g').where('data.n = 1').pop();
+  await worker.queue('later').group('g').where('data.n = 1').wait(false).pop();
   await producer
     .queue('in')
     .partition('a')
-    .pushMany([{ data: { n: 1 } }, { data: { n: 2 } }]);
+    .pushMany([{ value: { n: 1 } }, { value: { n: 2 } }]);
   const lock = worker.lock('job', { ttl: '1m' });
   await lock.acquire();
   const [first] = await worker.queue('in').group('tx').subscriptionMode('all').pop();
   await worker.renew(first);
-  await worker
-    .transaction().guard(lock).ack(first).push(worker.queue('out'), 1).commit();
+  await worker.transaction().guard(lock).ack(first).push(worker.queue('out'), 1).commit();
   await lock.release();
   const seen: unknown[] = [];
   await worker
@@ -94,10 +93,7 @@ it('fails only the refused one of merged calls', async () => {
   const client = await clientWith('push:merged', 'keys:a');
   const results = await Promise.allSettled([
     ...['merged', 'payroll', 'merged'].map((queue) => client.queue(queue).push(1)),
-    ...['merged', 'payroll'].map((queue) =>
-      client
-        .transaction().push(client.queue(queue), 1).commit(),
-    ),
+    ...['merged', 'payroll'].map((queue) => client.transaction().push(client.queue(queue), 1).commit()),
     ...['a', 'b'].map((namespace) => client.kv.put(namespace, 'k', 1, { forever: true })),
   ]);
   assert.deepEqual(
@@ -170,8 +166,8 @@ it('issues only a subset of its rights, limited to partitions', async () => {
   for (const call of [
     () =>
       queue.pushMany([
-        { data: 1, partition: 'acme:1' },
-        { data: 1, partition: 'other' },
+        { value: 1, partition: 'acme:1' },
+        { value: 1, partition: 'other' },
       ]),
     () => device.admin.peek('chat.a', 'other'),
     () => device.admin.getQueue('chat.a'),
@@ -184,10 +180,7 @@ it('issues only a subset of its rights, limited to partitions', async () => {
 
 it('streams events to another origin with the token in the URL, until the issuer is revoked', async () => {
   const issuer = await tokenWith(['read:feed'], 'site');
-  await admin
-    .queue('feed')
-    .partition('p')
-    .push('hello');
+  await admin.queue('feed').partition('p').push('hello');
   const { token } = await clientFor(issuer).issueToken({ grants: ['read:feed'], partition: 'p' });
   const open = (partition: string, sent: string) =>
     fetch(`${broker.url}/api/v1/resources/queues/feed/partitions/${partition}/events?access_token=${sent}&from=all`, {

@@ -24,7 +24,9 @@ async function call({ url }: BrokerProcess, token: string, path: string, json?: 
   return { status: response.status, text: await response.text() };
 }
 
-const itemsOf = (queue: string) => ({ items: [...'abcdefgh'].map((partition) => ({ queue, partition, payload: queue })) });
+const itemsOf = (queue: string) => ({
+  items: [...'abcdefgh'].map((partition) => ({ queue, partition, payload: queue })),
+});
 const issue = async (broker: BrokerProcess, token: string) =>
   JSON.parse((await call(broker, token, 'tokens', { grants: ['push:ocr'] })).text).token;
 
@@ -32,7 +34,11 @@ async function expectNoPayroll(broker: BrokerProcess, token: string): Promise<vo
   for (const path of ['resources/queues', 'messages', 'consumer-groups', 'find?text=pay']) {
     assert.doesNotMatch((await call(broker, token, path)).text, /payroll/, path);
   }
-  for (const [path, json] of [['pop/queue/payroll'], ['push', itemsOf('payroll')], ['configure', { queue: 'payroll' }]]) {
+  for (const [path, json] of [
+    ['pop/queue/payroll'],
+    ['push', itemsOf('payroll')],
+    ['configure', { queue: 'payroll' }],
+  ]) {
     assert.match(String((await call(broker, token, path, json)).status), /^40[13]$/, path);
   }
 }
@@ -53,9 +59,13 @@ test('a mixed cluster never widens a token, and an upgraded one serves it', { sk
     assert.equal((await call(newer, admin, 'push', itemsOf(queue))).status, 201);
   }
   assert.match((await call(newer, scoped, 'messages')).text, /needs every member of the cluster to be upgraded/);
-  for (const leaders of [[0, 1], [1, 0]]) {
+  for (const leaders of [
+    [0, 1],
+    [1, 0],
+  ]) {
     await arrange(leaders);
-    for (const broker of cluster.brokers) for (const token of [scoped, shortLived]) await expectNoPayroll(broker, token);
+    for (const broker of cluster.brokers)
+      for (const token of [scoped, shortLived]) await expectNoPayroll(broker, token);
   }
 
   older.main = brokerMain;
@@ -67,7 +77,10 @@ test('a mixed cluster never widens a token, and an upgraded one serves it', { sk
     await expectNoPayroll(broker, scoped);
   }
   await call(older, scoped, 'push', itemsOf('at-follower'));
-  await until(async () => (await call(newer, admin, 'audit')).text.includes('push:at-follower'), 'the refusal is audited');
+  await until(
+    async () => (await call(newer, admin, 'audit')).text.includes('push:at-follower'),
+    'the refusal is audited',
+  );
   await revokeTokens(newer.dataFolder, { token: 'ocr' });
   await until(async () => (await call(older, shortLived, 'whoami')).status === 401, 'it ends with its issuer');
 });
@@ -78,7 +91,10 @@ test('a rollback refuses scoped tokens, which work again after the upgrade', asy
   await call(broker, await create(broker, 'admin', 'admin'), 'push', itemsOf('payroll'));
   const scoped = await create(broker, ['push:ocr'], 'ocr');
   const all = [scoped, await issue(broker, scoped)];
-  for (const [main, statuses] of [[releaseMain, [403, 401]], [brokerMain, [201, 201]]]) {
+  for (const [main, statuses] of [
+    [releaseMain, [403, 401]],
+    [brokerMain, [201, 201]],
+  ]) {
     broker.main = main;
     await broker.restart();
     for (const [index, token] of all.entries()) {
