@@ -1,6 +1,6 @@
 /** All cases by name. The `id` of a case is an alias. */
 import { backlog } from './cases/backlog.ts';
-import { baseline } from './cases/baseline.ts';
+import { baseline, scopedTokens } from './cases/baseline.ts';
 import { batchedPushes } from './cases/batched-pushes.ts';
 import type { BenchCase } from './cases/case.ts';
 import { cluster } from './cases/cluster.ts';
@@ -84,6 +84,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...syncedScatter, name: 'scattered-vs-redis', summary: 'server CPU for scattered batches, beside Redis Streams' },
   { ...embeddedStart, name: 'embedded-start', summary: 'start-up time, disk use and package size of startBroker()' },
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
+  { ...scopedTokens, name: 'grants', summary: 'broker CPU with a scoped token, beside a role' },
   { ...severalShards, name: 'shards', summary: 'one shard beside three' },
   {
     ...spreadCluster,

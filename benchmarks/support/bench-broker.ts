@@ -118,7 +118,7 @@ async function startChild(options: BrokerOptions, dataFolder: string): Promise<B
   return child;
 }
 
-function createToken(dataFolder: string): string {
-  const args = [brokerEntry, 'token', 'create', '--data', dataFolder, '--role', 'admin'];
+export function createToken(dataFolder: string, rights: readonly string[] = ['--role', 'admin']): string {
+  const args = [brokerEntry, 'token', 'create', '--data', dataFolder, ...rights];
   return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
 }

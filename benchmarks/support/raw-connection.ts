@@ -127,8 +127,8 @@ export function openConnections(port: number, count: number): Promise<RawConnect
 let fields = 'Host: 127.0.0.1\r\n';
 
 /** From now on every request that is made carries this token. */
-export function authorize(token: string): void {
-  fields = `Host: 127.0.0.1\r\nAuthorization: Bearer ${token}\r\n`;
+export function authorize(token: string | null): void {
+  fields = `Host: 127.0.0.1\r\n${token === null ? '' : `Authorization: Bearer ${token}\r\n`}`;
 }
 
 /** A request without a body, ready to send. `accepts`: the type of answer that is preferred to JSON. */

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { createHmac } from 'node:crypto';
 import { after, before, it } from 'node:test';
 import { promisify } from 'node:util';
-import { LaneClient } from '@lanemq/client';
+import { LaneClient, Stream } from '@lanemq/client';
 import type * as tokens from '../../packages/broker/src/http/tokens/issued-tokens.ts';
 import { brokerModule } from '../e2e/broker-module.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
@@ -79,10 +79,9 @@ it('pushes, consumes, filters, locks and streams without a single refusal', asyn
       seen.push(message.data);
     });
   assert.deepEqual(seen, [{ n: 1 }, { n: 2 }]);
-  const running = await worker
-    .stream('in')
+  const running = await Stream.from(worker.queue('in'))
     .map(({ data }) => data)
-    .to('out')
+    .to(worker.queue('out'))
     .run({ queryId: 'copy', subscriptionMode: 'all' });
   await until(async () => (await admin.admin.getQueue('out')).totals.total === 3);
   await running.stop();

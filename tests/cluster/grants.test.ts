@@ -49,7 +49,8 @@ test('a mixed cluster never widens a token, and an upgraded one serves it', { sk
   const older = await cluster.addBroker(undefined, undefined, releaseMain);
   const [newer] = cluster.brokers;
   const admin = await create(newer, 'admin', 'admin');
-  const scoped = await create(newer, ['push:ocr', 'consume:ocr'], 'ocr');
+  const filler = Array.from({ length: 126 }, (_, i) => `read:${String(i).padEnd(58, '-')}`);
+  const scoped = await create(newer, ['push:ocr', 'consume:ocr', ...filler], 'ocr');
   const shortLived = await issue(newer, scoped);
   const arrange = (leaders: number[]) => cluster.arrange(leaders, { authorization: `Bearer ${admin}` });
   await arrange([0, 1]);

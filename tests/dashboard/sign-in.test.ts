@@ -2,21 +2,21 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { it } from 'node:test';
+import { LaneClient } from '@lanemq/client';
 import { brokerMain } from '../e2e/broker-process.ts';
 import { withoutBrowser } from '../e2e/chromium.ts';
 import { until } from '../e2e/clock.ts';
 import { Stage } from './stage.ts';
 
 /** Creates a token and waits until the running broker accepts it. */
-async function tokenFor(role: string, { broker }: Stage): Promise<string> {
+async function tokenFor(rights: string, { broker }: Stage): Promise<string> {
   const { stdout } = spawnSync(process.execPath, [
     brokerMain,
     'token',
     'create',
     '--data',
     broker.dataFolder,
-    '--role',
-    role,
+    ...rights.split(' '),
   ]);
   const token = String(stdout).trim();
   const headers = { authorization: `Bearer ${token}`, connection: 'close' };
@@ -30,9 +30,9 @@ async function tokenFor(role: string, { broker }: Stage): Promise<string> {
 it('asks for a token, keeps it in the tab alone, and hides what it does not allow', {
   skip: withoutBrowser,
 }, async () => {
-  const stage = await Stage.start({ args: ['--auth', 'tokens'] });
+  const stage = await Stage.start({ args: ['--auth', 'tokens', '--public-paths', '/health'] });
   try {
-    const token = await tokenFor('read-only', stage);
+    const token = await tokenFor('--role read-only', stage);
     await stage.show('#/queues', async (page) => {
       await page.getByLabel('Token').fill(token);
       await page.getByRole('button', { name: 'Sign in' }).click();
@@ -44,11 +44,33 @@ it('asks for a token, keeps it in the tab alone, and hides what it does not allo
       await page.getByText('The first push to a queue creates it.').waitFor();
     });
     await stage.show('#/queues', async (page) => {
-      await page.getByLabel('Token').fill(await tokenFor('admin', stage));
+      await page.getByLabel('Token').fill(await tokenFor('--role admin', stage));
       await page.getByRole('button', { name: 'Sign in' }).click();
       await page.getByRole('button', { name: 'Create' }).waitFor();
       await page.getByRole('link', { name: 'Tenants' }).click();
       await page.getByRole('link', { name: 'default' }).waitFor();
+    });
+    const admin = new LaneClient({ url: stage.broker.url, bearerToken: await tokenFor('--role admin', stage) });
+    for (const queue of ['ocr', 'scans', 'payroll']) await admin.queue(queue).partition('p').push(1);
+    await admin.close();
+    // `close` fails the test if the page sends a request that is refused.
+    await stage.show('#/queues', async (page) => {
+      await page.getByLabel('Token').fill(await tokenFor('--grant manage:oc* --grant read:scans', stage));
+      await page.getByRole('button', { name: 'Sign in' }).click();
+      await page.getByRole('link', { name: 'scans' }).waitFor();
+      assert.equal(await page.getByRole('link', { name: /payroll|Keys|Queue\/v1/ }).count(), 0);
+      for (const [link, text, pauseButtons] of [
+        ['queues/ocr', 'Configured options', 1],
+        ['queues/scans', 'Configured options', 0],
+        ['', 'No alerts.', null],
+        ['broker', 'with the grants manage:oc*, read:scans', null],
+      ]) {
+        await page.goto(`${stage.broker.url}/#/${link}`);
+        await page.reload();
+        await page.getByText(text).waitFor();
+        if (pauseButtons === 1) await page.getByRole('button', { name: /^Pause/ }).waitFor();
+        if (pauseButtons === 0) assert.equal(await page.getByRole('button', { name: /^Pause/ }).count(), 0);
+      }
     });
   } finally {
     await stage.close(/status of 401/);

@@ -47,6 +47,7 @@ const namedWays = (mine) => ({
   'POST /api/v1/transaction': [
     { operations: [push(own), push({ ...own, queue: 'vault' })] },
     link(lane),
+    { operations: [{ type: 'link', queue: 'orders', from: { partitionId: mine.pid, offset: 0, transactionId: 'x' } }] },
     { positions: [{ ...lane, consumerGroup: 'billing', offset: 0 }] },
     ...['schedule', 'cancel'].map((op) => ({
       timers: [op === 'cancel' ? { op, queue: 'orders', timerKey: 'a/b' } : { op, ...timer }],
@@ -62,6 +63,10 @@ const namedWays = (mine) => ({
   ],
   'POST /api/v1/consumer-groups/*/subscription': [{ queue: 'orders', where: 'data.a = 1' }],
   'POST /api/v1/fetch': [{ entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', offset: 0 })) }],
+  'POST /api/v1/fetch/offsets': [
+    { entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', timestamp: 0 })) },
+  ],
+  'POST /api/v1/partitions/changed': [{ entries: [{ queue: 'mine' }, { queue: 'orders' }] }],
   'POST /api/v1/dlq/redrive': [{ queue: 'mine', destination: { queue: ' orders' } }],
   'POST /api/v1/dlq/*/replay': [{ queue: 'orders' }],
   'POST /api/v1/messages/*/*/retry': [{ queue: 'orders' }],
@@ -205,6 +210,13 @@ for (const shards of [1, 3]) {
           const isWrong = denied.includes(request) ? !isDenied : status >= 500 || status === 400;
           if (isWrong || leaked.length > 0) findings.push(`${sent}: ${status} ${leaked} ${body.slice(0, 300)}`);
         }
+      }
+      // A parameter that is missing must not widen a request.
+      for (const route of routes) {
+        const { path, body } = exampleOf(route, ids);
+        if (!path.includes('?queue=')) continue;
+        const answer = await client.call(route.method, path.split('?')[0], body);
+        if (foreignNames.some((name) => answer.body.includes(name))) findings.push(`${keyOf(route)}: ${answer.body}`);
       }
       assert.deepEqual(findings, []);
       assert.deepEqual(await state(), before);

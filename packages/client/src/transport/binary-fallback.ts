@@ -16,7 +16,7 @@ export async function sendInBestForm(
     return await transport.send({ ...call, ...(binary ?? { bodyText: json() }) });
   } catch (refusal) {
     if (binary === null || !(refusal instanceof LaneError) || !refusalsOfForm.has(refusal.status)) throw refusal;
-    if (refusal.results.length > 0) throw refusal;
+    if (refusal.results.length > 0 || refusal.code === 'scope_denied') throw refusal;
     const answer = await transport.send({ ...call, bodyText: json() }).catch((error: unknown) => {
       throw refusal.outcomeUnknown && error instanceof LaneError ? afterLostAnswer(error) : error;
     });

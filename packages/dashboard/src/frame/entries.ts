@@ -1,6 +1,6 @@
 /** What the navigation leads to. On small screens, what few people need every day stands behind *More*. */
 import type { WhoAmI } from '@lanemq/protocol';
-import { useWhoAmI } from '../live/rights.tsx';
+import { hasGrant, useWhoAmI } from '../live/rights.tsx';
 
 export interface Entry {
   readonly name: string;
@@ -24,11 +24,13 @@ function seesTenants({ tenant, access }: WhoAmI): boolean {
 /** The further entries that the caller may see. */
 export function useFurtherEntries(): readonly Entry[] {
   const caller = useWhoAmI().value.value;
+  const isScoped = caller?.grants !== undefined;
   return [
-    { name: 'Keys', path: 'keys' },
+    ...(isScoped && !hasGrant(caller, 'keys') ? [] : [{ name: 'Keys', path: 'keys' }]),
     { name: 'Ephemeral', path: 'ephemeral' },
-    { name: 'Queue/v1', path: 'v1' },
-    ...(caller !== undefined && seesTenants(caller) ? [{ name: 'Tenants', path: 'tenants' }] : []),
+    // Only a role can list the namespaces of queue/v1.
+    ...(isScoped ? [] : [{ name: 'Queue/v1', path: 'v1' }]),
+    ...(caller !== undefined && !isScoped && seesTenants(caller) ? [{ name: 'Tenants', path: 'tenants' }] : []),
     { name: 'Broker', path: 'broker' },
   ];
 }

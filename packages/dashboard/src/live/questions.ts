@@ -2,6 +2,7 @@
 import type { Figures } from '@lanemq/client/operator';
 import type { DeadLetter, GroupRow, LaneRanking, QueueDetail, QueueRow, TierStatus } from '@lanemq/protocol';
 import { type Live, useLive } from './poller.ts';
+import { useUnscoped } from './rights.tsx';
 
 const queuesMax = 1000;
 /** Queues whose lanes are ranked for the first view, those with the oldest messages first. */
@@ -19,13 +20,13 @@ export function useGroups(): Live<readonly GroupRow[]> {
 }
 
 /** Figures of the broker with the time of the reading, as `performance.now()` has it. */
-export function useMetrics(): Live<{ readonly figures: Figures; readonly at: number }> {
-  return useLive('metrics', async ({ admin }) => ({ figures: await admin.metrics(), at: performance.now() }));
+export function useMetrics(): Live<{ readonly figures: Figures; readonly at: number } | undefined> {
+  return useUnscoped('metrics', async ({ admin }) => ({ figures: await admin.metrics(), at: performance.now() }));
 }
 
 /** Undefined without a bucket, and for a named tenant. */
 export function useTier(): TierStatus | undefined {
-  return useLive('members', ({ admin }) => admin.getClusterMembers()).value.value?.tier;
+  return useUnscoped('members', ({ admin }) => admin.getClusterMembers()).value.value?.tier;
 }
 
 /** A queue without its partitions. */

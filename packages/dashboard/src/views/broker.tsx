@@ -81,7 +81,8 @@ export function BrokerView() {
       {state?.detail !== undefined && state.detail !== '' && <p class="sentence">{state.detail}</p>}
       {caller?.authentication === true && (
         <p>
-          Signed in as {caller.subject ?? 'an unnamed user'}, with the role {caller.roles.join(', ') || 'none'}.
+          Signed in as {caller.subject ?? 'an unnamed user'}, with the {caller.grants ? 'grants' : 'role'}{' '}
+          {(caller.grants ?? caller.roles).join(', ') || 'none'}.
         </p>
       )}
       <dl class="figures">

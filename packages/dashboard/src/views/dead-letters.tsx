@@ -93,12 +93,12 @@ function OfQueue(filter: Filter) {
           total !== undefined &&
           total > 0 && (
             <span class="buttons">
-              <Allowed right="read-write">
+              <Allowed right="read-write" on={queue}>
                 <button type="button" class="main" onClick={() => void askToRedrive(filter)}>
                   Replay all …
                 </button>
               </Allowed>
-              <Allowed right="admin">
+              <Allowed right="admin" on={queue}>
                 <button type="button" onClick={() => void askToDelete(filter)}>
                   Delete all …
                 </button>
@@ -122,7 +122,7 @@ function OfQueue(filter: Filter) {
           {
             name: 'Replay',
             cell: (letter) => (
-              <Allowed right="read-write">
+              <Allowed right="read-write" on={queue}>
                 <button type="button" onClick={() => void replay(letter)}>
                   Replay
                 </button>

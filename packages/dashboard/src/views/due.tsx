@@ -91,7 +91,7 @@ function Timers() {
         {
           name: 'Actions',
           cell: (timer) => (
-            <Allowed right="read-write">
+            <Allowed right="read-write" on={timer.queue}>
               <button type="button" onClick={() => cancelTimer(timer)}>
                 Cancel …
               </button>
@@ -132,7 +132,7 @@ export function DueView() {
           {
             name: 'Actions',
             cell: (message) => (
-              <Allowed right="read-write">
+              <Allowed right="read-write" on={message.queue}>
                 <span class="buttons">
                   <button type="button" onClick={() => move(message)}>
                     Reschedule …

@@ -52,7 +52,7 @@ export function EphemeralView() {
           {
             name: 'Actions',
             cell: (row) => (
-              <Allowed right="read-write">
+              <Allowed right="read-write" on={row.queue}>
                 <button type="button" onClick={() => askToEmpty(row)}>
                   Purge …
                 </button>

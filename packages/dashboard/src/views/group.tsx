@@ -90,7 +90,7 @@ export function GroupView({ group, queue }: Facts) {
         title={groupName(group)}
         isName
       >
-        <Allowed right="read-write">
+        <Allowed right="read-write" on={queue}>
           {row?.paused === true ? (
             <button type="button" class="main" onClick={() => void resume({ queue, group })}>
               Resume
@@ -114,7 +114,7 @@ export function GroupView({ group, queue }: Facts) {
             </button>
           )}
         </Allowed>
-        <Allowed right="admin">
+        <Allowed right="admin" on={queue}>
           <button type="button" onClick={() => void askToDelete({ group, queue }, row?.filtered === true)}>
             Delete …
           </button>

@@ -152,7 +152,7 @@ function KeyDrawer({ namespace, name, query }: DrawerFacts) {
             </div>
           </dl>
           <Value title="Value" text={page.texts[0]}>
-            <Allowed right="read-write">
+            <Allowed right="read-write" on={namespace} action="keys">
               <button type="button" onClick={() => askToDelete(namespace, row, close)}>
                 Delete …
               </button>

@@ -91,12 +91,12 @@ export function askToCancel(queue: string, lane: string, { id, offset }: PeekRec
 export function LaneControls({ why }: { readonly why: Why }) {
   return (
     <>
-      <Allowed right="read-write">
+      <Allowed right="read-write" on={why.queue}>
         <button type="button" onClick={() => askForRate(why)}>
           Rate limit …
         </button>
       </Allowed>
-      <Allowed right="admin">
+      <Allowed right="admin" on={why.queue}>
         <button
           type="button"
           onClick={() => void askToDelete(why).catch((error: Error) => say(`Failed: ${error.message}`))}

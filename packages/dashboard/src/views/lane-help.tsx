@@ -68,7 +68,7 @@ async function skipDamaged({ queue, lane, standing: { group } }: Facts, { from, 
 
 export function LaneHelp(facts: Facts) {
   return (
-    <Allowed right="read-write">
+    <Allowed right="read-write" on={facts.queue}>
       <Buttons {...facts} />
     </Allowed>
   );

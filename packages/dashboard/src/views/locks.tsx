@@ -81,7 +81,7 @@ export function Locks() {
           {
             name: 'Actions',
             cell: (held) => (
-              <Allowed right="read-write">
+              <Allowed right="read-write" on={held.name} action="keys">
                 <button
                   type="button"
                   onClick={() => askToRelease(held, isSemaphore(held) ? `${held.name}, slot ${held.slot}` : held.name)}

@@ -71,7 +71,7 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
       {record !== undefined && page !== undefined && <Record record={record} groups={page.groups} />}
       {record?.deadLetter === true && <Reasons {...{ queue, lane, offset, group }} />}
       {record !== undefined && page !== undefined && (
-        <Allowed right="read-write">
+        <Allowed right="read-write" on={queue}>
           <div class="buttons">
             {record.deadLetter === true && (
               <button type="button" onClick={() => void replay(page.partitionId, record)}>
@@ -104,7 +104,7 @@ interface PayloadFacts {
 function Payload({ queue, lane, text }: PayloadFacts) {
   return (
     <Value title="Payload" text={text}>
-      <Allowed right="write-only">
+      <Allowed right="write-only" on={queue} action="push">
         <button type="button" onClick={() => void pushCopy(queue, lane, text)}>
           Push a copy
         </button>

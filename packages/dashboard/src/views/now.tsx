@@ -78,8 +78,11 @@ function Figures({ groups }: { readonly groups: readonly GroupRow[] | undefined 
   const series = useLive('series', ({ admin }) => admin.getSeries(), seriesMillis);
   const metrics = useMetrics();
   const overview = useLive('overview', ({ admin }) => admin.getOverview());
-  const rates = useRates(metrics.value.value);
   const past = (series.value.value?.points ?? []).slice(-pointsShown);
+  const minute = past.at(-1);
+  // A scoped token has no metrics.
+  const rates =
+    useRates(metrics.value.value) ?? (minute && { pushed: minute.pushed / 60, settled: minute.completed / 60 });
   const { deadLetter } = overview.value.value?.messages ?? {};
   // Messages that no group reads wait for nobody.
   const waiting = groups?.reduce((sum, { totalLag }) => sum + totalLag, 0);

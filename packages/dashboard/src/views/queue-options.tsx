@@ -132,7 +132,7 @@ export function QueueOptions({ detail }: { readonly detail: QueueDetail }) {
       rows={names.filter((name) => setOptions.includes(name))}
       keyOf={(name) => name}
       beside={
-        <Allowed right="read-write">
+        <Allowed right="read-write" on={detail.name}>
           <button type="button" onClick={() => edit(detail)}>
             Edit …
           </button>

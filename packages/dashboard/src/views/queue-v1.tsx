@@ -116,7 +116,7 @@ function Buttons({ row: { namespace, queue, active, depth } }: { readonly row: Q
   const disable = () => calls().disable();
   return (
     <>
-      <Allowed right="read-write">
+      <Allowed right="read-write" on={queue}>
         {active ? (
           <button type="button" onClick={() => void act(disable, `The queue ${queue} is disabled.`, enable)}>
             Disable
@@ -131,7 +131,7 @@ function Buttons({ row: { namespace, queue, active, depth } }: { readonly row: Q
           </button>
         )}
       </Allowed>
-      <Allowed right="admin">
+      <Allowed right="admin" on={queue}>
         {/* The broker empties only enabled queues, and deletes only disabled ones. */}
         <button type="button" onClick={active ? purge : remove}>
           {active ? 'Empty …' : 'Delete …'}

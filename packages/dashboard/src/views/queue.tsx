@@ -99,7 +99,7 @@ export function QueueView({ queue }: { readonly queue: string }) {
   return (
     <>
       <Heading up={[['Queues', linkTo(['queues'])]]} title={queue} isName>
-        <Allowed right="read-write">
+        <Allowed right="read-write" on={queue}>
           {shown?.paused === true ? (
             <button type="button" class="main" onClick={() => void resume({ queue })}>
               Resume
@@ -110,7 +110,7 @@ export function QueueView({ queue }: { readonly queue: string }) {
             </button>
           )}
         </Allowed>
-        <Allowed right="admin">
+        <Allowed right="admin" on={queue}>
           <button type="button" onClick={() => void askToDelete(queue)}>
             Delete …
           </button>

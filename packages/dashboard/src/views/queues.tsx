@@ -84,7 +84,7 @@ export function QueuesView() {
   return (
     <>
       <Heading title="Queues">
-        <Allowed right="read-write">
+        <Allowed right="read-write" on="">
           <button type="button" onClick={create}>
             Create …
           </button>

@@ -107,6 +107,18 @@ test('a restore keeps the tokens that a later ledger confirms, and others only o
   assert.deepEqual(await validAfter({ tokensFrom: later }), ['a']);
 });
 
+test('a restored token keeps its grants', async (t) => {
+  const { root, data } = await directoryWithTokens(t);
+  const create = (grant: string) => createToken(data, { role: [grant], name: grant, tenant: null, days: 1 });
+  const tokens = [await create('read:a'), await create('push:a'), await create('read:revoked')];
+  const watcher = { signal: t.signal, status: () => undefined, warn: assert.fail };
+  const [target, restored] = [join(root, 'backup'), join(root, 'restored')];
+  await backUp({ dataFolder: data, target }, watcher);
+  await revokeTokens(data, { token: 'read:revoked' });
+  await restoreBackup(target, restored, watcher, { tokensFrom: data });
+  assert.deepEqual(await statuses(restored, ...tokens), [200, 403, 401]);
+});
+
 test('a backup restores tokens and revocations, and holds no secret', async (t) => {
   const { root, data, a, b } = await directoryWithTokens(t);
   await revokeTokens(data, { token: 'b' });
