@@ -88,6 +88,48 @@ it('pushes, consumes, filters, locks and streams without a single refusal', asyn
   assert.deepEqual(await refusals(), []);
 });
 
+it('serves each other call with the grant that the manual names', async () => {
+  const [push, read, consume, manage, keys] = await Promise.all(
+    ['push', 'read', 'consume', 'manage', 'keys'].map((action) => clientWith(`${action}:each*`)),
+  );
+  const device = clientFor((await read.issueToken({ grants: ['read:each'], partition: 'p' })).token);
+  const at = (client: LaneClient) => client.queue('each').partition('p');
+  const firstOf = async (items) => {
+    for await (const item of items) return item;
+  };
+  await manage.queue('each').configure({ retryLimit: 0 });
+  for (const id of ['done', 'dead']) await at(push).push(id, { transactionId: id });
+  await at(push).push(1, { transactionId: 'later', delayMs: 3_600_000 });
+  await push.timers.schedule(at(push), 'timer', 1, { delay: '1h' });
+  await push.ephemeral.push('each', 1, { partition: 'p' });
+  await consume.kv.of({ queue: 'each', partition: 'p' }).put('state', 'k', 1, { forever: true });
+  const [done, dead] = await at(consume).batch(2).pop();
+  await consume.ack(done);
+  await consume.ack(dead, 'dlq');
+  for (const client of [read, device]) {
+    assert.equal((await at(client).status('done', { wait: true })).state, 'completed');
+    assert.equal((await firstOf(client.queue('each').follow('p', { from: 'all' }))).payload, 'done');
+    assert.equal((await firstOf(client.ephemeral.follow('each', { partition: 'p', from: 'all' }))).payload, 1);
+    assert.equal((await client.kv.of({ queue: 'each', partition: 'p' }).get('state', 'k')).value, 1);
+    await client.queue('each').fetch('p');
+  }
+  assert.equal(await read.timers.count(read.queue('each')), 1);
+  await push.timers.cancel(at(push), 'timer');
+  await consume.ephemeral.ack('each', (await consume.ephemeral.pop('each', { partition: 'p' })).messages);
+  await keys.kv.put('each', 'k', 1, { forever: true });
+  await firstOf(keys.kv.list('each', 'k'));
+  await keys.semaphore('each', 2, { ttl: '1m' }).acquire();
+  await manage.queue('each').dlq().redrive();
+  await at(manage).cancel('later');
+  await manage.queue('each-view').readFrom(manage.queue('each'));
+  await consume.queue('each').group('g').where('data.n = 1').wait(false).pop();
+  await manage.queue('each').group('g').where('data.n = 1').seek({ toBeginning: true });
+  await manage.queue('each').pause();
+  await at(manage).delete({ dryRun: true });
+  await manage.queue('each').delete({ force: true });
+  assert.deepEqual(await refusals(), []);
+});
+
 it('fails only the refused one of merged calls', async () => {
   const client = await clientWith('push:merged', 'keys:a');
   const results = await Promise.allSettled([

@@ -16,6 +16,17 @@ const on = (pattern: string, actions = 'push consume manage keys') =>
 const foreignNames = ['secret-', 'orders', 'cursors', 'jobs', 'settings', 'customer', 'billing', 'old-count', 'vault'];
 const keyOf = ({ method, path }) => `${method} ${path}`;
 
+/** Routes about the whole broker or tenant. Every other route must declare its grant. */
+const undeclared = new RegExp(
+  '^/(graph|metrics|system|auth)\\b|^/api/v1/(system|raft|stats)/|' +
+    '^/api/v1/(analytics/(retention|system-metrics|worker-metrics)|status|status/analytics|resources/(tenants?|quota)|audit|whoami|tokens)$',
+);
+
+it('has a grant for each route about queues or keys', () => {
+  const missing = routes.filter(({ access, grant, path }) => access !== 'public' && !grant && !undeclared.test(path));
+  assert.deepEqual(missing.map(keyOf), []);
+});
+
 const own = { queue: 'mine', payload: 1 };
 const lane = { queue: 'orders', partition: 'customer' };
 const push = (...items) => ({ type: 'push', items });
@@ -194,7 +205,7 @@ for (const shards of [1, 3]) {
         const example = exampleOf(route, ids);
         const variant = (way) => (typeof way === 'string' ? { ...example, path: way } : { ...example, body: way });
         const isList =
-          route.grant?.text.includes('filtered') && !route.takesBody && !/kv|locks|queue=/.test(example.path);
+          route.grant?.text.includes('filtered') && !route.takesBody && !/kv|locks|queue=|v1\/pop/.test(example.path);
         const withQueue = `${example.path}${example.path.includes('?') ? '&' : '?'}queue=orders`;
         const denied = [...(named[keyOf(route)] ?? []), ...(isList && route.method === 'GET' ? [withQueue] : [])].map(
           variant,
@@ -222,6 +233,22 @@ for (const shards of [1, 3]) {
       assert.deepEqual(await state(), before);
       const { entries } = await admin.json('GET', '/api/v1/audit?limit=500');
       assert.ok(entries.some(({ outcome, reason }) => outcome === 'scope_denied' && reason.endsWith('consume:orders')));
+    });
+
+    it('pops only its own queues of a namespace', async () => {
+      for (const queue of ['team.a', 'team.b']) {
+        await admin.json('POST', '/api/v1/configure', { queue, namespace: 'team', options: { spread: true } });
+        await admin.json('POST', '/api/v1/push', {
+          items: [...'abcdef'].map((partition) => ({ queue, partition, payload: queue })),
+        });
+      }
+      const client = await clientWith(['consume:team.b', 'read:team.a']);
+      const seen: string[] = [];
+      for (let i = 0; i < 13; i++) {
+        const { body } = await client.call('GET', '/api/v1/pop?namespace=team&leaseSeconds=3600', null);
+        seen.push(...JSON.parse(body || '{"messages":[]}').messages.map(({ data }) => data));
+      }
+      assert.deepEqual(seen, Array(6).fill('team.b'));
     });
 
     it('gets the same response whether or not the other queues exist', async () => {

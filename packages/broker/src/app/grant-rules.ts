@@ -123,6 +123,13 @@ export const lockOperations: BodyRule = {
 
 export const pushed: BodyRule = { action: 'push', text: '`push`', body: pushedItems };
 
+/** Such a pop always rejects `where`. The SDK relies on that to detect filters, also before it configures one. */
+export const namespacePop: GrantRule = {
+  action: 'consume',
+  text: '`consume`, filtered',
+  url: (visit, grants) => (parameterOf(visit, 'where') === undefined ? grants.missingAny('consume') : null),
+};
+
 export const timerOperations: BodyRule = {
   action: 'push',
   text: '`push`',

@@ -159,7 +159,7 @@ const delayedTargets = {
 
 export const routes: readonly Route[] = [
   inBody(rules.pushed, traffic(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push))),
-  filtered('consume', traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
+  guarded(rules.namespacePop, traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),

@@ -13,6 +13,8 @@ export interface GrantList {
 class Patterns {
   readonly names = new Set<string>();
   readonly prefixes: string[] = [];
+  /** The prefix that matched last is tried first. */
+  #last = 0;
 
   add(pattern: string): void {
     if (pattern.endsWith('*')) this.prefixes.push(pattern.slice(0, -1));
@@ -21,8 +23,11 @@ class Patterns {
 
   has(name: string): boolean {
     if (this.names.has(name)) return true;
-    for (const prefix of this.prefixes) if (name.startsWith(prefix)) return true;
-    return false;
+    const { prefixes } = this;
+    if (prefixes.length > 0 && name.startsWith(prefixes[this.#last])) return true;
+    const index = prefixes.findIndex((prefix) => name.startsWith(prefix));
+    if (index >= 0) this.#last = index;
+    return index >= 0;
   }
 }
 

@@ -117,7 +117,7 @@ export const status = callCommand({
       admin.listQueues({ limit: 1000 }),
       admin.listConsumerGroups(),
       isScoped ? null : admin.metrics(),
-      ofTenants(admin),
+      isScoped ? [] : ofTenants(admin),
       isScoped ? null : admin.getClusterMembers(),
     ]);
     const shardConcerns = (health.failingShards ?? []).map(({ shard, detail }) => ({

@@ -5,6 +5,7 @@
  */
 import { rolesByAccess } from '@lanemq/protocol';
 import type { GrantScope, Refusal } from '../../core/mod.ts';
+import type { Caller } from '../../engine/mod.ts';
 import type { Call, Route, Visit } from '../call.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { refuseAccess } from './challenge.ts';
@@ -46,4 +47,11 @@ export function authorizeBody(exchange: Exchange, body: unknown): boolean {
 /** What lists and IDs reach in the shard; undefined = all of the tenant. */
 export function scopeOf({ identity: { grants }, grant }: Call): GrantScope | undefined {
   return grants && { grants, action: grant?.action ?? 'manage', missed: null };
+}
+
+export function scopedCaller(call: Call, known: Caller): Caller {
+  const scope = scopeOf(call);
+  if (scope === undefined) return known;
+  // A spread that adds a field is slow, so the common case has none.
+  return known.epoch === undefined && known.shard === undefined ? { tenant: known.tenant, scope } : { ...known, scope };
 }

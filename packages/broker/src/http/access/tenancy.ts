@@ -12,7 +12,7 @@ import type { Call, Route } from '../call.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import { errorsBeforeRouting } from '../exchange/error-format.ts';
 import { Exchange, exchangeByPath } from '../exchange/exchange.ts';
-import { scopeOf } from './authorize.ts';
+import { scopedCaller } from './authorize.ts';
 import { refuseAccess } from './challenge.ts';
 import { mayUse } from './identity.ts';
 import { notedPath } from './noted-request.ts';
@@ -88,8 +88,7 @@ export function runForTenant(call: Call, route: Route, known: Caller, name: stri
 /** Runs the handler at once, on behalf of `caller`. */
 function handle(call: Call, route: Route, known: Caller): void {
   const { audit } = route;
-  const scope = scopeOf(call);
-  const caller = scope === undefined ? known : { ...known, scope };
+  const caller = scopedCaller(call, known);
   if (audit !== 'traffic' && audit !== 'reading') {
     route.handler({ ...call, caller: { ...caller, audit: noteOf(call, audit) } });
   } else if (caller === call.caller) route.handler(call);
