@@ -58,6 +58,8 @@ it('asks for a token, keeps it in the tab alone, and hides what it does not allo
       await page.getByLabel('Token').fill(await tokenFor('--grant manage:oc* --grant read:scans', stage));
       await page.getByRole('button', { name: 'Sign in' }).click();
       await page.getByRole('link', { name: 'scans' }).waitFor();
+      const knowsGrants = () => page.getByRole('link', { name: 'Keys' }).waitFor({ state: 'detached' });
+      await knowsGrants();
       assert.equal(await page.getByRole('link', { name: /payroll|Keys|Queue\/v1/ }).count(), 0);
       for (const [link, text, pauseButtons] of [
         ['queues/ocr', 'Configured options', 1],
@@ -68,6 +70,7 @@ it('asks for a token, keeps it in the tab alone, and hides what it does not allo
         await page.goto(`${stage.broker.url}/#/${link}`);
         await page.reload();
         await page.getByText(text).waitFor();
+        await knowsGrants();
         if (pauseButtons === 1) await page.getByRole('button', { name: /^Pause/ }).waitFor();
         if (pauseButtons === 0) assert.equal(await page.getByRole('button', { name: /^Pause/ }).count(), 0);
       }
