@@ -33,6 +33,7 @@ const optionNames = {
   readFrom: ['partitionBy', 'start'],
   link: ['partition', 'headers'],
   pushMany: ['signal'],
+  pushTexts: ['signal'],
   buffer: ['messageCount', 'timeMillis', 'maxSize', 'retryDelayMillis'],
   pop: ['signal'],
   consume: ['signal', 'onTrouble'],

@@ -238,6 +238,7 @@ export const QueenTransactionQueue = {
 export const QueueBuilder = {
   push: [{ value: 'any', 'options?': PushOptionsShape }, 'PushOperation'],
   pushMany: [{ entries: { list: PushEntryShape }, 'callOptions?': CallOptionsShape }, 'PushOperation'],
+  pushTexts: [{ entries: { list: { fields: { partition: 'string', value: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } } }, 'callOptions?': CallOptionsShape }, 'PushOperation'],
   buffer: [{ 'options?': BufferOptionsShape }],
   commitOnDelivery: [{ 'on?': 'boolean' }],
 } satisfies Signatures;

@@ -11,7 +11,7 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
 /** A message whose texts and payload are still to be read. */
-type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] };
+type OpenMessage = { -readonly [Name in keyof WireMessage]: WireMessage[Name] } & { payloadText?: string };
 
 type Head = Omit<Delivery, 'messages'> & { readonly queues?: readonly string[] };
 
@@ -19,7 +19,7 @@ type Head = Omit<Delivery, 'messages'> & { readonly queues?: readonly string[] }
  * The answer as the JSON form has it. `parse` reads all payloads at once, as one list. @throws RangeError when the answer is cut off, and what
  * `parse` throws.
  */
-export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown): Partial<Delivery> {
+export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown, keepsTexts = false): Partial<Delivery> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (view.getUint32(0, true) !== magic) throw new RangeError('invalid pop response');
   let at = 8 + view.getUint32(4, true);
@@ -86,6 +86,7 @@ export function readPopped(bytes: Uint8Array, parse: (json: string) => unknown):
         if (isRedriven) message.redriven = true;
         const end = data + view.getUint32(ends + i * 4, true);
         values.add(at, end);
+        if (keepsTexts) message.payloadText = decoder.decode(bytes.subarray(at, end));
         at = end;
         messages.push(message);
       }

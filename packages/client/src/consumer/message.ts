@@ -14,7 +14,10 @@ export interface TraceNote {
 }
 
 /** Fields of a message apart from its payload. */
-type MessageFacts = Omit<WireMessage, 'data' | 'headers'> & { readonly headers?: MessageHeaders | null };
+type MessageFacts = Omit<WireMessage, 'data' | 'headers'> & {
+  readonly headers?: MessageHeaders | null;
+  readonly payloadText?: string | null;
+};
 
 /** One delivered message. `T` is the type of its payload. */
 export class Message<T = unknown> {
@@ -46,10 +49,12 @@ export class Message<T = unknown> {
   readonly offset: number;
   readonly #context: ClientContext;
   readonly #queue: string;
+  readonly #payloadText: string | null;
 
   /** @internal */
   constructor(context: ClientContext, wire: MessageFacts, data: T, queue = '') {
     this.#queue = wire.queue ?? queue;
+    this.#payloadText = wire.payloadText ?? null;
     this.#context = context;
     this.id = wire.id;
     this.transactionId = wire.transactionId;
@@ -74,6 +79,16 @@ export class Message<T = unknown> {
    */
   get queue(): string {
     return this.#queue;
+  }
+
+  /**
+   * The payload's JSON as it was pushed, after `keepPayloadText()`; otherwise null.
+   *
+   * @example
+   * console.log(message.payloadText ?? JSON.stringify(message.data));
+   */
+  get payloadText(): string | null {
+    return this.#payloadText;
   }
 
   /**

@@ -7,6 +7,7 @@ import { isProcess, programName } from '../host.ts';
 import { filterParameter, filtersUnsupported, requireFilters } from '../queues/filters.ts';
 import { type StandardSchema, validated } from '../queues/schema.ts';
 import { arrayIn, badArgument, objectIn, pathSegment } from '../transport/answers.ts';
+import { textsIn } from '../transport/json-text.ts';
 import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
 import type { BinaryForm, Call } from '../transport/transport.ts';
 import { sendAcks } from './ack.ts';
@@ -52,6 +53,8 @@ export interface PopSettings {
   readonly sharesRetries?: boolean;
   /** Most messages from one partition; null: as many as `batch`. */
   readonly perPartition?: number | null;
+  /** Messages get a `payloadText`. */
+  readonly keepsPayloadText?: boolean;
 }
 
 /** A queue that a stream reads. `T` is the type of its payloads. */
@@ -86,6 +89,7 @@ export interface PopAnswer {
 
 const popGraceMillis = 5000;
 const popped: BinaryForm = { type: binaryForms.popped, read: readPopped };
+const poppedWithTexts: BinaryForm = { ...popped, read: (bytes, parse) => readPopped(bytes, parse, true) };
 
 /** Name that pops say; null: none, in a browser. */
 const consumer = isProcess ? programName() : null;
@@ -125,7 +129,7 @@ export async function popMessages(
     consumes: true,
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
-    ...(context.conventions.usesBinaryForms ? { accepts: popped } : {}),
+    ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };
   const answer = await (settings.where === null ? context.transport.send(call) : sendFiltered(context, target, call));
@@ -133,6 +137,12 @@ export async function popMessages(
   if (answer.body === null) return { messages: [], autopilot: null, leaseMillis: null, name };
   const body = objectIn<Partial<Delivery>>(answer);
   const messages = arrayIn<WireMessage>(answer, body.messages);
+  // A binary response has no text, and its reader has set them.
+  if (settings.keepsPayloadText && answer.text !== '') {
+    for (const [index, payloadText] of textsIn(answer.text, ['messages'], 'data').entries()) {
+      Object.assign(messages[index], { payloadText });
+    }
+  }
   if (settings.where !== null && body.filtered !== true && messages.length > 0) {
     if (!settings.commitOnDelivery) await release(context, target, messages);
     throw filtersUnsupported(context);

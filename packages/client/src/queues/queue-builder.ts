@@ -3,6 +3,7 @@
 import type { PushResult } from '@lanemq/protocol';
 import { checkMethods } from '../arguments/check-methods.ts';
 import * as signatures from '../arguments/signatures.ts';
+import { errorText } from '../log.ts';
 import { warnOfSeconds, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { BufferOptions } from '../producer/buffer.ts';
 import {
@@ -97,6 +98,29 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
   }
 
   /**
+   * As {@link pushMany}, for payloads that are JSON text already. They are stored byte for byte, so 64-bit numbers keep
+   * their digits.
+   *
+   * @throws LaneError `bad_argument` when a value is not one JSON value.
+   *
+   * @example
+   * await client.queue('ledger').pushTexts([{ partition: 'account-7', value: '{"id":9007199254740993}' }]);
+   */
+  pushTexts(
+    entries: readonly PushEntry<string>[],
+    callOptions: CallOptions = {},
+  ): PushOperation<'buffered' extends Modes ? BufferedPush : PushResult[]> {
+    warnOfUnknownOptions(this.context.log, 'pushTexts', callOptions);
+    const make = () =>
+      entries.map(({ value, ...options }) => {
+        const payload = parsePayloadText(value);
+        const outgoing = this.#outgoing(null as In, options);
+        return { ...outgoing, item: { ...outgoing.item, payload }, payloadText: value };
+      });
+    return this.pushed(make, callOptions.signal, (results) => results);
+  }
+
+  /**
    * Collects pushes in the client and sends many with one request; see {@link BufferOptions}. Default off.
    *
    * @example
@@ -177,6 +201,15 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
   }
 }
 checkMethods(QueueBuilder, signatures.QueueBuilder, { PushOperation });
+
+function parsePayloadText(text: unknown): unknown {
+  if (typeof text !== 'string') throw badArgument(`a value of pushTexts must be a string of JSON, got ${typeof text}`);
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw badArgument(`a value of pushTexts is not valid JSON: ${errorText(error)}`);
+  }
+}
 
 /** Options that payloads hardly ever have as keys. */
 const tellingNames = ['transactionId', 'delayMs', 'dueAt'];

@@ -346,6 +346,17 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
+   * Gives popped and consumed messages a `payloadText`: their JSON as it was pushed.
+   *
+   * @example
+   * const [message] = await client.queue('orders').keepPayloadText().wait(false).pop();
+   * console.log(message?.payloadText);
+   */
+  keepPayloadText(): this {
+    return this.changed({ keepsPayloadText: true });
+  }
+
+  /**
    * Delivers only the newest message of each partition: a property of the group, fixed by its first pop. Default off.
    *
    * @example
