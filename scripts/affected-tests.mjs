@@ -21,6 +21,7 @@ const always = /^tests\/tidy/;
 const sources = [
   [/^(@lanemq\/client(\/.*)?|lanemq\/client)$/, 'packages/client/src'],
   [/^@lanemq\/protocol$/, 'packages/protocol/src'],
+  [/^lanemq\/postgres$/, 'packages/broker/connectors'],
   [/^lanemq$/, 'packages/broker/src/app/mod.ts'],
   [/packages\/broker\/dist\/(bundle|src)\b/, 'packages/broker/src'],
   [/packages\/broker\/dist\/dashboard\b/, 'packages/dashboard'],

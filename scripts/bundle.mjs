@@ -15,6 +15,7 @@ const entries = {
   broker: [
     'src/app/mod.js',
     'src/cli/main.js',
+    'connectors/postgres.js',
     'src/app/shards/shard-thread.js',
     'src/app/background-worker.js',
     'src/http/exchange/body-worker.js',

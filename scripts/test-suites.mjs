@@ -6,6 +6,7 @@ import { readdirSync } from 'node:fs';
 /** Files that need more than Node (NATS, Chromium, Python, OpenSSL, a registry) or take long. All others are quick. */
 const extended = [
   'tests/cluster/',
+  'tests/connectors/',
   'tests/deploy/',
   'tests/install/',
   'tests/dashboard/',
@@ -88,7 +89,7 @@ export const soakParts = {
   tiering: [`${simulation}tier/`, 'packages/broker/tests/runtime/tier/', 'tests/tier/'],
   simulations: [simulation],
   units: ['packages/broker/tests/'],
-  crashes: ['tests/crash/'],
+  crashes: ['tests/crash/', 'tests/connectors/'],
   clusters: ['tests/cluster/'],
   releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/'],
   scale: ['tests/e2e/'],
@@ -149,6 +150,7 @@ const oneShardFiles = {
   'cluster/shards': 'says itself how many shards there are, and which tenant is in which',
   'cluster/transaction-batches': 'sets its own shards and tenants',
   'cluster/spread-parity': 'sets its own shards and tenants',
+  'connectors/': 'sets its own shards',
   'crash/backup': 'harms files of the log in the folder of a backup',
   'crash/damage': 'harms files of the log in the data folder',
   'crash/full-disk': 'measures the disk that one log needs',

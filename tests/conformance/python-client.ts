@@ -21,6 +21,10 @@ export const pythonClient = () => pythonWith(['queen-mq==2.6.0', 'zstandard'], '
 /** Hypothesis is pinned too, because the requests of a deterministic run depend on its version. */
 export const schemathesis = () => pythonWith(['schemathesis==4.32.5', 'hypothesis==6.177.3'], 'schemathesis');
 
+/** For the guides of the outbox and of delivery. */
+export const pythonForGuides = () =>
+  pythonWith(['standardwebhooks==1.1.0', 'psycopg[binary]==3.3.9'], 'standardwebhooks, psycopg');
+
 /** The interpreter that has the packages, or why there is none. */
 async function pythonWith(packages: readonly string[], modules: string): Promise<PythonClient> {
   const folder = join(tmpdir(), `lanemq-conformance-${packages[0].replace('==', '-')}`);

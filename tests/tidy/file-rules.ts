@@ -75,6 +75,7 @@ const suiteFolders: readonly string[] = [
   'tests/client/',
   'tests/cluster/',
   'tests/conformance/',
+  'tests/connectors/',
   'tests/crash/',
   'tests/dashboard/',
   'tests/e2e/',

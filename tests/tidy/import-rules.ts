@@ -112,9 +112,22 @@ export const importTable: Readonly<Record<string, Part>> = {
     packages: [],
     host: true,
   },
+  // The outbox relay and HTTP delivery are applications of the SDK.
+  connectors: { parts: ['protocol', 'client'], packages: ['pg', 'standardwebhooks', 'undici'], host: true },
   // codec and storage: the offline commands print record types by name, and the report about a log.
   cli: {
-    parts: ['protocol', 'client', 'config', 'broker', 'codec', 'storage', 'tokens', 'migration', 'backup'],
+    parts: [
+      'protocol',
+      'client',
+      'config',
+      'broker',
+      'codec',
+      'storage',
+      'tokens',
+      'migration',
+      'backup',
+      'connectors',
+    ],
     packages: ['undici'],
     host: true,
   },
@@ -176,6 +189,7 @@ export function partOf(path: string): string | undefined {
   if (path.startsWith('packages/protocol/src/')) return 'protocol';
   if (path.startsWith('packages/client/src/')) return 'client';
   if (path.startsWith('packages/dashboard/src/')) return 'dashboard';
+  if (path.startsWith('packages/broker/connectors/')) return 'connectors';
   if (!path.startsWith('packages/broker/src/')) return undefined;
   if (/\/features\/[^/]+\/http[^/]*$/.test(path)) return 'feature routes';
   const folder = brokerFile.exec(path)?.[1].split('/').at(-1) ?? 'broker';

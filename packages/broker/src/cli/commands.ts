@@ -10,12 +10,14 @@ import type { Command } from './command.ts';
 import { bench } from './commands/bench.ts';
 import { completionCommand } from './commands/completion.ts';
 import { dead, purge, redrive } from './commands/dead-letters.ts';
+import { deliver } from './commands/deliver.ts';
 import { find, lanes, why, workers } from './commands/diagnosis.ts';
 import { ephemeral } from './commands/ephemeral.ts';
 import { filter, link } from './commands/filters.ts';
 import { get, keys, set, watch } from './commands/keys.ts';
 import { locks } from './commands/locks.ts';
 import { ack, peek, pop } from './commands/messages.ts';
+import { outbox } from './commands/outbox.ts';
 import { cancel, messageStatus, rate } from './commands/partitions.ts';
 import { profile } from './commands/profile.ts';
 import { push } from './commands/push.ts';
@@ -69,6 +71,8 @@ export const commands: readonly Command[] = [
   messageStatus,
   cancel,
   tail,
+  outbox,
+  deliver,
   queues,
   groups,
   configure,

@@ -1,0 +1,46 @@
+/** A consumer's handler that posts each message to an endpoint, and turns the response into an ack. */
+import { type HandlerContext, type LaneClient, type Message, RetryLater } from '@lanemq/client';
+import { errorText } from '../error-text.ts';
+import type { Endpoint, EndpointResponse } from './endpoint.ts';
+
+export type DeliveryCounts = Record<'acked' | 'deferred' | 'dead_lettered' | 'nacked', number>;
+
+const errorBytesMax = 500;
+/** A deferral uses no retry, so without a pause it would spin. */
+const deferralMsMin = 1000;
+
+/** The handler resolves with the response if that acks the message. */
+export function deliveryHandler(client: LaneClient, endpoint: Endpoint, counts: DeliveryCounts) {
+  return async (message: Message, { signal }: HandlerContext): Promise<EndpointResponse | undefined> => {
+    const response = await endpoint.post(message, signal).catch((cause: unknown) => {
+      counts.nacked++;
+      throw new Error(`no response from the endpoint: ${errorText(cause)}`);
+    });
+    const { status, headers, body } = response;
+    const isDeadLetter = String(headers['lanemq-dead-letter']).toLowerCase() === 'true';
+    if (status >= 200 && status < 300 && !isDeadLetter) {
+      counts.acked++;
+      return response;
+    }
+    const error = `HTTP ${status}${body.length === 0 ? '' : `: ${body.toString('utf8', 0, errorBytesMax)}`}`;
+    if (isDeadLetter) {
+      await client.ack(message, 'dlq', { error });
+      counts.dead_lettered++;
+      return undefined;
+    }
+    const delayMs = status === 429 || status === 503 ? retryAfterMs(String(headers['retry-after'])) : Number.NaN;
+    if (Number.isNaN(delayMs)) {
+      counts.nacked++;
+      throw new Error(error);
+    }
+    counts.deferred++;
+    throw new RetryLater(Math.max(deferralMsMin, delayMs), error);
+  };
+}
+
+/** Seconds or an HTTP date; otherwise NaN. The asctime form of a date names no zone, and means GMT. */
+function retryAfterMs(text: string): number {
+  if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000;
+  if (!/^[A-Z][a-z]{2}.* \d\d:\d\d:\d\d /.test(text)) return Number.NaN;
+  return Date.parse(text.endsWith('GMT') ? text : `${text} GMT`) - Date.now();
+}

@@ -1,0 +1,81 @@
+/** `lanemq deliver`: makes an HTTP endpoint a worker. */
+
+import { readFile } from 'node:fs/promises';
+import { LaneClient, type LaneError } from '@lanemq/client';
+import type { DeliveryCounts } from '../../../connectors/deliver/mod.ts';
+import { decodeText } from '../../platform/config/mod.ts';
+import { type Call, callCommand, clientOf, groupFlag, queueOperand } from '../call.ts';
+import { runService, serviceFlags } from '../service.ts';
+import { type Given, UsageError } from '../values.ts';
+
+const timeoutMsMax = 24 * 3600 * 1000;
+const healthTimeoutMs = 2000;
+
+async function readSecrets(path: string | undefined): Promise<string | null> {
+  if (path === undefined) return null;
+  // The path is not quoted, in case it is the secret itself.
+  const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new UsageError(`--secret-file must name a file that can be read (${code})`);
+  });
+  return decodeText(bytes);
+}
+
+function consumerOf(client: LaneClient, given: Given) {
+  const [group, from, where] = [given.text('--group'), given.text('--from'), given.text('--where')];
+  if (from !== undefined && from !== 'all' && from !== 'new') throw new UsageError('--from must be all or new');
+  if (where !== undefined && group === undefined) throw new UsageError('--where needs --group');
+  let queue = client.queue(given.required('queue')).concurrency(given.number('--concurrency', 1, 10_000) ?? 10);
+  if (group !== undefined) queue = queue.group(group);
+  if (from !== undefined) queue = queue.subscriptionMode(from);
+  if (where !== undefined) queue = queue.where(where);
+  return queue.keepPayloadText().each();
+}
+
+async function run(call: Call): Promise<undefined> {
+  const { given, target, terminal } = call;
+  const timeoutMs = given.duration('--timeout') ?? 30_000;
+  if (timeoutMs < 1 || timeoutMs > timeoutMsMax) throw new UsageError('--timeout must be from 1ms to 24h');
+  const secrets = await readSecrets(given.text('--secret-file'));
+  const { deliveryHandler, Endpoint, signerOf } = await import('../../../connectors/deliver/mod.ts');
+  return runService(call, () => {
+    const signer = secrets === null ? null : signerOf(secrets);
+    const endpoint = new Endpoint({ url: given.required('--to'), signer, timeoutMs });
+    const client = new LaneClient({ url: target.url, bearerToken: target.token, handleSignals: false });
+    const probe = clientOf(target, healthTimeoutMs);
+    const consumer = consumerOf(client, given);
+    const counts: DeliveryCounts = { acked: 0, deferred: 0, dead_lettered: 0, nacked: 0 };
+    if (signer === null) terminal.err('warning: requests are not signed; add --secret-file');
+    const outcomes = () => Object.fromEntries(Object.entries(counts).map(([name, n]) => [`outcome="${name}"`, n]));
+    return {
+      ended: consumer.consume(deliveryHandler(client, endpoint, counts)),
+      error: () =>
+        probe.admin.health().then(
+          () => null,
+          ({ message }: LaneError) => `broker: ${message}`,
+        ),
+      metrics: async () => [['lanemq_deliver_requests_total', 'Requests to the endpoint, by outcome.', outcomes()]],
+      stop: () => client.close().finally(() => endpoint.close()),
+    };
+  });
+}
+
+export const deliver = callCommand({
+  name: 'deliver',
+  topic: 'messages',
+  summary: 'POST each message to an HTTP endpoint, until SIGTERM.',
+  details:
+    '2xx acks. 429 or 503 with Retry-After defers the lane. The header LaneMQ-Dead-Letter: true dead-letters.\n' +
+    'Anything else nacks.',
+  operands: [queueOperand],
+  flags: [
+    { flag: '--to', value: 'url', required: true, meaning: 'The endpoint. Redirects are not followed.' },
+    { flag: '--secret-file', value: 'path', meaning: 'Standard Webhooks secret (whsec_…), or two during a rotation.' },
+    groupFlag,
+    { flag: '--from', value: 'place', meaning: 'Start position of a new group: all or new.' },
+    { flag: '--where', value: 'filter', meaning: 'Filter of the group, such as "data.total > 100".' },
+    { flag: '--concurrency', value: 'count', meaning: 'Requests in flight, one per lane. Default 10.' },
+    { flag: '--timeout', value: 'time', meaning: 'Time limit of a request. Default 30s.' },
+    ...serviceFlags,
+  ],
+  run,
+});

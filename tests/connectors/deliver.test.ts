@@ -1,0 +1,186 @@
+/** `lanemq deliver` between a real broker and an endpoint of the test's own; and the guide's Python worker. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { after, afterEach, before, describe, it } from 'node:test';
+import { LaneClient } from '@lanemq/client';
+import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { pythonForGuides } from '../conformance/python-client.ts';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import { codeBlocks, killPrograms, lanemq, Program } from './command.ts';
+
+describe('delivery', () => {
+  let [broker, client, token, folder, origin, respond, requests] = [];
+  const secrets = [1, 2].map(() => `whsec_${randomBytes(32).toString('base64')}`);
+  const server = createServer(async (request, response) => {
+    const seen = { path: request.url, headers: request.headers, body: await text(request) };
+    requests.push(seen);
+    respond(response, seen);
+  });
+  const createToken = async (name, ...args) =>
+    (await lanemq(['token', 'create', '--data', broker.dataFolder, '--name', name, ...args]).output()).trim();
+
+  before(async () => {
+    broker = await BrokerProcess.start({ port: (await freePorts(1))[0], args: ['--auth', 'tokens'] });
+    token = await createToken('worker', '--grant', 'consume:q*', '--grant', 'consume:ocr');
+    client = new LaneClient({ url: broker.url, bearerToken: await createToken('a', '--role', 'admin'), logger: null });
+    folder = await mkdtemp(join(tmpdir(), 'lanemq-deliver-'));
+    await writeFile(join(folder, 'secret'), `${secrets.join('\r\n')}\n`);
+    await writeFile(join(folder, 'short'), 'whsec_c2hvcnQ=');
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    origin = `127.0.0.1:${server.address().port}`;
+  });
+  afterEach(killPrograms);
+  after(async () => {
+    server.close().closeAllConnections();
+    await client.close();
+    await Promise.all([broker.dispose(), rm(folder, { recursive: true })]);
+  });
+
+  const env = () => ({ LANEMQ_URL: broker.url, LANEMQ_TOKEN: token });
+  const deliver = (queue, ...args) => {
+    requests = [];
+    const flags = ['--to', `http://user:p%40ss@${origin}/fn?code=hidden`, '--secret-file', join(folder, 'secret')];
+    return lanemq(['deliver', queue, ...flags, '--metrics-port', '0', ...args], env());
+  };
+  const received = (count) => until(async () => requests.length >= count, `${count} requests arrive`);
+  const deadLetters = async (queue, count) => {
+    const list = async () => (await client.admin.listDeadLetters({ queue })).messages;
+    await until(async () => (await list()).length === count, `there are ${count} dead letters`);
+    return Object.fromEntries((await list()).map(({ partition, errorMessage }) => [partition, errorMessage]));
+  };
+
+  it("posts a filtered group's payloads in order, with headers that Python verifies by either secret", async () => {
+    const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
+    const payloads = ['{"k":1, "n":9007199254740993,"s":"\\u0000é😀"}', '{ "k":1 }'];
+    const partition = 'é\r\nx-forged: 1';
+    await client.queue('q é').pushTexts([
+      { partition, value: payloads[0], headers: { traceparent, 'webhook-id': 'forged', cookie: 'a' } },
+      { partition, value: '{"k":2}' },
+      { partition, value: payloads[1], headers: { traceparent: `${traceparent}\r\nx-forged: 1` } },
+    ]);
+    respond = (response) => response.writeHead(requests.length === 1 ? 500 : 204).end();
+    const command = deliver('q é', '--group', 'fn', '--from', 'all', '--where', 'data.k = 1');
+    await received(3);
+    await command.stop();
+    assert.deepEqual(
+      requests.map(({ body, headers }) => [body, headers['lanemq-attempt'], headers.traceparent]),
+      [
+        [payloads[0], '1', traceparent],
+        [payloads[0], '2', traceparent],
+        [payloads[1], requests[2].headers['lanemq-attempt'], undefined],
+      ],
+    );
+    const ids = requests.map(({ headers }) => headers['webhook-id']);
+    assert.ok(ids[0] === ids[1] && ids[1] !== ids[2] && ids[0] !== 'forged');
+    for (const { path, headers } of requests) {
+      assert.deepEqual(
+        [path, headers.authorization, headers['lanemq-queue'], headers['lanemq-partition']],
+        ['/fn?code=hidden', `Basic ${btoa('user:p@ss')}`, 'q%20%C3%A9', encodeURIComponent(partition)],
+      );
+      assert.deepEqual([headers.cookie, headers['x-forged']], [undefined, undefined]);
+    }
+    for (const secret of [...secrets, token, 'hidden', 'p%40ss']) assert.ok(!command.stderr.includes(secret));
+
+    const { python, missing } = await pythonForGuides();
+    const script = `import json, sys\nsecret, body, headers = json.loads(sys.argv[1])\n${codeBlocks('http-delivery', 'python')[0]}print(payload["n"])`;
+    const verify = (secret, body) =>
+      new Program([python ?? assert.fail(missing), '-c', script, JSON.stringify([secret, body, requests[0].headers])]);
+    for (const secret of secrets) assert.equal(await verify(secret, payloads[0]).output(), '9007199254740993\n');
+    await verify(secrets[0], payloads[1]).printed(/No matching signature/);
+  });
+
+  it('turns each kind of response into its ack', async () => {
+    const queue = client.queue('q-responses');
+    await queue.configure({ retryLimit: 0 });
+    const afterDeferral = (status, value) => (response, attempt) =>
+      attempt === 1 ? response.writeHead(status, { 'retry-after': value }).end() : response.end();
+    const responses = {
+      failed: (response) => response.writeHead(500).end(`oops${'x'.repeat(1000)}`),
+      redirected: (response) => response.writeHead(307, { location: '/elsewhere' }).end(),
+      busy: (response) => response.writeHead(429, { 'retry-after': 'soon 5' }).end(),
+      reset: (response) => response.destroy(),
+      seconds: afterDeferral(429, '1'),
+      date: afterDeferral(503, new Date().toUTCString()),
+      later: afterDeferral(503, new Date(Date.now() + 3_600_000).toUTCString()),
+      endless: (response) => response.write('x'.repeat(100_000)),
+    };
+    const from = (name) => requests.filter(({ headers }) => headers['lanemq-partition'] === name).length;
+    respond = (response, { headers: { 'lanemq-partition': name } }) => responses[name](response, from(name));
+    await queue.pushMany(Object.keys(responses).map((partition) => ({ partition, value: 1 })));
+    const command = deliver('q-responses', '--timeout', '1h');
+    const { reset, ...errors } = await deadLetters('q-responses', 4);
+    assert.match(reset, /no response from the endpoint/);
+    assert.deepEqual(errors, { failed: `HTTP 500: oops${'x'.repeat(496)}`, redirected: 'HTTP 307', busy: 'HTTP 429' });
+    const counts = /"acked"} 3\n.*"deferred"} 3\n.*"dead_lettered"} 0\n.*"nacked"} 4\n/;
+    await until(async () => counts.test((await command.get('/metrics')).text), 'the deferred messages are acked');
+    await command.stop();
+    assert.deepEqual(['seconds', 'date', 'later', 'endless', 'redirected'].map(from), [2, 2, 1, 1, 1]);
+  });
+
+  it('nacks after the timeout', async () => {
+    await client.queue('q-slow').configure({ retryLimit: 0 });
+    await client.queue('q-slow').partition('p').push(1);
+    respond = () => {};
+    deliver('q-slow', '--timeout', '100ms');
+    assert.match((await deadLetters('q-slow', 1)).p, /timed out after 100 ms/);
+  });
+
+  it('dead-letters on request, outlasts the broker, and finishes its request on SIGTERM', async () => {
+    const lane = client.queue('q-life').partition('p');
+    await lane.pushMany([{ value: 'poison' }, { value: 'next' }]);
+    respond = (response, { body }) =>
+      response.writeHead(200, { 'LaneMQ-Dead-Letter': String(body === '"poison"') }).end('why');
+    const command = deliver('q-life');
+    assert.deepEqual(await deadLetters('q-life', 1), { p: 'HTTP 200: why' });
+    await received(2);
+    await broker.stop();
+    assert.equal((await command.get('/health')).status, 503);
+    await broker.launch();
+    assert.equal((await command.get('/health')).status, 200);
+
+    const inFlight = new Promise((resolve) => {
+      respond = (response, { body }) => (body === '"last"' ? resolve(response) : response.end());
+    });
+    const other = client.queue('q-life').partition('other');
+    const { message_id: id } = await other.push('last');
+    const response = await inFlight;
+    const stopped = command.stop();
+    await command.get('/health');
+    response.end();
+    await stopped;
+    assert.equal((await other.status(id)).state, 'completed');
+  });
+
+  it('exits on a bad option or a refused token', async () => {
+    for (const [args, code, message] of [
+      [['q', '--to', 'ftp://user:hidden@127.0.0.1'], 2, /must be an http/],
+      [['q', '--secret-file', join(folder, 'short')], 2, /at least 24 bytes/],
+      [['forbidden'], 4, /consume:forbidden/],
+    ]) {
+      const command = deliver(...args);
+      assert.equal(await command.exitCode, code);
+      assert.match(command.stderr, message);
+      assert.doesNotMatch(command.stderr, /hidden|c2hvcnQ/);
+    }
+  });
+
+  it("the guide's Python worker acks, nacks, outlasts the broker and stops", async () => {
+    const queue = client.queue('ocr');
+    await queue.configure({ retryLimit: 0 });
+    await queue.partition('bad').push({});
+    const worker = new Program(['python3', '-c', codeBlocks('python', 'python')[0]], env());
+    assert.deepEqual(await deadLetters('ocr', 1), { bad: "KeyError('file')" });
+    await broker.restart();
+    const { message_id: id } = await queue.partition('good').push({ file: 'a.pdf' });
+    await worker.printed(/read a.pdf/);
+    await worker.stop();
+    assert.equal((await queue.partition('good').group('ocr').status(id)).state, 'completed');
+  });
+});
