@@ -99,6 +99,7 @@ const explainedLimits = {
     'Cancelled messages that are still retained, in total. Further ones get `too_many_due`.',
   ],
   pausedPartitionsMax: [count, 'Individually paused partitions in total. Further ones get `too_many_paused`.'],
+  separatorChangePartitionsMax: [count, 'Partitions of a queue whose `accountSeparator` can still be changed.'],
   redrivesRunningMax: [count, "A tenant's concurrent redrives. Further ones get `retry`."],
   readsAtOnceMax: [count, 'Concurrent lists and searches. Further ones get `retry`.'],
   parkedFetchesMax: [count, 'Concurrent fetches that wait for messages. Further ones get `retry`.'],

@@ -12,6 +12,7 @@
  */
 
 export type { ErrorBody, ErrorBodyV1, ReadingOptions } from '@lanemq/protocol';
+export type * as accounts from './operations/accounts.ts';
 export type * as administration from './operations/administration.ts';
 export type * as consumerGroups from './operations/consumer-groups.ts';
 export type * as deadLetters from './operations/dead-letters.ts';

@@ -33,6 +33,7 @@ const scoped = (client) => client.queue('q').partition('p');
 const timer = (owner) => owner.timer('q').key('k').delayMs(1).payload(1);
 /** By class: how to get an instance. */
 const receivers = {
+  AccountCalls: (lane) => lane.queue('q').account('a'),
   Admin: (lane) => lane.admin,
   BrokerClient: (lane) => lane,
   CallbackOperation: (lane) => lane.queue('q').create().onError(String),
@@ -50,7 +51,8 @@ const receivers = {
   QueenTransaction: (_, queen) => queen.transaction(),
   QueenTransactionQueue: (_, queen) => queen.transaction().queue('q'),
   QueueBuilder: scoped,
-  QueueCalls: (lane, _, name) => (name === 'seek' ? scoped(lane).group('g') : scoped(lane)),
+  QueueCalls: (lane, _, name) =>
+    name.startsWith('account') ? lane.queue('q') : name === 'seek' ? scoped(lane).group('g') : scoped(lane),
   QueueV1: (lane) => lane.v1('n').queue('q'),
   Stream: (lane) => Stream.from(lane.queue('q')),
   TimerBuilder: (_, queen) => timer(queen),

@@ -128,6 +128,25 @@ async function assertControlsSurviveFailover(cluster: InstanceType<typeof Broker
   assert.deepEqual(options, { ...options, ...newOptions });
 }
 
+async function assertAccountLimitSurvivesFailover(
+  cluster: InstanceType<typeof BrokerCluster>,
+  json: object,
+): Promise<void> {
+  const [{ client }] = cluster.brokers;
+  const account = '/api/v1/resources/queues/accounts/accounts/a';
+  const pop = '/api/v1/pop/queue/accounts?partitions=9&batch=9&leaseSeconds=600';
+  await send(client, 'POST', '/api/v1/configure', { json });
+  await send(client, 'POST', `${account}/configure`, { json: { maxLeasedPartitions: 1 } });
+  const items = ['a:1', 'a:2'].map((partition) => ({ queue: 'accounts', partition, transactionId: 't', payload: 1 }));
+  await send(client, 'POST', '/api/v1/push', { json: { items } });
+  await send(client, 'GET', pop);
+  const leader = await cluster.owner();
+  await leader.kill();
+  const successor = await cluster.successorOf(leader);
+  await send(successor.client, 'GET', pop);
+  assert.match(await send(successor.client, 'GET', account), /"leasedPartitions":1,"readyPartitions":1,/);
+}
+
 /** Starts a cluster of the release under load. */
 async function begin(t: TestContext, release: string) {
   const seed = chooseSeed('LANEMQ_CLUSTER_SEED');
@@ -165,12 +184,20 @@ const handOvers = [
 test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders nothing`, {
   skip: withoutNats,
 }, async (t) => {
-  const { brokers, load, upgrade, lead } = await begin(t, latestRelease);
+  const { cluster, brokers, load, upgrade, handOver, lead } = await begin(t, latestRelease);
   await upgrade(brokers[0]);
+  const json = { queue: 'accounts', options: { accountSeparator: ':' } };
+  const refusesAccounts = async (): Promise<boolean> => {
+    if (!(await handOver(2, 'b1'))) return false;
+    const { status, body } = await brokers[0].client.request('POST', '/api/v1/configure', { json });
+    return status === 503 && /accounts need every member/.test(body.error);
+  };
+  await eventually(refusesAccounts, patienceMs, 'accounts are refused');
   for (const [shard, to] of handOvers) await lead(shard, to);
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await load.audit();
+  await assertAccountLimitSurvivesFailover(cluster, json);
 });
 
 soakTest('a rolling upgrade from 1a8a4eaa holds back partition controls', { skip: withoutNats }, async (t) => {

@@ -12,6 +12,8 @@ export interface Step {
   readonly binds?: Variables;
   /** Status of a request that a single broker always refuses. */
   readonly status?: number;
+  /** The latest release lacks the feature, so comparisons with it skip the step. */
+  readonly isUnreleased?: boolean;
 }
 
 export function fill(text: string, variables: Variables): string {
@@ -446,6 +448,26 @@ const partitionControls = [
   ...['dryRun=true', 'force=true'].map((query) => step(`DELETE ${controlled}?${query}`)),
 ];
 
+const accountsPath = 'resources/queues/$queue-accounts/accounts';
+
+const accounts = [
+  step('POST configure', { queue: '$queue-accounts', options: { accountSeparator: ':', maxSizePerAccount: 9 } }),
+  step('POST push', { items: [{ ...message, queue: '$queue-accounts', partition: 'acme:1' }] }),
+  step(`POST ${accountsPath}/acme/configure`, {
+    maxLeasedPartitions: 2,
+    maxPerSecond: 0.5,
+    maxSize: null,
+    weight: 3,
+    priority: -1,
+  }),
+  step(`POST ${accountsPath}/acme/pause`, { by: 'me', reason: 'unpaid' }),
+  step(`GET ${accountsPath}?group=$group&sort=name&after=a&limit=5&overridden=true`),
+  step(`GET ${accountsPath}/acme?group=$group`),
+  step(`POST ${accountsPath}/acme/resume`),
+  ...['dryRun=true', 'force=true'].map((query) => step(`DELETE ${accountsPath}/acme?${query}`)),
+  step('DELETE resources/queues/$queue-accounts'),
+].map((each) => ({ ...each, isUnreleased: true }));
+
 const administration = [
   step('POST stats/refresh'),
   ...['maintenance', 'maintenance/pop'].map((path) => step(`POST system/${path}`, { enabled: false })),
@@ -474,5 +496,6 @@ export const scenario: readonly Step[] = [
   streams,
   edges,
   partitionControls,
+  accounts,
   administration,
 ].flat();

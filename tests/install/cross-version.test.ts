@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { LaneClient } from '@lanemq/client';
+import { BrokerProcess } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 import { buildRelease, latestRelease, mainOf } from './release-build.ts';
 import { checkout, environment } from './sandbox.ts';
@@ -152,3 +153,20 @@ for (const [name, sdkRoot, brokerRoot] of [
     else if (sdkRoot !== withoutFilters) await exerciseFilters(client);
   });
 }
+
+test('release 0.4 opens the data until a queue has accounts', async (t) => {
+  const broker = await BrokerProcess.start();
+  t.after(() => broker.dispose());
+  const [current, old] = [broker.main, mainOf(await buildRelease('dfd9ba6b'))];
+  const restartAs = (main: string) => {
+    broker.main = main;
+    return broker.restart();
+  };
+  const configure = (options: object) =>
+    broker.client.request('POST', '/api/v1/configure', { json: { queue: 'q', options } });
+  await configure({ accountSeparator: null });
+  await restartAs(old);
+  await restartAs(current);
+  assert.equal((await configure({ accountSeparator: ':' })).status, 200);
+  await assert.rejects(restartAs(old), /newer release|version 10|format 10/);
+});

@@ -135,6 +135,7 @@ export const importTable: Readonly<Record<string, Part>> = {
 
 /** The other features that each feature may import. */
 export const featureTable: Readonly<Record<string, readonly string[]>> = {
+  accounts: ['groups', 'partitions'],
   actionbase: [],
   analytics: ['queues'],
   browse: ['queues'],

@@ -1,6 +1,14 @@
 /** `@lanemq/client`: push, pop, consume and settle messages of a LaneMQ broker, from Node 20 and from browsers. */
 
 export type {
+  Account,
+  AccountChanges,
+  AccountDeletion,
+  AccountGroup,
+  AccountList,
+  AccountSettings,
+  AccountSort,
+  AccountsQuery,
   AckResult,
   AckStatus,
   Activity,
@@ -218,6 +226,7 @@ export {
 } from './queue-v1/queue-v1.ts';
 export type { ConsumeV1Options, MessageV1, MessageV1Handler } from './queue-v1/queue-v1-consumer.ts';
 export type { EnqueueItem } from './queue-v1/queue-v1-enqueue.ts';
+export { AccountCalls } from './queues/account-calls.ts';
 export {
   Ephemeral,
   type EphemeralAckable,

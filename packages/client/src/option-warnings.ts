@@ -38,6 +38,7 @@ const optionNames = {
   pop: ['signal'],
   consume: ['signal', 'onTrouble'],
   ack: ['group', 'error', 'delayMs'],
+  accounts: ['sort', 'limit', 'after', 'overridden'],
   status: ['wait', 'signal'],
   commit: ['signal', 'onDuplicate'],
   fetch: ['offsets', 'after', 'maxBytes', 'waitMillis', 'once', 'signal'],
@@ -111,6 +112,7 @@ export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: obj
 const destructiveOptionNames = {
   delete: ['force'],
   'partition().delete': ['dryRun', 'force'],
+  'account().delete': ['dryRun', 'force'],
   purge: [],
   reset: [],
   cancel: [],

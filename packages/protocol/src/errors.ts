@@ -192,7 +192,7 @@ export const errorTable = {
   queue_full: {
     status: 429,
     retriable: true,
-    meaning: 'The queue backlog has reached maxSize.',
+    meaning: 'The backlog of the queue, or of an account, has reached maxSize.',
   },
   ephemeral_bad_request: {
     status: 400,

@@ -3,6 +3,11 @@
  * otherwise.
  */
 export const limits = {
+  /** Accounts in one list. */
+  accountsPageDefault: 20,
+  accountsPageMax: 100,
+  /** Partitions of a queue whose `accountSeparator` can be changed, which is done in one step. */
+  separatorChangePartitionsMax: 1_000_000,
   /** Largest request body, after decompression. */
   bodyBytesMax: 64 * 1024 * 1024,
   /** Largest set of records stored as one append. */

@@ -1,6 +1,20 @@
 /** Shared by broker and clients: tables of errors, limits and options, and the JSON of requests and responses. */
 
 export { type Access, type Role, roles, rolesByAccess, type WhoAmI } from './access.ts';
+export {
+  type Account,
+  type AccountChanges,
+  type AccountDeletion,
+  type AccountGroup,
+  type AccountList,
+  type AccountSettingName,
+  type AccountSettings,
+  type AccountSort,
+  type AccountsQuery,
+  accountOf,
+  accountSettingTable,
+  accountSorts,
+} from './accounts.ts';
 export type { AckBody, AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from './ack.ts';
 export type { Activity, ActivityEvent, ActivityKind } from './activity.ts';
 export type {
@@ -195,6 +209,7 @@ export type { Delivery, WireMessage } from './pop.ts';
 export type { MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
 export { queueOptionWarnings } from './queue-option-warnings.ts';
 export {
+  accountLimitOptions,
   isDefaultOption,
   type QueueOptionChanges,
   type QueueOptionName,

@@ -219,7 +219,42 @@ export const queueOptionTable = {
       'Delete a partition that has been empty for this long, is past its deduplication window, and has no dead ' +
       "letters, timers or stream state; 0 = the broker's cleanup period.",
   },
+  accountSeparator: {
+    type: 'text',
+    default: '',
+    meaning:
+      'Turns accounts on: 1 to 4 ASCII punctuation characters. Partitions whose names are equal up to it form an ' +
+      'account, and accounts share worker time fairly.',
+  },
+  maxLeasedPartitionsPerAccount: {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    max: 1_000_000_000,
+    meaning: 'Concurrency limit per account and group; 0 = no limit.',
+  },
+  maxPerSecondPerAccount: {
+    type: 'number',
+    default: 0,
+    min: 0,
+    max: 1_000_000_000,
+    meaning: 'Rate limit per account and group in messages per second; 0 = no limit.',
+  },
+  maxSizePerAccount: {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    meaning: 'Maximum backlog per account in messages; 0 = no limit.',
+  },
 } as const satisfies Record<string, QueueOptionFacts>;
+
+/** Options that need `accountSeparator`. The settings of an account override them. */
+export const accountLimitOptions = [
+  'maxLeasedPartitionsPerAccount',
+  'maxPerSecondPerAccount',
+  'maxSizePerAccount',
+] as const;
 
 /** Options that responses leave out while they have their default, and that release 0.3 ignores. */
 export const sparseQueueOptions = [
@@ -227,6 +262,8 @@ export const sparseQueueOptions = [
   'retrySchedule',
   'maxPerSecondPerPartition',
   'partitionIdleSeconds',
+  'accountSeparator',
+  ...accountLimitOptions,
 ] as const;
 
 export type QueueOptionName = keyof typeof queueOptionTable;
@@ -261,6 +298,7 @@ export type QueueOptionChanges = {
   readonly [Name in QueueOptionName]?: QueueOptions[Name] | (Name extends 'spread' ? boolean : never) | null;
 };
 
+const separatorPattern = /^[!-/:-@[-`{-~]{0,4}$/;
 const sinkNamePattern = /^[A-Za-z0-9._-]{0,64}$/;
 /** Smallest retentionSinkHoldMaxSeconds that is not 0. */
 const sinkHoldSecondsMin = 60;
@@ -287,6 +325,10 @@ export function readQueueOption(name: QueueOptionName, value: unknown): ReadQueu
       if ('choices' in facts) {
         const isKnown = facts.choices.some((choice) => choice === value);
         return isKnown ? { ok: true, value } : refuse(`must be ${facts.choices.join(' or ')}`);
+      }
+      if (name === 'accountSeparator') {
+        const what = 'must be 1 to 4 ASCII punctuation characters, such as ":"';
+        return separatorPattern.test(value) ? { ok: true, value } : refuse(what);
       }
       return sinkNamePattern.test(value) ? { ok: true, value } : refuse('must be at most 64 of A-Z a-z 0-9 . _ -');
     case 'list': {

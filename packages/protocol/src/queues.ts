@@ -214,7 +214,15 @@ export interface QueueDetail extends QueueFacts {
 }
 
 /** Reasons why a group gets no messages, or no more, although some are ready. */
-export type Block = 'queue_paused' | 'group_paused' | 'partition_paused' | 'leased_partitions' | 'rate';
+export type Block =
+  | 'queue_paused'
+  | 'group_paused'
+  | 'partition_paused'
+  | 'leased_partitions'
+  | 'rate'
+  | 'account_paused'
+  | 'account_leased_partitions'
+  | 'account_rate';
 
 /** A group's leases and rate in a queue, with their limits. */
 export interface GroupBounds {

@@ -27,9 +27,9 @@ interface ReasonFacts {
   readonly text: string;
 }
 
-/** The queue, the group or the partition is paused. */
+/** The queue, the group, the partition or its account is paused. */
 export interface PauseReason extends ReasonFacts {
-  readonly kind: 'queue_paused' | 'group_paused' | 'partition_paused';
+  readonly kind: 'queue_paused' | 'group_paused' | 'partition_paused' | 'account_paused';
   /** The operator's name, or null. */
   readonly by: string | null;
   /** The reason for the pause, or null. */
@@ -88,12 +88,12 @@ export interface BucketReason extends ReasonFacts {
   readonly offset: number;
 }
 
-/** The group has reached a limit that the queue sets for each group. */
+/** The group has reached a limit of the queue, or of the partition's account. */
 export interface LimitReason extends ReasonFacts {
-  readonly kind: 'leased_partitions' | 'rate';
+  readonly kind: 'leased_partitions' | 'rate' | 'account_leased_partitions' | 'account_rate';
   /** The limit: leased partitions, or messages per second. */
   readonly limit: number;
-  /** Partitions that the group has leased; null for `rate`. */
+  /** Partitions that the group has leased, in the queue or the account; null for a rate. */
   readonly used: number | null;
 }
 
@@ -121,7 +121,7 @@ export interface NoWorkerReason extends ReasonFacts {
 /** Messages are ready, but the group's workers get other partitions first. `since` is unknown. */
 export interface InLineReason extends ReasonFacts {
   readonly kind: 'in_line';
-  /** At most this many partitions of the queue come first. */
+  /** At most this many partitions of the queue come first; with accounts, of the same account. */
   readonly lanesBefore: number;
   /** A queue of higher priority that filled the group's last pop by namespace or task. */
   readonly outrankedBy?: string;
@@ -176,6 +176,8 @@ export interface LaneStanding extends FilteredGroup {
 
 /** Response to `why`. */
 export interface Why {
+  /** The partition's account; absent if the queue has no accounts. */
+  readonly account?: string;
   /** The partition's rate limit, in messages per second for each group; absent if it has none and no override. */
   readonly rate?: { readonly maxPerSecond: number; readonly overridden: boolean };
   /** Filtered groups that have no match in this partition; absent if there are none. */

@@ -6,6 +6,14 @@
  */
 
 import {
+  configureAccount,
+  deleteAccount,
+  listAccounts,
+  pauseAccount,
+  resumeAccount,
+  showAccount,
+} from '../features/accounts/http.ts';
+import {
   commitQueue,
   createQueue,
   deleteEdgeQueue,
@@ -127,7 +135,7 @@ import { keyShard, timerShard } from '../http/forwarding/scoped-targets.ts';
 import { poppedPartition, poppedQueue } from '../http/forwarding/spread-pop.ts';
 import { transactionShard } from '../http/forwarding/spread-transaction.ts';
 import { changedStream, claimShard, stateShards, streamShard } from '../http/forwarding/stream-targets.ts';
-import { configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
+import { accountShard, configuredQueue, deletedQueue } from '../http/forwarding/targets.ts';
 import { ack } from '../http/messages/ack-route.ts';
 import { extendLease } from '../http/messages/lease-route.ts';
 import { pop } from '../http/messages/pop-route.ts';
@@ -149,6 +157,7 @@ const tables = `${databases}/*/tables`;
 const edges = `${tables}/*/edges`;
 const edgeQueues = '/queue/v1/namespaces/*/queues';
 const queues = '/api/v1/resources/queues';
+const account = `${queues}/*/accounts/*`;
 const groups = '/api/v1/consumer-groups';
 const ephemeral = '/api/v1/ephemeral';
 const delayedTargets = {
@@ -222,6 +231,25 @@ export const routes: readonly Route[] = [
       'partition.resume',
       route('POST', `${queues}/*/partitions/*/resume`, 'read-write', 'partition', resume('partition')),
     ),
+  ),
+
+  inPath('read', route('GET', `${queues}/*/accounts`, 'read-only', 'all', listAccounts)),
+  inPath('read', route('GET', account, 'read-only', accountShard, showAccount)),
+  inPath(
+    'manage',
+    noted('account.configure', bodyRoute('POST', `${account}/configure`, 'read-write', accountShard, configureAccount)),
+  ),
+  inPath(
+    'manage',
+    noted('account.pause', bodyRoute('POST', `${account}/pause`, 'read-write', accountShard, pauseAccount)),
+  ),
+  inPath(
+    'manage',
+    noted('account.resume', route('POST', `${account}/resume`, 'read-write', accountShard, resumeAccount)),
+  ),
+  inPath(
+    'manage',
+    narrowedBy(['dryRun'], noted('account.delete', route('DELETE', account, 'admin', accountShard, deleteAccount))),
   ),
 
   filtered('read', route('GET', groups, 'read-only', 'all', listGroups)),

@@ -7,6 +7,7 @@ import { optionsHelp } from '../platform/config/mod.ts';
 import { backup, backupFlags, restore, restoreFlags } from './backup.ts';
 import { cluster, clusterHelp, clusterOperands } from './cluster.ts';
 import type { Command } from './command.ts';
+import { account, accounts } from './commands/accounts.ts';
 import { bench } from './commands/bench.ts';
 import { completionCommand } from './commands/completion.ts';
 import { dead, purge, redrive } from './commands/dead-letters.ts';
@@ -76,6 +77,8 @@ export const commands: readonly Command[] = [
   queues,
   groups,
   configure,
+  accounts,
+  account,
   pause,
   resume,
   rate,

@@ -1,4 +1,6 @@
+export { accountRules } from './accounts/account-settings.ts';
 export { assert, InvariantBroken } from './assert.ts';
+export { accountRecord, accountRefusal, decideAccountSettings } from './decisions/accounts.ts';
 export { AckDecider } from './decisions/ack.ts';
 export type { ItemLinks, Origin } from './decisions/commands.ts';
 export {
@@ -120,6 +122,7 @@ export {
 } from './decisions/outcomes.ts';
 export {
   decideEndedPauses,
+  decidePauseAccount,
   decidePauseGroup,
   decidePausePartition,
   decidePauseQueue,

@@ -2,7 +2,7 @@
  * Records of the log. Every change of state is a record, and only the record's handler in broker-state.ts makes the change.
  * Rare records are plain objects, stored as JSON; kinds written with every message have a binary layout.
  */
-import type { EphemeralOptions, QueueOptionName, QueueOptions, TenantQuota } from '@lanemq/protocol';
+import type { AccountSettings, EphemeralOptions, QueueOptionName, QueueOptions, TenantQuota } from '@lanemq/protocol';
 import type { PushItems } from './decisions/commands.ts';
 import type { EdgeJournal, EdgeRecordHandlers } from './edges/edge-records.ts';
 import type { BrokerIdentity } from './ids.ts';
@@ -118,6 +118,20 @@ export interface PartitionRateRecord {
   readonly nameHash: number;
   /** 0 = no limit; null = that of the queue. */
   readonly perSecond: number | null;
+}
+
+/**
+ * Holds the settings and pause of an account after a change. With the name '' it changes nothing, and only marks a log
+ * that has accounts: release 0.4 would ignore their queue options, but refuses this record.
+ */
+export interface AccountRecord {
+  readonly queueNumber: number;
+  readonly account: string;
+  /** In the order of `accountSettingTable`. */
+  readonly settings: Partial<AccountSettings>;
+  /** Stamp since when the account delivers nothing; 0 = not paused. */
+  readonly pausedAtUs: number;
+  readonly pauseTerms?: PauseTerms;
 }
 
 /** A group that had a message when it was cancelled. `dead` includes a message that was about to be delivered again. */
@@ -334,6 +348,8 @@ export interface PlacementRecord {
   /** Number of shards. */
   readonly width: number;
   readonly state: 'changing' | 'active' | 'removed';
+  /** The `accountSeparator` of an active queue that has one. */
+  readonly separator?: string;
 }
 
 /** An entry of the audit log, see AuditEntry in the protocol. */
@@ -435,6 +451,9 @@ export const recordType = {
   partitionDeleted: json<PartitionDeletedRecord>(56),
   partitionRate: json<PartitionRateRecord>(57),
   messageCancelled: json<MessageCancelledRecord>(58),
+  account: json<AccountRecord>(59),
+  /** As `partitionDeleted`, for several partitions of one queue. */
+  partitionsErased: json<PartitionsDeletedRecord>(60),
   cut: json<CutRecord>(71),
   tierUpload: json<TierUploadRecord>(72),
   tiered: json<TieredRecord>(73),

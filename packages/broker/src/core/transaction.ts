@@ -20,7 +20,13 @@ import { type AckOutcome, ackError, itemStatus, type PushOutcome, type Refusal }
 import { Overlay } from './decisions/overlay.ts';
 import { PushDecider } from './decisions/push.ts';
 import { tooManyRefusal, tooMuchMetadataRefusal } from './decisions/quota.ts';
-import { footprintOf, partitionElsewhere, severalLanesRefusal, unequalWidths } from './decisions/spread.ts';
+import {
+  footprintOf,
+  partitionElsewhere,
+  severalLanesRefusal,
+  unequalSeparators,
+  unequalWidths,
+} from './decisions/spread.ts';
 import { streamGroupRefusal } from './decisions/streams.ts';
 import { type PlannedTimers, planTimers, type TimerOperation, type TimerOutcome } from './decisions/timers.ts';
 import { hasMessageId } from './message-key.ts';
@@ -442,7 +448,13 @@ export class TransactionDecider {
       push: pushing?.outcome ?? null,
       kv: keys?.outcome ?? [],
       timers: timers?.outcomes ?? [],
-      warning: [footprint && unequalWidths(footprint.widths), positions?.warning].filter(Boolean).join('; ') || null,
+      warning:
+        [
+          footprint && (unequalWidths(footprint.widths) ?? unequalSeparators(context, footprint.widths.keys())),
+          positions?.warning,
+        ]
+          .filter(Boolean)
+          .join('; ') || null,
     };
   }
 }

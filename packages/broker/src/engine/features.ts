@@ -29,6 +29,8 @@ export const features = [
   'tier',
   // Keeps the `groups` of `messageCancelled`, and reads them in snapshots.
   'cancelled-groups',
+  // Reads the records `account` and `partitionsErased`, and applies the queue options of accounts.
+  'accounts',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -20,6 +20,8 @@ export interface GroupMeasures {
   readonly waitSeconds: number;
   /** Partitions by state. `ready` is an upper bound. */
   readonly ready: number;
+  /** Ready, but held back by a limit or the pause of their account. */
+  readonly limited: number;
   readonly leased: number;
   readonly retrying: number;
   /** How long the message that has been tried for longest is being tried. */

@@ -2,6 +2,7 @@
 
 import { type PeerCall, servedByEngine } from '../routing/operation.ts';
 import { operations as kernel } from '../routing/operations.ts';
+import * as accounts from './accounts/operations.ts';
 import * as actionbase from './actionbase/operations.ts';
 import * as analytics from './analytics/operations.ts';
 import * as browse from './browse/operations.ts';
@@ -18,6 +19,7 @@ import * as streams from './streams/operations.ts';
 import * as timers from './timers/operations.ts';
 
 const features = [
+  accounts,
   actionbase,
   analytics,
   browse,

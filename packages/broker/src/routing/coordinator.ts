@@ -52,8 +52,8 @@ function widthOf({ queues }: TenantPlacements, name: string): number {
   return queues.find(({ queue }) => queue === name)?.width ?? 0;
 }
 
-function settled(queue: string, width: number): QueuePlacement {
-  return { queue, width, state: width === 0 ? 'removed' : 'active' };
+function settled(queue: string, width: number, separator?: string): QueuePlacement {
+  return { queue, width, state: width === 0 ? 'removed' : 'active', ...(separator && { separator }) };
 }
 
 function refusalOf(error: unknown): Refusal {
@@ -177,7 +177,7 @@ export class Coordinator {
       // If the fence failed, no part was touched, and the queue need not wait for the shard that is down.
       await (refusal === null
         ? this.#settle(marked, queue)
-        : this.#place(marked, settled(queue, widthOf(current, queue))));
+        : this.#place(marked, current.queues.find((each) => each.queue === queue) ?? settled(queue, 0)));
       return response;
     } catch (error) {
       void this.#recoverLater(current);
@@ -224,10 +224,10 @@ export class Coordinator {
       current = await this.#place(current, placement);
       orThrow(await this.#fence(current, placement));
       const context = { tenant: current.name, epoch: current.epoch };
-      const { shards } = orThrow(await router.call(current.home, 'spreadOf', queue, context));
+      const { shards, separator } = orThrow(await router.call(current.home, 'spreadOf', queue, context));
       const orphans = guestsOf(current, width).filter((shard) => shard >= shards);
       (await Promise.all(orphans.map((shard) => router.call(shard, 'deleteQueue', queue, context)))).forEach(orThrow);
-      current = await this.#place(current, settled(queue, shards));
+      current = await this.#place(current, settled(queue, shards, separator));
     }
     return current;
   }

@@ -166,7 +166,12 @@ export const kernelCalls = {
   deleteQueue: {
     peer: { ...idempotent<string, DeleteQueueOutcome>('deleteQueue'), withoutTenant: { existed: false } },
   },
-  spreadOf: { peer: { ...read<string, { readonly shards: number }>('spreadOf'), withoutTenant: { shards: 0 } } },
+  spreadOf: {
+    peer: {
+      ...read<string, { readonly shards: number; readonly separator?: string }>('spreadOf'),
+      withoutTenant: { shards: 0 },
+    },
+  },
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
   introduce: { peer: idempotent<GroupOnQueue, object>('introduce') },
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },

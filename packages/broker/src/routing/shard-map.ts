@@ -12,6 +12,8 @@ export interface SpreadTenant {
   readonly home: number;
   /** Shards over which a queue is spread, by its name; `changing` = it is being made or deleted. */
   readonly queues: Map<string, number>;
+  /** The `accountSeparator` of those that have one. */
+  readonly separators: Map<string, string>;
   /** The shard that gave messages last, by queue and group. */
   turns: Map<string, number>;
   /** Groups that pops of single partitions have made known to all shards, by queue and group. */
@@ -35,6 +37,7 @@ export function unspreadTenant({ name, number, home }: TenantPlace): SpreadTenan
     number,
     home,
     queues: new Map(),
+    separators: new Map(),
     turns: new Map(),
     introduced: new Set(),
     epoch: 0,
@@ -50,11 +53,11 @@ export function shardsWithLanes(spread: number): number[] {
 const encoder = new TextEncoder();
 
 /** The shard of a partition, whether its queue is spread or not. While the queue is being made or deleted, that of the tenant. */
-export function shardOfLane({ queues, home }: SpreadTenant, queue: string, partition: string): number {
+export function shardOfLane({ queues, separators, home }: SpreadTenant, queue: string, partition: string): number {
   const spread = queues.get(queue) ?? changing;
   if (spread === changing) return home;
   const name = encoder.encode(partition);
-  return shardOfPartition(name, 0, name.length, spread);
+  return shardOfPartition(name, 0, name.length, spread, separators.get(queue));
 }
 
 export class ShardMap {
@@ -115,6 +118,8 @@ export class ShardMap {
     known.isChanging = queues.some(({ state }) => state === 'changing');
     known.queues.clear();
     for (const { queue, width, state } of queues) known.queues.set(queue, state === 'active' ? width : changing);
+    known.separators.clear();
+    for (const { queue, separator } of queues) if (separator) known.separators.set(queue, separator);
     // Groups may have been deleted. A registration that is under way writes to the old collections.
     known.turns = new Map();
     known.introduced = new Set();

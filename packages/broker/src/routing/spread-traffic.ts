@@ -177,9 +177,13 @@ function soleOf(shards: Uint8Array | Refusal): number | null {
   return first;
 }
 
-function shardsOfItems({ bytes, slices, count }: PushNames, { home, queues }: SpreadTenant): Uint8Array | Refusal {
+function shardsOfItems(
+  { bytes, slices, count }: PushNames,
+  { home, queues, separators }: SpreadTenant,
+): Uint8Array | Refusal {
   const shards = new Uint8Array(count);
   let spread = -1;
+  let separator: string | undefined;
   for (let i = 0; i < count; i++) {
     const row = i * pushSlice.stride;
     const start = slices[row + pushSlice.queueStart];
@@ -187,12 +191,19 @@ function shardsOfItems({ bytes, slices, count }: PushNames, { home, queues }: Sp
     if (i === 0 || !isSame(bytes, start, end, slices, row - pushSlice.stride)) {
       const name = decoder.decode(bytes.subarray(start, end));
       spread = queues.get(name) ?? -1;
+      separator = separators.get(name);
       if (spread === changing) return changingRefusal(name);
     }
     shards[i] =
       spread < 0
         ? home
-        : shardOfPartition(bytes, slices[row + pushSlice.partitionStart], slices[row + pushSlice.partitionEnd], spread);
+        : shardOfPartition(
+            bytes,
+            slices[row + pushSlice.partitionStart],
+            slices[row + pushSlice.partitionEnd],
+            spread,
+            separator,
+          );
   }
   return shards;
 }

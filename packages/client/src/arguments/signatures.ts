@@ -2,6 +2,9 @@
 import type { Signatures } from './check-methods.ts';
 import type { Shape } from './read-argument.ts';
 
+export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'number', maxPerSecond: 'number', maxSize: 'number', priority: 'number', weight: 'number' } };
+export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
+export const PartitionDeleteOptionsShape: Shape = { fields: { dryRun: 'boolean', force: 'boolean' } };
 export const LaneSelectionShape: Shape = { fields: { sort: 'string', prefix: 'string', group: 'string', limit: 'number' } };
 export const DeadLetterShape: Shape = { fields: { id: 'string', queue: 'string', partition: 'string', partitionId: 'string', createdAt: 'string', consumerGroup: 'string', offset: 'number', messageId: 'string', headers: { fields: {}, values: 'string' }, transactionId: 'string', data: 'any', payload: 'any', errorMessage: 'string', retryCount: 'number', failedAt: 'string' } };
 export const GiveUpBodyShape: Shape = { fields: { offset: 'number', reason: 'string' } };
@@ -36,9 +39,9 @@ export const ConfigureSettingsShape: Shape = { fields: { mode: 'string' } };
 export const ConsumeOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function' } };
 export const FetchOptionsShape: Shape = { fields: { offsets: { fields: {}, values: 'number' }, after: { fields: {}, values: { fields: { offset: 'number', ts: 'string' } } }, maxBytes: 'number', waitMillis: 'number', once: 'boolean', signal: { has: ['addEventListener'] } } };
 export const FollowOptionsShape: Shape = { fields: { from: 'number string', onMissed: 'function', signal: { has: ['addEventListener'] } } };
-export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
 export const DueFilterShape: Shape = { fields: { from: 'number string', until: 'number string', limit: 'number', after: 'string' } };
 export const StatusOptionsShape: Shape = { fields: { wait: 'Infinity boolean number', signal: { has: ['addEventListener'] } } };
+export const AccountsQueryShape: Shape = { fields: { sort: 'string', limit: 'number', after: 'string', overridden: 'boolean' } };
 export const QueueV1SettingsShape: Shape = { fields: { partitions: 'number', dedupWindowMillis: 'number', storage: 'string' } };
 export const EnqueueItemShape: Shape = { fields: { key: 'string', seq: 'bigint number', value: 'any', dedupId: 'string' } };
 export const PollOptionsShape: Shape = { fields: { offset: 'bigint number', after: { fields: { seq: 'bigint number', id: 'string' } }, until: 'bigint number string', limit: 'number', waitMillis: 'number', signal: { has: ['addEventListener'] } } };
@@ -50,6 +53,12 @@ export const SinkOptionsShape: Shape = { fields: { partition: 'function string' 
 export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number' } };
 export const MessageOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const CommitOptionsShape: Shape = { fields: { onDuplicate: 'string', signal: { has: ['addEventListener'] } } };
+
+export const AccountCalls = {
+  configure: [{ settings: AccountChangesShape }, 'Promise'],
+  pause: [{ 'terms?': PauseTermsShape }, 'Promise'],
+  delete: [{ 'options?': PartitionDeleteOptionsShape }, 'Promise'],
+} satisfies Signatures;
 
 export const Admin = {
   why: [{ queue: 'string', partition: 'string', 'group?': 'string' }, 'Promise'],
@@ -246,7 +255,7 @@ export const QueueBuilder = {
 export const QueueCalls = {
   namespace: [{ label: 'string' }],
   task: [{ label: 'string' }],
-  config: [{ options: { fields: { completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxPerSecond: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } } }],
+  config: [{ options: { fields: { accountSeparator: 'string', completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxLeasedPartitionsPerAccount: 'number', maxPerSecond: 'number', maxPerSecondPerAccount: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxSizePerAccount: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } } }],
   partition: [{ name: 'number string' }],
   group: [{ name: 'string' }],
   readFrom: [{ sources: { list: { has: ['follow'] }, has: ['follow'] }, 'options?': ReadFromOptionsShape }, 'Promise'],
@@ -265,7 +274,7 @@ export const QueueCalls = {
   idleMillis: [{ millis: 'number' }],
   autoAck: [{ on: 'boolean' }],
   renewLease: [{ 'on?': 'boolean', 'intervalMillis?': 'number' }],
-  configure: [{ 'options?': { fields: { completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxPerSecond: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } }, 'settings?': ConfigureSettingsShape }, 'Promise'],
+  configure: [{ 'options?': { fields: { accountSeparator: 'string', completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxLeasedPartitionsPerAccount: 'number', maxPerSecond: 'number', maxPerSecondPerAccount: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxSizePerAccount: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } }, 'settings?': ConfigureSettingsShape }, 'Promise'],
   delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation'],
   pop: [{ 'options?': CallOptionsShape }, 'Promise'],
   popResult: [{ 'options?': CallOptionsShape }, 'Promise'],
@@ -284,6 +293,8 @@ export const QueueCalls = {
   cancel: [{ id: 'string' }, 'CallbackOperation'],
   rateLimit: [{ 'perSecond?': 'number' }, 'CallbackOperation'],
   status: [{ id: 'string', 'options?': StatusOptionsShape }, 'CallbackOperation'],
+  account: [{ name: 'string' }],
+  accounts: [{ 'query?': AccountsQueryShape }, 'Promise'],
 } satisfies Signatures;
 
 export const QueueV1 = {
@@ -328,19 +339,19 @@ export const TimerBuilder = {
 } satisfies Signatures;
 
 export const Timers = {
-  schedule: [{ queue: { has: ['autoAck'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }, 'Promise'],
-  cancel: [{ queue: { has: ['autoAck'] }, key: 'string' }, 'Promise'],
-  get: [{ queue: { has: ['autoAck'] }, key: 'string' }, 'Promise'],
-  list: [{ queue: { has: ['autoAck'] } }, 'AsyncGenerator'],
-  count: [{ queue: { has: ['autoAck'] }, 'prefix?': 'string' }, 'Promise'],
+  schedule: [{ queue: { has: ['account'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }, 'Promise'],
+  cancel: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise'],
+  get: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise'],
+  list: [{ queue: { has: ['account'] } }, 'AsyncGenerator'],
+  count: [{ queue: { has: ['account'] }, 'prefix?': 'string' }, 'Promise'],
   upcoming: [{ 'page?': { fields: { limit: 'number', after: 'string' } } }, 'Promise'],
 } satisfies Signatures;
 
 export const Transaction = {
   ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } }, 'status?': 'boolean string', 'context?': AckContextShape }],
-  push: [{ queue: { has: ['autoAck'] }, value: 'any', 'options?': MessageOptionsShape }],
-  link: [{ queue: { has: ['autoAck'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' } }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
-  seek: [{ queue: { has: ['autoAck'] }, offset: 'number' }],
+  push: [{ queue: { has: ['account'] }, value: 'any', 'options?': MessageOptionsShape }],
+  link: [{ queue: { has: ['account'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' } }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
+  seek: [{ queue: { has: ['account'] }, offset: 'number' }],
   whileLeased: [{ message: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } } }],
   guard: [{ lock: { has: ['acquire'] } }],
   commit: [{ 'options?': CommitOptionsShape }, 'Promise'],
@@ -368,8 +379,8 @@ export const TransactionTimerBuilder = {
 } satisfies Signatures;
 
 export const TransactionTimers = {
-  schedule: [{ queue: { has: ['autoAck'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }],
-  cancel: [{ queue: { has: ['autoAck'] }, key: 'string' }],
+  schedule: [{ queue: { has: ['account'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }],
+  cancel: [{ queue: { has: ['account'] }, key: 'string' }],
 } satisfies Signatures;
 
 export const WindowedStream = {

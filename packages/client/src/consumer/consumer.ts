@@ -12,6 +12,8 @@
  * - with `each()`, no partition waits while a slot is free. A consumer that renews its leases fetches about a second of
  *   work per slot, and returns partitions that it has not begun within a second: a handler that hangs holds up only its
  *   own partition;
+ * - on a queue with accounts, a partition whose account has its share of the slots (account-slots.ts) leaves a free slot
+ *   empty for one pop, which may bring another account's partition;
  * - under a rate limit, a message begins soon after its delivery or is returned, so handlers see the rate too;
  * - a stop lets running handlers end, settles their messages, and returns fetched but unhandled ones by `retry`, also
  *   those that a poll under way still brings;
@@ -23,10 +25,11 @@
  * - one poll at a time waits at the broker.
  */
 
-import type { WireMessage } from '@lanemq/protocol';
+import { accountOf, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { afterTurn } from '../host.ts';
 import type { StandardSchema } from '../queues/schema.ts';
+import { AccountSlots, type AccountTask } from './account-slots.ts';
 import { ConsumerVoice } from './consumer-voice.ts';
 import { type ConsumerState, Delivery } from './delivery.ts';
 import { type Fetched, Fetcher } from './fetcher.ts';
@@ -117,7 +120,7 @@ interface Open<T> {
   returnTimer?: ReturnType<typeof setTimeout>;
 }
 
-interface Task<T> {
+interface Task<T> extends AccountTask {
   readonly open: Open<T>;
   readonly messages: readonly WireMessage[];
 }
@@ -134,6 +137,7 @@ class Consumer<T> {
   readonly #watches: HandlerWatch[] = [];
   readonly #freeWatches: HandlerWatch[] = [];
   #freeSlots: number;
+  readonly #accounts: AccountSlots;
   /** Open deliveries that only wait for their acks. */
   #acking = 0;
   #redeliveries = 0;
@@ -148,11 +152,15 @@ class Consumer<T> {
     this.#job = job;
     this.#state = { isStopped: false, isHurried: false, closesAtMs: unlimited, left: Math.floor(limit ?? unlimited) };
     this.#freeSlots = Math.max(1, Math.floor(concurrency));
+    this.#accounts = new AccountSlots(this.#freeSlots);
     this.#voice = new ConsumerVoice(job.context, job.target, job.options.onTrouble);
     this.#fetcher = new Fetcher(job, this.#voice, {
       onFetched: (fetched) => this.#accept(fetched),
       onFatal: this.#fail,
-      onPollEnded: () => this.#schedule(),
+      onPollEnded: () => {
+        if (this.#reservedSlots > 0) this.#fillSlots();
+        this.#schedule();
+      },
     });
   }
 
@@ -229,13 +237,29 @@ class Consumer<T> {
     if (isStopped) {
       if (isQuiet) this.#onEnded();
     } else if (isIdle || (left <= 0 && this.#open.size === 0)) this.stop();
+    else if (this.#reservedSlots > 0 && left <= this.#ready.length) this.#fillSlots();
     else if (this.#acking <= concurrency) {
       this.#fetcher.fetch({
         free: this.#freeSlots - this.#ready.length,
+        reserved: this.#reservedSlots,
         allowed: left - this.#ready.length,
         mayPrefetch: this.#redeliveries === 0,
         timeoutMillis: this.#pollTimeoutMillis(),
       });
+    }
+  }
+
+  /** Slots that are free although tasks wait, because their accounts have their shares. */
+  get #reservedSlots(): number {
+    return this.#ready.length > 0 ? this.#freeSlots : 0;
+  }
+
+  #fillSlots(): void {
+    this.#accounts.divide(this.#ready);
+    while (this.#freeSlots > 0) {
+      const task = this.#accounts.take(this.#ready);
+      if (task === undefined) return;
+      void this.#runSlot(task);
     }
   }
 
@@ -260,9 +284,12 @@ class Consumer<T> {
     this.#open.add(open);
     if (open.isRedelivery) this.#redeliveries += 1;
     this.#cutPolls();
-    for (const messages of parts) this.#ready.push({ open, messages });
+    const separator = this.#fetcher.choosesWidth ? fetched.accountSeparator : null;
+    for (const messages of parts) {
+      this.#ready.push({ open, messages, account: separator ? accountOf(messages[0].partition, separator) : null });
+    }
     if (this.#state.isStopped) this.#giveBack(this.#ready.splice(0));
-    while (this.#freeSlots > 0 && this.#ready.length > 0) void this.#runSlot();
+    this.#fillSlots();
     // Without renewals, the end of the lease frees the partitions for other workers.
     if (this.#ready.length === 0 || !(renewLease || fetched.isRateLimited)) return;
     const waitMillis = fetched.isRateLimited ? rateLimited.slotMillis : batchMillis;
@@ -293,11 +320,11 @@ class Consumer<T> {
   }
 
   /** Occupies a slot for as long as there are tasks. */
-  async #runSlot(): Promise<void> {
+  async #runSlot(first: Task<T>): Promise<void> {
     const { sizer, choosesBatch, choosesWidth } = this.#fetcher;
     const watch = this.#freeWatches.pop() ?? this.#newWatch();
     this.#freeSlots -= 1;
-    for (let task = this.#ready.shift(); task !== undefined; task = this.#ready.shift()) {
+    for (let task: Task<T> | undefined = first; task !== undefined; task = this.#accounts.take(this.#ready)) {
       const { open, messages } = task;
       const { delivery } = open;
       if (open.isRedelivery) await suspectPause(messages[0].leaseId);
@@ -317,6 +344,7 @@ class Consumer<T> {
         const runsAheadOfAcks = choosesBatch && choosesWidth && this.#fetcher.waitsAtBroker && !open.isRedelivery;
         if (!runsAheadOfAcks) await finished;
       }
+      this.#accounts.ended(task);
       this.#returnLate();
       this.#schedule();
     }

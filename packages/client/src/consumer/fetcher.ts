@@ -20,12 +20,15 @@ export interface Fetched {
   readonly askedAtMs: number;
   readonly leaseMillis: number | null;
   readonly isRateLimited: boolean;
+  readonly accountSeparator: string | null;
 }
 
 /** What a consumer can take, in tasks: a task is a partition with `each()`, else a whole pop. */
 export interface Demand {
   /** Free slots, less the tasks that wait for one. */
   readonly free: number;
+  /** Free slots that wait for the next response, in case it brings partitions of other accounts. */
+  readonly reserved: number;
   /** Tasks that `limit` leaves room for. */
   readonly allowed: number;
   readonly mayPrefetch: boolean;
@@ -55,6 +58,8 @@ export class Fetcher<T> {
   readonly #voice: ConsumerVoice;
   readonly #events: FetcherEvents;
   #hasMainPoll = false;
+  /** Polls under way beside the main one. They never wait at the broker. */
+  #promptPolls = 0;
   /** Pops that may start beside the main poll. */
   #credits = 0;
   /** Tasks expected from the polls under way. */
@@ -102,7 +107,7 @@ export class Fetcher<T> {
   }
 
   /** Starts the pops that the demand calls for. */
-  fetch({ free, allowed, mayPrefetch, timeoutMillis }: Demand): void {
+  fetch({ free, reserved, allowed, mayPrefetch, timeoutMillis }: Demand): void {
     const { pop, settings, target } = this.#job;
     const isPaced = this.#isRateLimited && settings.each;
     const narrows = this.choosesWidth || (isPaced && target.partition === null);
@@ -111,11 +116,14 @@ export class Fetcher<T> {
     const prefetch = prefetches ? this.sizer.prefetch(Math.floor(settings.concurrency), isPaced) : 0;
     // At most one pop per slot: a consumer with one slot then never holds two redelivered messages.
     while (this.polls.size < Math.floor(settings.concurrency)) {
-      const room = Math.min(free + prefetch, allowed) - this.#expected;
-      const isMain = !this.#hasMainPoll && free > 0;
-      if (room <= 0 || (!isMain && this.#credits === 0)) return;
+      let room = Math.min(free + prefetch, allowed) - this.#expected;
+      // Reserved slots need a response at once, even an empty one.
+      const isUrgent = reserved > 0 && this.#promptPolls === 0;
+      const isMain = !this.#hasMainPoll && free > 0 && !isUrgent;
+      if (isUrgent) room = Math.max(room, Math.min(reserved, allowed));
+      else if (room <= 0 || (!isMain && this.#credits === 0)) return;
       // While the slots have work, wait until a wide pop is possible.
-      if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
+      else if (free <= this.#expected && room < Math.min(this.sizer.width, prefetch / 2)) return;
       const width = narrows ? Math.min(room, pop.partitions ?? this.sizer.width) : null;
       const batch = this.choosesBatch ? Math.max(width ?? 1, this.sizer.batch) : pop.batch;
       const wait = isMain && pop.wait && !this.#needsName;
@@ -138,6 +146,7 @@ export class Fetcher<T> {
     this.#expected += tasks;
     this.#credits = Math.max(0, this.#credits - 1);
     if (isMain) this.#hasMainPoll = true;
+    else this.#promptPolls += 1;
     try {
       const fetched = await this.#pop(asked, isMain, poll);
       if (fetched !== null) {
@@ -148,6 +157,7 @@ export class Fetcher<T> {
       if (!isLaneError(error, 'aborted')) this.#events.onFatal(error);
     }
     if (isMain) this.#hasMainPoll = false;
+    else this.#promptPolls -= 1;
     this.#expected -= tasks;
     poll.hold();
     this.polls.delete(poll);
@@ -161,14 +171,14 @@ export class Fetcher<T> {
     try {
       const settings = registers(target) ? asked : { ...asked, continues: this.#emptyPoll };
       const answer = await popMessages(context, target, settings, poll, true);
-      const { messages, autopilot, leaseMillis, name, isRateLimited = false } = answer;
+      const { messages, autopilot, leaseMillis, name, isRateLimited = false, accountSeparator = null } = answer;
       this.#emptyPoll = name ?? this.#emptyPoll;
       this.#needsName = false;
       this.#voice.answered();
       const wasPrompt = performance.now() - askedAtMs < emptyPollPauseMillis;
       if (asked.wait && target.queue === '' && (messages.length === 0 || !wasPrompt)) this.waitsAtBroker = !wasPrompt;
       if (messages.length > 0) {
-        return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis, isRateLimited };
+        return { messages, partitions: byPartition(messages), askedAtMs, leaseMillis, isRateLimited, accountSeparator };
       }
       this.#credits = 0;
       const skippedWait = this.#job.pop.wait && !asked.wait;

@@ -85,6 +85,8 @@ export interface PopAnswer {
   /** Name of this poll, for `continues` of the next one; null: none. */
   readonly name: string | null;
   readonly isRateLimited?: boolean;
+  /** Null: the queue has no accounts. */
+  readonly accountSeparator?: string | null;
 }
 
 const popGraceMillis = 5000;
@@ -159,6 +161,7 @@ export async function popMessages(
     leaseMillis,
     name,
     isRateLimited: body.rateLimited === true,
+    accountSeparator: answer.headers.get('lanemq-account-separator'),
   };
 }
 

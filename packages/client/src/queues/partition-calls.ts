@@ -14,7 +14,7 @@ import { badArgument, checkName, objectIn, pathSegment, queryOf, shown } from '.
 import { waitInQuery } from '../transport/long-poll.ts';
 import { abortedError, type Call, pause } from '../transport/transport.ts';
 
-/** Options of `partition(p).delete()`. */
+/** Options of `partition(p).delete()` and `account(a).delete()`. */
 export interface PartitionDeleteOptions {
   /** Counts what would be deleted, and changes nothing. */
   readonly dryRun?: boolean;
@@ -83,7 +83,12 @@ export class PartitionCalls {
       const path = place + queryOf({ group, waitMs: waitMillis || null });
       const longPoll = { waitMillis, shortened: waitInQuery(path, 'waitMs') };
       const waiting = waitMillis > 0 && { waiting: true, longPoll, timeoutMillis: waitMillis + graceMillis };
-      const status = await this.#send<DeliveryStatus>('message status', { method: 'GET', path, signal, ...waiting });
+      const status = await sendIfSupported<DeliveryStatus>(this.#context, 'message status', {
+        method: 'GET',
+        path,
+        signal,
+        ...waiting,
+      });
       const nowMs = performance.now();
       if (status.final || nowMs >= untilMs) return status;
       if (nowMs - askedAtMs < pollPauseMillis) {
@@ -104,18 +109,23 @@ export class PartitionCalls {
   #change<Result>(feature: string, call: Call): Promise<Result> {
     return this.#context.order.run(this.#queue, this.#partition, async () => {
       await this.#flush();
-      return await this.#send<Result>(feature, call);
+      return await sendIfSupported<Result>(this.#context, feature, call);
     });
   }
+}
 
-  async #send<Result>(feature: string, call: Call): Promise<Result> {
-    try {
-      return objectIn(await this.#context.transport.send(call));
-    } catch (cause) {
-      if (!isLaneError(cause, 'no_such_route')) throw cause;
-      const message = `the broker does not support ${feature}: upgrade it`;
-      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
-    }
+/** Sends a request to a route that older brokers lack. */
+export async function sendIfSupported<Result>(
+  { transport }: ClientContext,
+  feature: string,
+  call: Call,
+): Promise<Result> {
+  try {
+    return objectIn(await transport.send(call));
+  } catch (cause) {
+    if (!isLaneError(cause, 'no_such_route')) throw cause;
+    const message = `the broker does not support ${feature}: upgrade it`;
+    throw new LaneError({ code: cause.code, status: cause.status, message, cause });
   }
 }
 

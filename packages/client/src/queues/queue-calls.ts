@@ -4,6 +4,8 @@
  */
 
 import type {
+  AccountList,
+  AccountsQuery,
   ConfigureBody,
   DeliveryStatus,
   DueChange,
@@ -62,6 +64,7 @@ import type { OpenPush } from '../producer/partition-order.ts';
 import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../producer/push.ts';
 import { badArgument, checkName, objectIn, pathSegment, shown } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
+import { AccountCalls, listAccounts } from './account-calls.ts';
 import { checkGroupFilter, checkScope, deletingOptions, type ScopeRule } from './builder-scope.ts';
 import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
 import { seekNewFilteredGroup } from './filtered-seek.ts';
@@ -939,6 +942,44 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       if (group === null) this.checkScope({ call: 'status()', ignores: ['where'], effect: 'name the filtered group' });
       return this.#partitionCalls('status()', null).status(id, group, given);
     });
+  }
+
+  /**
+   * The account of this name: on a queue with `accountSeparator`, the partitions whose names are equal up to it.
+   *
+   * @throws LaneError `bad_argument` for an empty name, or after `partition()` or `where()`.
+   *
+   * @example
+   * const jobs = client.queue('exports');
+   * await jobs.configure({ accountSeparator: ':', maxLeasedPartitionsPerAccount: 10 });
+   * await jobs.account('acme').configure({ weight: 3, maxLeasedPartitions: 50 });
+   */
+  account(name: string): AccountCalls {
+    checkName('an account', name);
+    this.#checkAccountScope('account()');
+    return new AccountCalls(this.context, this.name, name, this.settings.group);
+  }
+
+  /**
+   * The accounts of the queue, by default the 20 with the largest lag in the named group or in any group.
+   *
+   * @throws LaneError `conflict` if the queue has no `accountSeparator`; `bad_argument` after `partition()` or `where()`.
+   *
+   * @example
+   * await client.queue('exports').configure({ accountSeparator: ':' });
+   * const { total, accounts } = await client.queue('exports').accounts({ sort: 'wait', limit: 5 });
+   */
+  async accounts(query: AccountsQuery = {}): Promise<AccountList> {
+    this.#checkAccountScope('accounts()');
+    return await listAccounts(this.context, this.name, this.settings.group, query);
+  }
+
+  #checkAccountScope(call: string): void {
+    const { partition, isPartitionEmpty, where } = this.settings;
+    if (partition === null && !isPartitionEmpty && where === null) return;
+    throw badArgument(
+      `${call} cannot honour ${where === null ? 'partition()' : 'where()'}: it is about whole accounts`,
+    );
   }
 
   /** `effect`: why the call cannot honour a group or filter; null if it can. Unlike older calls, these refuse in `Queen` too. */

@@ -53,11 +53,14 @@ const byReason: Readonly<Record<WaitReasonKind, State>> = {
   bucket_unreadable: 'due',
   queue_paused: 'paused',
   group_paused: 'paused',
+  account_paused: 'paused',
   partition_paused: 'paused',
   no_worker: 'unattended',
   in_line: 'ready',
   leased_partitions: 'ready',
   rate: 'ready',
+  account_leased_partitions: 'ready',
+  account_rate: 'ready',
 };
 
 export function stateOfStanding({ verdict, reasons }: LaneStanding): State {

@@ -1,6 +1,6 @@
 /** One lane and its messages: delete, rate limit, cancel and status. */
 
-import { type DeliveryStatus, LaneError, type QueueBuilder } from '@lanemq/client';
+import { type DeliveryStatus, LaneError, type PartitionDeletion, type QueueBuilder } from '@lanemq/client';
 import type { OperandFacts } from '../arguments.ts';
 import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
 import { count, groupText } from '../printer.ts';
@@ -14,17 +14,26 @@ function laneOf({ client, given }: Call): QueueBuilder {
   return client.queue(given.required('queue')).partition(given.required('lane'));
 }
 
+export function removedText({
+  messages,
+  deadLetters,
+  timers,
+  keys,
+  readers,
+}: Omit<PartitionDeletion, 'partition'>): string {
+  const size = `${count(messages, 'message')}, ${count(deadLetters, 'dead letter')}, ${count(timers, 'timer')} and ${count(keys, 'key')}`;
+  const others = readers.map((reader) => reader.queue).join(', ');
+  return `${size}${others && `; its messages also disappear from ${others}`}`;
+}
+
 export async function deleteLane(call: Call, queue: string, lane: string): Promise<void> {
   const force = call.given.has('--force');
   const counts = await laneOf(call).delete({ dryRun: true });
   if (!counts.existed) {
     throw new LaneError({ code: 'not_found', status: 404, message: `there is no lane ${lane} in ${queue}` });
   }
-  const { messages, deadLetters, timers, keys, readers } = counts;
-  const size = `${count(messages, 'message')}, ${count(deadLetters, 'dead letter')}, ${count(timers, 'timer')} and ${count(keys, 'key')}`;
-  const others = readers.map((reader) => reader.queue).join(', ');
-  const sentence = `deleting lane ${lane} of ${queue} removes ${size}${others && `; its messages also disappear from ${others}`}`;
-  if (!(await isWanted(call, { sentence, counts, name: queue, isGrave: others !== '' }))) return;
+  const sentence = `deleting lane ${lane} of ${queue} removes ${removedText(counts)}`;
+  if (!(await isWanted(call, { sentence, counts, name: queue, isGrave: counts.readers.length > 0 }))) return;
   call.printer.result(await laneOf(call).delete({ force }), `lane ${lane} of ${queue} is deleted`);
 }
 

@@ -16,6 +16,7 @@ import {
 import { count, groupText, lengthText } from '../printer.ts';
 import { readingOptionNames, routeLines, sourcesIn } from '../queue-route.ts';
 import { UsageError } from '../values.ts';
+import { accountFlag, deleteAccount, flaggedAccount } from './accounts.ts';
 import { deleteLane } from './partitions.ts';
 
 /** A queue with the messages that the group furthest behind has not settled; null: no group reads the queue. */
@@ -130,7 +131,7 @@ function optionChange(text: string): [string, QueueOptionValue | null] {
   }
   const value = equals < 0 ? undefined : text.slice(equals + 1);
   const { type } = optionRows[name];
-  const example = type === 'list' ? '1m,10m,1h' : optionRows[name].default;
+  const example = type === 'list' ? '1m,10m,1h' : name === 'accountSeparator' ? ':' : optionRows[name].default;
   if (value === undefined) throw new UsageError(`${name} has no value: write ${name}=${example}`);
   if (value === '') return [name, null];
   if (type === 'list') return [name, durationList(name, value)];
@@ -218,11 +219,12 @@ async function deleteGroup(call: Call, queue: string, group: string): Promise<vo
 export const remove = callCommand({
   name: 'delete',
   topic: 'queues',
-  summary: 'Delete a queue and its messages, one lane, or one consumer group.',
-  details: 'A lane is deleted with its dead letters, timers, scoped keys and stream state.',
+  summary: 'Delete a queue and its messages, or one lane, account or consumer group.',
+  details: 'A lane or account is deleted with its dead letters, timers, scoped keys and stream state.',
   operands: [queueOperand, { ...laneOperand, meaning: 'Delete only this lane (partition).' }],
   flags: [
     { ...groupFlag, meaning: 'Delete only this group, and keep the messages.' },
+    { ...accountFlag, meaning: 'Delete only this account.' },
     { flag: '--force', meaning: 'Delete even if other queues read the queue or link to its messages.' },
     ...destroyFlags,
   ],
@@ -232,7 +234,9 @@ export const remove = callCommand({
     const lane = call.given.text('lane');
     if (lane === '') throw new UsageError('the lane name is empty: nothing was changed');
     if (lane !== undefined && group !== undefined) throw new UsageError('name a lane or a --group, not both');
-    if (lane !== undefined) await deleteLane(call, queue, lane);
+    const account = flaggedAccount(call);
+    if (account !== null) await deleteAccount(call, account.calls, account.name);
+    else if (lane !== undefined) await deleteLane(call, queue, lane);
     else await (group === undefined ? deleteQueue(call, queue) : deleteGroup(call, queue, group));
   },
 });

@@ -5,6 +5,7 @@ import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand,
 import { count, groupText } from '../printer.ts';
 import { exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
+import { accountFlag, flaggedAccount } from './accounts.ts';
 
 const requiredGroup = { ...groupFlag, required: true };
 const optionalGroup = { ...groupFlag, meaning: 'Consumer group. Default: the default group.' };
@@ -12,21 +13,22 @@ const groupOf = (given: Call['given']): string => given.text('--group') ?? '__QU
 const requiredLane = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
 
 /** The queue, one lane of it, or a group on it. */
-function subject({ client, given }: Call): { readonly queue: QueueBuilder; readonly name: string } {
+function subject({ client, given }: Call): { readonly calls: QueueBuilder; readonly name: string } {
   const [name, lane, group] = [given.required('queue'), given.text('lane'), given.text('--group')];
   if (lane !== undefined && group !== undefined) throw new UsageError('name a lane or a --group, not both');
-  if (lane !== undefined) return { queue: client.queue(name).partition(lane), name: `lane ${lane} of ${name}` };
-  if (group !== undefined) return { queue: client.queue(name).group(group), name: `group ${group} on ${name}` };
-  return { queue: client.queue(name), name: `queue ${name}` };
+  if (lane !== undefined) return { calls: client.queue(name).partition(lane), name: `lane ${lane} of ${name}` };
+  if (group !== undefined) return { calls: client.queue(name).group(group), name: `group ${group} on ${name}` };
+  return { calls: client.queue(name), name: `queue ${name}` };
 }
 
 export const pause = callCommand({
   name: 'pause',
   topic: 'queues',
-  summary: 'Pause delivery for a queue, lane or group. Pushes are still accepted.',
+  summary: 'Pause delivery for a queue, lane, account or group. Pushes are still accepted.',
   operands: [queueOperand, laneOperand],
   flags: [
     groupFlag,
+    accountFlag,
     {
       flag: '--until',
       value: 'time',
@@ -36,10 +38,10 @@ export const pause = callCommand({
     { flag: '--by', value: 'name', meaning: 'Operator name to record.' },
   ],
   run: async (call) => {
-    const { queue, name } = subject(call);
+    const { calls, name } = flaggedAccount(call) ?? subject(call);
     const { given, printer } = call;
     const [until, reason, by] = [given.time('--until', 'ahead'), given.text('--reason'), given.text('--by')];
-    const result = await queue.pause({
+    const result = await calls.pause({
       ...(until === undefined ? {} : { until }),
       ...(reason === undefined ? {} : { reason }),
       ...(by === undefined ? {} : { by }),
@@ -51,13 +53,16 @@ export const pause = callCommand({
 export const resume = callCommand({
   name: 'resume',
   topic: 'queues',
-  summary: 'Resume a paused queue, lane or group.',
+  summary: 'Resume a paused queue, lane, account or group.',
   operands: [queueOperand, laneOperand],
-  flags: [groupFlag],
+  flags: [groupFlag, accountFlag],
   run: async (call) => {
-    const { queue, name } = subject(call);
-    const result = await queue.resume();
-    call.printer.result(result, result.changed ? `${name} is resumed` : `${name} was not paused`);
+    const { calls, name } = flaggedAccount(call) ?? subject(call);
+    const result = await calls.resume();
+    call.printer.result(
+      result,
+      !('changed' in result) || result.changed ? `${name} is resumed` : `${name} was not paused`,
+    );
   },
 });
 

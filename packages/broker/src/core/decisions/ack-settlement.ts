@@ -474,7 +474,7 @@ export class Settlement {
     if (this.#unbegun > 0) {
       returnRate(state, this.#subscription, record, this.#unbegun, nowUs);
       returnPartitionRate(state, this.#subscription, record.pid, this.#unbegun);
-      this.#context.schedule.rateReturned(this.#subscription);
+      this.#context.schedule.rateReturned(this.#subscription, record, this.#unbegun);
     }
     writeCursor(this.#context, record);
     if (this.#failure !== null) {

@@ -1,5 +1,6 @@
 /** Decisions that create, configure and delete queues. */
 import {
+  accountLimitOptions,
   isDefaultOption,
   type QueueOptionName,
   type QueueOptions,
@@ -11,6 +12,7 @@ import {
 import { planRoute, type ReadingChange } from '../links/routes.ts';
 import type { SubscriptionRecord } from '../record-kinds.ts';
 import { defaultOptions, type Queue } from '../state/queue.ts';
+import { accountOptionsRefusal, accountRecord } from './accounts.ts';
 import { controlsRefusal, type DecisionContext, findQueue, nameRefusal } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
 import { oneQueue, tooManyRefusal } from './quota.ts';
@@ -43,7 +45,8 @@ const sentUnasked: readonly QueueOptionName[] = [
   'encryptionEnabled',
 ];
 
-export function decideConfigure(context: DecisionContext, command: ConfigureCommand): Queue | Refusal {
+export function decideConfigure(context: DecisionContext, sent: ConfigureCommand): Queue | Refusal {
+  const command = withAccountDefaults(sent, findQueue(context, sent.queue));
   if (command.queue === '') return { ok: false, code: 'bad_request', message: 'queue is required' };
   const tooLong = nameRefusal(command.queueBytes, 0, 'partition');
   if (tooLong !== null) return tooLong;
@@ -86,6 +89,10 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
     options[name] = read.value;
   }
   for (const name of sparseQueueOptions) if (isDefaultOption(name, options[name])) delete options[name];
+  const isReading = command.reading?.from === undefined ? Boolean(existing?.route) : command.reading.from !== null;
+  const unfit = accountOptionsRefusal(context, existing, options as unknown as QueueOptions, isReading);
+  if (unfit !== null) return unfit;
+  const isFirstSeparator = options['accountSeparator'] !== undefined && !existing?.accountSeparator;
   const isNew = sparseQueueOptions.some((name) => options[name] !== undefined && existing?.options[name] === undefined);
   const tooEarly = isNew ? controlsRefusal(context) : null;
   if (tooEarly !== null) return tooEarly;
@@ -102,9 +109,18 @@ export function decideConfigure(context: DecisionContext, command: ConfigureComm
     createdAtUs: existing?.createdAtUs ?? nowUs,
   });
   const queue = findQueue(context, command.queue) as Queue;
+  if (isFirstSeparator) journal.account(accountRecord(queue, ''));
   adoptGroups(context, queue, groups);
   applyRoute(queue);
   return queue;
+}
+
+/** The separator stays unless the command names it, even in the mode `replace`. Removing it removes the limits per account. */
+function withAccountDefaults(command: ConfigureCommand, queue: Queue | undefined): ConfigureCommand {
+  if (!queue?.accountSeparator) return command;
+  const { accountSeparator = queue.accountSeparator } = command.options;
+  const removed = accountSeparator ? {} : Object.fromEntries(accountLimitOptions.map((name) => [name, null]));
+  return { ...command, options: { ...removed, ...command.options, accountSeparator } };
 }
 
 /** Gives an empty spread queue the groups that it had before it was spread. */

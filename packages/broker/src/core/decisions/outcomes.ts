@@ -103,6 +103,8 @@ export interface PopOutcome {
   readonly isFiltered?: boolean;
   /** True when a queue that the pop covers has a rate limit. */
   readonly isRateLimited?: boolean;
+  /** Of the first queue with accounts that delivered. */
+  readonly accountSeparator?: string;
   /** Of a pop by labels whose group starts with new messages: stamp since which it has been polling them. */
   readonly pollingSinceUs?: number;
   /** True when the only message may crash its worker. */

@@ -21,6 +21,8 @@ export interface PlannedCursor {
 export class Overlay {
   readonly #cursors = new Map<number, PlannedCursor>();
   readonly #pending = new Map<Subscription, PendingChange>();
+  /** Messages that planned acks settle, by cursor row. Only of queues with accounts. */
+  readonly settledByRow = new Map<number, number>();
   readonly #newPartitions = new Set<string>();
   /** Number of positions that registered groups get in these partitions. */
   newPositions = 0;
@@ -76,6 +78,8 @@ export class Overlay {
     settled += Math.max(record.committed, gone) - Math.max(before.committed, gone);
     const leases = (isLeased(record, nowUs) ? 1 : 0) - (isLeased(before, nowUs) ? 1 : 0);
     const subscription = state.subscriptions.get(number) as Subscription;
+    if (subscription.queue.accountSeparator !== '')
+      this.settledByRow.set(row, settled + (this.settledByRow.get(row) ?? 0));
     const sum = this.#pending.get(subscription);
     this.#pending.set(subscription, {
       settled: settled + (sum?.settled ?? 0),

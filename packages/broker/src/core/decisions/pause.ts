@@ -1,10 +1,12 @@
 /**
- * Pausing of queues, partitions, and groups on a queue. A pause may end by itself: `decideEndedPauses` writes that end into
+ * Pausing of queues, partitions, accounts, and groups on a queue. A pause may end by itself: `decideEndedPauses` writes that end into
  * the log, so that a restart finds it.
  */
 import { limits } from '@lanemq/protocol';
 import type { PauseTerms } from '../record-kinds.ts';
 import { Queue, type Subscription } from '../state/queue.ts';
+import type { Paused } from '../state/timed-pauses.ts';
+import { accountRecord, writeAccount } from './accounts.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
@@ -63,6 +65,17 @@ export function decidePausePartition(context: DecisionContext, slot: number, cha
   return true;
 }
 
+export function decidePauseAccount(
+  context: DecisionContext,
+  queue: Queue,
+  account: string,
+  change: PauseChange,
+): Refusal | null {
+  const { pauseTerms = null, ...record } = accountRecord(queue, account);
+  const fields = changed(context, record.pausedAtUs, pauseTerms, change);
+  return fields === null ? null : writeAccount(context, queue, { ...record, ...fields });
+}
+
 /** Number of single partitions that the tenant has paused. */
 function countPaused({ state, tenant }: DecisionContext): number {
   let count = 0;
@@ -81,13 +94,16 @@ export function decideEndedPauses(context: DecisionContext): void {
     if (!isKept(context, paused)) continue;
     if (typeof paused === 'number') decidePausePartition(context, state.slotOf(paused), null);
     else if (paused instanceof Queue) decidePauseQueue(context, paused, null);
+    else if ('account' in paused)
+      decidePauseAccount(context, state.links.queue(paused.queueNumber), paused.account, null);
     else decidePauseGroup(context, paused, null);
   }
 }
 
 /** False when what was paused was deleted. */
-function isKept({ state }: DecisionContext, paused: Queue | Subscription | number): boolean {
+function isKept({ state }: DecisionContext, paused: Paused): boolean {
   if (typeof paused === 'number') return state.slotOf(paused) >= 0;
   if (paused instanceof Queue) return state.queueByNumber.get(paused.number) === paused;
+  if ('account' in paused) return state.queueByNumber.has(paused.queueNumber);
   return state.subscriptions.get(paused.number) === paused;
 }

@@ -7,7 +7,7 @@ import type { BrokerState } from '../state/broker-state.ts';
 import { noQueue, type Tenant } from '../state/tenants.ts';
 import type { Refusal } from './outcomes.ts';
 
-export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state'>;
+export type QueuePlacement = Pick<PlacementRecord, 'queue' | 'width' | 'state' | 'separator'>;
 
 export interface TenantPlacements {
   readonly name: string;
@@ -47,9 +47,16 @@ export function inventoryOf({ tenants, spreadQueues }: BrokerState): PlacementIn
 /** The record for shard 0. Epochs are never reused, not even by a later tenant of the same name. */
 export function nextPlacement(
   { tenants }: BrokerState,
-  { tenant, epoch, queue, width, state }: PlacementRecord,
+  { tenant, epoch, queue, width, state, separator }: PlacementRecord,
 ): PlacementRecord {
-  return { tenant, epoch: Math.max(tenants.lastEpoch, epoch) + 1, queue, width, state };
+  return {
+    tenant,
+    epoch: Math.max(tenants.lastEpoch, epoch) + 1,
+    queue,
+    width,
+    state,
+    ...(separator && { separator }),
+  };
 }
 
 /**

@@ -133,6 +133,7 @@ class Claims {
   /** True when a message that must be alone in its answer was left to the next pop. */
   leftSuspect = false;
   mayCrashWorker = false;
+  accountSeparator = '';
   budget: number;
   bytesLeft: number = limits.popBytesMax;
 
@@ -174,6 +175,7 @@ function popQueue(context: DecisionContext, command: PopCommand, queueName: stri
       autopilot: autopilot ? { partitions: width, batch } : null,
       notes: claims.notes,
       ...(claims.mayCrashWorker && { isSuspect: true }),
+      ...(claims.accountSeparator !== '' && { accountSeparator: claims.accountSeparator }),
     },
     missing: claims.missing,
     unfinished: claims.unfinished,
@@ -246,6 +248,7 @@ function popDiscover(context: DecisionContext, command: PopCommand, labels: Labe
       autopilot: null,
       notes: claims.notes,
       ...(claims.mayCrashWorker && { isSuspect: true }),
+      ...(claims.accountSeparator !== '' && { accountSeparator: claims.accountSeparator }),
     },
     missing: claims.missing,
     unfinished: claims.unfinished,
@@ -323,6 +326,7 @@ function popPartition(
       while (
         !subscription.isPaused &&
         schedule.isReady(row) &&
+        schedule.accounts.admits(subscription, slot) &&
         claims.runs.length === 0 &&
         claims.missing.length === 0 &&
         !claims.unfinished
@@ -351,6 +355,7 @@ function popPartition(
       autopilot: null,
       notes: claims.notes,
       ...(claims.mayCrashWorker && { isSuspect: true }),
+      ...(claims.accountSeparator !== '' && { accountSeparator: claims.accountSeparator }),
     },
     missing: claims.missing,
     unfinished: claims.unfinished,
@@ -527,6 +532,9 @@ function claim(
     return;
   }
   if (isSingle) run.max = 1;
+  const line = schedule.accounts.lineOf(subscription);
+  const account = line === undefined ? -1 : schedule.accounts.accountIn(line, slot);
+  if (line !== undefined) run.max = Math.min(run.max, line.allowance(account, nowUs));
   const rate = partitionRate(state, queue, slot);
   run.max = Math.min(run.max, rateAllowance(subscription, nowUs), burstOf(rate));
   const backoff = command.backoff || queue.forcesBackoff;
@@ -613,6 +621,8 @@ function claim(
   record.aloneThrough = aloneThrough > record.committed ? aloneThrough : -1;
   writeCursor(context, record);
   useRate(subscription, count, nowUs);
+  line?.delivered(account, count, command.commitOnDelivery, nowUs);
+  claims.accountSeparator ||= queue.accountSeparator;
   subscription.unbegun?.delete(pid);
   const { counters } = queue;
   counters.delivered += count;
@@ -893,7 +903,7 @@ export function handBack(context: DecisionContext, leaseStamp: number): void {
       cursors.read(row, partitions.pid[cursors.slot[row]], record);
       if (record.revisits) enterRevisit(state, record);
       returnRate(state, subscription, record, leaseStamp, context.nowUs);
-      context.schedule.rateReturned(subscription);
+      context.schedule.rateReturned(subscription, record, leaseStamp);
       record.leaseStamp = 0;
       // No delivery is counted when the message has expired in the meantime.
       record.attemptCount = Math.max(0, record.attemptCount - 1);

@@ -6,6 +6,7 @@
  * reused between calls.
  */
 import { counted, limits } from '@lanemq/protocol';
+import { accountEnd } from '../accounts/account-settings.ts';
 import { assert } from '../assert.ts';
 import { type IdParts, idIndexMax, parseId, resemblesId } from '../ids.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';
@@ -14,6 +15,7 @@ import { readingQueueRefusal } from '../links/routes.ts';
 import { fillMessageKey, hasMessageId, looksOwn, messageIdBytes, newMessageKey } from '../message-key.ts';
 import { totalDepth } from '../state/limit-gate.ts';
 import type { Queue } from '../state/queue.ts';
+import { accountFullRefusal } from './accounts.ts';
 import { type PushItems, pushHash, pushSlice } from './commands.ts';
 import {
   type DecisionContext,
@@ -61,6 +63,9 @@ export class PushDecider {
   #outcome = newOutcome(64);
   #dues = new Float64Array(64);
   #hasReaders = false;
+  #hasAccountLimits = false;
+  /** False: the messages may raise the lag of an account above its `maxSize`. */
+  checksAccountSize = true;
   #links: PlannedLinks | null = null;
   #messageIds = new Uint8Array(0);
   readonly #messageKey = newMessageKey();
@@ -98,6 +103,7 @@ export class PushDecider {
     outcome.messageIds = null;
     this.#groups = 0;
     this.#hasReaders = false;
+    this.#hasAccountLimits = false;
     this.#links = null;
     if (count === 0) return outcome;
     const due = items.due ?? null;
@@ -109,7 +115,10 @@ export class PushDecider {
     if (typeof grouped !== 'number') return grouped;
     const complete = this.#findDuplicates(context, items, grouped, outcome);
     if (!complete) return needsLoad;
-    const full = this.#refuseFull(context, grouped, overlay) ?? this.#refuseOverQuota(context, items, grouped, overlay);
+    const full =
+      this.#refuseFull(context, grouped, overlay) ??
+      this.#refuseFullAccount(context, items, grouped, overlay) ??
+      this.#refuseOverQuota(context, items, grouped, overlay);
     if (full !== null) return full;
     if (due !== null) {
       const tooMany = this.#refuseDue(context, items, due, outcome);
@@ -242,6 +251,10 @@ export class PushDecider {
         queue = findQueue(context, queueName);
         if (queue?.route) return readingQueueRefusal(queue);
         if (queue !== undefined && queue.readers.length > 0) this.#hasReaders = true;
+        if (queue?.accountSeparator && this.checksAccountSize) {
+          this.#hasAccountLimits ||=
+            queue.options.maxSizePerAccount !== undefined || queue.accountOverrides.withSize > 0;
+        }
         queueNumber = queue?.number ?? this.#numberOfNew(queueName);
       }
       const partitionStart = slices[s + pushSlice.partitionStart];
@@ -451,6 +464,33 @@ export class PushDecider {
             `is ${queue.sizeMax}: ${fresh} more would not fit, nothing was stored`,
           retryAfterSeconds: 1,
         };
+      }
+    }
+    return null;
+  }
+
+  #refuseFullAccount(
+    context: DecisionContext,
+    { bytes, slices }: PushItems,
+    groups: number,
+    overlay: Overlay | null,
+  ): Refusal | null {
+    if (!this.#hasAccountLimits) return null;
+    const asked = new Map<Queue, Map<string, number>>();
+    for (let group = 0; group < groups; group++) {
+      const queue = this.#groupQueue[group];
+      if (!queue?.accountSeparator || this.#groupFresh[group] === 0) continue;
+      const row = this.#groupHead[group] * pushSlice.stride;
+      const start = slices[row + pushSlice.partitionStart];
+      const end = accountEnd(bytes, start, slices[row + pushSlice.partitionEnd], queue.accountSeparator);
+      const account = textDecoder.decode(bytes.subarray(start, end));
+      const counts = asked.get(queue) ?? new Map<string, number>();
+      asked.set(queue, counts.set(account, (counts.get(account) ?? 0) + this.#groupFresh[group]));
+    }
+    for (const [queue, counts] of asked) {
+      for (const [account, fresh] of counts) {
+        const full = accountFullRefusal(context, queue, account, fresh, overlay);
+        if (full !== null) return full;
       }
     }
     return null;

@@ -2,12 +2,16 @@
 import type { TransactionRequest } from '../transaction.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
-import { footprintOf, otherShard, widthOf } from './spread.ts';
+import { footprintOf, otherShard, unequalSeparators, widthOf } from './spread.ts';
 import type { StreamDescription } from './streams.ts';
 
 /** Refuses a queue that is not spread like the stream's source. */
 export function streamQueueRefusal(context: DecisionContext, source: string, queue: string | null): Refusal | null {
-  if (queue === null || widthOf(context, queue) === widthOf(context, source)) return null;
+  if (queue === null) return null;
+  if (widthOf(context, queue) === widthOf(context, source)) {
+    const fault = unequalSeparators(context, [source, queue]);
+    return fault === null ? null : otherShard(fault);
+  }
   const described = (name: string): string => {
     const width = widthOf(context, name);
     return `${name} is ${width === 0 ? 'not spread' : `spread over ${width} shards`}`;

@@ -15,12 +15,12 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** Refuses to make a partition of a spread queue in a shard to which its name does not fall. */
 export function partitionElsewhere(
   { identity }: BrokerState,
-  { name, spread }: Queue,
+  { name, spread, accountSeparator }: Queue,
   bytes: Uint8Array,
   start: number,
   end: number,
 ): Refusal | null {
-  if (spread < 2 || shardOfPartition(bytes, start, end, spread) === identity.shard) return null;
+  if (spread < 2 || shardOfPartition(bytes, start, end, spread, accountSeparator) === identity.shard) return null;
   return {
     ok: false,
     code: 'other_shard',
@@ -88,6 +88,23 @@ export function footprintOf(
 /** The number of shards that a queue is spread over; 0 = it is not spread, or does not exist. */
 export function widthOf(context: Pick<DecisionContext, 'state' | 'tenant'>, queue: string): number {
   return findQueue(context, queue)?.spread ?? 0;
+}
+
+/** The separator by which the partitions of a queue are placed; '' = by their whole names, or it is not spread. */
+export function placingSeparator(context: Pick<DecisionContext, 'state' | 'tenant'>, name: string): string {
+  const queue = findQueue(context, name);
+  return queue?.spread ? queue.accountSeparator : '';
+}
+
+/** Explains why spread queues keep partitions of one name in different shards; null = they have the same separator. */
+export function unequalSeparators(
+  context: Pick<DecisionContext, 'state' | 'tenant'>,
+  queues: Iterable<string>,
+): string | null {
+  const [first, ...others] = queues;
+  const other = others.find((each) => placingSeparator(context, each) !== placingSeparator(context, first));
+  if (other === undefined) return null;
+  return `the spread queues ${first} and ${other} keep partitions of one name in different shards: create them with the same accountSeparator`;
 }
 
 export function otherShard(message: string): Refusal {

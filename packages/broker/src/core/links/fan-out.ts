@@ -16,7 +16,7 @@ export interface PlannedLinks {
   emit(): void;
 }
 
-type GatedFeature = 'links' | 'bracket-paths' | 'partition-controls' | 'cancelled-groups';
+type GatedFeature = 'links' | 'bracket-paths' | 'partition-controls' | 'cancelled-groups' | 'accounts';
 
 export interface FanOut {
   /** False while a member of the cluster lacks the feature. */

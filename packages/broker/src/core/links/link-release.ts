@@ -92,12 +92,15 @@ export class LinkRelease {
   readonly #queue: Queue;
   readonly #isDoomed: (pid: number) => boolean;
 
-  /** @param pid null = all partitions */
-  constructor({ state }: DecisionContext, queue: Queue, pid: number | null) {
-    this.#pins = state.links.pinsInto(pid);
+  /** @param pids null = all partitions */
+  constructor({ state }: DecisionContext, queue: Queue, pids: readonly number[] | null) {
+    const doomed = new Set(pids);
+    this.#pins = (function* () {
+      for (const pid of pids ?? [null]) yield* state.links.pinsInto(pid);
+    })();
     this.#queue = queue;
     this.#isDoomed = (each) =>
-      pid === null ? state.slotOf(each) >= 0 && state.queueOfSlot(state.slotOf(each)) === queue : each === pid;
+      pids === null ? state.slotOf(each) >= 0 && state.queueOfSlot(state.slotOf(each)) === queue : doomed.has(each);
   }
 
   /** Call it again until it is done, and delete in that same decision. `visit` gets each pin into the partitions. */

@@ -152,7 +152,12 @@ export function planRoute(
   const refused =
     graphRefusal(existing, sources) ??
     (before === undefined ? conversionRefusal(context, command, existing) : null) ??
-    spreadRefusal(existing?.spread ?? command.options.spread ?? 0, record, sources) ??
+    spreadRefusal(
+      existing?.spread ?? command.options.spread ?? 0,
+      command.options.accountSeparator ?? '',
+      record,
+      sources,
+    ) ??
     optionsRefusal(command, sources) ??
     upgradeRefusal(context) ??
     (isChanged ? admit(context, record) : null);
@@ -195,11 +200,24 @@ function conversionRefusal(
 }
 
 /** A link must be in the shard of its payload. */
-function spreadRefusal(width: number, { partitionBy }: RouteRecord, sources: readonly Queue[]): Refusal | null {
+function spreadRefusal(
+  width: number,
+  separator: string,
+  { partitionBy }: RouteRecord,
+  sources: readonly Queue[],
+): Refusal | null {
   const other = sources.find(({ spread }) => spread !== width);
   if (other !== undefined) {
     const message = `a reading queue must be spread like its sources: ${other.name} has spread ${other.spread}, not ${width}`;
     return refusal('bad_source', message);
+  }
+  const apart = width === 0 ? undefined : sources.find(({ accountSeparator }) => accountSeparator !== separator);
+  if (apart !== undefined) {
+    const has = apart.accountSeparator === '' ? 'none' : apart.accountSeparator;
+    return refusal(
+      'bad_source',
+      `a spread reading queue needs the accountSeparator of its sources: ${apart.name} has ${has}`,
+    );
   }
   if (width === 0 || partitionBy === 'same') return null;
   return refusal('bad_source', 'a spread reading queue must keep partition names: partitionBy must be "same"');

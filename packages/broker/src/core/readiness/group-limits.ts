@@ -24,16 +24,44 @@ export function hasLimits(subscription: Subscription): boolean {
 
 /** True when a rate may apply to messages of the queue. Workers then do not let them wait for a handler. */
 export function isRateLimited({ perSecondMax, partitionRate, base }: Queue): boolean {
+  if (base.accountOverrides.withRate > 0 || base.options.maxPerSecondPerAccount !== undefined) return true;
   return perSecondMax > 0 || partitionRate > 0 || base.rateOverrides.size > 0;
 }
 
 /** Number of records that the rate lets the group have now. */
 export function rateAllowance(subscription: Subscription, nowUs: number): number {
-  const { perSecondMax } = subscription.queue;
-  if (perSecondMax === 0) return Number.POSITIVE_INFINITY;
-  const intervalUs = usPerSecond / perSecondMax;
-  const used = Math.max(0, subscription.rateFreeAtUs - nowUs);
+  return allowanceOf(subscription.queue.perSecondMax, subscription.rateFreeAtUs, nowUs);
+}
+
+/** Records that a bucket allows now, if it is full again at `freeAtUs`. */
+export function allowanceOf(perSecond: number, freeAtUs: number, nowUs: number): number {
+  if (perSecond === 0) return Number.POSITIVE_INFINITY;
+  const intervalUs = usPerSecond / perSecond;
+  const used = Math.max(0, freeAtUs - nowUs);
   return Math.max(0, Math.floor((burstUs(intervalUs) - used) / intervalUs + slack));
+}
+
+/** Stamp from which such a bucket allows a record. */
+export function allowedFromUs(perSecond: number, freeAtUs: number): number {
+  const intervalUs = usPerSecond / perSecond;
+  return Math.ceil(freeAtUs + intervalUs - burstUs(intervalUs));
+}
+
+/** Only the part of the bucket that has not refilled since the lease began is returned, or the group would get it twice. */
+export function refundUs(perSecond: number, count: number, leaseStamp: number, nowUs: number): number {
+  const intervalUs = usPerSecond / perSecond;
+  return Math.max(0, Math.min(count * intervalUs, leaseStamp + burstUs(intervalUs) - nowUs));
+}
+
+/** What a lower rate has used holds the group back no longer than the new one would. */
+export function adoptedRate(perSecond: number, freeAtUs: number, nowUs: number): number {
+  return Math.min(freeAtUs, nowUs + burstUs(usPerSecond / perSecond));
+}
+
+/** Number of records that a lease has counted against rates. */
+export function leasedCount({ due }: BrokerState, { pid, committed, leaseEnd, conflated }: CursorRecord): number {
+  if (conflated) return 1;
+  return leaseEnd - committed - (due.size === 0 ? 0 : due.cancelledIn(pid, committed + 1, leaseEnd));
 }
 
 function burstUs(intervalUs: number): number {
@@ -47,30 +75,24 @@ export function useRate(subscription: Subscription, count: number, nowUs: number
   subscription.rateFreeAtUs = Math.max(nowUs, subscription.rateFreeAtUs) + (count * usPerSecond) / perSecondMax;
 }
 
-/**
- * Takes back a lease of which no handler saw a record. Only the part of the bucket that has not refilled since is
- * returned, or the group would get it twice.
- */
+/** Takes back a lease of which no handler saw a record. */
 export function returnRate(
-  { due }: BrokerState,
+  state: BrokerState,
   subscription: Subscription,
-  { pid, committed, leaseEnd, conflated }: CursorRecord,
+  record: CursorRecord,
   leaseStamp: number,
   nowUs: number,
 ): void {
   const { perSecondMax } = subscription.queue;
   if (perSecondMax === 0) return;
-  const intervalUs = usPerSecond / perSecondMax;
-  const cancelled = due.size === 0 ? 0 : due.cancelledIn(pid, committed + 1, leaseEnd);
-  const usedUs = (conflated ? 1 : leaseEnd - committed - cancelled) * intervalUs;
-  subscription.rateFreeAtUs -= Math.max(0, Math.min(usedUs, leaseStamp + burstUs(intervalUs) - nowUs));
+  subscription.rateFreeAtUs -= refundUs(perSecondMax, leasedCount(state, record), leaseStamp, nowUs);
 }
 
-/** After a change of the rate: what a lower rate has used holds the group back no longer than the new one would. */
+/** Follows a change of the rate. */
 export function adoptRate(subscription: Subscription, nowUs: number): void {
   const { perSecondMax } = subscription.queue;
   if (perSecondMax === 0) return;
-  subscription.rateFreeAtUs = Math.min(subscription.rateFreeAtUs, nowUs + burstUs(usPerSecond / perSecondMax));
+  subscription.rateFreeAtUs = adoptedRate(perSecondMax, subscription.rateFreeAtUs, nowUs);
 }
 
 /** True when the group may get another partition now. `leases`: the delivery will lease the partition. */
@@ -87,8 +109,7 @@ export class RateWaits {
   /** Called when a pop found no room. If the rate is the reason, `advance` reports when there is room. */
   note(subscription: Subscription, nowUs: number): void {
     if (rateAllowance(subscription, nowUs) >= 1) return;
-    const intervalUs = usPerSecond / subscription.queue.perSecondMax;
-    const atUs = Math.ceil(subscription.rateFreeAtUs + intervalUs - burstUs(intervalUs));
+    const atUs = allowedFromUs(subscription.queue.perSecondMax, subscription.rateFreeAtUs);
     this.#at.set(subscription, atUs);
     if (atUs < this.nextUs) this.nextUs = atUs;
   }

@@ -25,7 +25,8 @@ export function burstOf(rate: number): number {
 
 /** Most messages that the rates of a queue are sure to allow in one delivery. */
 export function smallestBurst({ perSecondMax, partitionRate, base }: Queue): number {
-  return base.rateOverrides.size > 0 ? 1 : Math.min(burstOf(perSecondMax), burstOf(partitionRate));
+  if (base.rateOverrides.size > 0 || base.accountOverrides.withRate > 0) return 1;
+  return Math.min(burstOf(perSecondMax), burstOf(partitionRate), burstOf(base.options.maxPerSecondPerAccount ?? 0));
 }
 
 /** Notes that no handler saw a message of a lease, which then does not count against its partition's rate. */

@@ -13,39 +13,34 @@
  *
  * The pause of a whole queue or group changes no condition: its rows are still filed, and `take` returns none of them.
  *
- * Ready rows of a subscription stand in a line (ready-rows.ts), so a pop costs what it claims.
+ * Ready rows of a subscription stand in a line (ready-rows.ts), so a pop costs what it claims. On a queue with
+ * accounts they stand in one list per account instead (../accounts/accounts.ts).
  *
  * A group in mode `all` (or from a past time) that registers on a queue with a million partitions must not cost a
  * million steps: its backlog is walked lazily, partition by partition in creation order, as pops ask for work
  * (`backfillAt`). Partitions that the walk has passed have a row if they need one; the others get theirs from the walk.
  */
 
+import type { AccountLine } from '../accounts/account-line.ts';
+import { Accounts } from '../accounts/accounts.ts';
 import { waitsUntilUs } from '../decisions/retry-policy.ts';
+import type { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState, StateObserver } from '../state/broker-state.ts';
 import { type CursorTable, cursorBit } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { ClaimNotes } from './claim-notes.ts';
+import { readiness } from './conditions.ts';
 import { Deadlines } from './deadlines.ts';
 import { Expiry } from './expiry.ts';
-import { adoptRate, hasLimits, hasRoom, RateWaits } from './group-limits.ts';
+import { adoptRate, hasLimits, hasRoom, leasedCount, RateWaits } from './group-limits.ts';
 import { LabelPolls } from './labels.ts';
 import { throttledUntilUs } from './partition-rate.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
 import { Suspects } from './suspects.ts';
 import { Sweep } from './sweep.ts';
 
-/** Values of `CursorTable.readiness`. */
-export const readiness = {
-  idle: 0,
-  ready: 1,
-  leased: 2,
-  held: 3,
-  loading: 4,
-  paused: 5,
-  damaged: 6,
-  unread: 7,
-} as const;
+export { readiness };
 
 const usPerSecond = 1_000_000;
 
@@ -79,8 +74,8 @@ export interface ReadyListener {
   queueRemoved(queue: Queue): void;
   /** The queue is new, or has other labels. */
   labelsChanged(queue: Queue): void;
-  /** Up to about `rows` partitions have become ready at once, without a `rowReady` for each. */
-  manyReady(subscription: Subscription, rows: number): void;
+  /** Up to about `rows` partitions have become ready at once, without a `rowReady` for each. `includes` narrows them by name. */
+  manyReady(subscription: Subscription, rows: number, includes?: (partition: string) => boolean): void;
   /** The subscription was deleted. */
   subscriptionRemoved(subscription: Subscription): void;
   /** The group is below the limits of its queue again: a pop that waits for that can be woken. */
@@ -113,6 +108,7 @@ export class Schedule implements StateObserver {
   turns = 0;
   readonly notes: ClaimNotes;
   readonly suspects: Suspects;
+  readonly accounts: Accounts;
   /** Rows whose next record is damaged on disk, and since when that is known. In memory only: a restart reads them again. */
   readonly damage = new Map<number, DamagedRecords & { readonly sinceUs: number }>();
   watcher: LaneWatcher | null = null;
@@ -130,12 +126,16 @@ export class Schedule implements StateObserver {
     this.expiry = new Expiry(state, cleanupUs);
     this.notes = new ClaimNotes(state.cursors);
     this.suspects = new Suspects(state.cursors);
+    this.accounts = new Accounts(state, (subscription, rows, includes) =>
+      listener.manyReady(subscription, rows, includes),
+    );
   }
 
   /** Builds everything from the state, as after a restart. */
   rebuild(nowUs: number): void {
     this.nowUs = nowUs;
     this.#builtAtUs = nowUs;
+    for (const queue of this.#state.queueByNumber.values()) if (queue.accountSeparator !== '') this.accounts.add(queue);
     for (let row = 0; row < this.#cursors.rowLimit; row++) {
       this.evaluate(row);
     }
@@ -162,6 +162,11 @@ export class Schedule implements StateObserver {
   lanesBefore(subscription: Subscription, slot: number, row: number): number {
     const line = this.#line(subscription.number);
     const isFiled = row >= 0 && this.isReady(row);
+    const shared = this.accounts.lineOf(subscription);
+    if (shared !== undefined) {
+      const account = this.accounts.accountIn(shared, slot);
+      return isFiled ? shared.ready.placeOf(account, row) : shared.table.partitions[account] - 1;
+    }
     const filedBefore = isFiled ? line.placeOf(row, this.#cursors.ticket[row]) : -1;
     if (filedBefore >= 0) return filedBefore + this.#backlog(subscription);
     const place = this.#state.slotIndexAfter(subscription.queue, this.#partitions.pid[slot] - 1);
@@ -179,13 +184,17 @@ export class Schedule implements StateObserver {
       const isBehind = row < 0 || (!this.#isPlaced(row) && this.#cursors.readiness[row] === readiness.idle);
       if (isBehind && this.#mayHaveBacklog(subscription, slots[i])) found.push(slots[i]);
     }
-    for (const row of line.first(max - found.length)) found.push(this.#cursors.slot[row]);
+    const shared = this.accounts.lineOf(subscription);
+    for (const row of (shared ?? line).first(max - found.length)) found.push(this.#cursors.slot[row]);
     return found;
   }
 
   /** Upper bound of the rows that can be taken: some may be stale. */
   readyCount(subscription: Subscription): number {
-    return this.#line(subscription.number).count + this.#backlog(subscription);
+    return (
+      (this.accounts.lineOf(subscription)?.claimable ?? this.#line(subscription.number).count) +
+      this.#backlog(subscription)
+    );
   }
 
   /**
@@ -194,7 +203,7 @@ export class Schedule implements StateObserver {
    */
   waitingSinceUs(subscription: Subscription): number {
     if (subscription.isPaused) return 0;
-    const second = this.#line(subscription.number).oldestSecond();
+    const second = (this.accounts.lineOf(subscription) ?? this.#line(subscription.number)).oldestSecond();
     if (second >= 0) return second * usPerSecond;
     if (this.#backlog(subscription) === 0 || subscription.pending() === 0) return 0;
     return Math.max(this.#builtAtUs, this.#line(subscription.number).takenUs, subscription.createdAtUs);
@@ -213,6 +222,8 @@ export class Schedule implements StateObserver {
     const line = this.#line(subscription.number);
     line.takenUs = this.nowUs;
     if (subscription.isPaused) return taken.none;
+    const shared = this.accounts.lineOf(subscription);
+    if (shared !== undefined) return this.fileBacklog(subscription) ? this.#takeFairly(shared) : taken.unfinished;
     // Blocks read from disk for this group come before the rest of its backlog. Otherwise the walk would go on to other
     // partitions that must be read, and deliver nothing before its end.
     if (line.hasReturned) {
@@ -220,7 +231,7 @@ export class Schedule implements StateObserver {
       if (row !== taken.none) return row;
     }
     if (this.#backlog(subscription) > 0) {
-      const row = this.#backfill(subscription, line);
+      const row = this.#backfill(subscription, line, 'taken');
       if (row !== taken.none) return row;
     }
     if (line.sweep !== null) {
@@ -235,10 +246,29 @@ export class Schedule implements StateObserver {
     return this.#takeFiled(subscription, line);
   }
 
+  /**
+   * Continues the walk over the backlog of a group with accounts; true once it has ended. It files rows instead of
+   * claiming them, because its order would put a flood before all other accounts.
+   */
+  fileBacklog(subscription: Subscription): boolean {
+    if (this.#backlog(subscription) === 0) return true;
+    return this.#backfill(subscription, this.#line(subscription.number), 'tail') === taken.none;
+  }
+
+  #takeFairly(line: AccountLine): number {
+    for (let steps = 0; steps < staleRowsMax; steps++) {
+      const row = this.accounts.choose(line, this.nowUs);
+      if (row < 0) return taken.none;
+      this.takeOut(row);
+      if (this.#isPlaced(row) || this.#hasBegun(line.subscription, this.#cursors.slot[row])) return row;
+    }
+    return taken.unfinished;
+  }
+
   /** Notes that the next block of a row is in a sorted pack. If many rows of its group are ready, they are swept. */
   sweep(row: number): void {
     const subscription = this.#state.subscriptionOf(row);
-    if (subscription === undefined) return;
+    if (subscription === undefined || subscription.queue.accountSeparator !== '') return;
     const line = this.#line(subscription.number);
     line.sweep ??= Sweep.begin(this.#state, subscription, line.count);
   }
@@ -260,10 +290,19 @@ export class Schedule implements StateObserver {
 
   /** Takes a ready row out of its line for a caller that claims it or gives it back. */
   takeOut(row: number): void {
-    this.#cursors.readiness[row] = readiness.idle;
+    this.#set(row, readiness.idle);
   }
 
-  #backfill(subscription: Subscription, line: ReadyRows): number {
+  /** Gives a row a condition other than `ready`. */
+  #set(row: number, condition: number): void {
+    const before = this.#cursors.readiness[row];
+    this.#cursors.readiness[row] = condition;
+    if (this.accounts.lines.size === 0 || before === condition) return;
+    const line = this.accounts.lines.get(this.#cursors.subscription[row]);
+    if (line !== undefined) this.accounts.moved(line, row, before, condition, 'tail', this.nowUs);
+  }
+
+  #backfill(subscription: Subscription, line: ReadyRows, where: 'tail' | 'taken'): number {
     const { slots, slotCount } = subscription.queue;
     for (let steps = 0; line.backfillAt < slotCount; steps++) {
       if (steps === backfillStepsMax) return taken.unfinished;
@@ -272,8 +311,8 @@ export class Schedule implements StateObserver {
       if (row >= 0 && (this.#isPlaced(row) || this.#cursors.readiness[row] !== readiness.idle)) continue;
       if (!this.#mayHaveBacklog(subscription, slot)) continue;
       if (row < 0) row = this.#state.addCursor(slot, subscription);
-      this.evaluate(row, 'taken');
-      if (this.#cursors.readiness[row] === readiness.ready) {
+      this.evaluate(row, where);
+      if (where === 'taken' && this.#cursors.readiness[row] === readiness.ready) {
         this.takeOut(row);
         return row;
       }
@@ -302,14 +341,14 @@ export class Schedule implements StateObserver {
 
   /** Marks a row whose blocks are being read from disk; no other pop gets it meanwhile. */
   setLoading(row: number): void {
-    this.#cursors.readiness[row] = readiness.loading;
+    this.#set(row, readiness.loading);
   }
 
   /** Files a row that was taken or loading by its state. A ready row goes to the head, as the oldest. */
   giveBack(row: number): void {
     if (this.#state.subscriptionOf(row) === undefined) return;
     // While the row was loading, another pop may have leased it.
-    if (this.#cursors.readiness[row] !== readiness.leased) this.#cursors.readiness[row] = readiness.idle;
+    if (this.#cursors.readiness[row] !== readiness.leased) this.#set(row, readiness.idle);
     this.evaluate(row, 'head');
   }
 
@@ -345,7 +384,7 @@ export class Schedule implements StateObserver {
    * in memory here.
    */
   hold(row: number, untilUs: number, condition: number = readiness.held): void {
-    this.#cursors.readiness[row] = condition;
+    this.#set(row, condition);
     this.deadlines.set(row, untilUs);
   }
 
@@ -421,6 +460,20 @@ export class Schedule implements StateObserver {
       // A group that only looked does not keep records from expiring any more.
       if (!subscription.isConsumer) this.expiry.cursorMoved(slot);
     }
+    const shared = this.accounts.lineOf(subscription);
+    if (shared !== undefined) {
+      if (before === condition) return;
+      const isOffered = this.accounts.moved(
+        shared,
+        row,
+        before,
+        condition,
+        where === 'head' ? where : 'tail',
+        this.nowUs,
+      );
+      if (isOffered && !subscription.isPaused) this.#listener.rowReady(subscription, row);
+      return;
+    }
     if (condition !== readiness.ready || where === 'taken') return;
     // A row that was ready before keeps its place.
     if (before === readiness.ready && where === 'tail') return;
@@ -471,9 +524,10 @@ export class Schedule implements StateObserver {
   advance(nowUs: number, max: number): boolean {
     this.nowUs = nowUs;
     if (this.rateWaits.nextUs <= nowUs) this.rateWaits.advance(nowUs, (each) => this.#listener.roomAgain(each));
+    if (this.accounts.nextUs <= nowUs) this.accounts.advance(nowUs, max);
     for (let i = 0; i < max; i++) {
       const row = this.deadlines.take(nowUs);
-      if (row < 0) return false;
+      if (row < 0) return this.accounts.nextUs <= nowUs;
       this.evaluate(row);
     }
     return this.deadlines.nextUs <= nowUs;
@@ -481,7 +535,7 @@ export class Schedule implements StateObserver {
 
   /** Earliest stamp at which time alone changes a condition; Infinity = never. */
   get nextUs(): number {
-    return Math.min(this.deadlines.nextUs, this.rateWaits.nextUs);
+    return Math.min(this.deadlines.nextUs, this.rateWaits.nextUs, this.accounts.nextUs);
   }
 
   /** False when the group has reached a limit of its queue. The listener is told when there is room again. */
@@ -491,7 +545,13 @@ export class Schedule implements StateObserver {
     return false;
   }
 
-  rateReturned(subscription: Subscription): void {
+  /** No handler saw a record of the lease in `record`. */
+  rateReturned(subscription: Subscription, record: CursorRecord, leaseStamp: number): void {
+    const line = this.accounts.lineOf(subscription);
+    if (line !== undefined) {
+      const account = this.accounts.accountIn(line, this.#state.slotOf(record.pid));
+      line.returnRate(account, leasedCount(this.#state, record), leaseStamp, this.nowUs);
+    }
     if (subscription.queue.perSecondMax > 0) this.#listener.roomAgain(subscription);
   }
 
@@ -501,7 +561,46 @@ export class Schedule implements StateObserver {
     this.#listener.labelsChanged(queue);
   }
 
-  partitionAdded(queue: Queue, _slot: number): void {
+  lagChanged(subscription: Subscription, slot: number, pending: number, records: number): void {
+    this.accounts.countLag(subscription, slot, pending, records);
+  }
+
+  accountChanged(queue: Queue, account: string): void {
+    this.accounts.accountChanged(queue, account, this.nowUs);
+  }
+
+  accountOptionsChanged(queue: Queue): void {
+    const table = this.accounts.tables.get(queue.number);
+    if (table?.separator === queue.accountSeparator) {
+      this.accounts.limitsChanged(table, this.nowUs);
+      return;
+    }
+    this.accounts.remove(queue);
+    if (queue.accountSeparator !== '') this.accounts.add(queue);
+    for (const subscription of queue.subscriptions) this.#refile(subscription);
+  }
+
+  /** Moves the rows of a group to a new line, in the order of their partitions. */
+  #refile(subscription: Subscription): void {
+    const { queue, number } = subscription;
+    const { backfillAt } = this.#line(number);
+    this.#lines.delete(number);
+    this.#line(number).backfillAt = backfillAt;
+    const shared = this.accounts.lineOf(subscription);
+    for (let i = 0; i < queue.slotCount; i++) {
+      const row = this.#cursors.find(this.#partitions.firstCursor[queue.slots[i]], number);
+      if (row < 0) continue;
+      const condition = this.#cursors.readiness[row];
+      if (condition === readiness.ready) {
+        this.#cursors.readiness[row] = readiness.idle;
+        this.evaluate(row);
+      } else if (shared !== undefined) this.accounts.moved(shared, row, readiness.idle, condition, 'tail', this.nowUs);
+    }
+  }
+
+  partitionAdded(queue: Queue, slot: number): void {
+    const table = this.accounts.tableOf(queue);
+    if (table !== undefined) this.accounts.partitionAdded(table, slot);
     // A group that has walked its whole backlog need not look at a new partition, which is still empty.
     for (const subscription of queue.subscriptions) {
       const line = this.#line(subscription.number);
@@ -513,6 +612,7 @@ export class Schedule implements StateObserver {
     this.#places.blockAppended(queue, slot, bytes, view, at);
     this.watcher?.appended(queue, slot, count);
     this.expiry.appended(queue, slot);
+    this.accounts.countMessages(queue, slot, count);
     const cursors = this.#cursors;
     const first = this.#partitions.firstCursor[slot];
     for (let row = first; row >= 0; row = cursors.nextOfSlot[row]) {
@@ -559,6 +659,7 @@ export class Schedule implements StateObserver {
   }
 
   subscriptionAdded(subscription: Subscription): void {
+    this.accounts.addLine(subscription);
     if (!subscription.registered) return;
     // A group that begins now has no backlog. A group whose pop came before its queue was made again begins with that
     // pop.
@@ -568,6 +669,7 @@ export class Schedule implements StateObserver {
   }
 
   subscriptionRemoved(subscription: Subscription): void {
+    this.accounts.removeLine(subscription, this.nowUs);
     this.#lines.delete(subscription.number);
     this.rateWaits.forget(subscription);
     const { queue, group } = subscription;
@@ -629,7 +731,7 @@ export class Schedule implements StateObserver {
     }
     this.deadlines.clear(row);
     this.damage.delete(row);
-    this.#cursors.readiness[row] = readiness.idle;
+    this.#set(row, readiness.idle);
     this.expiry.cursorMoved(this.#cursors.slot[row]);
   }
 
@@ -643,7 +745,8 @@ export class Schedule implements StateObserver {
     }
   }
 
-  logStartMoved(queue: Queue, slot: number): void {
+  logStartMoved(queue: Queue, slot: number, records: number): void {
+    this.accounts.countMessages(queue, slot, -records);
     this.expiry.file(queue, slot, this.nowUs);
     this.statusWaiters?.slotChanged(slot, false);
     // A group whose next records were removed goes on with the records that are kept, or has nothing left to get.
@@ -676,6 +779,7 @@ export class Schedule implements StateObserver {
   }
 
   partitionRemoved(slot: number): void {
+    this.accounts.partitionRemoved(slot, this.nowUs);
     this.statusWaiters?.slotChanged(slot, true);
     this.expiry.slotRemoved(slot);
     this.#places.partitionRemoved(slot);
@@ -683,6 +787,7 @@ export class Schedule implements StateObserver {
 
   queueRemoved(queue: Queue): void {
     this.expiry.queueRemoved(queue);
+    this.accounts.remove(queue);
     for (const subscription of queue.subscriptions) {
       this.#lines.delete(subscription.number);
       this.rateWaits.forget(subscription);

@@ -5,6 +5,7 @@
  *
  * An observer is told of every change, to keep derived data (readiness, the record index) up to date.
  */
+import { accountLimitOptions } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import type { StoredValue } from '../edges/edge-records.ts';
 import { EdgeState } from '../edges/edge-state.ts';
@@ -13,6 +14,7 @@ import { namesakeIn } from '../links/holds.ts';
 import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from '../links/link-records.ts';
 import { LinkState } from '../links/link-state.ts';
 import type {
+  AccountRecord,
   AuditRecord,
   ClockRecord,
   CursorRecord,
@@ -87,7 +89,13 @@ export interface StateObserver {
   /** Options that hold partitions back (delay, quiet time, retries) changed. */
   holdsChanged(queue: Queue): void;
   /** The oldest appends of the partition were removed. */
-  logStartMoved(queue: Queue, slot: number): void;
+  logStartMoved(queue: Queue, slot: number, records: number): void;
+  /** On a queue with accounts: the changes of `placedPending` plus `revisits`, and of `placedRecords`, in one partition. */
+  lagChanged(subscription: Subscription, slot: number, pending: number, records: number): void;
+  /** The queue got a separator, or has another one or none now, or has other limits per account. */
+  accountOptionsChanged(queue: Queue): void;
+  /** The settings or the pause of an account changed. */
+  accountChanged(queue: Queue, account: string): void;
   /** Appends of the queue may expire at other times than before. */
   expiryChanged(queue: Queue): void;
   /** Partitions are about to leave a queue that stays. `positions`: their indexes in `queue.slots`, ascending. */
@@ -277,8 +285,12 @@ export class BrokerState implements RecordHandlers {
     const existing = this.queueByNumber.get(record.number);
     if (existing !== undefined) {
       const wasPaused = existing.pausedAtUs !== 0;
-      const { leasedMax, perSecondMax, namespace, task } = existing;
+      const { leasedMax, perSecondMax, namespace, task, options } = existing;
       const changed = existing.set(record);
+      const differs = (name: keyof typeof options): boolean => options[name] !== record.options[name];
+      if (differs('accountSeparator') || accountLimitOptions.some(differs)) {
+        this.observer?.accountOptionsChanged(existing);
+      }
       if (existing.namespace !== namespace || existing.task !== task) this.observer?.labelsChanged(existing);
       if (changed.holds) this.observer?.holdsChanged(existing);
       if (changed.expiry) this.observer?.expiryChanged(existing);
@@ -296,6 +308,7 @@ export class BrokerState implements RecordHandlers {
       );
       const queue = this.addQueue(record);
       this.nextQueueNumber = Math.max(this.nextQueueNumber, queue.number + 1);
+      if (queue.accountSeparator !== '') this.observer?.accountOptionsChanged(queue);
       this.observer?.labelsChanged(queue);
     }
     this.noteTimedPause(this.queueByNumber.get(record.number) as Queue);
@@ -462,7 +475,9 @@ export class BrokerState implements RecordHandlers {
         // Revisits in a partition end when the partition is removed.
         if (subscription.revisits > 0) {
           const pid = this.partitions.pid[slot];
-          subscription.revisits -= this.revisits.drop(subscription.number, pid, 0, Number.POSITIVE_INFINITY);
+          const dropped = this.revisits.drop(subscription.number, pid, 0, Number.POSITIVE_INFINITY);
+          subscription.revisits -= dropped;
+          this.#lagChanged(subscription, slot, -dropped, 0);
         }
       }
       this.observer?.cursorRemoved(row);
@@ -473,6 +488,10 @@ export class BrokerState implements RecordHandlers {
     if (this.due.size > 0) this.due.forgetBelow(this.partitions.pid[slot], Number.POSITIVE_INFINITY);
     if (this.pausedPartitions.size > 0) this.setPartitionPause({ pid: this.partitions.pid[slot], pausedAtUs: 0 });
     this.partitions.remove(slot);
+  }
+
+  #lagChanged(subscription: Subscription, slot: number, pending: number, records: number): void {
+    if (subscription.queue.accountSeparator !== '') this.observer?.lagChanged(subscription, slot, pending, records);
   }
 
   /** The slot of an existing partition, or −1. */
@@ -559,6 +578,7 @@ export class BrokerState implements RecordHandlers {
       if (subscription === undefined) continue;
       subscription.placedPending += count;
       subscription.placedRecords += count;
+      this.#lagChanged(subscription, slot, count, count);
       if (wasEmpty) subscription.placedFilled++;
       // Removed records lie behind the group just as settled ones do.
       if (Math.max(cursors.committed[row], gone) === firstOffset - 1) subscription.placedBehind++;
@@ -588,6 +608,7 @@ export class BrokerState implements RecordHandlers {
       cursors.committed[row] = firstOffset - 1;
       subscription.placedPending += next - firstOffset;
       subscription.placedRecords += next - partitions.logStart[slot];
+      this.#lagChanged(subscription, slot, next - firstOffset, next - partitions.logStart[slot]);
       subscription.placedCursors++;
       subscription.placedFilled++;
       subscription.placedBehind++;
@@ -697,6 +718,7 @@ export class BrokerState implements RecordHandlers {
     // Removed records are not pending: a position below the start of the log counts as one just before it.
     const gone = partitions.logStart[slot] - 1;
     const position = Math.max(record.committed, gone);
+    const { placedPending, placedRecords } = subscription;
     if ((cursors.flags[row] & cursorBit.placed) !== 0) {
       if (record.committed < cursors.committed[row]) subscription.queue.rewind();
       subscription.placedPending -= position - Math.max(cursors.committed[row], gone);
@@ -710,6 +732,12 @@ export class BrokerState implements RecordHandlers {
       if (next > partitions.logStart[slot]) subscription.placedFilled++;
     }
     if (position < next - 1) subscription.placedBehind++;
+    this.#lagChanged(
+      subscription,
+      slot,
+      subscription.placedPending - placedPending,
+      subscription.placedRecords - placedRecords,
+    );
     subscription.consumed += record.consumed;
     subscription.queue.counters.settled += record.consumed;
     subscription.counters.settled += record.consumed;
@@ -769,12 +797,13 @@ export class BrokerState implements RecordHandlers {
       if (position < last && isEmptied) subscription.placedBehind--;
       subscription.placedRecords -= records;
       subscription.placedPending -= missed;
+      this.#lagChanged(subscription, slot, -missed, -records);
       if (isExpiry) subscription.missed += missed;
     }
     if (this.due.size > 0) this.due.forgetBelow(pid, logStart);
     this.#mix(logStart);
     this.#mix(queue.retainedRecords);
-    this.observer?.logStartMoved(queue, slot);
+    this.observer?.logStartMoved(queue, slot, records);
   }
 
   partitionsDeleted({ queueNumber, pids }: PartitionsDeletedRecord): void {
@@ -796,17 +825,35 @@ export class BrokerState implements RecordHandlers {
   }
 
   partitionDeleted({ pid }: PartitionDeletedRecord): void {
-    const { partitions } = this;
     const slot = this.slotOf(pid);
     assert(slot >= 0, 'a known partition is deleted');
-    assert(!this.deadLetters.refersTo(pid, 0, Number.POSITIVE_INFINITY), 'dead letters go before their partition');
-    const queue = this.queueOfSlot(slot);
-    const logStart = partitions.nextOffset[slot];
-    const records = logStart - partitions.logStart[slot];
-    const bytes = partitions.retainedBytes[slot];
-    if (records > 0) this.#moveLogStart({ pid, logStart, records, bytes, keptSinceUs: 0 }, false);
-    this.traces.remove((trace) => trace.pid === pid, queue.tenant);
-    this.partitionsDeleted({ queueNumber: queue.number, pids: [pid] });
+    this.partitionsErased({ queueNumber: this.partitions.queueNumber[slot], pids: [pid] });
+  }
+
+  partitionsErased(record: PartitionsDeletedRecord): void {
+    const { partitions } = this;
+    const pids = new Set(record.pids);
+    for (const pid of pids) {
+      const slot = this.slotOf(pid);
+      assert(slot >= 0, 'a known partition is deleted');
+      assert(!this.deadLetters.refersTo(pid, 0, Number.POSITIVE_INFINITY), 'dead letters go before their partition');
+      const logStart = partitions.nextOffset[slot];
+      const records = logStart - partitions.logStart[slot];
+      const bytes = partitions.retainedBytes[slot];
+      if (records > 0) this.#moveLogStart({ pid, logStart, records, bytes, keptSinceUs: 0 }, false);
+    }
+    this.traces.remove((trace) => pids.has(trace.pid), this.links.queue(record.queueNumber).tenant);
+    this.partitionsDeleted(record);
+  }
+
+  account(record: AccountRecord): void {
+    const queue = this.links.queue(record.queueNumber);
+    const before = queue.accountOverrides.set(record);
+    if (before !== undefined) this.timedPauses.set(before, 0);
+    this.timedPauses.set(record, record.pauseTerms?.untilTimeUs ?? 0);
+    this.#mixPause(record.pausedAtUs);
+    this.#mix(queue.accountOverrides.records.size);
+    for (const each of [queue, ...queue.filtered]) this.observer?.accountChanged(each, record.account);
   }
 
   partitionRate(record: PartitionRateRecord): void {
@@ -925,6 +972,7 @@ export class BrokerState implements RecordHandlers {
     subscription.placedCursors--;
     subscription.placedRecords -= retained;
     subscription.placedPending -= pending;
+    this.#lagChanged(subscription, slot, -pending, -retained);
     if (retained > 0) subscription.placedFilled--;
     if (pending > 0) subscription.placedBehind--;
     // The group's start may now lie inside a partition where it has no position.
@@ -1034,6 +1082,7 @@ export class BrokerState implements RecordHandlers {
     assert(slot >= 0 && subscription !== undefined, 'a known group gets something of a known partition again');
     const row = cursors.find(this.partitions.firstCursor[slot], number);
     assert(row >= 0 && to < this.partitions.nextOffset[slot], 'what a group gets again lies behind it');
+    const before = subscription.revisits;
     switch (change) {
       case 'range':
       case 'letter':
@@ -1047,6 +1096,7 @@ export class BrokerState implements RecordHandlers {
         subscription.revisits -= revisits.drop(number, pid, from, to);
         break;
     }
+    this.#lagChanged(subscription, slot, subscription.revisits - before, 0);
     if (change === 'range') subscription.queue.rewind();
     this.#mix(subscription.revisits);
     this.#mix(to);

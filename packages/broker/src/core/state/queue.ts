@@ -1,5 +1,6 @@
 /** Queues and their subscriptions: few, so plain objects. */
 import { type QueueOptionName, type QueueOptions, queueOptionTable, sparseQueueOptions } from '@lanemq/protocol';
+import { AccountOverrides } from '../accounts/account-settings.ts';
 import type { BackfillProgress, HoldRecord } from '../links/link-records.ts';
 import type { Route } from '../links/link-state.ts';
 import type {
@@ -101,6 +102,10 @@ export class Queue {
   partitionRate = 0;
   /** Limits of single partitions, by the hash of their names. A hidden queue uses those of its base. */
   readonly rateOverrides = new Map<number, readonly PartitionRateRecord[]>();
+  /** '' = the queue has no accounts. */
+  accountSeparator = '';
+  /** A hidden queue uses those of its base. */
+  readonly accountOverrides: AccountOverrides = new AccountOverrides();
   /** Milliseconds before each retry; empty = the retry policy decides. */
   retrySchedule: readonly number[] = none;
   /** Every lease has the retry policy `backoff`. */
@@ -177,6 +182,7 @@ export class Queue {
     this.leasedMax = options.maxLeasedPartitions ?? 0;
     this.perSecondMax = (options.maxPerSecond ?? 0) / Math.max(1, this.spread);
     this.partitionRate = options.maxPerSecondPerPartition ?? 0;
+    this.accountSeparator = options.accountSeparator ?? '';
     this.retrySchedule = options.retrySchedule ?? none;
     this.forcesBackoff = options.retryPolicy === 'backoff' || this.retrySchedule.length > 0;
     this.idleUs = (options.partitionIdleSeconds ?? 0) * usPerSecond;

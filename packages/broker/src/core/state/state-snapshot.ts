@@ -33,6 +33,7 @@
  *   rates           JSON array of records of the kind partitionRate, by queue and name
  *   tier            JSON array of the rows of the tier catalogue
  *   cancellations   JSON array of the records of the kind messageCancelled that name groups, by (pid, offset)
+ *   accounts        JSON array of records of the kind account, by queue and name
  */
 import { assert } from '../assert.ts';
 import { forgetHead } from '../decisions/retry-policy.ts';
@@ -40,6 +41,7 @@ import { loadEdges, saveEdges } from '../edges/edge-snapshot.ts';
 import type { BrokerIdentity } from '../ids.ts';
 import type { LinkRow } from '../links/link-state.ts';
 import {
+  type AccountRecord,
   type AuditRecord,
   type ClockRecord,
   CursorRecord,
@@ -160,6 +162,11 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
   yield* jsonPieces('rates', queues.flatMap(rateRows));
   yield* jsonPieces('tier', state.tier.rows());
   yield* jsonPieces('cancellations', cancellationRows(state));
+  yield* jsonPieces('accounts', queues.flatMap(accountRows));
+}
+
+function accountRows({ accountOverrides }: Queue): AccountRecord[] {
+  return [...accountOverrides.records.values()].sort((a, b) => (a.account < b.account ? -1 : 1));
 }
 
 export function cancellationRows(state: BrokerState): MessageCancelledRecord[] {
@@ -460,6 +467,9 @@ export class StateLoader {
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as MessageCancelledRecord[]) {
           this.state.messageCancelled(row);
         }
+        break;
+      case 'accounts':
+        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as AccountRecord[]) this.state.account(row);
         break;
       case 'traces':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TraceRecord[]) this.state.traces.restore(row);

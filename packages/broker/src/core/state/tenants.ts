@@ -196,14 +196,15 @@ export class Tenants {
     return tenant;
   }
 
-  place({ tenant: number, epoch, queue, width, state }: PlacementRecord): void {
+  place({ tenant: number, epoch, queue, width, state, separator }: PlacementRecord): void {
     const tenant = this.of(number);
     tenant.epoch = epoch;
     this.lastEpoch = Math.max(this.lastEpoch, epoch);
     if (this.ownShard === 0) this.#widthMax = Math.max(this.#widthMax, width);
     if (state === 'changing') tenant.lastChanged = { queue, epoch };
     if (state === 'removed') tenant.placements.delete(queue);
-    else if (this.ownShard === 0) tenant.placements.set(queue, { queue, width, state });
+    else if (this.ownShard === 0)
+      tenant.placements.set(queue, { queue, width, state, ...(separator && { separator }) });
   }
 
   /** Records from which `place` rebuilds all epochs and placements. */

@@ -1,10 +1,11 @@
 /** Pauses that end by themselves, by their end. Derived from the state; may hold those of deleted queues and groups. */
 import { Deadlines } from '../readiness/deadlines.ts';
+import type { AccountRecord } from '../record-kinds.ts';
 import { grownInt32, RowAllocator } from './columns.ts';
 import type { Queue, Subscription } from './queue.ts';
 
-/** A queue, a group, or the partition with this pid. */
-export type Paused = Queue | Subscription | number;
+/** A queue, a group, an account, or the partition with this pid. */
+export type Paused = Queue | Subscription | AccountRecord | number;
 
 export class TimedPauses {
   /** For the heap: the place of each row. */

@@ -207,6 +207,18 @@ export class TimerTable {
     );
   }
 
+  /** Like `forEachOfPartition`, for all partitions whose names begin with `prefix`. */
+  forEachOfPrefix(tenant: number, name: string, prefix: string, visit: (row: number) => boolean): void {
+    const queue = this.queue(tenant, name);
+    if (queue === undefined) return;
+    const bytes = encoder.encode(prefix);
+    this.#seek(queue, bytes, 0, bytes.length);
+    this.#byPartition.forEachFrom(
+      probe,
+      (row) => this.#queue[row] === queue.number && this.partitionOf(row).startsWith(prefix) && visit(row),
+    );
+  }
+
   /** The queue of this name; undefined when no timer names it. */
   queue(tenant: number, name: string): TimerQueue | undefined {
     return this.#names.get(tenant, name);

@@ -302,7 +302,10 @@ export function* viewPeek(
     .map((subscription) => ({
       group: subscription.group,
       standing: standingOf(state, nowUs, stampOf, queue, subscription, slot),
-      blockedBy: blocksOf(state, queue, subscription, pid, nowUs),
+      blockedBy: [
+        ...blocksOf(state, queue, subscription, pid, nowUs),
+        ...schedule.accounts.blocksOf(subscription, slot, nowUs),
+      ],
     }));
   const logStart = state.partitions.logStart[slot];
   const records: PeekRecord[] = [];

@@ -27,6 +27,7 @@ export function whyJson(view: WhyView, times: Times): Json.Why {
     logStart: view.logStart,
     nextOffset: view.nextOffset,
     groups: view.groups.map((standing) => standingJson(view, standing, times)),
+    ...(view.account && { account: view.account }),
     ...(view.rate && { rate: view.rate }),
     ...(view.unmatched && { unmatched: view.unmatched }),
   };
@@ -94,10 +95,12 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
   switch (reason.kind) {
     case 'queue_paused':
     case 'group_paused':
+    case 'account_paused':
     case 'partition_paused': {
       const what = {
         queue_paused: `queue ${place.queue}`,
         group_paused: `${who} on queue ${place.queue}`,
+        account_paused: `the account of lane ${place.partition}`,
         partition_paused: `lane ${place.partition}`,
       }[reason.kind];
       const by = reason.by === null ? '' : `, by ${reason.by}`;
@@ -151,6 +154,14 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       );
     case 'rate':
       return sentence(`${who} has reached its rate limit (maxPerSecond) of ${counted(reason.limit, 'message')}`);
+    case 'account_leased_partitions':
+      return sentence(
+        `${who} has ${counted(reason.used ?? 0, 'lane')} of this account under lease, and the account's limit is ${reason.limit}`,
+      );
+    case 'account_rate':
+      return sentence(
+        `the account of lane ${place.partition} is at its rate limit of ${reason.limit} per second until ${until}`,
+      );
     case 'no_worker':
       return sentence(
         `message ${head} is ready, but no worker of ${who} has polled${since || ' since the broker was started'}`,

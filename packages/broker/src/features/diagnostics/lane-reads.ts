@@ -1,6 +1,6 @@
 /** Reads about single lanes: why they do not move, which are in trouble, who works on them, and where a name occurs. */
 
-import { limits } from '@lanemq/protocol';
+import { accountOf, limits } from '@lanemq/protocol';
 import {
   type BrokerState,
   findQueue,
@@ -89,6 +89,7 @@ export class LaneReads {
     return {
       ...placeOf(state, slot),
       ...((overridden || maxPerSecond > 0) && { rate: { maxPerSecond, overridden } }),
+      ...(queue.accountSeparator && { account: accountOf(partition, queue.accountSeparator) }),
       logStart: logStart[slot],
       nextOffset: nextOffset[slot],
       groups: groups.sort(byTrouble),

@@ -4,7 +4,7 @@
  * both.
  */
 
-import { limits, type Verdict } from '@lanemq/protocol';
+import { accountOf, limits, type Verdict } from '@lanemq/protocol';
 import {
   type BrokerState,
   CursorRecord,
@@ -114,7 +114,7 @@ function reasonsOf(
   const { queue } = subscription;
   // The terms of a pause are kept with the partition that clients name.
   const named = namesakeIn(state, queue.base, slot);
-  const pauses = pausesOf(state, subscription, state.partitions.pid[named < 0 ? slot : named]);
+  const pauses = pausesOf(state, subscription, named < 0 ? slot : named);
   const { lease } = standing;
   const worker = row < 0 ? null : notes.workerOf(row);
   const who = { consumer: worker?.consumer ?? null, address: worker?.address ?? null };
@@ -166,7 +166,7 @@ function reasonsOf(
     const limit = partitionRate(state, queue, slot);
     reasons.push({ kind: 'throttled', sinceUs: 0, untilUs: standing.throttledUntilUs, limit });
   }
-  reasons.push(...limitsOf(state, subscription, nowUs));
+  reasons.push(...limitsOf(state, subscription, nowUs), ...accountLimitsOf(session, subscription, slot));
   const isReady = reasons.every(({ kind, untilUs }) => kind === 'retrying' && untilUs === 0);
   if (!isReady) return reasons;
   if (hasWorker(session, subscription)) {
@@ -191,11 +191,12 @@ function isSuspect(state: BrokerState, { queue }: Subscription, row: number, sta
   return mayCrashWorker(queue, record);
 }
 
-function pausesOf(state: BrokerState, subscription: Subscription, pid: number): ReasonView[] {
+function pausesOf(state: BrokerState, subscription: Subscription, slot: number): ReasonView[] {
   const { queue } = subscription;
+  const pid = state.partitions.pid[slot];
   const pauses: ReasonView[] = [];
   const add = (
-    kind: 'queue_paused' | 'group_paused' | 'partition_paused',
+    kind: 'queue_paused' | 'group_paused' | 'partition_paused' | 'account_paused',
     sinceUs: number,
     terms: PauseTerms | null,
   ): void => {
@@ -207,7 +208,28 @@ function pausesOf(state: BrokerState, subscription: Subscription, pid: number): 
   add('queue_paused', queue.pausedAtUs, queue.pauseTerms);
   add('group_paused', subscription.pausedAtUs, subscription.pauseTerms);
   add('partition_paused', state.pausedPartitions.get(pid) ?? 0, state.partitionPauseTerms.get(pid) ?? null);
+  const { records } = queue.base.accountOverrides;
+  const account =
+    records.size === 0 ? undefined : records.get(accountOf(state.partitions.nameText(slot), queue.accountSeparator));
+  add('account_paused', account?.pausedAtUs ?? 0, account?.pauseTerms ?? null);
   return pauses;
+}
+
+function accountLimitsOf(
+  { schedule: { accounts, nowUs } }: Session,
+  subscription: Subscription,
+  slot: number,
+): ReasonView[] {
+  const line = accounts.lineOf(subscription);
+  if (line === undefined) return [];
+  const account = accounts.accountIn(line, slot);
+  const { maxLeasedPartitions, maxPerSecond } = line.table.rulesOf(account);
+  return line.blocksOf(account, nowUs).flatMap((kind): ReasonView[] => {
+    if (kind === 'account_paused') return [];
+    if (kind === 'account_rate')
+      return [{ kind, sinceUs: 0, untilUs: line.allowedFromUs(account), limit: maxPerSecond, used: null }];
+    return [{ kind, sinceUs: 0, untilUs: 0, limit: maxLeasedPartitions, used: line.shares.leases[account] }];
+  });
 }
 
 function limitsOf(state: BrokerState, subscription: Subscription, nowUs: number): ReasonView[] {

@@ -41,6 +41,7 @@ export interface WhyRequest {
 
 export interface WhyView extends LanePlace {
   readonly rate?: Why['rate'];
+  readonly account?: string;
   readonly unmatched?: Why['unmatched'];
   readonly logStart: number;
   readonly nextOffset: number;

@@ -3,6 +3,7 @@
 import { limits, type PauseBody } from '@lanemq/protocol';
 import * as v from 'valibot';
 import type { Times } from '../../answers/mod.ts';
+import type { PauseTerms } from '../../core/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
@@ -15,7 +16,7 @@ import type { PauseOutcome, PauseRequest } from './views.ts';
 
 type What = 'queue' | 'partition' | 'group';
 
-const pauseBody = field.object(
+export const pauseBody = field.object(
   {
     until: v.nullish(field.isoTime, null),
     by: v.nullish(field.shortString(limits.consumerBytesMax), ''),
@@ -25,13 +26,18 @@ const pauseBody = field.object(
   { message: 'the body must be a JSON object, or be left out', unknown: (name) => `a pause has no field ${name}` },
 );
 
+/** Throws `BadBody` for an end in the past. */
+export function pauseTerms({ until, by, reason }: v.InferOutput<typeof pauseBody>, times: Times): PauseTerms {
+  if (until !== null && until <= times.now()) throw new BadBody('until is in the past');
+  return { untilTimeUs: until ?? 0, by, reason };
+}
+
 export const pause = (what: What) =>
   endpoint({
     errors: resultErrors,
     body: { name: 'bad consumer group body', schema: v.optional(pauseBody, {}) },
-    input: ({ names, body: { until, by, reason }, times }) => {
-      if (until !== null && until <= times.now()) throw new BadBody('until is in the past');
-      const terms = until !== null || by || reason ? { terms: { untilTimeUs: until ?? 0, by, reason } } : {};
+    input: ({ names, body, times }) => {
+      const terms = body.until !== null || body.by || body.reason ? { terms: pauseTerms(body, times) } : {};
       return { ...targetOf(what, names), paused: true, ...terms };
     },
     operation: operations.pause,

@@ -106,11 +106,14 @@ export const forceDelete: Operation<string, DeleteQueueOutcome> = {
   run: (session, queue, reply) => submitDeletion(session, queue, 'force', reply),
 };
 
-/** The width of a queue; 0 = it is not spread, or does not exist. */
-export const spreadOf: Operation<string, { readonly shards: number }> = {
+/** The width of a queue; 0 = it is not spread, or does not exist. `separator`: of its accounts. */
+export const spreadOf: Operation<string, { readonly shards: number; readonly separator?: string }> = {
   peer: kernelCalls.spreadOf.peer,
   run: (session, queue, reply) =>
-    session.decide(() => ({ shards: findQueue(session.context, queue)?.options.spread ?? 0 }), reply),
+    session.decide(() => {
+      const { spread = 0, accountSeparator = '' } = findQueue(session.context, queue) ?? {};
+      return { shards: spread, ...(accountSeparator && { separator: accountSeparator }) };
+    }, reply),
 };
 
 export const listQueues: ListOperation<QueuePage, QueueSummary, QueueList> = {

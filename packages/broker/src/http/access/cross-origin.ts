@@ -4,7 +4,8 @@ import type { ClientRequest } from '../exchange/client-request.ts';
 import type { ClientResponse } from '../exchange/client-response.ts';
 
 /** Headers of answers that pages may read, besides those that browsers always show. */
-const exposedHeaders = 'Allow, ETag, LaneMQ-Pop, LaneMQ-Warning, Retry-After, WWW-Authenticate';
+const exposedHeaders =
+  'Allow, ETag, LaneMQ-Account-Separator, LaneMQ-Pop, LaneMQ-Warning, Retry-After, WWW-Authenticate';
 
 /** Time for which a browser remembers the answer to a preflight. */
 const preflightSeconds = 600;

@@ -29,6 +29,11 @@ function partitionIndex({ path }: Route): number {
   return path.slice(0, path.indexOf('/partitions/*')).split('*').length - 1;
 }
 
+/** An account is placed like a partition of its name. */
+export function accountShard(spread: SpreadRequest): Way {
+  return spread.shardOfLane(spread.call.names[0], spread.call.names[1]);
+}
+
 /** Applies to every tenant, because the body may ask for its first spread queue. */
 export function configuredQueue(spread: SpreadRequest): Way {
   return () => new ConfigureEverywhere(spread).start();

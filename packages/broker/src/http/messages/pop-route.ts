@@ -40,6 +40,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
   #answer: Uint8Array | null = null;
   readonly #held = new HeldMemory(this);
   #cancel: (() => void) | null = null;
+  #accountSeparator: string | undefined;
   /** Stamp of the lease that has the messages; 0 = none has; −1 = there are no messages. */
   #leaseStamp = -1;
   #answerType = jsonType;
@@ -103,6 +104,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
     }
     if (outcome.runs.length === 0 && !outcome.conflation && !outcome.conflationConflict && !outcome.isFiltered) return;
     if (outcome.runs.length > 0) this.#leaseStamp = outcome.leaseStamp;
+    this.#accountSeparator = outcome.accountSeparator;
     const { supervisor, options } = this.services;
     // Messages committed on delivery cannot be given back, so their answer is made even without room.
     const bytes = answerBytes(outcome);
@@ -159,6 +161,7 @@ export class PopExchange extends Exchange implements ReadReply<PopOutcome> {
       else {
         if (this.#tellsDelivery) this.response.setHeader(deliveryName, String(this.#leaseStamp));
         if (this.#name !== null) this.response.setHeader('LaneMQ-Pop', this.#name);
+        if (this.#accountSeparator) this.response.setHeader('LaneMQ-Account-Separator', this.#accountSeparator);
         this.answerBytes(200, this.#answerType, answer);
       }
     } else if (errorTable[failure.code].status === 400) {

@@ -288,9 +288,10 @@ export const groupMetrics: Readonly<Record<string, GroupMetric>> = {
   },
   groupLanes: {
     kind: 'gauge',
-    meaning: 'Lanes by state. Ready is an upper bound; retrying is as of the previous scrape.',
+    meaning:
+      'Lanes by state. Ready is an upper bound; limited are held back by their account; retrying is as of the previous scrape.',
     label: 'state',
-    samples: { ready: 'ready', leased: 'leased', retrying: 'retrying' },
+    samples: { ready: 'ready', limited: 'limited', leased: 'leased', retrying: 'retrying' },
   },
   groupRetryingSeconds: {
     kind: 'gauge',

@@ -154,7 +154,10 @@ function isElsewhere({ context, host, state }: Session, name: string, partition:
   const queue = findQueue(context, name);
   if (queue === undefined) return state.tenants.isGuest(context.tenant);
   const bytes = utf8(partition);
-  return queue.spread > 0 && shardOfPartition(bytes, 0, bytes.length, queue.spread) !== state.identity.shard;
+  return (
+    queue.spread > 0 &&
+    shardOfPartition(bytes, 0, bytes.length, queue.spread, queue.accountSeparator) !== state.identity.shard
+  );
 }
 
 /** Another shard's response to the push of the dead letter `id`. */

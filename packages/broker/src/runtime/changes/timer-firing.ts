@@ -80,6 +80,8 @@ export class TimerFiring {
 
   constructor(session: Session) {
     this.#session = session;
+    // Due timers of a queue fire in order, so a full account would hold up those of all others.
+    this.#pushes.checksAccountSize = false;
     this.#aheadUs = session.state.timeline.aheadUs;
     this.nextDate = (cron, timeZone, afterMs) => session.host.calendar.next(cron, timeZone, afterMs);
   }

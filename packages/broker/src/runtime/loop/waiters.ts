@@ -279,12 +279,13 @@ export class Waiters implements ReadyListener {
     }
   }
 
-  manyReady(subscription: Subscription, rows: number): void {
+  manyReady(subscription: Subscription, rows: number, includes?: (partition: string) => boolean): void {
     if (this.count === 0) return;
     const { group, queue } = subscription;
     // A pop that waits for one partition checks by itself whether that one is ready.
-    for (const byGroup of [...(this.#pinned.get(queue.tenant, queue.name)?.values() ?? [])])
-      this.#wakeFirst(byGroup.get(group));
+    for (const [partition, byGroup] of [...(this.#pinned.get(queue.tenant, queue.name) ?? [])]) {
+      if (includes?.(partition) !== false) this.#wakeFirst(byGroup.get(group));
+    }
     const anywhere = this.#anywhere.get(queue.tenant, queue.name)?.get(group);
     for (let woken = 0; woken < rows && this.#wakeFirst(anywhere); woken++);
     // Each pop by labels wakes the next while partitions are left.

@@ -77,12 +77,14 @@ function groupGauges({ claimSums, host, schedule }: Session, subscription: Subsc
   const secondsSince = (us: number): number => Math.max(0, nowUs - us) / usPerSecond;
   const waitsSinceUs = schedule.waitingSinceUs(subscription);
   const { workers, retrying, retryingSinceUs } = claimSums.of(number);
+  const line = schedule.accounts.lineOf(subscription);
   const pauses = [pausedAtUs, queue.pausedAtUs].filter((us) => us > 0);
   return {
     pending: subscription.pending(),
     workers,
     waitSeconds: waitsSinceUs === 0 ? 0 : secondsSince(waitsSinceUs),
     ready: schedule.readyCount(subscription),
+    limited: line === undefined ? 0 : line.ready.total - line.claimable,
     leased: subscription.leasedPartitions,
     retrying,
     retryingSeconds: retrying === 0 ? 0 : secondsSince(retryingSinceUs),

@@ -34,15 +34,17 @@ function indexing(
 
 /** Handlers that make the index forget partitions before they are deleted: their slots are used again. */
 function forgetting(state: BrokerState, index: SegmentedIndex): Partial<RecordHandlers> {
+  const forgetAll: RecordHandlers['partitionsDeleted'] = ({ pids }) => {
+    for (const pid of pids) index.forgetSlot(state.partitions.findPid(pid));
+  };
   return {
     queueDeleted: ({ number }) => {
       const queue = state.queueByNumber.get(number);
       if (queue !== undefined) for (let i = 0; i < queue.slotCount; i++) index.forgetSlot(queue.slots[i]);
     },
     partitionDeleted: ({ pid }) => index.forgetSlot(state.partitions.findPid(pid)),
-    partitionsDeleted: ({ pids }) => {
-      for (const pid of pids) index.forgetSlot(state.partitions.findPid(pid));
-    },
+    partitionsDeleted: forgetAll,
+    partitionsErased: forgetAll,
   };
 }
 

@@ -36,10 +36,21 @@ const ratesFormat = 7;
 const tierFormat = 8;
 /** Format 8 with the section `cancellations`. */
 const cancellationsFormat = 9;
-const laterFormats = [migratedFormat, extendedFormat, bracketFormat, ratesFormat, tierFormat, cancellationsFormat];
+/** Format 9 with queues that have accounts, and the section `accounts`. */
+const accountsFormat = 10;
+const laterFormats = [
+  migratedFormat,
+  extendedFormat,
+  bracketFormat,
+  ratesFormat,
+  tierFormat,
+  cancellationsFormat,
+  accountsFormat,
+];
 
 function formatOf(state: BrokerState): number {
   const { identity, links, queueByNumber, tenants, tier } = state;
+  for (const { accountSeparator } of queueByNumber.values()) if (accountSeparator !== '') return accountsFormat;
   if (cancellationRows(state).length > 0) return cancellationsFormat;
   if (tier.isUsed) return tierFormat;
   for (const { rateOverrides } of queueByNumber.values()) if (rateOverrides.size > 0) return ratesFormat;

@@ -65,7 +65,12 @@ export class TenantClient {
         items: ids.map((transactionId) => ({ queue, partition, transactionId, payload: word, ...more })),
       });
     for (const queue of ['orders', `${word}orders`]) {
-      await post('/api/v1/configure', { queue, namespace: 'shop', task: 'work', options: { retryLimit: 0 } });
+      await post('/api/v1/configure', {
+        queue,
+        namespace: 'shop',
+        task: 'work',
+        options: { retryLimit: 0, accountSeparator: ':' },
+      });
     }
     await push('orders', 'customer', ['dead', 'leased', 'open']);
     await push('orders', 'later', ['due'], { delayMs: 3_600_000 });

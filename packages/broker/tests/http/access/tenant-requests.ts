@@ -55,6 +55,8 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   'POST /api/v1/resources/queues/*/pause': () => ({}),
   'POST /api/v1/resources/queues/*/partitions/*/pause': () => ({}),
   'POST /api/v1/resources/queues/*/partitions/*/rate': () => ({ maxPerSecond: 9 }),
+  'POST /api/v1/resources/queues/*/accounts/*/configure': () => ({ weight: 2 }),
+  'POST /api/v1/resources/queues/*/accounts/*/pause': () => ({}),
   'POST /api/v1/consumer-groups/*/queues/*/pause': () => ({}),
   'POST /api/v1/consumer-groups/*/queues/*/partitions/*/give-up': () => ({ offset: 1, reason: 'no' }),
   'POST /api/v1/timers': () => ({ operations: [{ ...timer, timerKey: 'new', payload: 'MQ==' }] }),
@@ -150,6 +152,7 @@ function nameAfter(segment: string, path: string, ids: Ids): string {
   const names: Readonly<Record<string, string>> = {
     queues: isEdge ? 'jobs' : 'orders',
     partitions: isEdge ? '0' : 'customer',
+    accounts: 'customer',
     'consumer-groups': 'billing',
     lease: ids.lease,
     dlq: ids.deadLetter,

@@ -83,8 +83,13 @@ export class HttpMachine {
 
   /** Returns any response. */
   async send<Body = Json.ErrorBody>(method: string, path: string, body?: object) {
+    return await this.scheduler.runUntil(this.begin<Body>(method, path, body));
+  }
+
+  /** Like `send`, but the caller lets time pass. */
+  async begin<Body>(method: string, path: string, body?: object) {
     const sent = { method, target: `/api/v1/${path}`, tenant: null, ...(body && { body }) };
-    const answer = await this.scheduler.runUntil(new Promise<Answer | null>((done) => this.#broker.take(sent, done)));
+    const answer = await new Promise<Answer | null>((done) => this.#broker.take(sent, done));
     return answer as { readonly status: number; readonly body: Body };
   }
 

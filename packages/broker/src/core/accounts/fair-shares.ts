@@ -1,0 +1,205 @@
+/**
+ * Chooses the account that one group serves next: start-time fair queuing over lease time. Accounts are rows of an
+ * AccountTable. Those that can be served are in a heap, by priority, then lowest score, then longest unserved.
+ *
+ *   used  += leases × elapsed / weight      at most the clock + `memoryUs`
+ *   score  = used + (leases + loads) × `leaseGuessUs` / weight
+ *
+ * The second term spreads a wide pop over accounts, and keeps unfinished jobs from taking every worker.
+ *
+ * Each priority has a virtual clock. Serving an account raises it to the account's `used`, and an account that enters
+ * the heap starts no lower than the clock, so idle time earns no credit. A stream of new accounts would stop the clock
+ * and starve the rest, so it also advances by itself, at half the rate at which the active accounts gain `used`.
+ */
+import { grownFloat64, grownInt32 } from '../state/columns.ts';
+import type { AccountRules } from './account-settings.ts';
+
+const leaseGuessUs = 1_000_000;
+const memoryUs = 60_000_000;
+/** Age from which the `used` of an account with leases is updated before it is served. */
+const staleUs = 100_000;
+
+/** The active accounts of one priority: those in the heap, or with leases. */
+interface Level {
+  readonly priority: number;
+  clockUs: number;
+  updatedUs: number;
+  leases: number;
+  weight: number;
+}
+
+export class FairShares {
+  leases = new Int32Array(0);
+  #loads = new Int32Array(0);
+  #usedUs = new Float64Array(0);
+  /** Lease time up to `#updatedUs`, without weights and refunds. */
+  #workedUs = new Float64Array(0);
+  #updatedUs = new Float64Array(0);
+  #score = new Float64Array(0);
+  #turn = new Float64Array(0);
+  /** As last given to `update`; the weight is 0 before that. */
+  #weight = new Int32Array(0);
+  #priority = new Int32Array(0);
+  /** Place in the heap + 1; 0 = none. */
+  #place = new Int32Array(0);
+  #heap = new Int32Array(0);
+  #size = 0;
+  #turns = 0;
+  readonly #levels = new Map<number, Level>();
+
+  grow(capacity: number): void {
+    this.leases = grownInt32(this.leases, capacity);
+    this.#loads = grownInt32(this.#loads, capacity);
+    this.#usedUs = grownFloat64(this.#usedUs, capacity);
+    this.#workedUs = grownFloat64(this.#workedUs, capacity);
+    this.#updatedUs = grownFloat64(this.#updatedUs, capacity);
+    this.#score = grownFloat64(this.#score, capacity);
+    this.#turn = grownFloat64(this.#turn, capacity);
+    this.#weight = grownInt32(this.#weight, capacity);
+    this.#priority = grownInt32(this.#priority, capacity);
+    this.#place = grownInt32(this.#place, capacity);
+    this.#heap = grownInt32(this.#heap, capacity);
+  }
+
+  /** Prepares the row of an inactive account for another one. */
+  clear(account: number): void {
+    this.#usedUs[account] = 0;
+    this.#workedUs[account] = 0;
+    this.#turn[account] = 0;
+    this.#weight[account] = 0;
+  }
+
+  isServable(account: number): boolean {
+    return this.#place[account] !== 0;
+  }
+
+  priorityOf(account: number): number {
+    return this.#priority[account];
+  }
+
+  workedUs(account: number, nowUs: number): number {
+    return this.#workedUs[account] + this.leases[account] * Math.max(0, nowUs - this.#updatedUs[account]);
+  }
+
+  /** The accounts that can be served, the next one first and the others in no useful order. */
+  get servable(): Int32Array {
+    return this.#heap.subarray(0, this.#size);
+  }
+
+  /** The account to serve, or −1. */
+  next(nowUs: number): number {
+    while (this.#size > 0) {
+      const account = this.#heap[0];
+      if (this.leases[account] === 0 || nowUs - this.#updatedUs[account] <= staleUs) return account;
+      this.#charge(account, this.#level(this.#priority[account], nowUs), nowUs);
+      this.#rescore(account);
+    }
+    return -1;
+  }
+
+  /** Notes that `next` was followed. Takes effect with the next `update`. */
+  served(account: number, nowUs: number): void {
+    const level = this.#level(this.#priority[account], nowUs);
+    level.clockUs = Math.max(level.clockUs, this.#usedUs[account]);
+    this.#turn[account] = ++this.#turns;
+  }
+
+  /** Adds lease time, or refunds it down to the clock. Takes effect with the next `update`. */
+  adjust(account: number, timeUs: number, nowUs: number): void {
+    const level = this.#level(this.#priority[account], nowUs);
+    this.#charge(account, level, nowUs);
+    const usedUs = this.#usedUs[account];
+    this.#usedUs[account] = Math.max(Math.min(usedUs, level.clockUs), usedUs + timeUs / this.#weight[account]);
+  }
+
+  /** Takes over the condition of an account. `loads`: the change in the number of its cursors that wait for the disk. */
+  update(account: number, rules: AccountRules, isServable: boolean, leases: number, loads: number, nowUs: number) {
+    let level = this.#level(this.#priority[account], nowUs);
+    const isNew = this.#weight[account] === 0;
+    if (!isNew) this.#charge(account, level, nowUs);
+    this.#count(account, level, -1);
+    if (isNew || rules.priority !== level.priority) {
+      level = this.#level(rules.priority, nowUs);
+      this.#priority[account] = rules.priority;
+      this.#usedUs[account] = level.clockUs;
+      this.#updatedUs[account] = nowUs;
+    }
+    this.#weight[account] = rules.weight;
+    this.leases[account] = leases;
+    this.#loads[account] += loads;
+    if (!isServable) this.#remove(account);
+    else {
+      if (this.#place[account] === 0) {
+        this.#usedUs[account] = Math.max(this.#usedUs[account], level.clockUs);
+        this.#put(this.#size++, account);
+      }
+      this.#rescore(account);
+    }
+    this.#count(account, level, 1);
+  }
+
+  #level(priority: number, nowUs: number): Level {
+    let level = this.#levels.get(priority);
+    if (level === undefined) {
+      level = { priority, clockUs: 0, updatedUs: nowUs, leases: 0, weight: 0 };
+      this.#levels.set(priority, level);
+    }
+    if (nowUs > level.updatedUs) {
+      if (level.leases > 0) level.clockUs += (level.leases * (nowUs - level.updatedUs)) / level.weight / 2;
+      level.updatedUs = nowUs;
+    }
+    return level;
+  }
+
+  #count(account: number, level: Level, sign: 1 | -1): void {
+    level.leases += sign * this.leases[account];
+    if (this.#place[account] !== 0 || this.leases[account] > 0) level.weight += sign * this.#weight[account];
+  }
+
+  #charge(account: number, level: Level, nowUs: number): void {
+    const timeUs = this.leases[account] * Math.max(0, nowUs - this.#updatedUs[account]);
+    this.#workedUs[account] += timeUs;
+    this.#usedUs[account] = Math.min(level.clockUs + memoryUs, this.#usedUs[account] + timeUs / this.#weight[account]);
+    this.#updatedUs[account] = Math.max(nowUs, this.#updatedUs[account]);
+  }
+
+  #rescore(account: number): void {
+    const guessUs = (this.leases[account] + this.#loads[account]) * leaseGuessUs;
+    this.#score[account] = this.#usedUs[account] + guessUs / this.#weight[account];
+    this.#sift(this.#place[account] - 1, account);
+  }
+
+  #remove(account: number): void {
+    const place = this.#place[account] - 1;
+    if (place < 0) return;
+    this.#place[account] = 0;
+    if (place < --this.#size) this.#sift(place, this.#heap[this.#size]);
+  }
+
+  #isBefore(a: number, b: number): boolean {
+    if (this.#priority[a] !== this.#priority[b]) return this.#priority[a] > this.#priority[b];
+    return this.#score[a] === this.#score[b] ? this.#turn[a] < this.#turn[b] : this.#score[a] < this.#score[b];
+  }
+
+  #put(place: number, account: number): void {
+    this.#heap[place] = account;
+    this.#place[account] = place + 1;
+  }
+
+  /** Puts an account at `start`, or as far above or below it as the order demands. */
+  #sift(start: number, account: number): void {
+    const heap = this.#heap;
+    let place = start;
+    while (place > 0 && this.#isBefore(account, heap[(place - 1) >> 1])) {
+      this.#put(place, heap[(place - 1) >> 1]);
+      place = (place - 1) >> 1;
+    }
+    for (let child = 2 * place + 1; child < this.#size; child = 2 * place + 1) {
+      if (child + 1 < this.#size && this.#isBefore(heap[child + 1], heap[child])) child++;
+      if (!this.#isBefore(heap[child], account)) break;
+      this.#put(place, heap[child]);
+      place = child;
+    }
+    this.#put(place, account);
+  }
+}

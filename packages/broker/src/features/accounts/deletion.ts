@@ -1,0 +1,177 @@
+/**
+ * Deletes an account, a batch of partitions at a time. The slice that finds none left also finds no timers and keys, and
+ * removes the settings and the pause. A dry run takes the same steps, and only counts.
+ */
+import { type AccountDeletion, accountOf } from '@lanemq/protocol';
+import {
+  accountRefusal,
+  dependentsOf,
+  findQueue,
+  hasReadersRefusal,
+  type KeyPrefix,
+  listStreams,
+  type NeedsLoad,
+  namesakeIn,
+  needsLoad,
+  type Queue,
+  type Refusal,
+  scopedKeys,
+  sdkStreamState,
+  streamState,
+} from '../../core/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
+import { OwnedRows, type RowScope } from '../partitions/owned-rows.ts';
+import type { DeletionRequest } from './views.ts';
+
+const partitionsPerSlice = 500;
+const comparedPerSlice = 200_000;
+
+/** Partitions of the account in the queue, or in one of its hidden queues. */
+interface Batch {
+  readonly queue: Queue;
+  readonly slots: readonly number[];
+  /** The last partition that the search has seen. */
+  readonly lastPid: number;
+}
+
+export class Deletion extends SlicedOperation<AccountDeletion> {
+  readonly #session: Session;
+  readonly #request: DeletionRequest;
+  readonly #rows = new OwnedRows();
+  readonly #counts = { partitions: 0, messages: 0 };
+  /** The pid up to which each queue is done. */
+  readonly #passed = new Map<Queue, number>();
+  #existed = false;
+  #readers: readonly string[] | null = null;
+
+  constructor(session: Session, request: DeletionRequest, reply: Reply<AccountDeletion>) {
+    super(session.turns.budget, reply);
+    this.#session = session;
+    this.#request = request;
+  }
+
+  protected slice(): AccountDeletion | Refusal | NeedsLoad | Unfinished {
+    const { context } = this.#session;
+    const { queue: name, account, dryRun, force } = this.#request;
+    const queue = findQueue(context, name);
+    if (queue !== undefined) {
+      const refusal = accountRefusal(queue, account);
+      if (refusal !== null) return refusal;
+      if (this.#readers === null) {
+        const table = context.schedule.accounts.tableOf(queue);
+        this.#readers = table?.partitions[table.named(account)] ? dependentsOf(context, queue) : [];
+        const hasReaders = hasReadersRefusal(name, dryRun || force ? [] : this.#readers);
+        if (hasReaders !== null) return hasReaders;
+      }
+      const batch = this.#nextBatch(queue);
+      const step = batch === null ? this.#finish(queue) : this.#take(queue, batch);
+      this.changed ||= !dryRun;
+      if (step !== 'done' || batch !== null) return step === 'needs-load' ? needsLoad : unfinished;
+    }
+    const { counts } = this.#rows;
+    const existed = this.#existed || counts.timers + counts.keys > 0;
+    const readers = (this.#readers ?? []).map((each) => ({ queue: each }));
+    return { queue: name, account, dryRun, existed, ...this.#counts, ...counts, readers };
+  }
+
+  /** Null once every queue is done. Of a hidden queue, only partitions that the base no longer has. */
+  #nextBatch(base: Queue): Batch | null {
+    const { state, schedule } = this.#session;
+    for (const queue of [base, ...base.filtered]) {
+      const account = schedule.accounts.tableOf(queue)?.named(this.#request.account) ?? -1;
+      const from = state.slotIndexAfter(queue, this.#passed.get(queue) ?? 0);
+      if (account < 0 || from === queue.slotCount) continue;
+      const end = Math.min(queue.slotCount, from + comparedPerSlice);
+      const slots: number[] = [];
+      let index = from;
+      for (; index < end && slots.length < partitionsPerSlice; index++) {
+        const slot = queue.slots[index];
+        if (schedule.accounts.accountOf(slot) !== account) continue;
+        if (queue === base || namesakeIn(state, base, slot) < 0) slots.push(slot);
+      }
+      return { queue, slots, lastPid: state.partitions.pid[queue.slots[index - 1]] };
+    }
+    return null;
+  }
+
+  #take(base: Queue, { queue, slots, lastPid }: Batch): 'done' | 'more' | 'needs-load' {
+    const { context, state, parkedFetches } = this.#session;
+    const { partitions } = state;
+    const pidsIn = (each: Queue): number[] =>
+      slots
+        .map((slot) => namesakeIn(state, each, slot))
+        .filter((slot) => slot >= 0)
+        .map((slot) => partitions.pid[slot])
+        .sort((a, b) => a - b);
+    const doomed = [...(queue === base ? base.filtered : []), queue].map((each) => ({
+      queueNumber: each.number,
+      pids: pidsIn(each),
+    }));
+    const pids = doomed.flatMap((each) => each.pids);
+    const keys = pids.map((pid) => streamState(base, pid));
+    const own = queue === base ? slots : [];
+    const messages = own.reduce((sum, slot) => sum + partitions.nextOffset[slot] - partitions.logStart[slot], 0);
+    if (this.#request.dryRun)
+      this.#rows.count(context, { queue: base.name, pids, keys, forEachTimer: () => undefined });
+    else {
+      // Timers go first, or they would create partitions again.
+      if (!this.#rows.delete(context, { ...this.#namedRows(base), pids, keys })) return 'more';
+      const released = this.#rows.releaseLinks(context, base, queue === base ? pidsIn(base) : []);
+      if (released !== 'done') return released;
+      const names = own.map((slot) => partitions.nameText(slot));
+      for (const record of doomed) if (record.pids.length > 0) context.journal.partitionsErased(record);
+      for (const name of names) parkedFetches.partitionRemoved(base, name);
+    }
+    this.#existed ||= slots.length > 0;
+    this.#counts.partitions += own.length;
+    this.#counts.messages += messages;
+    this.#passed.set(queue, lastPid);
+    return 'done';
+  }
+
+  #finish(queue: Queue): 'done' | 'more' {
+    const { context } = this.#session;
+    const { account, dryRun } = this.#request;
+    const rates = [...queue.rateOverrides.values()]
+      .flat()
+      .filter(({ partition }) => accountOf(partition, queue.accountSeparator) === account);
+    const hasRecord = queue.accountOverrides.records.has(account);
+    this.#existed ||= hasRecord || rates.length > 0;
+    if (dryRun) {
+      this.#rows.count(context, this.#namedRows(queue));
+      return 'done';
+    }
+    if (!this.#rows.delete(context, this.#namedRows(queue))) return 'more';
+    for (const rate of rates.slice(0, partitionsPerSlice)) context.journal.partitionRate({ ...rate, perSecond: null });
+    if (rates.length > partitionsPerSlice) return 'more';
+    if (hasRecord) context.journal.account({ queueNumber: queue.number, account, settings: {}, pausedAtUs: 0 });
+    return 'done';
+  }
+
+  /** The timers and keys of every name in the account, with or without a partition. */
+  #namedRows(queue: Queue): RowScope {
+    const { context, state } = this.#session;
+    const { account } = this.#request;
+    const prefix = account + queue.accountSeparator;
+    // With the separator `::`, the name `a:::b` belongs to `a`. So the account `a:` has only one name.
+    const hasPrefix = accountOf(prefix, queue.accountSeparator) === account;
+    const streams = listStreams(context, '', Number.POSITIVE_INFINITY);
+    const keys: KeyPrefix[] = [scopedKeys(queue, account), ...sdkStreamState(queue, account, streams)];
+    if (hasPrefix) {
+      const quoted = scopedKeys(queue, prefix);
+      keys.push({ ...quoted, key: quoted.key.slice(0, -1) });
+      keys.push(...sdkStreamState(queue, prefix, streams).map((each) => ({ ...each, isExact: false })));
+    }
+    const forEachTimer: RowScope['forEachTimer'] = (visit) => {
+      let goesOn = true;
+      state.timers.forEachOfPartition(queue.tenant, queue.name, account, (row) => {
+        goesOn = visit(row);
+        return goesOn;
+      });
+      if (goesOn && hasPrefix) state.timers.forEachOfPrefix(queue.tenant, queue.name, prefix, visit);
+    };
+    return { queue: queue.name, pids: [], keys, forEachTimer };
+  }
+}

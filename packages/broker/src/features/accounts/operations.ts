@@ -1,0 +1,66 @@
+/** Operations on accounts. All partitions of an account are in one shard, so only the list is merged. */
+import type { AccountDeletion } from '@lanemq/protocol';
+import { decideAccountSettings, decidePauseAccount, type Queue, type Refusal } from '../../core/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
+import { sum } from '../../routing/merge/combine.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { type Operation, read } from '../operation.ts';
+import { byMeasure, listAccounts, queueWithAccounts, readAccount, viewAccount } from './account-reads.ts';
+import { Deletion } from './deletion.ts';
+import type {
+  AccountName,
+  AccountRequest,
+  AccountView,
+  DeletionRequest,
+  ListRequest,
+  ListView,
+  PauseRequest,
+  SettingsRequest,
+} from './views.ts';
+
+export const list: Operation<ListRequest, ListView> = {
+  peer: read('accounts'),
+  run: (session, request, reply) => session.walk(() => listAccounts(session.context, request), reply),
+  async merge(shards, request) {
+    const parts = await shards.askAll(shards.of(request.queue), list, request);
+    const accounts = parts.flatMap((part) => part.accounts).sort(byMeasure(request.sort));
+    return {
+      queue: request.queue,
+      total: sum(parts, ({ total }) => total),
+      accounts: accounts.slice(0, request.limit),
+    };
+  },
+};
+
+export const show: Operation<AccountRequest, AccountView> = {
+  run: (session, request, reply) => session.walk(() => readAccount(session.context, request), reply),
+};
+
+export const configure: Operation<SettingsRequest, AccountView> = {
+  run: (session, { changes, ...name }, reply) =>
+    change(session, name, reply, (queue) => decideAccountSettings(session.context, queue, name.account, changes)),
+};
+
+export const pause: Operation<PauseRequest, AccountView> = {
+  run: (session, request, reply) =>
+    change(session, request, reply, (queue) =>
+      decidePauseAccount(session.context, queue, request.account, request.change),
+    ),
+};
+
+/** Safe to repeat. Without `force`, an account of a queue that others read or link to is refused. */
+export const deleteAccount: Operation<DeletionRequest, AccountDeletion> = {
+  run: (session, request, reply) => session.submit(new Deletion(session, request, reply)),
+};
+
+function change(
+  session: Session,
+  { queue: name, account }: AccountName,
+  reply: Reply<AccountView>,
+  decide: (queue: Queue) => Refusal | null,
+): void {
+  session.decide(() => {
+    const queue = queueWithAccounts(session.context, name, account);
+    return 'ok' in queue ? queue : (decide(queue) ?? viewAccount(session.context, queue, account, null));
+  }, reply);
+}

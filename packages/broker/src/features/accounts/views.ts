@@ -1,0 +1,45 @@
+/** Inputs and outputs of the operations on accounts. */
+import type { Account, AccountChanges, AccountList, AccountSort } from '@lanemq/protocol';
+import type { PauseChange, PauseTerms } from '../../core/mod.ts';
+
+export interface AccountName {
+  readonly queue: string;
+  readonly account: string;
+}
+
+export interface AccountRequest extends AccountName {
+  /** Null = all groups. */
+  readonly group: string | null;
+}
+
+export interface SettingsRequest extends AccountName {
+  readonly changes: AccountChanges;
+}
+
+export interface PauseRequest extends AccountName {
+  readonly change: PauseChange;
+}
+
+export interface DeletionRequest extends AccountName {
+  readonly dryRun: boolean;
+  readonly force: boolean;
+}
+
+export interface ListRequest {
+  readonly queue: string;
+  readonly group: string | null;
+  readonly sort: AccountSort;
+  readonly limit: number;
+  readonly after: string | null;
+  readonly overridden: boolean;
+}
+
+export interface AccountView extends Omit<Account, 'paused' | 'pausedAt' | 'until' | 'by' | 'reason'> {
+  /** 0 = not paused. */
+  readonly pausedAtUs: number;
+  readonly terms: PauseTerms | null;
+}
+
+export interface ListView extends Omit<AccountList, 'accounts'> {
+  readonly accounts: readonly AccountView[];
+}

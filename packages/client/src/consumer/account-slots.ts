@@ -1,0 +1,53 @@
+/**
+ * Divides the slots of a consumer among accounts. The broker shares leases fairly, but if prefetched partitions started in
+ * their order of arrival, long jobs would soon fill every slot. So an account gets slots in proportion to its leases.
+ */
+
+export interface AccountTask {
+  /** Null: the queue has no accounts, or the consumer does not prefetch. */
+  readonly account: string | null;
+}
+
+export class AccountSlots {
+  readonly #slots: number;
+  readonly #running = new Map<string, number>();
+  readonly #shares = new Map<string, number>();
+
+  constructor(slots: number) {
+    this.#slots = slots;
+  }
+
+  /** Sets the shares from the leases that are held now. They are rounded up, so every free slot can then be filled. */
+  divide(waiting: readonly AccountTask[]): void {
+    const shares = this.#shares;
+    shares.clear();
+    let total = 0;
+    for (const { account } of waiting) {
+      if (account === null) continue;
+      shares.set(account, (shares.get(account) ?? this.#running.get(account) ?? 0) + 1);
+      total++;
+    }
+    for (const running of this.#running.values()) total += running;
+    for (const [account, leases] of shares) shares.set(account, Math.ceil((this.#slots * leases) / total));
+  }
+
+  /** Removes and returns the oldest task whose account is below its share. Call `ended` when it has run. */
+  take<Task extends AccountTask>(waiting: Task[]): Task | undefined {
+    const index = waiting.findIndex(
+      ({ account }) => account === null || (this.#running.get(account) ?? 0) < (this.#shares.get(account) ?? 1),
+    );
+    if (index < 0) return undefined;
+    const task = waiting[index];
+    if (index === 0) waiting.shift();
+    else waiting.splice(index, 1);
+    if (task.account !== null) this.#running.set(task.account, (this.#running.get(task.account) ?? 0) + 1);
+    return task;
+  }
+
+  ended({ account }: AccountTask): void {
+    if (account === null) return;
+    const running = (this.#running.get(account) ?? 1) - 1;
+    if (running === 0) this.#running.delete(account);
+    else this.#running.set(account, running);
+  }
+}

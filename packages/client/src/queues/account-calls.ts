@@ -1,0 +1,130 @@
+/** Requests about the accounts of a queue. */
+import type { Account, AccountChanges, AccountDeletion, AccountList, AccountsQuery } from '@lanemq/protocol';
+import type { PauseTerms } from '../admin/groups.ts';
+import { checkMethods } from '../arguments/check-methods.ts';
+import * as signatures from '../arguments/signatures.ts';
+import type { ClientContext } from '../context.ts';
+import { refuseUnknownOptions, warnOfUnknownOptions } from '../option-warnings.ts';
+import { badArgument, pathSegment, queryOf, shown } from '../transport/answers.ts';
+import { snapshot } from '../transport/snapshot.ts';
+import type { Call } from '../transport/transport.ts';
+import { type PartitionDeleteOptions, sendIfSupported } from './partition-calls.ts';
+
+function accountsPath(queue: string): string {
+  return `/api/v1/resources/queues/${pathSegment(queue)}/accounts`;
+}
+
+export function listAccounts(
+  context: ClientContext,
+  queue: string,
+  group: string | null,
+  query: AccountsQuery,
+): Promise<AccountList> {
+  warnOfUnknownOptions(context.log, 'accounts', query);
+  const { sort, limit, after, overridden } = query;
+  const path = accountsPath(queue) + queryOf({ group, sort, limit, after, overridden });
+  return sendIfSupported(context, 'accounts', { method: 'GET', path });
+}
+
+/**
+ * One account of a queue, made by `queue.account(name)`. It need not have partitions. Calls fail with `conflict` if the
+ * queue has no `accountSeparator`. Changes apply to every group, so they throw `bad_argument` after `group()`.
+ *
+ * @example
+ * const jobs = client.queue('exports');
+ * await jobs.configure({ accountSeparator: ':' });
+ * await jobs.account('acme').configure({ weight: 3 });
+ */
+export class AccountCalls {
+  readonly #context: ClientContext;
+  readonly #path: string;
+  readonly #group: string | null;
+
+  /** @internal */
+  constructor(context: ClientContext, queue: string, account: string, group: string | null) {
+    this.#context = context;
+    this.#path = `${accountsPath(queue)}/${pathSegment(account)}`;
+    this.#group = group;
+  }
+
+  /**
+   * The account's settings, and its backlog in the named group or in all groups.
+   *
+   * @example
+   * await client.queue('exports').configure({ accountSeparator: ':' });
+   * const { partitions, groups } = await client.queue('exports').account('acme').get();
+   */
+  get(): Promise<Account> {
+    return sendIfSupported(this.#context, 'accounts', {
+      method: 'GET',
+      path: this.#path + queryOf({ group: this.#group }),
+    });
+  }
+
+  /**
+   * Merges settings into the account's. They override the queue's limits per account; null removes one.
+   *
+   * @example
+   * await client.queue('exports').configure({ accountSeparator: ':' });
+   * await client.queue('exports').account('acme').configure({ maxLeasedPartitions: 50, maxSize: null });
+   */
+  async configure(settings: AccountChanges): Promise<Account> {
+    for (const [name, value] of Object.entries(settings)) {
+      // JSON would turn NaN and Infinity into null, which removes the setting.
+      if (typeof value === 'number' && !Number.isFinite(value)) {
+        throw badArgument(`configure(): ${name} must be a finite number or null, got ${shown(value)}`);
+      }
+    }
+    return await this.#change('configure()', {
+      method: 'POST',
+      path: `${this.#path}/configure`,
+      body: snapshot(settings),
+    });
+  }
+
+  /**
+   * Stops deliveries from the account. Pushes go on, leases stay, and the pause survives restarts.
+   *
+   * @example
+   * await client.queue('exports').configure({ accountSeparator: ':' });
+   * await client.queue('exports').account('acme').pause({ by: 'billing', reason: 'unpaid' });
+   */
+  async pause(terms: PauseTerms = {}): Promise<Account> {
+    return await this.#change('pause()', { method: 'POST', path: `${this.#path}/pause`, body: snapshot(terms) });
+  }
+
+  /**
+   * Ends the account's pause.
+   *
+   * @example
+   * await client.queue('exports').configure({ accountSeparator: ':' });
+   * await client.queue('exports').account('acme').resume();
+   */
+  async resume(): Promise<Account> {
+    return await this.#change('resume()', { method: 'POST', path: `${this.#path}/resume` });
+  }
+
+  /**
+   * Deletes the account's partitions with their dead letters, timers and keys, then its settings and pause. Idempotent.
+   * Stop producers and flush their buffers first: a later push creates the account again.
+   *
+   * @throws LaneError `has_readers` without `force`, if other queues read this one or link to it.
+   *
+   * @example
+   * await client.queue('exports').configure({ accountSeparator: ':' });
+   * const { partitions, messages } = await client.queue('exports').account('acme').delete({ dryRun: true });
+   */
+  async delete(options: PartitionDeleteOptions = {}): Promise<AccountDeletion> {
+    refuseUnknownOptions('account().delete', options);
+    const query = queryOf({ dryRun: options.dryRun || null, force: options.force || null });
+    return await this.#change('delete()', { method: 'DELETE', path: this.#path + query });
+  }
+
+  #change<Result>(name: string, call: Call): Promise<Result> {
+    if (this.#group !== null) {
+      throw badArgument(`${name} of an account cannot honour group(): it applies to every group. Nothing was changed`);
+    }
+    return sendIfSupported(this.#context, 'accounts', call);
+  }
+}
+checkMethods(AccountCalls, signatures.AccountCalls);

@@ -1,0 +1,157 @@
+/** Accounts through the SDK, the command line and the metrics, on a spread queue. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { Readable } from 'node:stream';
+import { after, before, test } from 'node:test';
+import { LaneClient } from '@lanemq/client';
+import { freshName } from '../e2e/broker-client.ts';
+import { brokerModule } from '../e2e/broker-module.ts';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import { answer, ScriptedServer } from './scripted-server.ts';
+
+const { run } = await brokerModule('cli/run.js');
+
+let broker: BrokerProcess;
+let client: LaneClient;
+before(async () => {
+  broker = await BrokerProcess.pooled({ args: ['--shards', '3'] });
+  client = new LaneClient({ url: broker.url, logger: null });
+});
+after(async () => {
+  await client.close();
+  await broker.dispose();
+});
+
+async function newQueue(counts: Record<string, number>, options = {}) {
+  const queue = client.queue(freshName('accounts')).subscriptionMode('all');
+  await queue.configure({ accountSeparator: ':', spread: true, ...options });
+  const names = Object.entries(counts).flatMap(([name, length]) => Array.from({ length }, (_, i) => `${name}:${i}`));
+  await queue.pushMany(names.map((partition) => ({ partition, value: 1 })));
+  return queue;
+}
+
+test('an account is configured, paused, listed and deleted', async () => {
+  const queue = await newQueue({ 'a/b': 3, c: 1 }, { maxLeasedPartitionsPerAccount: 1 });
+  const account = queue.account('a/b');
+  const { settings, overridden } = await account.configure({ weight: 3 });
+  assert.deepEqual([settings.weight, settings.maxLeasedPartitions, overridden], [3, 1, ['weight']]);
+  assert.equal((await account.pause({ until: new Date(Date.now() + 3_600_000), by: 'me' })).by, 'me');
+  const response = await broker.client.request(
+    'GET',
+    `/api/v1/pop/queue/${queue.name}?consumerGroup=g&subscriptionMode=all&wait=true`,
+  );
+  assert.deepEqual([response.body.messages[0].partition, response.headers['lanemq-account-separator']], ['c:0', ':']);
+  const [row] = (await queue.group('g').account('a/b').get()).groups;
+  assert.deepEqual([row.lag, row.readyPartitions, row.blockedBy], [3, 3, ['account_paused']]);
+  const metrics = (await broker.client.request('GET', '/metrics/prometheus')).bytes.toString();
+  for (const [state, value] of Object.entries({ limited: 3, ready: 0 })) {
+    assert.match(metrics, new RegExp(`^lanemq_group_lanes\\{.*${queue.name}.*state="${state}".* ${value}$`, 'm'));
+  }
+  assert.equal((await account.resume()).paused, false);
+  const { total, accounts } = await queue.accounts({ limit: 1 });
+  assert.deepEqual([total, accounts.map((each) => each.account)], [2, ['a/b']]);
+  assert.equal((await account.delete()).partitions, 3);
+});
+
+test('calls that would do more than was asked are refused', async () => {
+  const queue = await newQueue({ a: 1 });
+  const calls = [
+    () => queue.account(''),
+    () => queue.partition('a:0').account('a'),
+    () => queue.where('data.n = 1').accounts(),
+    () => queue.group('g').account('a').pause(),
+    () => queue.group('g').account('a').delete(),
+    () => queue.account('a').delete({ dryrun: true }),
+    () => queue.account('a').configure({ maxSize: Number.POSITIVE_INFINITY }),
+  ];
+  for (const call of calls) await assert.rejects(async () => call(), { code: 'bad_argument' }, `${call}`);
+  await assert.rejects(queue.account('a').configure({ wieght: 2 }), /wieght/);
+});
+
+test('prefetched long jobs get only their share of the slots, until no other account has work', async (t) => {
+  const named = (account: string, length: number) => Array.from({ length }, (_, i) => `${account}:${i}`);
+  const responses = [[...named('long', 4), ...named('short', 4)]];
+  let held = [];
+  await using server = await ScriptedServer.start(({ path, body }, response) => {
+    if (path.includes('/ack'))
+      return answer(
+        response,
+        200,
+        body.acknowledgments.map(() => ({ success: true })),
+      );
+    if (path.includes('/extend')) return;
+    if (!path.includes('/pop/')) return answer(response, 404, {});
+    const messages = responses
+      .shift()
+      ?.map((partition) => ({
+        partition,
+        partitionId: partition,
+        transactionId: 't',
+        leaseId: 'l',
+        deliveryAttempt: 1,
+        data: 1,
+      }));
+    if (messages !== undefined) {
+      response.setHeader('LaneMQ-Account-Separator', ':');
+      return answer(response, 200, { messages, leaseMs: 600_000 });
+    }
+    if (path.includes('wait=true')) return;
+    if (held === null) answer(response, 204, null);
+    else held.push(response);
+  });
+  const scripted = new LaneClient({ url: server.url, logger: null, handleSignals: false });
+  const stop = new AbortController();
+  const started: string[] = [];
+  const consumed = scripted
+    .queue('q')
+    .concurrency(4)
+    .each()
+    .consume(
+      async ({ partition }) => {
+        started.push(partition);
+        if (partition.startsWith('long')) await once(stop.signal, 'abort');
+      },
+      { signal: stop.signal },
+    );
+  await until(async () => held.length > 0 && started.length >= 6, 'the short jobs are done');
+  assert.deepEqual(started.toSorted(), [...named('long', 2), ...named('short', 4)]);
+  for (const response of held) answer(response, 204, null);
+  held = null;
+  // After a second, the consumer returns partitions that it has not begun.
+  const areReturned = () => server.seen.some(({ body }) => JSON.stringify(body)?.includes('unhandled'));
+  await until(async () => started.length === 8 || areReturned(), 'the long jobs get the free slots');
+  t.diagnostic(`started ${started.length}`);
+  stop.abort();
+  await consumed;
+  await scripted.close();
+});
+
+test('the command line shows and changes accounts', async () => {
+  const { name } = await newQueue({ acme: 2, other: 1 });
+  async function lanemq(line: string, code = 0): Promise<string> {
+    let printed = '';
+    const out = (text: string): void => {
+      printed += `${text}\n`;
+    };
+    const terminal = { out, err: out, columns: null, ask: null, lines: Readable.from([]) };
+    const args = line.replace('Q', name).split(' ');
+    assert.equal(await run(args, { LANEMQ_URL: broker.url }, terminal, { version: '0.0.0' }), code, printed);
+    return printed;
+  }
+  await lanemq('account Q acme weight=3 maxSize=9');
+  assert.deepEqual(JSON.parse(await lanemq('account Q acme maxSize=')).overridden, ['weight']);
+  assert.match(await lanemq('account Q acme wieght=3', 2), /did you mean weight/);
+  await lanemq('pause Q --account acme --reason unpaid');
+  await client.queue(name).group('g').subscriptionMode('all').pop();
+  assert.match(
+    await lanemq('accounts Q --output table'),
+    /^acme +2 +g +2 +0 +2 +\S+ +account_paused +weight=3 paused$/m,
+  );
+  assert.match(await lanemq('account Q acme --output table'), /has 2 lanes; paused until resumed: unpaid/);
+  assert.match(await lanemq('why Q acme:0 --output table'), /is paused.*belongs to the account acme/s);
+  assert.equal(JSON.parse(await lanemq('resume Q --account acme')).paused, false);
+  assert.match(await lanemq('delete Q acme:0 --account acme --yes', 2), /only one of/);
+  assert.equal(JSON.parse(await lanemq('delete Q --account acme --yes')).partitions, 2);
+  assert.equal(JSON.parse(await lanemq('accounts Q --sort name')).account, 'other');
+});
