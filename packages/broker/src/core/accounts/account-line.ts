@@ -8,6 +8,7 @@ import { Deadlines } from '../readiness/deadlines.ts';
 import { adoptedRate, allowanceOf, allowedFromUs, refundUs } from '../readiness/group-limits.ts';
 import { grownFloat64, grownInt32 } from '../state/columns.ts';
 import { type Subscription, usPerSecond } from '../state/queue.ts';
+import { AccountSweep } from './account-sweep.ts';
 import type { AccountTable } from './account-table.ts';
 import { FairShares } from './fair-shares.ts';
 import { type ReadyLinks, ReadyLists } from './ready-lists.ts';
@@ -18,6 +19,8 @@ export type AccountBlock = Extract<Block, `account_${string}`>;
 const committedUs = 1000;
 
 export interface LineListener {
+  /** The partition of a cursor row. */
+  pidOf(row: number): number;
   /** Up to `rows` partitions that a limit or a pause held back can be claimed. */
   accountReady(line: AccountLine, account: number, rows: number): void;
   /** The line has a new deadline. */
@@ -29,6 +32,7 @@ export class AccountLine {
   readonly table: AccountTable;
   readonly ready: ReadyLists;
   readonly shares = new FairShares();
+  readonly sweep: AccountSweep;
   /** Accounts by the time at which their rate allows a message, or has no debt. */
   readonly deadlines: Deadlines = new Deadlines(this);
   deadlineAt = new Int32Array(0);
@@ -47,6 +51,7 @@ export class AccountLine {
     this.subscription = subscription;
     this.table = table;
     this.ready = new ReadyLists(links);
+    this.sweep = new AccountSweep(this.ready, this.shares, (row) => listener.pidOf(row));
     this.#listener = listener;
   }
 
@@ -65,6 +70,7 @@ export class AccountLine {
     this.#rateFreeAtUs = grownFloat64(this.#rateFreeAtUs, capacity);
     this.ready.grow(capacity);
     this.shares.grow(capacity);
+    this.sweep.grow(capacity);
   }
 
   countLag(account: number, pending: number, placedRecords: number): void {
@@ -150,7 +156,10 @@ export class AccountLine {
   delivered(account: number, count: number, isCommitted: boolean, nowUs: number): void {
     const { maxPerSecond } = this.table.rulesOf(account);
     if (maxPerSecond === 0 && !isCommitted) return;
-    if (isCommitted) this.shares.adjust(account, count * committedUs, nowUs);
+    if (isCommitted) {
+      this.shares.adjust(account, count * committedUs, nowUs);
+      this.sweep.leaseEnded(account, 0);
+    }
     if (maxPerSecond > 0) {
       this.#rateFreeAtUs[account] = Math.max(nowUs, this.#rateFreeAtUs[account]) + (count * usPerSecond) / maxPerSecond;
     }
@@ -179,6 +188,7 @@ export class AccountLine {
     if (account >= this.capacity) return;
     this.deadlines.clear(account);
     this.#rateFreeAtUs[account] = 0;
+    this.sweep.clear(account);
     this.shares.clear(account);
   }
 

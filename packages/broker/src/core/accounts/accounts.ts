@@ -170,9 +170,15 @@ export class Accounts implements LineListener {
   moved(line: AccountLine, row: number, from: number, to: number, where: 'head' | 'tail', nowUs: number): boolean {
     const { cursors } = this.#state;
     const account = this.accountIn(line, cursors.slot[row]);
+    const second = Math.floor(nowUs / usPerSecond);
     if (from === readiness.ready) line.ready.remove(account, row);
+    if (from === readiness.leased) line.sweep.leaseEnded(account, (second - this.#links.second[row]) * usPerSecond);
+    if (to === readiness.leased) {
+      this.#links.reach(row);
+      this.#links.second[row] = second;
+    }
     if (to === readiness.ready) {
-      line.ready.add(account, row, where, Math.floor(nowUs / usPerSecond));
+      line.ready.add(account, row, where, second);
       if (where === 'head' && line.returned.length < returnedRowsMax) line.returned.push(row);
     }
     const claim = cursors.claim[row];
@@ -204,8 +210,9 @@ export class Accounts implements LineListener {
       const own = this.#accountOfSlot[cursors.slot[row]];
       if (shares.isServable(own) && shares.priorityOf(own) === shares.priorityOf(account)) return row;
     }
-    shares.served(account, nowUs);
-    return line.ready.heads[account];
+    const served = line.sweep.next(account);
+    shares.served(served, account, nowUs);
+    return line.ready.heads[served];
   }
 
   /** False while a limit or the pause of its account holds back a ready partition. */
@@ -234,6 +241,10 @@ export class Accounts implements LineListener {
       nextUs = Math.min(nextUs, line.deadlines.nextUs);
     }
     this.nextUs = Math.min(this.nextUs, nextUs);
+  }
+
+  pidOf(row: number): number {
+    return this.#state.partitions.pid[this.#state.cursors.slot[row]];
   }
 
   accountReady({ subscription, table }: AccountLine, account: number, rows: number): void {

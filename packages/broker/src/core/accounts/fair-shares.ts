@@ -10,12 +10,16 @@
  * Each priority has a virtual clock. Serving an account raises it to the account's `used`, and an account that enters
  * the heap starts no lower than the clock, so idle time earns no credit. A stream of new accounts would stop the clock
  * and starve the rest, so it also advances by itself, at half the rate at which the active accounts gain `used`.
+ *
+ * Swept accounts (account-sweep.ts) may get up to `sweepLeadUs` ahead of each other. Their scores are that much higher,
+ * so that a newcomer does not wait for them to catch up.
  */
 import { grownFloat64, grownInt32 } from '../state/columns.ts';
 import type { AccountRules } from './account-settings.ts';
 
 const leaseGuessUs = 1_000_000;
 const memoryUs = 60_000_000;
+const sweepLeadUs = 30_000_000;
 /** Age from which the `used` of an account with leases is updated before it is served. */
 const staleUs = 100_000;
 
@@ -43,6 +47,8 @@ export class FairShares {
   /** Place in the heap + 1; 0 = none. */
   #place = new Int32Array(0);
   #heap = new Int32Array(0);
+  #isSwept = new Int32Array(0);
+  #sweptCount = 0;
   #size = 0;
   #turns = 0;
   readonly #levels = new Map<number, Level>();
@@ -59,6 +65,7 @@ export class FairShares {
     this.#priority = grownInt32(this.#priority, capacity);
     this.#place = grownInt32(this.#place, capacity);
     this.#heap = grownInt32(this.#heap, capacity);
+    this.#isSwept = grownInt32(this.#isSwept, capacity);
   }
 
   /** Prepares the row of an inactive account for another one. */
@@ -75,6 +82,22 @@ export class FairShares {
 
   priorityOf(account: number): number {
     return this.#priority[account];
+  }
+
+  isSwept(account: number): boolean {
+    return this.#isSwept[account] === 1;
+  }
+
+  setSwept(account: number, isSwept: boolean): void {
+    this.#sweptCount += Number(isSwept) - this.#isSwept[account];
+    this.#isSwept[account] = Number(isSwept);
+    if (this.isServable(account)) this.#rescore(account);
+  }
+
+  /** True when a swept account may take the turn of the swept account `owed`. */
+  mayPrecede(account: number, owed: number): boolean {
+    if (!this.isServable(account) || this.#priority[account] !== this.#priority[owed]) return false;
+    return this.#usedUs[account] < this.#usedUs[owed] + sweepLeadUs;
   }
 
   workedUs(account: number, nowUs: number): number {
@@ -97,10 +120,12 @@ export class FairShares {
     return -1;
   }
 
-  /** Notes that `next` was followed. Takes effect with the next `update`. */
-  served(account: number, nowUs: number): void {
-    const level = this.#level(this.#priority[account], nowUs);
-    level.clockUs = Math.max(level.clockUs, this.#usedUs[account]);
+  /** Notes that an account got the turn that `next` gave to `owed`. Takes effect with the next `update`. */
+  served(account: number, owed: number, nowUs: number): void {
+    const level = this.#level(this.#priority[owed], nowUs);
+    // The clock must not pass the swept accounts.
+    const leadUs = this.#sweptCount > 0 && !this.isSwept(owed) ? sweepLeadUs : 0;
+    level.clockUs = Math.max(level.clockUs, this.#usedUs[owed] - leadUs);
     this.#turn[account] = ++this.#turns;
   }
 
@@ -165,7 +190,8 @@ export class FairShares {
 
   #rescore(account: number): void {
     const guessUs = (this.leases[account] + this.#loads[account]) * leaseGuessUs;
-    this.#score[account] = this.#usedUs[account] + guessUs / this.#weight[account];
+    this.#score[account] =
+      this.#usedUs[account] + guessUs / this.#weight[account] + this.#isSwept[account] * sweepLeadUs;
     this.#sift(this.#place[account] - 1, account);
   }
 
@@ -178,7 +204,9 @@ export class FairShares {
 
   #isBefore(a: number, b: number): boolean {
     if (this.#priority[a] !== this.#priority[b]) return this.#priority[a] > this.#priority[b];
-    return this.#score[a] === this.#score[b] ? this.#turn[a] < this.#turn[b] : this.#score[a] < this.#score[b];
+    if (this.#score[a] !== this.#score[b]) return this.#score[a] < this.#score[b];
+    // Accounts that were never served come in the order of their rows, which is near to that of packs.
+    return this.#turn[a] === this.#turn[b] ? a < b : this.#turn[a] < this.#turn[b];
   }
 
   #put(place: number, account: number): void {

@@ -6,7 +6,7 @@ const placesCounted = 2000;
 export class ReadyLinks {
   next = new Int32Array(0);
   previous = new Int32Array(0);
-  /** Second in which the cursor became ready. */
+  /** Second in which the cursor became ready, or was leased. */
   second = new Uint32Array(0);
 
   reach(row: number): void {
@@ -69,6 +69,19 @@ export class ReadyLists {
   placeOf(account: number, row: number): number {
     const place = this.first(account, placesCounted).indexOf(row);
     return place < 0 ? this.counts[account] - 1 : place;
+  }
+
+  /** Sorts up to `max` rows at the head, and returns their number. The times stay in place, so the oldest is still first. */
+  sort(account: number, max: number, keyOf: (row: number) => number): number {
+    const rows = this.first(account, max);
+    const seconds = rows.map((row) => this.#links.second[row]);
+    rows.sort((a, b) => keyOf(a) - keyOf(b));
+    for (let i = rows.length - 1; i >= 0; i--) {
+      this.remove(account, rows[i]);
+      this.#links.second[rows[i]] = seconds[i];
+      this.add(account, rows[i], 'head', seconds[i]);
+    }
+    return rows.length;
   }
 
   first(account: number, max: number): number[] {

@@ -268,7 +268,12 @@ export class Schedule implements StateObserver {
   /** Notes that the next block of a row is in a sorted pack. If many rows of its group are ready, they are swept. */
   sweep(row: number): void {
     const subscription = this.#state.subscriptionOf(row);
-    if (subscription === undefined || subscription.queue.accountSeparator !== '') return;
+    if (subscription === undefined) return;
+    const shared = this.accounts.lineOf(subscription);
+    if (shared !== undefined) {
+      shared.sweep.begin(this.accounts.accountIn(shared, this.#cursors.slot[row]));
+      return;
+    }
     const line = this.#line(subscription.number);
     line.sweep ??= Sweep.begin(this.#state, subscription, line.count);
   }

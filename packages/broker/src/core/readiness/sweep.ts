@@ -10,7 +10,7 @@ import type { Subscription } from '../state/queue.ts';
 import { staleRowsMax, taken } from './ready-rows.ts';
 
 /** Fewer ready partitions are served from the caches in any order. */
-const readyRowsMin = 1024;
+export const readyRowsMin = 1024;
 /** A sweep looks at no more partitions than this for each ready one. */
 const partitionsPerReadyRow = 256;
 
