@@ -9,7 +9,7 @@ FROM node:24-slim
 WORKDIR /app
 COPY --from=build /packages /packages
 RUN echo '{"private":true}' > package.json \
-  && npm install --no-audit --no-fund /packages/*.tgz \
+  && npm install --no-audit --no-fund /packages/*.tgz @aws-sdk/credential-providers@3 \
   && rm -rf /packages /root/.npm \
   && mkdir /data && chown node:node /data
 ENV PATH=/app/node_modules/.bin:$PATH \

@@ -2,9 +2,11 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from './free-ports.ts';
 import { authorization } from './s3-signature.ts';
+import { S3Versions } from './s3-versions.ts';
 
 export type S3Method = 'GET' | 'PUT' | 'DELETE';
 
@@ -41,6 +43,7 @@ export interface FaultScope {
 }
 
 const bucket = 'bucket';
+const accessDenied = { status: 403, code: 'AccessDenied' };
 
 function send(response: ServerResponse, { status, code, elements, headers, body = '' }: S3Reply): void {
   if (code === undefined) {
@@ -68,6 +71,14 @@ export class S3Mock {
   connections = 0;
   /** Added to each request. */
   latencyMs = 0;
+  /** Of each 1,000 requests, ten take two seconds and one hangs. */
+  hasLatencyTail = false;
+  /** Versions, times and listings of `objects`. */
+  readonly versions = new S3Versions(this.objects);
+  /** Such as `s3:ListBucket`, without which an absent object is refused. */
+  readonly denied = new Set<string>();
+  /** The KMS key that each PUT must name; '' = none. */
+  kmsKey = '';
   region = 'us-east-1';
   credentials = { accessKeyId: 'MOCKACCESSKEY0000001', secretAccessKey: 'k3Jx9/Qw7Lp2+Zr5Vb8Nm1', sessionToken: '' };
   /** How far the server's clock is ahead. */
@@ -78,18 +89,21 @@ export class S3Mock {
   readonly #server: Server;
   #faults: { readonly fault: S3Fault; readonly scope: FaultScope; left: number }[] = [];
 
-  static async start(): Promise<S3Mock> {
-    const mock = new S3Mock((await freePorts(1))[0]);
+  /** @param tls a certificate and its key, for HTTPS */
+  static async start(tls?: { cert: Buffer; key: Buffer }): Promise<S3Mock> {
+    const mock = new S3Mock((await freePorts(1))[0], tls);
     await mock.up();
     return mock;
   }
 
-  private constructor(port: number) {
+  private constructor(port: number, tls: { cert: Buffer; key: Buffer } | undefined) {
     this.#port = port;
-    this.origin = `http://127.0.0.1:${port}`;
-    this.#server = createServer({ keepAliveTimeout: 60_000 }, (request, response) => {
+    this.origin = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
+    const serve = (request: IncomingMessage, response: ServerResponse): void => {
       this.#serve(request, response).catch(() => response.destroy());
-    });
+    };
+    const options = { keepAliveTimeout: 60_000, ...tls };
+    this.#server = tls === undefined ? createServer(options, serve) : createTlsServer(options, serve);
     this.#server.on('connection', () => this.connections++);
   }
 
@@ -140,12 +154,19 @@ export class S3Mock {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const method = request.method as S3Method;
-    const [, named, ...segments] = decodeURIComponent(request.url ?? '').split('/');
+    const [path, search] = (request.url ?? '').split('?');
+    const query = new URLSearchParams(search);
+    const isVirtualHost = request.headers.host?.startsWith(`${bucket}.`);
+    const [, named, ...segments] = decodeURIComponent(isVirtualHost ? `/${bucket}${path}` : path).split('/');
     const key = segments.join('/');
-    if (!(method in this.counts) || key === '') return send(response, { status: 501, code: 'NotImplemented' });
+    if (!(method in this.counts) || (key === '' && method !== 'GET')) {
+      return send(response, { status: 501, code: 'NotImplemented' });
+    }
     this.counts[method]++;
-    const fault = this.#takeFault(method, key);
-    if (this.latencyMs > 0) await delay(this.latencyMs);
+    const place = this.hasLatencyTail ? (this.counts.GET + this.counts.PUT + this.counts.DELETE) % 1000 : 1;
+    const fault = this.#takeFault(method, key) ?? (place === 500 ? 'stall' : undefined);
+    const latencyMs = place % 100 === 50 ? 2000 : this.latencyMs;
+    if (latencyMs > 0) await delay(latencyMs);
     if (typeof fault === 'function') await fault(method, key);
     response.setHeader('date', new Date(Date.now() + this.clockOffsetMs).toUTCString());
     if (fault === 'stall') return;
@@ -154,16 +175,26 @@ export class S3Mock {
     if (refusal !== null) return send(response, refusal);
     if (named !== bucket) return send(response, { status: 404, code: 'NoSuchBucket' });
 
-    let reply: S3Reply = { status: 204 };
-    if (method === 'GET') reply = this.#get(key, request.headers.range, fault === 'corrupt');
+    if (this.denied.has(this.#permissionFor(method, key, query))) return send(response, accessDenied);
+
+    let reply: S3Reply;
+    if (key === '') reply = { status: 200, body: this.versions.list(query) };
+    else if (method === 'GET') reply = this.#get(key, request.headers.range, fault === 'corrupt');
     else if (method === 'PUT') reply = await this.#put(key, request, fault === 'corrupt');
-    else this.objects.delete(key);
+    else reply = { status: 204, headers: this.versions.delete(key, query.get('versionId')) };
     if (fault === 'lost-response') request.socket.resetAndDestroy();
     else if ((fault === 'short-body' || fault === 'stalled-body') && reply.body instanceof Uint8Array) {
       response.writeHead(reply.status, { 'content-length': reply.body.length, ...reply.headers });
       response.write(reply.body.subarray(0, reply.body.length >> 1));
       if (fault === 'short-body') response.write('', () => request.socket.end());
     } else send(response, reply);
+  }
+
+  #permissionFor(method: S3Method, key: string, query: URLSearchParams): string {
+    if (key === '') return query.has('versions') ? 's3:ListBucketVersions' : 's3:ListBucket';
+    if (method === 'GET') return this.objects.has(key) ? 's3:GetObject' : 's3:ListBucket';
+    if (method === 'PUT') return 's3:PutObject';
+    return query.has('versionId') ? 's3:DeleteObjectVersion' : 's3:DeleteObject';
   }
 
   #authenticate(request: IncomingMessage): S3Reply | null {
@@ -196,8 +227,13 @@ export class S3Mock {
     const bytes = isCorrupt ? corrupted(received) : received;
     const md5 = createHash('md5').update(bytes).digest();
     if (request.headers['content-md5'] !== md5.toString('base64')) return { status: 400, code: 'BadDigest' };
-    this.objects.set(key, bytes);
-    return { status: 200, headers: { etag: `"${md5.toString('hex')}"` } };
+    const { 'x-amz-server-side-encryption': encryption, 'x-amz-server-side-encryption-aws-kms-key-id': kmsKey } =
+      request.headers;
+    if (this.kmsKey !== '' && (encryption !== 'aws:kms' || kmsKey !== this.kmsKey)) return accessDenied;
+    this.versions.put(key, bytes);
+    // The ETag of an object that KMS encrypts is not its MD5.
+    const encrypted = { etag: `"${'0'.repeat(32)}"`, 'x-amz-server-side-encryption': 'aws:kms' };
+    return { status: 200, headers: encryption === undefined ? { etag: `"${md5.toString('hex')}"` } : encrypted };
   }
 
   #get(key: string, range: string | undefined, isCorrupt: boolean): S3Reply {

@@ -39,7 +39,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   cluster: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder'], ...pure },
   nats: { parts: ['ports'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
   system: { parts: ['ports'], packages: ['croner'], host: true },
-  s3: { parts: ['ports', 'config'], packages: ['aws4', 'undici'], host: true },
+  s3: { parts: ['ports', 'config'], packages: ['@aws-sdk/credential-providers', 'aws4', 'undici'], host: true },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },
   features: {
     parts: ['protocol', 'base', 'ports', 'core', 'codec', 'engine', 'answers', 'routing', 'runtime'],
@@ -262,6 +262,7 @@ interface PackageFile {
   readonly name?: string;
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
+  readonly peerDependencies?: Readonly<Record<string, string>>;
 }
 
 export function packageFile(tree: Tree, path: string): PackageFile {
@@ -284,10 +285,11 @@ export const importsAreDeclared: Rule = (tree) => {
   for (const [path, text] of tree) {
     if (!isSource(path)) continue;
     const home = /^packages\/[^/]+(?=\/src\/)/.exec(path)?.[0];
+    const { dependencies, peerDependencies } = packageFile(tree, `${home}/package.json`);
     const declared = new Set(
       home === undefined
         ? [...Object.keys(root.devDependencies ?? {}), ...workspace, ...brokerDependencies(tree)]
-        : Object.keys(packageFile(tree, `${home}/package.json`).dependencies ?? {}),
+        : Object.keys({ ...dependencies, ...peerDependencies }),
     );
     const source = sourceText(text);
     for (const { specifier, position } of importsOf(source)) {

@@ -25,7 +25,7 @@ it('keeps what SeaweedFS acknowledged across kill -9', { skip: withoutSeaweed() 
   t.after(() => server.dispose());
   const open = (url: string, variables: Record<string, string> = {}): ObjectStore => {
     const environment = { ...server.environment, ...variables };
-    const limits = { backoffMs: 10, stallMs: 60_000, deadlineMs: 120_000 };
+    const limits = { backoffMs: 10, stallMs: 60_000, slowMs: 60_000, deadlineMs: 120_000 };
     const store = openS3Store({ url, credentialsFile: null, environment, log: (_, text) => assert.fail(text), limits });
     t.after(() => store.close());
     return store;

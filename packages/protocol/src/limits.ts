@@ -10,6 +10,8 @@ export const limits = {
   separatorChangePartitionsMax: 1_000_000,
   /** Largest request body, after decompression. */
   bodyBytesMax: 64 * 1024 * 1024,
+  /** Shortest period within which removed data can be erased. */
+  erasurePeriodMsMin: 120_000,
   /** Largest set of records stored as one append. */
   appendBytesMax: 96 * 1024 * 1024,
   /** bytes(tenant) + bytes(queue) + max(bytes(partition), bytes(group)), in UTF-8. */

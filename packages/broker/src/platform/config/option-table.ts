@@ -1010,7 +1010,7 @@ export const optionTable = {
     min: 0,
     max: 365 * 86_400_000,
     meaning:
-      'Time within which deleted and expired data is erased from the data directory. Under two minutes may not be met; 0 = only when it frees space.',
+      'Time within which deleted and expired data is erased from the data directory. Under two minutes is not met; 0 = only when it frees space.',
   },
   tierUrl: {
     kind: 'text',
@@ -1040,6 +1040,13 @@ export const optionTable = {
     min: 0,
     max: 3650 * 86_400_000,
     meaning: 'Time for which a replaced object stays in the bucket. Backups without --full are valid for this long.',
+  },
+  tierKmsKey: {
+    kind: 'text',
+    flag: '--tier-kms-key',
+    variable: 'LANEMQ_TIER_KMS_KEY',
+    default: '',
+    meaning: "ID, alias or ARN of the AWS KMS key that encrypts new objects. Without it, the bucket's default applies.",
   },
   tierTakeOver: {
     kind: 'text',

@@ -7,14 +7,14 @@
  */
 
 import { existsSync, readFileSync } from 'node:fs';
-import { closestName } from '@lanemq/protocol';
+import { closestName, limits } from '@lanemq/protocol';
 import { cleanEnvironment, type Environment } from './environment.ts';
 import { isLoopback } from './loopback.ts';
 import { bufferDefaults } from './memory-limit.ts';
 import { type BrokerConfig, type OptionFacts, type OptionName, optionTable } from './option-table.ts';
 import { redactCredentials } from './redact.ts';
 import { decodeText, EncodingError } from './text-input.ts';
-import { tierErrors } from './tier-options.ts';
+import { tierErrors, tierWarnings } from './tier-options.ts';
 import { type GivenValue, parseValue } from './values.ts';
 
 export type ParsedConfig =
@@ -349,5 +349,15 @@ export function parseConfig(
   const config = Object.freeze(values) as BrokerConfig;
   if (errors.length === 0) crossCheck(config, errors);
   if (errors.length > 0) return { ok: false, errors };
-  return { ok: true, config, sources, warnings: [...warnings, ...tokenWarnings(config)] };
+  if (config.eraseWithinMs > 0 && config.eraseWithinMs < limits.erasurePeriodMsMin) {
+    warnings.push(
+      `${optionTable.eraseWithinMs.flag} ${config.eraseWithinMs} cannot be met: erasure takes up to two minutes`,
+    );
+  }
+  return {
+    ok: true,
+    config,
+    sources,
+    warnings: [...warnings, ...tokenWarnings(config), ...tierWarnings(config, explicit)],
+  };
 }

@@ -1,9 +1,9 @@
 /** Checks the options of tiered storage against each other. */
-import { optionTable } from './option-table.ts';
+import { type OptionName, optionTable } from './option-table.ts';
 import { parseTierUrl } from './tier-url.ts';
 import { sizeText } from './values.ts';
 
-type TierConfig = Readonly<Record<'tierUrl' | 'tierTakeOver', string>> &
+type TierConfig = Readonly<Record<'tierUrl' | 'tierTakeOver' | 'tierKmsKey', string>> &
   Readonly<Record<'tierLocalBytes' | 'segmentBytes' | 'shards', number>>;
 
 /** The active segment, its successor and the reserve each take one, and the cache another. */
@@ -17,6 +17,8 @@ export function tierErrors(config: TierConfig): string[] {
   const errors: string[] = [];
   const parsed = parseTierUrl(config.tierUrl);
   if (!parsed.ok) errors.push(`${tierUrl.flag} ${parsed.message}`);
+  if (/[^!-~]/.test(config.tierKmsKey))
+    errors.push(`${optionTable.tierKmsKey.flag} must be the ID, alias or ARN of a key`);
   const leastBytes = segmentsPerBudget * config.segmentBytes * config.shards;
   if (config.tierLocalBytes < leastBytes) {
     errors.push(
@@ -30,4 +32,11 @@ export function tierErrors(config: TierConfig): string[] {
     errors.push(`${tierTakeOver.flag} must be a time that has passed, such as ${new Date().toISOString()}`);
   }
   return errors;
+}
+
+/** @param explicit the options that were given */
+export function tierWarnings({ tierUrl }: TierConfig, explicit: ReadonlySet<OptionName>): string[] {
+  return (['tierLocalBytes', 'tierKeepMs', 'tierKmsKey'] as const)
+    .filter((name) => tierUrl === '' && explicit.has(name))
+    .map((name) => `${optionTable[name].flag} has no effect without ${optionTable.tierUrl.flag}`);
 }

@@ -13,6 +13,8 @@ export interface TierUrl {
   readonly location: string;
   /** The region in an AWS host name. */
   readonly region: string | null;
+  /** False also for another provider's virtual host with a prefix, which looks like path style. */
+  readonly isVirtualHost: boolean;
 }
 
 /** `message` follows the name of the option, and never repeats the URL, which may contain credentials. */
@@ -73,5 +75,6 @@ export function parseTierUrl(given: string): ParsedTierUrl {
     return refuse(`must be ${pathStyle}, because the certificates of AWS do not cover bucket names with dots`);
   }
   const region = awsRegion.exec(service ?? '')?.[1] ?? null;
-  return { ok: true, url: { origin, host, path, location: origin + path, region } };
+  const isVirtualHost = bucket === undefined ? path === '' : !bucket.startsWith('bucket.vpce-');
+  return { ok: true, url: { origin, host, path, location: origin + path, region, isVirtualHost } };
 }

@@ -24,7 +24,13 @@ export {
   sortedAddressMin,
 } from './log.ts';
 export type { Memory } from './memory.ts';
-export { type ObjectStore, ObjectStoreError, type ObjectStoreFault } from './object-store.ts';
+export {
+  type ListableStore,
+  type ListedObject,
+  type ObjectStore,
+  ObjectStoreError,
+  type ObjectStoreFault,
+} from './object-store.ts';
 export type { BlockLocation, FoundId, FoundRecord, RecordIndex } from './record-index.ts';
 export type { SeriesFile } from './series-file.ts';
 export { frameBytesMax, type SharedLog, type SharedLogEnds } from './shared-log.ts';

@@ -1,7 +1,7 @@
 import type { ReadableFile } from './disk.ts';
 
 /**
- * A bucket of immutable objects. It is never listed. Keys are relative to the prefix of the store, and consist of
+ * A bucket of immutable objects. Keys are relative to the prefix of the store, and consist of
  * letters, digits and `-_./`. Each call makes a bounded number of attempts, and then rejects with an `ObjectStoreError`.
  */
 export interface ObjectStore {
@@ -14,10 +14,23 @@ export interface ObjectStore {
   put(key: string, file: ReadableFile): Promise<void>;
   /** Fills `target` from `position`. An object that ends earlier counts as `missing`. */
   get(key: string, target: Uint8Array, position: number): Promise<void>;
-  /** Also resolves when there is no such object. */
+  /** Deletes all versions of an object. Also resolves when there is none. */
   delete(key: string): Promise<void>;
   /** Ends running calls, which reject as `unavailable`, and refuses later ones. */
   close(): Promise<void>;
+}
+
+export interface ListedObject {
+  readonly key: string;
+  readonly bytes: number;
+  /** By the store's clock. */
+  readonly modifiedMs: number;
+}
+
+/** For offline commands: a broker knows its objects from the catalogue. */
+export interface ListableStore extends ObjectStore {
+  /** A key is repeated for each of its versions, if the credentials may list those. */
+  list(prefix: string): Promise<readonly ListedObject[]>;
 }
 
 /**

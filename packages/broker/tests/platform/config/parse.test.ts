@@ -160,6 +160,11 @@ describe('the configuration of a broker', () => {
     }
   });
 
+  it('warns of a disk budget without a bucket', () => {
+    const { warnings } = parseConfig(['--tier-local-bytes', '1GiB'], {});
+    assert.deepEqual(warnings, ['--tier-local-bytes has no effect without --tier-url']);
+  });
+
   it('accepts the encryption key on the command line, with a warning', () => {
     const parsed = parseConfig(['--encryption-key', 'ab'.repeat(32)], { LANEMQ_ENCRYPTION_KEY: 'cd'.repeat(32) });
     assert.ok(parsed.ok);

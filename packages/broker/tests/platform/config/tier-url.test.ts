@@ -21,7 +21,8 @@ it('reads path-style and virtual-host URLs, and the region of AWS hosts', () => 
     const parsed = parseTierUrl(text);
     assert.ok(parsed.ok, text);
     const { origin, host } = new URL(text);
-    assert.deepEqual(parsed.url, { origin, host, path, location: origin + path, region });
+    const isVirtualHost = path === '' || /^(?!s3\.|.*vpce).*amazonaws/.test(host);
+    assert.deepEqual(parsed.url, { origin, host, path, location: origin + path, region, isVirtualHost });
   }
 });
 

@@ -1,7 +1,9 @@
-/** Credentials from the `AWS_*` variables or a shared credentials file. No message contains a value. */
+/** Credentials from the `AWS_*` variables, a shared credentials file or a role. No message contains a value. */
+import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { decodeText, type Environment, oneLine } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
+import { RoleCredentials, roles } from './role-credentials.ts';
 
 export interface Credentials {
   readonly accessKeyId: string;
@@ -33,8 +35,8 @@ function readSettings(names: readonly string[], lookUp: (name: string) => string
   return { accessKeyId, secretAccessKey, sessionToken };
 }
 
-/** Settings before the first section belong to the default profile. @throws Error */
-function parseProfile(text: string, profile: string): Credentials {
+/** Settings before the first section belong to the default profile. */
+function settingsOf(text: string, profile: string): Map<string, string> {
   const settings = new Map<string, string>();
   let section = 'default';
   for (const raw of text.split(/\r\n?|\n/)) {
@@ -44,6 +46,12 @@ function parseProfile(text: string, profile: string): Credentials {
     if (heading !== null) section = heading[1];
     else if (setting !== null && section === profile) settings.set(setting[1].toLowerCase(), setting[3]);
   }
+  return settings;
+}
+
+/** @throws Error */
+function parseProfile(text: string, profile: string): Credentials {
+  const settings = settingsOf(text, profile);
   if (settings.size === 0) throw new Error('the file has no such profile');
   return readSettings(settingNames, (name) => settings.get(name));
 }
@@ -106,22 +114,52 @@ function fromVariables(environment: Environment): CredentialSource {
       credentials ??= readSettings(names, (name) => environment[name]);
       return credentials;
     } catch (error) {
-      const advice = `set ${names[0]} and ${names[1]}, or name a credentials file in AWS_SHARED_CREDENTIALS_FILE`;
+      const advice =
+        `set ${names[0]} and ${names[1]}, AWS_SHARED_CREDENTIALS_FILE or AWS_PROFILE, ` +
+        'or AWS_EC2_METADATA_DISABLED=false for an instance role';
       throw new ObjectStoreError('refused', `no S3 credentials: ${(error as Error).message}; ${advice}`);
     }
   };
   return { current, reread: current };
 }
 
-/** In order: `file`, the keys in the environment, the file that the environment names. */
+/** False if the profile names a role, a process or single sign-on. A file that is not there yet may still get keys. */
+function isProfileOfKeys(path: string, profile: string, hasConfig: boolean): boolean {
+  let text = '';
+  try {
+    text = decodeText(readFileSync(path));
+  } catch {
+    return !hasConfig;
+  }
+  const settings = settingsOf(text, profile);
+  if (settings.has(settingNames[0])) return true;
+  return !hasConfig && !settings.has('role_arn') && !settings.has('credential_process');
+}
+
+/** The first source that the environment names, in the order of the AWS SDKs. Nothing is probed. */
 export function credentialSource(
   file: string | null,
   environment: Environment,
   rereadMs: number,
   log: StoreLog,
+  region = 'us-east-1',
 ): CredentialSource {
   const variable = (name: string): string => environment[name]?.trim() ?? '';
-  const path = file ?? (variable('AWS_ACCESS_KEY_ID') === '' ? variable('AWS_SHARED_CREDENTIALS_FILE') : '');
-  if (path === '') return fromVariables(environment);
-  return new CredentialsFile(path, variable('AWS_PROFILE') || 'default', rereadMs, log);
+  const isSet = (...names: string[]): boolean => names.some((name) => variable(name) !== '');
+  if (file === null && isSet('AWS_ACCESS_KEY_ID')) return fromVariables(environment);
+  const path = file ?? variable('AWS_SHARED_CREDENTIALS_FILE');
+  const profile = variable('AWS_PROFILE') || 'default';
+  if (path !== '' && isProfileOfKeys(path, profile, isSet('AWS_CONFIG_FILE'))) {
+    return new CredentialsFile(path, profile, rereadMs, log);
+  }
+  const role = [
+    isSet('AWS_PROFILE', 'AWS_SHARED_CREDENTIALS_FILE') && roles.profile,
+    isSet('AWS_WEB_IDENTITY_TOKEN_FILE') && roles.webIdentity,
+    isSet('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI', 'AWS_CONTAINER_CREDENTIALS_FULL_URI') && roles.container,
+    variable('AWS_EC2_METADATA_DISABLED').toLowerCase() === 'false' && roles.instance,
+    isSet('AWS_CONFIG_FILE') && roles.profile,
+  ].find((each) => each !== false);
+  return role === undefined
+    ? fromVariables(environment)
+    : new RoleCredentials(role, environment, region, rereadMs, log);
 }

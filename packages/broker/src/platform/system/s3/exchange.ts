@@ -15,6 +15,7 @@ export type BodySink = (chunk: Buffer) => boolean;
 
 export interface Exchange {
   readonly method: 'GET' | 'PUT' | 'DELETE';
+  readonly origin: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: AsyncIterable<Uint8Array> | null;
@@ -35,7 +36,7 @@ function readHeaders(raw: Buffer[]): ResponseHeaders {
 
 /** Once it has settled, neither the sink nor the request body is used again. */
 export function exchange(dispatcher: Dispatcher, request: Exchange): Promise<S3Response> {
-  const { method, path, signal, stallMs, limitMs } = request;
+  const { method, origin, path, signal, stallMs, limitMs } = request;
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     let status = 0;
@@ -74,7 +75,7 @@ export function exchange(dispatcher: Dispatcher, request: Exchange): Promise<S3R
     // undici takes any async iterable, although its types do not say so.
     const body = request.body && (watched(request.body) as unknown as Buffer);
     dispatcher.dispatch(
-      { method, path, headers: request.headers, body },
+      { method, origin, path, headers: request.headers, body },
       {
         onConnect(abortRequest) {
           abort = abortRequest;

@@ -20,6 +20,8 @@ export interface Failure {
 /** `region` and `nowMs` are by the settings that signed the request, which another call may have corrected since. */
 export interface Attempt {
   readonly method: Exchange['method'];
+  /** What the request needs, such as `s3:GetObject`. */
+  readonly permission: string;
   readonly url: TierUrl;
   readonly region: string;
   readonly nowMs: number;
@@ -27,9 +29,9 @@ export interface Attempt {
 
 export const regionPattern = /^[\w-]{1,64}$/;
 
-const permissions = { GET: 's3:GetObject', PUT: 's3:PutObject', DELETE: 's3:DeleteObject' } as const;
 const transientCodes = ['RequestTimeout', 'SlowDown', 'IncompleteBody', 'BadDigest', 'OperationAborted'];
-const expiredAdvice = 'the credentials have expired; put temporary ones in a credentials file, and keep it fresh';
+const expiredAdvice =
+  'the credentials have expired; use a role, or put temporary ones in a credentials file and keep it fresh';
 const credentialAdvice = new Map([
   ['ExpiredToken', expiredAdvice],
   ['TokenRefreshRequired', expiredAdvice],
@@ -43,8 +45,11 @@ const entities: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&',
 
 /** The text of an element of an S3 error document. Empty if there is none, or if the body is something else. */
 function element({ text }: S3Response, name: string): string {
-  if (!/^\s*(?:<\?xml[^>]*>\s*)?<Error[\s>]/.test(text)) return '';
-  const value = new RegExp(`<${name}>([^<]*)</${name}>`).exec(text)?.[1] ?? '';
+  return /^\s*(?:<\?xml[^>]*>\s*)?<Error[\s>]/.test(text) ? elementText(text, name) : '';
+}
+
+export function elementText(xml: string, name: string): string {
+  const value = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1] ?? '';
   return value.trim().replace(/&(?:(lt|gt|amp|quot|apos)|#(\d{1,4}|x[\da-f]{1,4}));/gi, (_, named, code) => {
     return named === undefined ? String.fromCharCode(Number(`0${code}`)) : entities[named.toLowerCase()];
   });
@@ -102,8 +107,9 @@ function refusal(response: S3Response, attempt: Attempt, text: string): Failure 
     return failure("restore the archived object, and remove the bucket's lifecycle rule");
   const advice = credentialAdvice.get(code);
   if (advice !== undefined || (response.status !== 401 && response.status !== 403)) return failure(advice ?? '');
-  const absent = attempt.method === 'GET' ? ' (without s3:ListBucket, an absent object is also reported this way)' : '';
-  return failure(`the credentials need the permission ${permissions[attempt.method]}${absent}`);
+  const absent =
+    attempt.permission === 's3:GetObject' ? ' (without s3:ListBucket, an absent object is also reported this way)' : '';
+  return failure(`the credentials need the permission ${attempt.permission}${absent}`);
 }
 
 /** For a response whose status is not 2xx. */
@@ -114,7 +120,8 @@ export function failureOfResponse(response: S3Response, attempt: Attempt): Failu
   if ((status >= 500 && status !== 501) || status === 408 || status === 429 || transientCodes.includes(code)) {
     return { fault: 'unavailable', text, retryAfterMs: 1000 * Number(headers['retry-after']) || 0 };
   }
-  if (attempt.method !== 'PUT' && status === 404 && code === 'NoSuchKey') return { fault: 'missing', text };
+  if (attempt.method !== 'PUT' && status === 404 && /^NoSuch(?:Key|Version)$/.test(code))
+    return { fault: 'missing', text };
   if (attempt.method === 'GET' && status === 416 && code === 'InvalidRange') return { fault: 'missing', text };
   if (code === 'NoSuchBucket') return { fault: 'refused', text: `${text}; create the bucket, or correct the URL` };
   if (code === '' && (status === 404 || status === 416)) return foreignResponse(response);
@@ -128,6 +135,7 @@ export function failureOfConnection(error: unknown): Failure {
   if (/CERT|^UNABLE_TO_(?:VERIFY|GET_ISSUER)/.test(code)) {
     return { fault: 'refused', text: `${text}; check the host, or name a private CA in NODE_EXTRA_CA_CERTS` };
   }
+  if (message.startsWith('Proxy response')) return { fault: 'unavailable', text: `${text}; check HTTPS_PROXY` };
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG') {
     return { fault: 'refused', text: 'the server does not use TLS on this port; check the scheme and port of the URL' };
   }

@@ -1,112 +1,66 @@
 /** The `ObjectStore` of an S3-compatible bucket. Load this file with a dynamic import, and only when it is needed. */
-import { setMaxListeners } from 'node:events';
-import { setTimeout as delay } from 'node:timers/promises';
-import { Pool } from 'undici';
-import { type Environment, parseTierUrl, type TierUrl } from '../../config/mod.ts';
-import { type ObjectStore, ObjectStoreError, type ReadableFile } from '../../ports/mod.ts';
-import { type CredentialSource, type Credentials, credentialSource, type StoreLog } from './credentials.ts';
+import { parseTierUrl, type TierUrl } from '../../config/mod.ts';
+import { type ListableStore, type ListedObject, ObjectStoreError, type ReadableFile } from '../../ports/mod.ts';
 import { Download } from './download.ts';
-import { type Exchange, exchange, type S3Response } from './exchange.ts';
-import {
-  type Failure,
-  failureOfConnection,
-  failureOfResponse,
-  foreignResponse,
-  isWebPage,
-  printable,
-} from './failures.ts';
-import { Signer } from './signer.ts';
+import { foreignResponse, isWebPage } from './failures.ts';
+import { type ListedVersion, listObjects, type Query } from './listing.ts';
+import { type Call, S3Client, type S3Options } from './s3-client.ts';
 import { checkUpload, chunksOf, md5Of, SourceError } from './upload.ts';
 
-export interface S3Limits {
-  /** Per call, not counting one repetition each for a corrected region, clock and credentials. */
-  readonly attempts: number;
-  /** The longest pause before the second attempt. It doubles with each further one. */
-  readonly backoffMs: number;
-  /** Silence that ends an attempt. A PUT gets three times as long, plus a second per 16 MiB. */
-  readonly stallMs: number;
-  /** For a whole GET or DELETE, plus a second per further MiB. */
-  readonly deadlineMs: number;
-  /** Further GETs wait their turn. */
-  readonly parallelGets: number;
-  /** The age at which a credentials file is read again. */
-  readonly rereadMs: number;
-}
-
-export interface S3Options {
-  readonly url: string;
-  readonly credentialsFile: string | null;
-  readonly environment: Environment;
-  log(level: 'info' | 'warn' | 'error', text: string): void;
-  readonly limits?: Partial<S3Limits>;
-}
-
-interface Call extends Pick<Exchange, 'method' | 'headers' | 'stallMs'> {
-  readonly key: string;
-  /** On the clock of `performance.now`. */
-  readonly deadline: number;
-  readonly body?: () => AsyncIterable<Uint8Array>;
-  readonly sinkFor?: Exchange['sinkFor'];
-  /** Judges a 2xx response. */
-  check(response: S3Response): Failure | null;
-}
-
-type Correction = 'region' | 'clock' | 'credentials';
-
-const defaultLimits: S3Limits = {
-  attempts: 5,
-  backoffMs: 200,
-  stallMs: 5000,
-  deadlineMs: 15_000,
-  parallelGets: 16,
-  rereadMs: 1000,
-};
 const mebibyte = 1024 * 1024;
-const retryAfterMsMax = 5000;
 const keyPattern = /^(?:[\w-][\w.-]*\/)*[\w-][\w.-]*$/;
+/** A GET is slow when it is silent for this many times the usual duration. */
+const slowFactor = 4;
 
-class S3Store implements ObjectStore {
+function queryText(query: Query): string {
+  const encode = (text: string): string =>
+    encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
+  const pairs = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`);
+  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
+}
+
+class S3Store implements ListableStore {
   readonly location: string;
   readonly #url: TierUrl;
-  readonly #limits: S3Limits;
-  readonly #log: StoreLog;
-  readonly #pool: Pool;
-  readonly #signer: Signer;
-  readonly #credentials: CredentialSource;
-  readonly #closing = new AbortController();
+  readonly #options: S3Options;
+  readonly #client: S3Client;
   readonly #waitingGets: (() => void)[] = [];
   #runningGets = 0;
+  /** Moving average of successful GETs; 0 = none yet. */
+  #usualGetMs = 0;
+  #isVersioned = false;
   #hasWarnedOfRange = false;
 
   constructor(url: TierUrl, options: S3Options) {
     this.location = url.location;
     this.#url = url;
-    this.#limits = { ...defaultLimits, ...options.limits };
-    this.#log = (level, text) => options.log(level, text);
-    // `exchange` has its own timers. S3 closes a connection after about 20 idle seconds.
-    this.#pool = new Pool(url.origin, { headersTimeout: 0, bodyTimeout: 0, keepAliveTimeout: 15_000 });
-    this.#signer = new Signer(url, options.environment, this.#log);
-    const { credentialsFile, environment } = options;
-    this.#credentials = credentialSource(credentialsFile, environment, this.#limits.rereadMs, this.#log);
-    setMaxListeners(0, this.#closing.signal);
+    this.#options = options;
+    this.#client = new S3Client(url, options);
   }
 
   put(key: string, file: ReadableFile): Promise<void> {
     return this.#whileOpen(async () => {
+      const { credentials, limits, signal } = this.#client;
+      const { kmsKey = '' } = this.#options;
       // Fails before a long file is hashed.
-      await this.#credentials.current();
+      await credentials.current();
       const size = await file.size();
-      const md5 = await md5Of(file, size, this.#closing.signal);
-      await this.#call({
+      const md5 = await md5Of(file, size, signal);
+      await this.#client.call({
         method: 'PUT',
-        key,
+        path: this.#pathOf(key),
+        permission: kmsKey === '' ? 's3:PutObject' : 's3:PutObject, and kms:GenerateDataKey for the key',
         headers: {
           'content-length': String(size),
           'content-md5': md5.toString('base64'),
           'content-type': 'application/octet-stream',
+          ...(kmsKey !== '' && {
+            'x-amz-server-side-encryption': 'aws:kms',
+            'x-amz-server-side-encryption-aws-kms-key-id': kmsKey,
+          }),
         },
         ...(size > 0 && { body: () => chunksOf(file, size) }),
-        stallMs: 3 * this.#limits.stallMs + (1000 * size) / (16 * mebibyte),
+        stallMs: () => 3 * limits.stallMs + (1000 * size) / (16 * mebibyte),
         deadline: Number.POSITIVE_INFINITY,
         check: (response) => checkUpload(response, md5),
       });
@@ -116,20 +70,24 @@ class S3Store implements ObjectStore {
   get(key: string, target: Uint8Array, position: number): Promise<void> {
     return this.#whileOpen(async () => {
       if (target.length === 0) return;
-      const { stallMs, deadlineMs, parallelGets } = this.#limits;
+      const { stallMs, slowMs, deadlineMs, parallelGets } = this.#client.limits;
       const deadline = performance.now() + deadlineMs + 1000 * Math.floor((target.length - 1) / mebibyte);
       const download = new Download(target, position, () => this.#warnOfRange());
       if (this.#runningGets < parallelGets) this.#runningGets++;
       else await new Promise<void>((resolve) => this.#waitingGets.push(resolve));
       try {
-        await this.#call({
+        await this.#client.call({
           method: 'GET',
-          key,
+          path: this.#pathOf(key),
+          permission: 's3:GetObject',
           headers: { range: download.range },
           sinkFor: (status, headers) => download.sinkFor(status, headers),
-          stallMs,
+          stallMs: (attempt) => Math.min(stallMs, Math.max(slowMs, slowFactor * this.#usualGetMs) * 3 ** (attempt - 1)),
           deadline,
-          check: (response) => download.check(response),
+          check: (response, tookMs) => {
+            this.#usualGetMs += (tookMs - this.#usualGetMs) / (this.#usualGetMs === 0 ? 1 : 8);
+            return download.check(response);
+          },
         });
       } finally {
         const next = this.#waitingGets.shift();
@@ -139,102 +97,109 @@ class S3Store implements ObjectStore {
     });
   }
 
+  /** In a versioned bucket, a plain DELETE only hides the object behind a delete marker. */
   delete(key: string): Promise<void> {
     return this.#whileOpen(async () => {
-      await this.#call({
-        method: 'DELETE',
-        key,
-        headers: {},
-        stallMs: this.#limits.stallMs,
-        deadline: performance.now() + this.#limits.deadlineMs,
-        check: (response) =>
-          response.status !== 204 && isWebPage(response.headers) ? foreignResponse(response) : null,
-      });
+      if (!this.#isVersioned) await this.#delete(key, 's3:DeleteObject', {});
+      if (!this.#isVersioned) return;
+      const versions = (await this.#list(key, true)).filter((version) => version.key === key);
+      // Removing a marker first would bring the object back.
+      for (const { versionId } of versions.sort((a, b) => Number(a.isDeleteMarker) - Number(b.isDeleteMarker))) {
+        await this.#delete(key, 's3:DeleteObjectVersion, because the bucket is versioned', { versionId });
+      }
     });
   }
 
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#pool.destroy();
+  list(prefix: string): Promise<readonly ListedObject[]> {
+    return this.#whileOpen(() =>
+      this.#list(prefix, true).catch((error: unknown) =>
+        error instanceof ObjectStoreError && error.fault === 'refused'
+          ? this.#list(prefix, false)
+          : Promise.reject(error),
+      ),
+    );
   }
 
-  async #whileOpen(work: () => Promise<void>): Promise<void> {
-    const { signal } = this.#closing;
+  close(): Promise<void> {
+    return this.#client.close();
+  }
+
+  #delete(key: string, permission: string, query: Query): Promise<void> {
+    return this.#callWithoutBody({
+      method: 'DELETE',
+      path: this.#pathOf(key) + queryText(query),
+      permission,
+      check: (response) => {
+        this.#isVersioned ||= response.headers['x-amz-delete-marker'] === 'true';
+        return response.status !== 204 && isWebPage(response.headers) ? foreignResponse(response) : null;
+      },
+    });
+  }
+
+  #list(prefix: string, wantsVersions: boolean): Promise<ListedVersion[]> {
+    const getPage = async (path: string, query: Query): Promise<string> => {
+      let chunks: Buffer[] = [];
+      let xml = '';
+      await this.#callWithoutBody({
+        method: 'GET',
+        path: path + queryText(query),
+        permission: wantsVersions ? 's3:ListBucketVersions, because the bucket is versioned' : 's3:ListBucket',
+        sinkFor: (status) => {
+          chunks = [];
+          const keep = (chunk: Buffer): boolean => {
+            chunks.push(Buffer.from(chunk));
+            return true;
+          };
+          return status === 200 ? keep : null;
+        },
+        check: (response) => {
+          xml = Buffer.concat(chunks).toString();
+          return /<\/List\w+Result>\s*$/.test(xml) ? null : foreignResponse(response);
+        },
+      });
+      return xml;
+    };
+    return listObjects(this.#url, getPage, prefix, wantsVersions);
+  }
+
+  #callWithoutBody(call: Omit<Call, 'headers' | 'stallMs' | 'deadline'>): Promise<void> {
+    const { stallMs, deadlineMs } = this.#client.limits;
+    return this.#client.call({
+      ...call,
+      headers: {},
+      stallMs: () => stallMs,
+      deadline: performance.now() + deadlineMs,
+    });
+  }
+
+  #pathOf(key: string): string {
+    if (!keyPattern.test(key)) throw new ObjectStoreError('refused', `invalid object key ${JSON.stringify(key)}`);
+    return `${this.#url.path}/${key}`;
+  }
+
+  async #whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {
+    const { signal } = this.#client;
     try {
       signal.throwIfAborted();
-      await work();
+      return await work();
     } catch (error) {
       if (signal.aborted) throw new ObjectStoreError('unavailable', `the client of ${this.location} is closed`);
       throw error instanceof SourceError ? error.cause : error;
     }
   }
 
-  async #call(call: Call): Promise<void> {
-    const { method, key, deadline } = call;
-    if (!keyPattern.test(key)) throw new ObjectStoreError('refused', `invalid object key ${JSON.stringify(key)}`);
-    const { attempts, backoffMs } = this.#limits;
-    const corrections = new Set<Correction>();
-    for (let attempt = 1; ; ) {
-      const credentials = await this.#credentials.current();
-      const failure = await this.#attempt(call, credentials);
-      if (failure === null || (method === 'DELETE' && failure.fault === 'missing')) return;
-      if (await this.#correct(failure, credentials, corrections)) continue;
-      const backoff = backoffMs * 2 ** (attempt - 1) * (0.5 + Math.random() / 2);
-      const pauseMs = Math.max(backoff, Math.min(failure.retryAfterMs ?? 0, retryAfterMsMax));
-      if (failure.fault !== 'unavailable' || attempt >= attempts || performance.now() + pauseMs >= deadline) {
-        const outcome = attempt > 1 ? `failed after ${attempt} attempts` : 'failed';
-        const cause = printable(failure.text, credentials);
-        throw new ObjectStoreError(failure.fault, `${method} ${this.location}/${key} ${outcome}: ${cause}`);
-      }
-      await delay(pauseMs, undefined, { signal: this.#closing.signal });
-      attempt++;
-    }
-  }
-
-  async #attempt(call: Call, credentials: Credentials): Promise<Failure | null> {
-    const { method, sinkFor, stallMs } = call;
-    const { signal } = this.#closing;
-    const limitMs = call.deadline - performance.now();
-    if (limitMs <= 0) return { fault: 'unavailable', text: 'timed out' };
-    const path = `${this.#url.path}/${call.key}`;
-    const { region, clockOffsetMs } = this.#signer;
-    const headers = this.#signer.sign(method, path, call.headers, credentials);
-    const body = call.body?.() ?? null;
-    let response: S3Response;
-    try {
-      response = await exchange(this.#pool, { method, path, headers, body, sinkFor, stallMs, limitMs, signal });
-    } catch (error) {
-      if (signal.aborted || error instanceof SourceError) throw error;
-      return failureOfConnection(error);
-    }
-    if (response.status < 300) return call.check(response);
-    return failureOfResponse(response, { method, url: this.#url, region, nowMs: Date.now() + clockOffsetMs });
-  }
-
-  /** Applies a correction that this call has not tried yet. Returns false if there is none. */
-  async #correct(failure: Failure, used: Credentials, tried: Set<Correction>): Promise<boolean> {
-    if (failure.region !== undefined && !tried.has('region')) {
-      tried.add('region');
-      this.#signer.adoptRegion(failure.region);
-    } else if (failure.serverTimeMs !== undefined && !tried.has('clock')) {
-      tried.add('clock');
-      this.#signer.adoptTime(failure.serverTimeMs);
-    } else if (failure.isAboutCredentials && !tried.has('credentials')) {
-      tried.add('credentials');
-      return (await this.#credentials.reread()) !== used;
-    } else return false;
-    return true;
-  }
-
   #warnOfRange(): void {
     if (this.#hasWarnedOfRange) return;
     this.#hasWarnedOfRange = true;
-    this.#log('warn', `${this.#url.origin} ignores the Range header, so each read also downloads the bytes before it`);
+    this.#options.log(
+      'warn',
+      `${this.#url.origin} ignores the Range header, so each read also downloads the bytes before it`,
+    );
   }
 }
 
-/** Contacts nobody before the first call. Throws as `refused` only for a URL that `parseTierUrl` rejects. */
-export function openS3Store(options: S3Options): ObjectStore {
+/** Contacts nobody before the first call. Throws as `refused` for an invalid URL of the bucket or the proxy. */
+export function openS3Store(options: S3Options): ListableStore {
   const parsed = parseTierUrl(options.url);
   if (!parsed.ok) throw new ObjectStoreError('refused', `the URL of the bucket ${parsed.message}`);
   return new S3Store(parsed.url, options);

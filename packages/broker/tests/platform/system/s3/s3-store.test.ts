@@ -5,13 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import type { ObjectStore, ReadableFile } from '../../../../src/platform/ports/mod.ts';
-import { openS3Store, type S3Options } from '../../../../src/platform/system/s3/s3-store.ts';
+import type { S3Options } from '../../../../src/platform/system/s3/s3-client.ts';
+import { openS3Store } from '../../../../src/platform/system/s3/s3-store.ts';
 import { type S3Fault, S3Mock } from './mock.ts';
 
 const data = randomBytes(700_000);
 const always = { times: Number.POSITIVE_INFINITY };
 /** No timer fires unless a test shortens it. */
-const patient = { backoffMs: 1, stallMs: 600_000, deadlineMs: 600_000, rereadMs: 600_000 };
+const patient = { backoffMs: 1, stallMs: 600_000, slowMs: 600_000, deadlineMs: 600_000, rereadMs: 600_000 };
 const page = { headers: { 'content-type': 'text/html', etag: '"1"' }, body: '<html><Code>NoSuchKey</Code></html>' };
 
 function fileOf(bytes: Buffer): ReadableFile {
