@@ -102,6 +102,14 @@ groups:
           summary: Broker {{ $labels.instance }} cannot erase {{ $value }} inherited objects
           description: Its data directory was copied, restored or repaired. Once no other copy is in use, restart with --tier-take-over.
           dashboard: http://127.0.0.1:6632/#/broker
+      - alert: LaneMQErasureOverdue
+        expr: lanemq_erasure_age_seconds > lanemq_erasure_bound_seconds
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Broker {{ $labels.instance }} still has data that was removed {{ $value | humanizeDuration }} ago
+          description: The leader's log names the cause, such as a full disk, a member that is down or a failing bucket.
+          dashboard: http://127.0.0.1:6632/#/broker
       - alert: LaneMQGroupWaits
         expr: lanemq_group_wait_seconds > 300
         for: 1m

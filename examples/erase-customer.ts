@@ -17,7 +17,7 @@ for (const customer of ['anna', 'ben']) {
 const { messages, timers, keys, readers } = await bills.partition('anna').delete({ dryRun: true });
 console.log(`anna: ${messages} messages, ${timers} timer, ${keys} key, read by ${readers.map(({ queue }) => queue)}`);
 
-// Sources first, then their readers, which keep the IDs and headers of what they have read.
+// Sources first, then their readers, whose partitions have the customer's name too.
 for (const queue of [bills, large]) await queue.partition('anna').delete({ force: true });
 
 for (const queue of [bills, large]) {

@@ -158,6 +158,9 @@ const oneShardFiles = {
   'crash/snapshots': 'harms snapshots in the data folder',
   'deploy/': 'sets its own shards and tenants',
   'parity/': 'sets its own shards',
+  'tier/aws': 'sets its own shards',
+  'tier/erasure': 'sets its own shards',
+  'tier/mixed-builds': 'sets its own shards',
   'tier/s3-client': 'starts no broker',
   'install/': 'tests the package, not the broker',
   'e2e/listening-threads': 'says itself how many shards there are, and which tenant is in which',
@@ -177,7 +180,8 @@ const oneShardFiles = {
 const matches = (file, prefixes) => prefixes.some((prefix) => file.startsWith(prefix));
 
 /** @type {(job: Job) => boolean} */
-export const isCluster = ({ file }) => matches(file, ['tests/cluster/', 'tests/tier/cluster.']);
+export const isCluster = ({ file }) =>
+  matches(file, ['tests/cluster/', 'tests/tier/cluster.', 'tests/tier/erasure.', 'tests/tier/mixed-builds.']);
 
 /**
  * Tests on a simulated host, which run with untracked-promises.cjs.

@@ -2,6 +2,7 @@
  * History in a slow bucket, through the SDK.
  *
  *   drain  a new group's drain, live latency meanwhile and fetches of one partition, beside a broker without a bucket
+ *   replay what a new group downloads of about 1,000 objects, for three sizes of payload
  *   join   a new member of a cluster with some history, and with ten times as much
  */
 import { randomBytes } from 'node:crypto';
@@ -25,6 +26,12 @@ const latencyMs = 30;
 const miB = 1024 * 1024;
 const budgetMiB = 64;
 const segmentArgs = ['--segment-bytes', '4MiB'];
+/** A budget of 8 MiB makes objects of 1 MiB before compression. */
+const replay = {
+  args: ['--tier-local-bytes', '8MiB', '--segment-bytes', '1MiB'],
+  historyMiB: 1000,
+  partitions: 2000,
+} as const;
 const itemsPerPush = 1000;
 const samples = 5;
 /** Background work is over when no file has come or gone for this long. */
@@ -58,6 +65,14 @@ export const tieredHistory: BenchCase = {
       const inBucket = await drainResults(tiered, bucket, messages, partitions);
       compare(onDisk, inBucket, 'local, tiered');
       facts['live p99, tiered drain to idle'] = inBucket['live p99 ms, drain'] / inBucket['live p99 ms, idle'];
+    }
+    for (const bytes of [200, 5000, 50_000].filter((each) => isChosen('replay') || isChosen(`replay-${each}`))) {
+      const small = {
+        ...options,
+        brokerArgs: ['--tier-url', url, ...(options.brokerArgs.length > 0 ? options.brokerArgs : replay.args)],
+      };
+      const results = await replayResults(small, bucket, bytes);
+      for (const [name, value] of Object.entries(results)) facts[`replay of ${bytes} bytes: ${name}`] = value;
     }
     if (isChosen('join')) {
       const [short, long] = await joinResults(tiered, Math.ceil(messages * large.perOrderEvent));
@@ -180,6 +195,36 @@ async function drainResults(
   await client.close();
   await broker.end();
   return results;
+}
+
+async function replayResults(options: BenchOptions, bucket: SlowBucket, payloadBytes: number): Promise<Results> {
+  // A small message takes about 100 bytes more in the log.
+  const messages = options.messages ?? Math.ceil((replay.historyMiB * miB) / (payloadBytes + 100));
+  const partitions = options.partitions ?? replay.partitions;
+  const broker = await BenchBroker.start(options);
+  const client = new LaneClient({ url: broker.url, logger: null });
+  const queue = client.queue<OrderEvent>('orders');
+  const perPush = Math.ceil(250_000 / payloadBytes);
+  await fill(broker.dataFolder, async () => {
+    for (let from = 0; from < messages; from += perPush) {
+      const items = Array.from({ length: Math.min(perPush, messages - from) }, (_, i) => ({
+        partition: `customer-${(from + i) % partitions}`,
+        value: { ...orderEvent(from + i), note: randomBytes(0.75 * (payloadBytes - 200)).toString('base64') },
+      }));
+      await queue.pushMany(items);
+    }
+  });
+  const [remote, before] = [await remoteResults(client), await bucket.facts()];
+  const drainMs = await timed(() => drain(queue.group('new'), messages, partitions));
+  const after = await bucket.facts();
+  await client.close();
+  await broker.end();
+  return {
+    ...remote,
+    'msg/s': Math.round((messages / drainMs) * 1000),
+    'downloaded to stored': (after.bytesServed - before.bytesServed) / miB / remote['bucket MiB'],
+    'GETs per MiB': (after.gets - before.gets) / remote['bucket MiB'],
+  };
 }
 
 /** Milliseconds from the start of a new member until it serves and has applied all that the leader had. */

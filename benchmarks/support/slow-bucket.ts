@@ -1,4 +1,4 @@
-/** The S3 mock with added latency, in a process of its own, so that its work delays neither client nor broker. */
+/** The S3 mock with added latency and a tail, in a process of its own, so that its work delays neither client nor broker. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -33,6 +33,7 @@ export class SlowBucket {
 if (process.argv[1] === file) {
   const mock = await S3Mock.start();
   mock.latencyMs = Number(process.argv[2]);
+  mock.hasLatencyTail = true;
   process.on('disconnect', () => process.exit());
   process.on('message', () => {
     const { url, environment, counts, bytesServed } = mock;

@@ -117,7 +117,7 @@ interface StreamDetail {
 
 export class NatsServers {
   readonly all: readonly NatsServer[];
-  readonly #folder: string;
+  readonly folder: string;
   readonly #routes: readonly Route[];
 
   /**
@@ -173,7 +173,7 @@ export class NatsServers {
   }
 
   private constructor(folder: string, all: readonly NatsServer[], routes: readonly Route[]) {
-    this.#folder = folder;
+    this.folder = folder;
     this.#routes = routes;
     this.all = all;
   }
@@ -232,7 +232,7 @@ export class NatsServers {
       await server.kill();
       await server.network.close();
     }
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.folder, { recursive: true, force: true });
   }
 }
 

@@ -14,6 +14,7 @@ const dead = 'lanemq_group_settled_total{result="dead",queue="eu/new orders",gro
 const constants: Readonly<Record<string, object>> = {
   used: { series: 'lanemq_memory_used_ratio{shard="0"}', values: '0.6x20' },
   empty: { series: 'lanemq_queue_empty_partitions{queue="jobs",shard="1"}', values: '90000x20' },
+  bound: { series: 'lanemq_erasure_bound_seconds{shard="1"}', values: '100x20' },
   budget: { series: 'lanemq_tier_budget_bytes{shard="1"}', values: '100x20' },
   all: { series: 'lanemq_partitions{shard="1"}', values: '100000x20' },
 };
@@ -35,6 +36,7 @@ const cases = [
   ['BucketFails', 'lanemq_tier_failing', '0x10 1x10', '0x17 1x3'],
   ['TierOverBudget', 'lanemq_tier_local_bytes{shard="1"}', '101x20', '101x9 99 101x10', 'budget'],
   ['InheritedObjects', 'lanemq_tier_inherited_objects', '3x20', '0x20'],
+  ['ErasureOverdue', 'lanemq_erasure_age_seconds{shard="1"}', '101x20', '99x20', 'bound'],
   ['GroupWaits', 'lanemq_group_wait_seconds', '0+60x20', '60x20'],
   ['LaneFails', 'lanemq_group_retrying_seconds', '0+60x20', '60x20'],
   ['DeadLetters', dead, '3x15 4x5', '3x5 4x15'],

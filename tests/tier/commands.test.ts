@@ -171,6 +171,31 @@ describe('a tiered data directory', () => {
     }
   });
 
+  it('has the uploads that followed its backup deleted after a take-over, and no other object', async () => {
+    const [backup, restored] = [fresh(), fresh()];
+    await run('backup', '--data', original, '--to', backup);
+    const known = packs();
+    const [, history, shard] = known[0].split('/');
+    const [later, foreign] = [history, 'f'.repeat(16)].map((name) => `lanemq/${name}/${shard}/0-1-2.pack`);
+    for (const key of [later, foreign]) bucket.versions.put(key, Buffer.alloc(100));
+    const orphans = (folder: string, ...flags: string[]) => run('orphans', '--data', folder, ...url, ...flags);
+    // The object may be newer than what this directory has logged.
+    assert.match(await orphans(original, '--yes'), /^deleted 0 objects/);
+    await run('restore', '--from', backup, '--data', restored, '--take-over');
+    assert.equal((await lanemq(['orphans', '--data', restored, ...url], env)).code, 2);
+    assert.match(
+      await orphans(restored, '--dry-run'),
+      /0-1-2\.pack.*would delete.*kept 1 object of the history f{16}/s,
+    );
+    assert.ok(bucket.objects.has(later));
+    const marks = [...bucket.objects].filter(([key]) => key.endsWith('/owner'));
+    await orphans(restored, '--yes');
+    assert.deepEqual(packs(), [...known, foreign]);
+    await orphans(restored, '--yes', '--abandoned', 'f'.repeat(16));
+    assert.deepEqual(packs(), known);
+    for (const [key, bytes] of marks) bucket.versions.put(key, bytes);
+  });
+
   it('needs no bucket after a full backup or a recall, and then loads no S3 code', async () => {
     const [backup, restored, recalled] = [fresh(), fresh(), copyOfOriginal()];
     await run('backup', '--data', original, '--to', backup, '--full', ...url);

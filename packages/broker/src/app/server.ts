@@ -177,6 +177,7 @@ export async function startBroker(
       replica: () => cluster?.member.store?.state,
       servingChanged: () => cluster?.servingChanged(),
       hasFollowers: cluster !== null,
+      clusterErasureAgeSeconds: () => cluster?.erasureAgeSeconds ?? 0,
       allMembersHave: (feature) => allMembersHave(cluster, feature),
       awaitsMembers: () => awaitsMembers(cluster),
       isDiskFull: () => folder.isDiskFull(),

@@ -7,6 +7,7 @@ import type { FlagFacts, OperandFacts } from './arguments.ts';
 import type { BackUp, RestoreBackup } from './backup.ts';
 import type { CreateCluster } from './cluster.ts';
 import type { InspectFolder, VerifyFolder } from './offline.ts';
+import type { WithOrphans } from './orphans.ts';
 import type { StartBroker } from './serve.ts';
 import type { ExitCode, Terminal } from './terminal.ts';
 import type { TokenTools } from './token.ts';
@@ -22,6 +23,7 @@ export interface Tools {
   readonly repairFolder: (folder: string, target: string | undefined, tierUrl?: string) => Promise<RepairReport>;
   /** Resolves with the number of objects. */
   readonly recallFolder: (folder: string, tierUrl: string, watcher: CopyWatcher) => Promise<number>;
+  readonly withOrphans: WithOrphans;
   readonly backUp: BackUp;
   readonly restoreBackup: RestoreBackup;
   readonly tokens: TokenTools;

@@ -32,6 +32,7 @@ import { timers } from './commands/timers.ts';
 import { top } from './commands/top.ts';
 import { migrateCommand } from './migrate.ts';
 import { inspect, inspectFlags, verify, verifyFlags } from './offline.ts';
+import { orphansCommand } from './orphans.ts';
 import { recallCommand } from './recall.ts';
 import { repairCommand } from './repair.ts';
 import { serve } from './serve.ts';
@@ -115,6 +116,7 @@ export const commands: readonly Command[] = [
   repairCommand,
   migrateCommand,
   recallCommand,
+  orphansCommand,
   {
     name: 'backup',
     topic: 'data folder',

@@ -115,6 +115,11 @@ const tools: Tools = {
     (await tier()).withBucket(tierUrl, async (objects) =>
       (await import('../storage/backup/tiered-folder.ts')).recallDataFolder(await actAsOwner(folder), objects, watcher),
     ),
+  withOrphans: async ({ folder, tierUrl, abandoned }, work) =>
+    (await tier()).withBucket(tierUrl, async (store) => {
+      const { findOrphans } = await import('../storage/backup/orphans.ts');
+      await work(await findOrphans(await requireDataFolder(folder), store, abandoned), store);
+    }),
   backUp: async (order, watcher, tierUrl) => {
     await requireDataFolder(order.dataFolder);
     return (await tier()).withBucket(tierUrl, async (objects) =>

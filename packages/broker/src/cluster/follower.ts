@@ -161,6 +161,10 @@ export class Follower {
     return this.#rule.epoch;
   }
 
+  get erasureAgeSeconds(): number {
+    return this.#upkeep.erasureAgeSeconds;
+  }
+
   /** True when not even the leader's heartbeats arrive. */
   get isCutOff(): boolean {
     return this.#parts.host.clock.elapsedUs() - this.#receivedUs > followerLimits.cutOffMs * 1000;

@@ -41,6 +41,12 @@ export class FrameCodec {
     return encodeFacts({ ...this.self, stampUs });
   }
 
+  /** The body of an `alive` with a text that readers drop: of two members with one name, JSON keeps the last. */
+  paddedSelf(text: string): Uint8Array {
+    const facts = JSON.stringify({ ...this.self, stampUs: this.#host.clock.nowUs() });
+    return new TextEncoder().encode(`{"node":"${text}",${facts.slice(1)}`);
+  }
+
   release(to: string): Uint8Array {
     return encodeFacts({ to } satisfies Release);
   }

@@ -261,6 +261,16 @@ export class ClusterMember {
       this.#log?.depose(`${node} is now the leader, and the shared log is not responding`);
   }
 
+  /** See `OwnerLog.pad`. */
+  pad(text: string): boolean {
+    return this.#log?.pad(text) === true;
+  }
+
+  /** Of this broker's data directory; 0 unless it follows. */
+  get erasureAgeSeconds(): number {
+    return this.#follower?.erasureAgeSeconds ?? 0;
+  }
+
   /** True while it applies what another broker decides. */
   get isFollowing(): boolean {
     return this.#follower !== null;

@@ -190,6 +190,12 @@ export class OwnerLog implements Log {
     else this.onFailure(this.#failure);
   }
 
+  /** Appends a sign of life with this text. False while nothing can be sent. */
+  pad(text: string): boolean {
+    if (this.#phase === 'owning') this.#append(frameKind.alive, this.#codec.paddedSelf(text), null);
+    return this.#phase === 'owning';
+  }
+
   // Sending
 
   #send(): void {

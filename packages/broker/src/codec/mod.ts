@@ -31,6 +31,7 @@ export {
   scanTransactionKv,
 } from './kv-operations.ts';
 export { linkBytesMax, lostPayload, ResolvedBlock } from './link-block.ts';
+export { blankLinks, isBlankLink } from './link-erasure.ts';
 export type { SentLink } from './link-operation.ts';
 export { lockFields, type ScannedLocks, scanLocksBody } from './lock-operations.ts';
 export { isBinaryPush, scanBinaryPush, soleGroupOf, unpackedPushBytes, wantsPushCounts } from './push-binary.ts';

@@ -46,6 +46,8 @@ export interface NodeFacts extends ClusterNode {
   readonly knowsMembers?: boolean;
   /** Number of its shards. Earlier releases have one, and do not tell it. */
   readonly shards?: number;
+  /** Of a follower's data directory. Earlier releases do not send it. */
+  readonly erasureAgeSeconds?: number;
   /** Only of a leader with a bucket. */
   readonly tier?: TierReport;
   /** Changes of built-in tokens that it asks the leader to log. */

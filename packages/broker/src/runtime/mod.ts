@@ -7,6 +7,7 @@ export { encryptedPayloads } from './store/encrypted-payloads.ts';
 export type { ErasureNote, PackPlan, PackWatcher, Store, StoredSegment } from './store/store.ts';
 export { StoreDamage } from './store/store-access.ts';
 export { callerFor } from './tenants/tenant-operations.ts';
-export type { TierOptions, TierStore, TierWatcher } from './tier/tier-store.ts';
+export type { ObjectRun, TierOptions, TierStore, TierWatcher } from './tier/tier-store.ts';
+export { erasureBoundUs } from './upkeep/eraser.ts';
 export { FolderUpkeep } from './upkeep/folder-upkeep.ts';
 export type { HousekeepingOptions } from './upkeep/housekeeping.ts';

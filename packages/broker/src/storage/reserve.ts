@@ -11,8 +11,7 @@
  * (`DiskWatermark.roomToCopy`), and every fourth file is for the log alone, which takes the other files first.
  */
 import type { Disk, DiskFile, DiskSpace, FolderLock, WriteMode } from '../platform/ports/mod.ts';
-import { packTemporaryPath } from './segments/pack-format.ts';
-import { cacheFolder } from './tier/object-cache.ts';
+import { cacheFolder, packTemporaryPath, transferPath } from './segments/pack-format.ts';
 
 const reserveFolder = 'reserve';
 const unfinishedPath = `${reserveFolder}/new.tmp`;
@@ -23,7 +22,7 @@ const pieceName = /^(\d+)\.(\d+)$/;
 /** Files whose number is divisible by this are for the log alone. */
 const logFileEvery = 4;
 /** Files that the log's thread writes and that can wait: copies of live data, and the metrics history. */
-const deferrablePaths: readonly string[] = [packTemporaryPath, 'series'];
+const deferrablePaths: readonly string[] = [packTemporaryPath, transferPath, 'series'];
 
 /** A disk whose operations take room from the reserve when there is no other. */
 export class ReservedDisk implements Disk {

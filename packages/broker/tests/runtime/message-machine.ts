@@ -51,12 +51,12 @@ export class MessageMachine extends VirtualMachine {
     group: string,
     batch = 10,
     partitions = 1,
-    queue = 'q',
+    queue: string | { queue: string; partition: string } = 'q',
     backoff = false,
     where: PopRequest['where'] = null,
   ): Promise<Delivered> {
     const request: PopRequest = {
-      target: { kind: 'queue', queue },
+      target: typeof queue === 'string' ? { kind: 'queue', queue } : { kind: 'partition', ...queue },
       group,
       batch,
       partitions,

@@ -6,7 +6,7 @@
 import { hostname } from 'node:os';
 import { ClusterMember, type MemberParts } from '../../cluster/member.ts';
 import { refusesConnections } from '../../cluster/transport/peer/refuses-connections.ts';
-import { FrameAges, type TrimRule, trimBefore } from '../../cluster/trimming.ts';
+import { type TrimRule, trimBefore } from '../../cluster/trimming.ts';
 import type { BrokerState } from '../../core/mod.ts';
 import type {
   Caller,
@@ -24,12 +24,13 @@ import type { TokenReplication } from '../../http/tokens/mod.ts';
 import type { BrokerConfig } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
 import type { NodeDisk } from '../../platform/system/node-disk.ts';
-import { callerFor, type Shard } from '../../runtime/mod.ts';
+import { callerFor, erasureBoundUs, type Shard } from '../../runtime/mod.ts';
 import { reportSync } from '../../storage/backup/replica-sync.ts';
 import { fingerprintOf } from '../key-check.ts';
 import { housekeepingOptions } from '../shards/shard-options.ts';
 import { ClusterNodes } from './cluster-nodes.ts';
 import { FolderLender } from './lent-folder.ts';
+import { LogErasure } from './log-erasure.ts';
 import { openPeers } from './open-peers.ts';
 import { copyFromCluster } from './peer-folder.ts';
 
@@ -52,6 +53,8 @@ const openLookMs = 100;
 const trimMs = 60_000;
 /** Interval at which the shared log is asked for its size. */
 const measureMs = 5000;
+/** A short erasure period shortens both intervals down to this. */
+const intervalMsMin = 1000;
 /** A broker that was silent for longer counts as away: it may have to copy a folder when it comes back. */
 const liveMs = 10_000;
 
@@ -90,7 +93,9 @@ export class ClusterSide implements ClusterView {
   readonly #leaving = new AbortController();
   readonly #trimTimer: NodeJS.Timeout;
   readonly #measureTimer: NodeJS.Timeout;
-  readonly #ages: FrameAges;
+  readonly #erasure: LogErasure;
+  readonly #erasureBoundSeconds: number;
+  #isErasureOverdue = false;
   #syncReport: Promise<void> | null = null;
   #loggedRefusal = '';
   /** When this broker first led, or first got a leader's report, on the monotonic clock. */
@@ -106,13 +111,14 @@ export class ClusterSide implements ClusterView {
     this.#parts = parts;
     this.peers = openPeers(config, parts.log);
     this.folder = new FolderLender(parts.disk);
-    // Half of the period, since a restart of all members starts the count anew.
-    this.#ages = new FrameAges(config.eraseWithinMs / 2);
+    this.#erasure = new LogErasure(config.eraseWithinMs);
+    this.#erasureBoundSeconds = erasureBoundUs(config.eraseWithinMs * 1000) / 1_000_000 || Number.POSITIVE_INFINITY;
+    const stepMs = Math.max(this.#erasure.stepMs, intervalMsMin);
     const rule = { copies: config.clusterCopies, keepBytes: config.clusterKeepBytes };
     // A log that does not answer is trimmed later.
-    this.#trimTimer = setInterval(() => void this.#trim(rule).catch(() => undefined), trimMs);
+    this.#trimTimer = setInterval(() => void this.#trim(rule).catch(() => undefined), Math.min(trimMs, stepMs));
     this.#trimTimer.unref();
-    this.#measureTimer = setInterval(() => void this.#measure(rule), measureMs);
+    this.#measureTimer = setInterval(() => void this.#measure(rule), Math.min(measureMs, stepMs));
     this.#measureTimer.unref();
     this.member = new ClusterMember({
       ...parts,
@@ -151,7 +157,7 @@ export class ClusterSide implements ClusterView {
     const ends = await shared.ends();
     const readers = this.nodes().map(({ place, heardMs }) => ({ place, isLive: heardMs <= liveMs }));
     const keepBytes = Math.min(rule.keepBytes, (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2);
-    const before = trimBefore(ends, readers, { ...rule, keepBytes }, this.#ages.expiredPlace);
+    const before = trimBefore(ends, readers, { ...rule, keepBytes }, this.#erasure.ages.expiredPlace);
     if (before !== null) {
       if (before > ends.first) await shared.trim(before);
       this.#isTrimmed = true;
@@ -171,15 +177,30 @@ export class ClusterSide implements ClusterView {
     if (isFollowing && refusal !== '' && refusal !== this.#loggedRefusal) this.#parts.log('error', refusal);
     this.#loggedRefusal = refusal;
     this.#logBytes = await this.#parts.shared.ends().then(
-      ({ bytes, last }) => {
-        this.#ages.note(performance.now(), last);
-        return bytes;
+      (ends) => {
+        this.#erasure.note(ends);
+        return ends.bytes;
       },
       () => null,
     );
     // A small stream can fill up between two regular trims.
     const { bytesMax = Number.POSITIVE_INFINITY } = this.#parts.shared;
     if ((this.#logBytes ?? 0) > bytesMax / 2) await this.#trim(rule).catch(() => undefined);
+    if (!this.decidesHere || this.#logBytes === null) return;
+    const isOverdue = this.erasureAgeSeconds > this.#erasureBoundSeconds;
+    if (isOverdue && !this.#isErasureOverdue) {
+      const place = this.#erasure.ageSeconds > this.#erasureBoundSeconds ? 'the shared log' : 'a follower';
+      this.#parts.log('warn', `removed data has not been erased from ${place} within --erase-within-ms`);
+    }
+    this.#isErasureOverdue = isOverdue;
+    await this.#erasure.pad(this.#logBytes, bytesMax, (text) => this.member.pad(text));
+  }
+
+  /** Of the shared log and the followers, including those that are down. */
+  get erasureAgeSeconds(): number {
+    const members = this.#nodes.others(this.self.url).filter((node) => !this.#nodes.isRemoved(node));
+    const ages = members.map(({ erasureAgeSeconds = 0, heardMs }) => erasureAgeSeconds + heardMs / 1000);
+    return Math.max(this.#erasure.ageSeconds, ...ages);
   }
 
   figures(): ClusterFigures {
@@ -355,6 +376,7 @@ export class ClusterSide implements ClusterView {
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,
       shards: this.#shards,
+      erasureAgeSeconds: this.member.erasureAgeSeconds,
       ...(tier && { tier }),
     };
   }

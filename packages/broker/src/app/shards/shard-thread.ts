@@ -143,6 +143,7 @@ async function serve(): Promise<void> {
       waitsGoOn: member !== null,
       servingChanged: () => member?.side.servingChanged(),
       hasFollowers: member !== null,
+      clusterErasureAgeSeconds: () => member?.side.erasureAgeSeconds ?? 0,
       allMembersHave: (feature) => allMembersHave(member?.side ?? null, feature),
       awaitsMembers: () => awaitsMembers(member?.side ?? null),
       isDiskFull: () => folder.isDiskFull(),

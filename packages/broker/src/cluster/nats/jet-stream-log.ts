@@ -99,8 +99,9 @@ export class JetStreamLog implements SharedLog {
     this.#link.noteMajority(hasMajority(info));
     if (!hasMajority(info)) throw new Error('the stream leader cannot reach a majority of the servers');
     this.bytesMax = info.config.max_bytes > 0 ? info.config.max_bytes : Number.POSITIVE_INFINITY;
-    const { messages, first_seq, last_seq, bytes } = info.state;
-    return { first: messages === 0 ? last_seq + 1 : first_seq, last: last_seq, bytes };
+    const { messages, first_seq, first_ts, last_seq, bytes } = info.state;
+    const oldest = messages === 0 ? { first: last_seq + 1 } : { first: first_seq, firstMs: Date.parse(first_ts) };
+    return { ...oldest, last: last_seq, bytes };
   }
 
   async trim(before: number): Promise<void> {

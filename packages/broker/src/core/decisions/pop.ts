@@ -319,6 +319,7 @@ function popPartition(
       subscription ??= subscribe(context, queue, command, false);
       subscription.lastPopUs = context.nowUs;
       if (row < 0) row = state.addCursor(slot, subscription);
+      schedule.withdrawDeferred(row);
       // The start of a cursor without a position may have moved since the row was last evaluated.
       if ((state.cursors.flags[row] & cursorBit.placed) === 0) schedule.evaluate(row);
       if (subscription.conflation) claims.budget = Math.min(claims.budget, limits.conflatedMessagesMax);

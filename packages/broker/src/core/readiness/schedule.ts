@@ -37,6 +37,7 @@ import { adoptRate, hasLimits, hasRoom, leasedCount, RateWaits } from './group-l
 import { LabelPolls } from './labels.ts';
 import { throttledUntilUs } from './partition-rate.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
+import { ReplayWindow, type WindowEnd } from './replay-window.ts';
 import { Suspects } from './suspects.ts';
 import { Sweep } from './sweep.ts';
 
@@ -98,6 +99,8 @@ export class Schedule implements StateObserver {
   /** Partitions by the moment at which records of them, or the partition, may have to be removed. */
   readonly expiry: Expiry;
   readonly #lines = new Map<number, ReadyRows>();
+  /** Of the groups that have read from a bucket, by subscription. */
+  readonly #windows = new Map<number, ReplayWindow>();
   /** Broker time of the command that is being applied. */
   nowUs = 0;
   leasedCount = 0;
@@ -191,10 +194,8 @@ export class Schedule implements StateObserver {
 
   /** Upper bound of the rows that can be taken: some may be stale. */
   readyCount(subscription: Subscription): number {
-    return (
-      (this.accounts.lineOf(subscription)?.claimable ?? this.#line(subscription.number).count) +
-      this.#backlog(subscription)
-    );
+    const filed = this.accounts.lineOf(subscription)?.claimable ?? this.#line(subscription.number).count;
+    return filed + this.#backlog(subscription) + (this.#windows.get(subscription.number)?.deferredCount ?? 0);
   }
 
   /**
@@ -219,6 +220,47 @@ export class Schedule implements StateObserver {
    * walk over the backlog must go on in another turn. The caller claims the row or gives it back.
    */
   take(subscription: Subscription): number {
+    const window = this.#windows.size === 0 ? undefined : this.#windows.get(subscription.number);
+    if (window === undefined || subscription.isPaused) return this.#take(subscription);
+    if (window.isExhausted(this.#line(subscription.number).count, this.nowUs)) this.#advance(window);
+    const row = this.#take(subscription);
+    if (row !== taken.none || window.deferredCount === 0) return row;
+    this.#advance(window);
+    const next = this.#take(subscription);
+    return next === taken.none ? taken.unfinished : next;
+  }
+
+  #advance(window: ReplayWindow): void {
+    for (const { row } of window.advance().reverse()) this.#endDeferral(row);
+  }
+
+  #endDeferral(row: number): void {
+    if (this.#cursors.readiness[row] === readiness.loading) this.giveBack(row);
+  }
+
+  /** The window of a loading row's group; undefined = its rows are read in any order. */
+  replayWindowOf(row: number, endOf: WindowEnd): ReplayWindow | undefined {
+    const subscription = this.#state.subscriptionOf(row);
+    if (subscription === undefined || this.#cursors.readiness[row] !== readiness.loading) return undefined;
+    // The oldest objects may hold one account's flood.
+    if (subscription.queue.accountSeparator !== '') return undefined;
+    const window = this.#windows.get(subscription.number) ?? new ReplayWindow(endOf);
+    this.#windows.set(subscription.number, window);
+    return window;
+  }
+
+  /** A deferred row counts as ready: a waiting pop moves the window, or asks for its partition. */
+  rowDeferred(row: number): void {
+    const subscription = this.#state.subscriptionOf(row);
+    if (subscription?.isPaused === false) this.#listener.rowReady(subscription, row);
+  }
+
+  /** Files a deferred row at once, for a pop that names its partition. */
+  withdrawDeferred(row: number): void {
+    if (this.#windows.get(this.#cursors.subscription[row])?.withdraw(row)) this.#endDeferral(row);
+  }
+
+  #take(subscription: Subscription): number {
     const line = this.#line(subscription.number);
     line.takenUs = this.nowUs;
     if (subscription.isPaused) return taken.none;
@@ -676,6 +718,7 @@ export class Schedule implements StateObserver {
   subscriptionRemoved(subscription: Subscription): void {
     this.accounts.removeLine(subscription, this.nowUs);
     this.#lines.delete(subscription.number);
+    this.#windows.delete(subscription.number);
     this.rateWaits.forget(subscription);
     const { queue, group } = subscription;
     if (queue.subscription(group) === undefined) this.labelPolls.groupDeleted(queue.tenant, group);
@@ -795,6 +838,7 @@ export class Schedule implements StateObserver {
     this.accounts.remove(queue);
     for (const subscription of queue.subscriptions) {
       this.#lines.delete(subscription.number);
+      this.#windows.delete(subscription.number);
       this.rateWaits.forget(subscription);
     }
     this.#listener.queueRemoved(queue);

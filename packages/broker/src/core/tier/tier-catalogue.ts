@@ -1,4 +1,4 @@
-/** Which objects of the bucket hold the log, and which may be deleted. The bucket is never listed. */
+/** Which objects of the bucket hold the log, and which may be deleted. A broker never lists the bucket. */
 import { assert } from '../assert.ts';
 import type { CutRecord, TierClaimedRecord, TieredRecord, TierRange, TierUploadRecord } from './tier-records.ts';
 
@@ -7,6 +7,8 @@ export interface RetiredObject {
   /** 0 for an unfinished upload. */
   readonly bytes: number;
   readonly sinceUs: number;
+  /** See `TierUploadRecord`. */
+  readonly erasedUs?: number;
 }
 
 interface Ownership {
@@ -88,11 +90,11 @@ export class TierCatalogue {
     this.cuts = [...this.cuts.filter((each) => each < sequence && !removed.includes(each)), sequence];
   }
 
-  reserve({ key, stampUs }: TierUploadRecord): void {
-    this.retired.set(key, { key, bytes: 0, sinceUs: stampUs });
+  reserve({ key, stampUs, erasedUs }: TierUploadRecord): void {
+    this.retired.set(key, { key, bytes: 0, sinceUs: stampUs, ...(erasedUs && { erasedUs }) });
   }
 
-  replace({ ranges, endSequence, stampUs }: TieredRecord): void {
+  replace({ ranges, endSequence, stampUs, erasedUs }: TieredRecord): void {
     const { base } = ranges[0];
     const { end } = ranges[ranges.length - 1];
     const [from, to] = [this.rangesBefore(base), this.rangesBefore(end)];
@@ -100,7 +102,13 @@ export class TierCatalogue {
     assert(edge(from) === base && (edge(to) === end || end > this.end), 'ranges are replaced whole');
     for (const { object } of ranges) assert(object === null || this.retired.delete(object.key), 'a key is reserved');
     for (const { object } of this.ranges.slice(from, to)) {
-      if (object !== null) this.retired.set(object.key, { key: object.key, bytes: object.bytes, sinceUs: stampUs });
+      if (object === null) continue;
+      this.retired.set(object.key, {
+        key: object.key,
+        bytes: object.bytes,
+        sinceUs: stampUs,
+        ...(erasedUs && { erasedUs }),
+      });
     }
     const joined: TierRange[] = [];
     for (const range of [...this.ranges.slice(0, from), ...ranges, ...this.ranges.slice(to)]) {
@@ -110,7 +118,7 @@ export class TierCatalogue {
     }
     this.ranges = joined;
     this.cuts = this.cuts.filter((sequence) => sequence > endSequence);
-    this.erasedUs ||= stampUs;
+    this.erasedUs ||= erasedUs ?? stampUs;
   }
 
   claim({ history, tokens, takesOver, stampUs }: TierClaimedRecord): void {

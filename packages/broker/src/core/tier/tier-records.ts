@@ -11,6 +11,8 @@ export interface CutRecord {
 export interface TierUploadRecord {
   readonly key: string;
   readonly stampUs: number;
+  /** The object holds nothing that was removed before this stamp. Release 0.4 omits and ignores it. */
+  readonly erasedUs?: number;
 }
 
 export interface TierObject {
@@ -39,6 +41,8 @@ export interface TieredRecord {
   /** Of the entry after the last range. */
   readonly endSequence: number;
   readonly stampUs: number;
+  /** As in `TierUploadRecord`, for the objects that are retired, or for the first ones of the catalogue. */
+  readonly erasedUs?: number;
 }
 
 /** Retired objects are gone from the bucket. */

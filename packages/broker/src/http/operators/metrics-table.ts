@@ -166,7 +166,11 @@ export const engineMetrics: Readonly<Record<string, MetricFacts>> = {
   },
   erasureAgeSeconds: {
     kind: 'gauge',
-    meaning: 'Data removed longer ago than this is erased from the disk; 0 = erasure is off.',
+    meaning: 'Data removed longer ago than this is erased from every member, NATS and the bucket; 0 = erasure is off.',
+  },
+  erasureBoundSeconds: {
+    kind: 'gauge',
+    meaning: 'The age from which erasure is overdue: --erase-within-ms, plus --tier-keep-ms with a bucket.',
   },
   tierBudgetBytes: { kind: 'gauge', meaning: "The shard's part of --tier-local-bytes." },
   tierLocalBytes: { kind: 'gauge', meaning: 'Disk use that counts against the budget; the cache counts as full.' },
@@ -218,6 +222,7 @@ export const notSummed: ReadonlySet<string> = new Set([
   'memoryUsedRatio',
   'timersLateSeconds',
   'erasureAgeSeconds',
+  'erasureBoundSeconds',
   'tierUploadLagSeconds',
   'tierFailing',
   'logEpoch',

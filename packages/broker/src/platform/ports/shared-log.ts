@@ -9,6 +9,8 @@ export interface SharedLogEnds {
   readonly last: number;
   /** Bytes of the frames that are kept, about. */
   readonly bytes: number;
+  /** When the oldest frame was stored, in milliseconds since 1970. */
+  readonly firstMs?: number;
 }
 
 export interface SharedLog {

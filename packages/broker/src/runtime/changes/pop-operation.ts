@@ -160,7 +160,12 @@ export class PopOperation extends Waiter implements Operation {
     if (decision.missing.length > 0) {
       // Fetched blocks of partitions that another pop has claimed since are useless.
       if (!claimed) this.facts.forgetBlocksBut(new Set(decision.missing.map(({ pid }) => pid)));
-      this.#session.loader.loadRows(decision.missing, claimed ? null : this, claimed ? null : this.#reply);
+      this.#session.loader.loadRows(
+        decision.missing,
+        claimed ? null : this,
+        claimed ? null : this.#reply,
+        this.partition === null,
+      );
     }
     if (this.wokenFor !== null && (claimed || decision.missing.length > 0)) {
       if (context.schedule.readyCount(this.wokenFor) > 0) this.#session.parkedPops.subscriptionReady(this.wokenFor);

@@ -28,7 +28,10 @@ export function gaugesOf(session: Session): Readonly<Record<string, number>> {
     queuedOperations: turns.queued,
     bytesSinceSnapshot: store.bytesSinceSnapshot(),
     missedRecords: missedRecords(state),
-    erasureAgeSeconds: eraser.ageSeconds && Math.max(eraser.ageSeconds, tiering?.erasureAgeSeconds ?? 0),
+    erasureAgeSeconds:
+      eraser.ageSeconds &&
+      Math.max(eraser.ageSeconds, tiering?.erasureAgeSeconds ?? 0, host.clusterErasureAgeSeconds?.() ?? 0),
+    erasureBoundSeconds: eraser.boundSeconds && (tiering?.erasureBoundSeconds ?? eraser.boundSeconds),
     ...tiering?.gauges(),
     ...housekeeping.counts,
     ...housekeeping.reclaimer.counts,

@@ -16,6 +16,7 @@ import { asError, bucketUnreadable, damageRefusal } from '../reads/failed-read.t
 import { NoRoomForLookups } from '../store/id-finder.ts';
 import { LoadPace } from '../store/load-pace.ts';
 import { FetchedFacts, type Need, StoreDamage, storeLimits } from '../store/store-access.ts';
+import { withinWindow } from '../tier/replay-reads.ts';
 import { forEachAtOnce } from './at-once.ts';
 import type { Operation } from './operations.ts';
 import type { Session } from './session.ts';
@@ -165,10 +166,29 @@ export class Loader {
   /**
    * Reads the next blocks of rows; then gives the rows back and submits `then` again, or refuses it when `reply`, whose
    * answer they are for, has no room for them.
+   *
+   * @param mayDefer the pop takes any partition, so rows whose blocks are in later objects of the bucket can wait
    */
-  loadRows(rows: readonly MissingRow[], then: Operation | null, reply: ReadReply<PopOutcome> | null): void {
+  loadRows(
+    rows: readonly MissingRow[],
+    then: Operation | null,
+    reply: ReadReply<PopOutcome> | null,
+    mayDefer: boolean,
+  ): void {
     if (then !== null) this.#enter(then);
     this.#loadsRunning++;
+    const { access, schedule, store } = this.#session;
+    if (!mayDefer || store.tier === undefined || store.tier.endOfWindow(0) === Number.POSITIVE_INFINITY) {
+      this.#load(rows, then, reply);
+      return;
+    }
+    access.tracked(withinWindow(store.tier, schedule, rows)).then(
+      (admitted) => this.#hasEnded || this.#load(admitted, then, reply),
+      (error: unknown) => this.#hasEnded || this.#failed(asError(error)),
+    );
+  }
+
+  #load(rows: readonly MissingRow[], then: Operation | null, reply: ReadReply<PopOutcome> | null): void {
     const facts = then?.facts ?? new FetchedFacts();
     this.#loadBlocks(rows, facts, reply).then(
       (loaded) => {

@@ -64,6 +64,8 @@ export interface ShardHost {
   servingChanged?(): void;
   /** False while a cluster member could not read the feature's records. Missing: always true. */
   allMembersHave?(feature: Feature): boolean;
+  /** The age of erasure on the other members and in the shared log. */
+  clusterErasureAgeSeconds?(): number;
   /** True while `allMembersHave` is false only because the cluster has just started. Missing: never. */
   awaitsMembers?(): boolean;
   /** True while the disk is over its watermark: pushes are refused. */

@@ -1,7 +1,8 @@
 /** Every member replaces its own files by the heads of the objects that the catalogue lists. */
 import type { TierCatalogue, TierRange } from '../../core/mod.ts';
 import type { StoredSegment } from '../store/store.ts';
-import { areCovered, type TierWork } from './tier-work.ts';
+import type { TierWatcher } from './tier-store.ts';
+import { areCovered, type TierWork, until } from './tier-work.ts';
 
 /** The shortest stretch of the log that begins and ends both with own files and with ranges. */
 export interface Stretch {
@@ -30,7 +31,8 @@ export function needsAdoption({ files, ranges }: Stretch, catalogue: TierCatalog
 }
 
 export async function adoptObjects(work: TierWork): Promise<void> {
-  const { host, tier, catalogue, rewriter, watcher } = work;
+  const { host, steps, tier, catalogue, rewriter } = work;
+  const watcher: TierWatcher = { ...rewriter.watcher, until: (request) => until(steps, request) };
   const due = [...stretchesOf(host.store.segments.sealed(), catalogue)].filter((each) =>
     needsAdoption(each, catalogue),
   );

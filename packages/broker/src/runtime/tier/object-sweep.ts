@@ -47,7 +47,7 @@ export class ObjectSweep {
   readonly #eraseWithinUs: number;
   #sweep: Sweep | null = null;
   #sweptUs = Number.NEGATIVE_INFINITY;
-  /** Start of the last erasure that a lost object kept incomplete. */
+  /** Start of the last erasure, complete or not. */
   #triedUs = 0;
 
   constructor(work: LeaderWork, uploads: Uploads, eraseWithinUs: number) {
@@ -85,8 +85,10 @@ export class ObjectSweep {
       if (isRewritten) return true;
     }
     if (sweep.erases && sweep.isComplete) {
-      await steps.decide(() => leader.context.journal.tierErased({ stampUs: sweep.beganUs }));
-    } else if (sweep.erases) this.#triedUs = sweep.beganUs;
+      const stampUs = Math.min(sweep.beganUs, this.#uploads.erasedUsOf(this.#uploads.pending));
+      await steps.decide(() => leader.context.journal.tierErased({ stampUs }));
+    }
+    if (sweep.erases) this.#triedUs = sweep.beganUs;
     this.#sweptUs = sweep.beganUs;
     this.#sweep = null;
     return false;
@@ -122,10 +124,10 @@ export class ObjectSweep {
     return census;
   }
 
-  async #isDue({ object }: StoredSegment, { deadBytes, pinned }: Census, { erases }: Sweep): Promise<boolean> {
-    if (!erases) return deadBytes >= (object?.blockBytes ?? 0) * deadShareMax;
+  async #isDue(head: StoredSegment, { deadBytes, pinned }: Census, { erases }: Sweep): Promise<boolean> {
+    if (!erases) return deadBytes >= (head.object?.blockBytes ?? 0) * deadShareMax;
     if (deadBytes > 0) return true;
-    const { host, watcher } = this.#work;
+    const { host, rewriter, watcher } = this.#work;
     const { state, index } = host.store;
     for (const { pid, from, to } of pinned) {
       for (let offset = from; offset < to; ) {
@@ -135,7 +137,7 @@ export class ObjectSweep {
         offset = place.firstOffset + place.count;
       }
     }
-    return false;
+    return (await rewriter.deadLinks.areIn(head, watcher.until)) === true;
   }
 
   /** The files from a head on to the last small head, if there are enough. Local blocks end them. */
@@ -158,7 +160,7 @@ export class ObjectSweep {
     for (const file of group) {
       if (file.object === null || !(await this.#census(file)).hasLive) continue;
       if (!(await rewriter.hasRoomFor(2 * file.object.blockBytes))) return false;
-      await tier.download(file.base, watcher).finally(() => this.#work.replaced([file]));
+      if (!(await tier.download(file.base, watcher).finally(() => this.#work.replaced([file])))) return false;
     }
     const last = group[group.length - 1];
     const files = host.store.segments.sealed().filter(({ base }) => base >= group[0].base && base < last.end);

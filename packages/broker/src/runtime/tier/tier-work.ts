@@ -42,3 +42,23 @@ export function areCovered({ host, tier }: TierWork, files: readonly StoredSegme
   if (log.tail - coveredAddress > newestBytes) host.requestSnapshot();
   return false;
 }
+
+const pollMs = 10;
+
+/** Polls, so that a stop or a hand-over does not wait for the bucket. `meanwhile` runs between the polls. */
+export async function until<Result>(
+  steps: Steps,
+  request: Promise<Result>,
+  meanwhile?: () => Promise<void>,
+): Promise<Result> {
+  let isOver = false;
+  const over = (): void => {
+    isOver = true;
+  };
+  request.then(over, over);
+  while (!isOver) {
+    await steps.wait(pollMs);
+    await meanwhile?.();
+  }
+  return request;
+}

@@ -1,18 +1,20 @@
 /**
- * Keeps a shard within its disk budget by moving old blocks to a bucket: see docs/internals/tiering.md. It runs between
- * the reclaimer's other work, so only one pack is written at a time.
+ * Keeps a shard within its disk budget by moving old blocks to a bucket: see docs/internals/tiering.md. It alternates
+ * with the reclaimer's other work, so only one pack is written at a time. That work also runs during slow transfers.
  */
 import type { TierReport } from '../../engine/mod.ts';
 import { ObjectStoreError } from '../../platform/ports/mod.ts';
 import type { StoredSegment } from '../store/store.ts';
 import { StoreDamage } from '../store/store-access.ts';
+import { erasureBoundUs } from '../upkeep/eraser.ts';
 import type { Rewriter, Steps } from '../upkeep/rewriter.ts';
 import { Interrupted } from '../upkeep/upkeep-steps.ts';
 import { adoptObjects } from './adoption.ts';
 import { ObjectSweep } from './object-sweep.ts';
 import { Ownership } from './ownership.ts';
+import { RetiredObjects } from './retired-objects.ts';
 import type { TierStore } from './tier-store.ts';
-import type { LeaderWork, TierHost, TierLeader, TierWork } from './tier-work.ts';
+import { type LeaderWork, type TierHost, type TierLeader, type TierWork, until } from './tier-work.ts';
 import { Uploads } from './uploads.ts';
 
 export interface TieringParts {
@@ -23,6 +25,8 @@ export interface TieringParts {
   readonly leader: TierLeader | null;
   readonly eraseWithinUs: number;
   replaced(files: readonly StoredSegment[]): void;
+  /** Packs and erases local files. Rejects only when the broker stops. */
+  compact(): Promise<void>;
 }
 
 interface Leading {
@@ -30,6 +34,7 @@ interface Leading {
   readonly ownership: Ownership;
   readonly uploads: Uploads;
   readonly sweep: ObjectSweep;
+  readonly retired: RetiredObjects;
 }
 
 type ObjectCounts = Pick<TierReport, 'remoteBytes' | 'objects' | 'inheritedObjects'>;
@@ -42,8 +47,8 @@ const headroomCuts = 2;
 /** Time after which a pass starts no further upload or rewrite, so that local packing gets its turn. */
 const passUs = 20_000_000;
 const retryUs = { min: 2_000_000, max: 120_000_000 } as const;
-const deletesPerPass = 256;
-const pollMs = 10;
+/** Longest wait of local work for a transfer. */
+const compactEveryUs = 5_000_000;
 const recountUs = 1_000_000;
 
 const failureOf: Readonly<Record<Job, string>> = {
@@ -64,28 +69,51 @@ export class Tiering {
   #dueSinceUs = 0;
   readonly #eraseWithinUs: number;
   #isErasureOverdue = false;
+  #compactedUs = 0;
 
-  constructor(tier: TierStore, { host, steps, rewriter, leader, eraseWithinUs, replaced }: TieringParts) {
+  constructor(tier: TierStore, { host, steps, rewriter, leader, eraseWithinUs, replaced, compact }: TieringParts) {
     const cutBytes = Math.min(tier.options.localBytes * cutLimits.share, cutLimits.bytesMax);
-    const watcher = { ...rewriter.watcher, until: <Result>(request: Promise<Result>) => until(steps, request) };
+    const meanwhile = async (): Promise<void> => {
+      if (host.clock.nowUs() - this.#compactedUs < compactEveryUs) return;
+      await compact();
+      this.#compactedUs = host.clock.nowUs();
+    };
+    const watcher = {
+      ...rewriter.watcher,
+      until: <Result>(request: Promise<Result>) => until(steps, request, meanwhile),
+    };
     this.#work = { host, steps, tier, catalogue: host.store.state.tier, rewriter, watcher, cutBytes, replaced };
     this.#eraseWithinUs = eraseWithinUs;
     if (leader === null) return;
     const work = { ...this.#work, leader };
     const uploads = new Uploads(work);
     const sweep = new ObjectSweep(work, uploads, eraseWithinUs);
-    this.#leading = { work, uploads, sweep, ownership: new Ownership(work) };
+    const ownership = new Ownership(work);
+    this.#leading = { work, uploads, sweep, ownership, retired: new RetiredObjects(work, ownership, uploads) };
   }
 
   /** What an operator must know; '' = nothing. */
   get problem(): string {
-    return this.#work.tier.bucket.problem || [...this.#failures.values()].map(({ text }) => text).join('; ');
+    const { bucket } = this.#work.tier;
+    const failures = [...this.#failures.values()].map(({ text }) => text);
+    const jobs = bucket.faultOf('get') || bucket.faultOf('put') ? [] : [...failures, this.#leading?.retired.problem];
+    return [bucket.problem, ...jobs].filter(Boolean).join('; ');
   }
 
-  /** Seconds since the last complete erasure of the bucket began. */
+  /** No object holds data that was removed longer ago, whether it is live or retired. */
   get erasureAgeSeconds(): number {
     const { host, catalogue } = this.#work;
-    return catalogue.erasedUs === 0 ? 0 : Math.max(0, host.clock.nowUs() - catalogue.erasedUs) / 1_000_000;
+    const nowUs = host.clock.nowUs();
+    let oldestUs = catalogue.erasedUs || nowUs;
+    for (const { sinceUs, erasedUs = sinceUs - this.#eraseWithinUs } of catalogue.retired.values()) {
+      oldestUs = Math.min(oldestUs, erasedUs);
+    }
+    return Math.max(0, nowUs - oldestUs) / 1_000_000;
+  }
+
+  /** The age that erasure from the bucket stays below. */
+  get erasureBoundSeconds(): number {
+    return (erasureBoundUs(this.#eraseWithinUs) + this.#work.tier.options.keepUs) / 1_000_000;
   }
 
   /** Cheap enough for every request that looks at the cluster's members. */
@@ -126,7 +154,7 @@ export class Tiering {
 
   /** True when the upload of a range has got as far as this address, and must go on from there. */
   continuesAt(address: number): boolean {
-    return this.#leading?.uploads.pending.at(-1)?.end === address;
+    return this.#leading?.uploads.endsAt(address) === true;
   }
 
   /** Does not wait for `pass`, which may take minutes. */
@@ -136,12 +164,12 @@ export class Tiering {
 
   async pass(): Promise<void> {
     const { host, tier, catalogue } = this.#work;
+    this.#compactedUs = host.clock.nowUs();
     const adopt = (): Promise<void> => this.#attempt('adopt', () => adoptObjects(this.#work));
     await adopt();
     if (this.#leading === null) return;
     await this.#measure();
-    const leading = this.#leading;
-    const { work, ownership, uploads, sweep } = leading;
+    const { work, ownership, uploads, sweep, retired } = this.#leading;
     if (!work.leader.mayTier()) return;
     const repeat = (job: Job, step: () => Promise<boolean>): Promise<void> =>
       this.#attempt(job, async () => {
@@ -160,11 +188,14 @@ export class Tiering {
       if (catalogue.ranges.length > 0) await ownership.confirm();
       return sweep.step();
     });
-    await this.#attempt('delete', () => this.#deleteRetired(leading));
-    const isOverdue = this.#eraseWithinUs > 0 && this.erasureAgeSeconds * 1_000_000 > this.#eraseWithinUs;
+    await this.#attempt('delete', () => retired.deleteDue());
+    const isOverdue = this.#eraseWithinUs > 0 && this.erasureAgeSeconds > this.erasureBoundSeconds;
     if (isOverdue && !this.#isErasureOverdue) {
-      const cause = this.problem || 'a pass is running; a lost object would hold it up';
-      host.log('warn', `removed data has not been erased from the bucket within --erase-within-ms: ${cause}`);
+      const cause = this.problem || 'a pass is running; a lost or inherited object would hold it up';
+      host.log(
+        'warn',
+        `removed data has not been erased from the bucket within --erase-within-ms and --tier-keep-ms: ${cause}`,
+      );
     }
     this.#isErasureOverdue = isOverdue;
   }
@@ -180,25 +211,6 @@ export class Tiering {
     this.#dueSinceUs = this.#excessBytes === 0 ? 0 : this.#dueSinceUs || host.clock.nowUs();
   }
 
-  async #deleteRetired({ work, ownership, uploads }: Leading): Promise<void> {
-    const { host, tier, catalogue, steps, leader, watcher } = work;
-    const retiredBeforeUs = host.clock.nowUs() - tier.options.keepUs;
-    const due = [...catalogue.retired.values()].filter(
-      (object) => object.sinceUs <= retiredBeforeUs && catalogue.owns(object.key) && !uploads.holds(object),
-    );
-    // This leader awaits each of its records, so all that retired these objects are durable.
-    if (due.length === 0 || tier.bucket.faultOf('get') !== undefined || !(await ownership.mayDelete())) return;
-    const keys: string[] = [];
-    try {
-      for (const { key } of due.slice(0, deletesPerPass)) {
-        await watcher.until(tier.bucket.delete(key));
-        keys.push(key);
-      }
-    } finally {
-      if (keys.length > 0) await steps.decide(() => leader.context.journal.tierDeleted({ keys }));
-    }
-  }
-
   /** A job that fails is tried again with backoff, and holds up no other. */
   async #attempt(job: Job, work: () => Promise<void>): Promise<void> {
     const { host, steps, tier } = this.#work;
@@ -211,7 +223,8 @@ export class Tiering {
       if (steps.isStopped() || error instanceof Interrupted) throw error;
       const hint = error instanceof StoreDamage ? '; see `lanemq repair`' : '';
       const text = `${failureOf[job]}: ${(error as Error).message}${hint}`;
-      const isReported = error instanceof ObjectStoreError && tier.bucket.problem !== '';
+      const isReported =
+        error instanceof ObjectStoreError && (tier.bucket.faultOf('get') ?? tier.bucket.faultOf('put'));
       if (last === undefined && !isReported) host.log('error', text);
       const delayUs = Math.min(2 * (last?.delayUs ?? retryUs.min / 2), retryUs.max);
       this.#failures.set(job, { text, delayUs, retryAtUs: host.clock.nowUs() + delayUs });
@@ -226,15 +239,4 @@ function bytesOf(objects: readonly { readonly bytes: number }[]): number {
 function objectCounts(catalogue: TierWork['catalogue']): ObjectCounts {
   const objects = catalogue.ranges.flatMap(({ object }) => object ?? []);
   return { remoteBytes: bytesOf(objects), objects: objects.length, inheritedObjects: catalogue.inheritedCount };
-}
-
-/** Polls, so that a stop or a hand-over does not wait for the bucket. */
-async function until<Result>(steps: Steps, request: Promise<Result>): Promise<Result> {
-  let isOver = false;
-  const over = (): void => {
-    isOver = true;
-  };
-  request.then(over, over);
-  while (!isOver) await steps.wait(pollMs);
-  return request;
 }

@@ -33,6 +33,8 @@ export class Uploads {
   pending: TierRange[] = [];
   readonly #work: LeaderWork;
   #failedUs = Number.NEGATIVE_INFINITY;
+  /** End of the range that is being uploaded; 0 = none is. */
+  #runningEnd = 0;
 
   constructor(work: LeaderWork) {
     this.#work = work;
@@ -42,6 +44,18 @@ export class Uploads {
   holds({ key, bytes }: RetiredObject): boolean {
     const mayArrive = bytes === 0 && this.#work.host.clock.nowUs() - this.#failedUs < lateUs;
     return mayArrive || this.pending.some(({ object }) => object?.key === key);
+  }
+
+  /** True when an upload ends at this address, so that no pack may span it. */
+  endsAt(address: number): boolean {
+    return address === this.#runningEnd || address === this.pending.at(-1)?.end;
+  }
+
+  /** Uploaded objects that are not committed yet hold nothing that was removed before this stamp. */
+  erasedUsOf(ranges: readonly TierRange[]): number {
+    const { host, catalogue } = this.#work;
+    const reserved = ranges.flatMap(({ object }) => catalogue.retired.get(object?.key ?? '')?.erasedUs ?? []);
+    return Math.min(host.clock.nowUs(), ...reserved);
   }
 
   /** Logs a cut if one is due, and removes those around which too little is left for an object. */
@@ -112,6 +126,8 @@ export class Uploads {
   /** Uploads the live blocks of neighbouring files, of which heads count as empty. Null = not possible now. */
   async upload(files: readonly StoredSegment[]): Promise<TierRange | null> {
     const { host, tier, catalogue, rewriter, steps, leader, watcher } = this.#work;
+    const erasedUs = host.clock.nowUs();
+    for (const file of files) if (file.object === null && (await rewriter.deadLinks.areIn(file)) === null) return null;
     const plan = await rewriter.plan(files, { blocks: true, values: false });
     if (plan === null) return null;
     const [{ base, firstSequence }] = files;
@@ -119,13 +135,16 @@ export class Uploads {
     if (plan.blockBytes === 0) return { base, end, firstSequence, object: null };
     const name = [base, end].map((address) => address.toString(16).padStart(16, '0')).join('-');
     const key = `${catalogue.ownership.history}/${host.store.state.identity.shard}/${name}-${tier.drawName()}.pack`;
-    await steps.decide(() => leader.context.journal.tierUpload({ key, stampUs: leader.context.nowUs }));
+    await steps.decide(() => leader.context.journal.tierUpload({ key, stampUs: leader.context.nowUs, erasedUs }));
     const inputs = plan.inputs.filter(({ blocks }) => blocks.length > 0);
+    this.#runningEnd = end;
     try {
       return { base, end, firstSequence, object: await tier.upload({ ...plan, inputs }, key, watcher) };
     } catch (error) {
       this.#failedUs = host.clock.nowUs();
       throw error;
+    } finally {
+      this.#runningEnd = 0;
     }
   }
 
@@ -135,7 +154,8 @@ export class Uploads {
     let isLogged = false;
     await steps.decide(() => {
       isLogged = catalogue.isBoundary(end, endSequence) || (!leader.hasFollowers && end > catalogue.end);
-      if (isLogged) leader.context.journal.tiered({ ranges, endSequence, stampUs: leader.context.nowUs });
+      const erasedUs = catalogue.erasedUs || this.erasedUsOf(ranges);
+      if (isLogged) leader.context.journal.tiered({ ranges, endSequence, stampUs: leader.context.nowUs, erasedUs });
     });
     return isLogged;
   }

@@ -6,8 +6,9 @@
  * Sealing and snapshots take new log entries. A leader writes empty ones when it needs them, and in a cluster at regular
  * intervals, since followers erase by their own clocks and cannot write.
  */
-import type { BrokerState } from '../../core/mod.ts';
+import { limits } from '@lanemq/protocol';
 import type { ErasureNote, StoredSegment } from '../store/store.ts';
+import { deletionsOf } from './dead-links.ts';
 import type { RewriterHost } from './rewriter.ts';
 
 /** What only a leader can do. Each resolves when its record is durable. */
@@ -32,6 +33,11 @@ const afterDeletionUs = 3600 * 1_000_000;
 const ticksPerPeriod = 32;
 const tickUsMax = 60 * 1_000_000;
 
+/** The age from which erasure is overdue. A shorter period was reported at the start. */
+export function erasureBoundUs(withinUs: number): number {
+  return withinUs && Math.max(withinUs, limits.erasurePeriodMsMin * 1000);
+}
+
 interface Pass extends ErasureNote {
   /** All removals that the pass erases were logged before this address. */
   readonly tail: number;
@@ -55,9 +61,13 @@ export class Eraser {
     this.#records = records;
   }
 
-  /** Seconds since the last complete pass began; 0 when erasure is off. */
+  /** Seconds since the last complete pass began; 0 when erasure is off, and until the first step. */
   get ageSeconds(): number {
     return this.#note === null ? 0 : Math.max(0, this.#host.clock.nowUs() - this.#note.beganUs) / 1_000_000;
+  }
+
+  get boundSeconds(): number {
+    return erasureBoundUs(this.#withinUs) / 1_000_000;
   }
 
   /** Does what is possible without waiting. Called every few seconds. */
@@ -68,7 +78,7 @@ export class Eraser {
     const note = this.#note ?? (await this.#readNote());
     const nowUs = clock.nowUs();
     const ageUs = nowUs - note.beganUs;
-    if (ageUs > this.#withinUs) this.#warn();
+    if (ageUs > erasureBoundUs(this.#withinUs)) this.#warn();
     if (!this.#host.maySort()) return;
     this.#tickedUs ||= nowUs;
     if (this.#records?.hasFollowers && nowUs - this.#tickedUs >= Math.min(this.#withinUs / ticksPerPeriod, tickUsMax)) {
@@ -129,11 +139,4 @@ export class Eraser {
       : 'it waits until all cluster members run a release that reads sorted packs';
     this.#host.log('warn', `removed data has not been erased within --erase-within-ms: ${cause}`);
   }
-}
-
-/** A number that changes whenever a partition, queue or tenant is deleted: numbers given out, less those in use. */
-function deletionsOf({ nextPid, nextQueueNumber, queueByNumber, tenants }: BrokerState): number {
-  let deletions = nextPid + nextQueueNumber - queueByNumber.size + tenants.nextNumber - tenants.count;
-  for (const { slotCount } of queueByNumber.values()) deletions -= slotCount;
-  return deletions;
 }

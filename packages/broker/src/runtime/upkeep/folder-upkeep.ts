@@ -64,6 +64,10 @@ export class FolderUpkeep {
     this.#running = this.#run();
   }
 
+  get erasureAgeSeconds(): number {
+    return this.#reclaimer.eraser.ageSeconds;
+  }
+
   /** Called between two entries. */
   applied(): void {
     this.#snapshots.consider();

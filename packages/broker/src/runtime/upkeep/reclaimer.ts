@@ -19,6 +19,7 @@ import { Tiering } from '../tier/tiering.ts';
 import { Eraser, type ErasureRecords } from './eraser.ts';
 import { mergeGroups } from './merge-groups.ts';
 import { type ReclaimCounts, Rewriter, type RewriterHost, type Steps, valueRowsPerStep } from './rewriter.ts';
+import { Interrupted } from './upkeep-steps.ts';
 
 export interface ReclaimerHost extends RewriterHost {
   /** See `SnapshotKeeper.request`. */
@@ -89,7 +90,12 @@ export class Reclaimer {
     this.eraser = new Eraser(host, options.eraseWithinUs, records);
     const { tier } = host.store;
     const replaced = (files: readonly StoredSegment[]): void => this.#forget(files);
-    const parts = { host, steps, rewriter: this.#rewriter, leader: records, replaced };
+    const compact = (): Promise<void> =>
+      this.#compact().catch((error: Error) => {
+        if (error instanceof Interrupted || steps.isStopped()) throw error;
+        host.log('error', `log compaction was interrupted: ${error.message}`);
+      });
+    const parts = { host, steps, rewriter: this.#rewriter, leader: records, replaced, compact };
     this.tiering = tier === undefined ? null : new Tiering(tier, { ...parts, eraseWithinUs: options.eraseWithinUs });
   }
 
@@ -97,13 +103,18 @@ export class Reclaimer {
     return this.#rewriter.counts;
   }
 
-  async pass(): Promise<void> {
+  pass(): Promise<void> {
+    return this.#compact(() => this.tiering?.pass());
+  }
+
+  /** @param moveToBucket runs once garbage is gone, and before files are sorted that it might move */
+  async #compact(moveToBucket?: () => Promise<void> | undefined): Promise<void> {
     const { store } = this.#host;
     await store.segments.expireIds();
     this.#waitingBytes = 0;
     const packedBefore = this.counts.reclaimedSegments;
     await this.#search();
-    if (this.tiering !== null) await this.tiering.pass();
+    await moveToBucket?.();
     await this.eraser.step((segments) => this.#purge(segments));
     const unsortedBytes = await this.#sort();
     await this.#merge();
@@ -320,8 +331,11 @@ export class Reclaimer {
     for (const segment of left) {
       if (this.counts.packedBytes >= bytesEnd) break;
       const { base, isPacked, storedBytes } = segment;
+      const hasDeadLinks = await this.#rewriter.hasDeadLinks(segment);
+      if (hasDeadLinks === null || this.#isDamaged(segment)) continue;
       const isClean =
         isPacked &&
+        !hasDeadLinks &&
         (storedBytes === 0 || ((await this.#scan(segment)) ?? 0) + this.#valueBytesOf(base) === storedBytes);
       if (isClean || (await this.#rewrite([segment]))) clean.push(segment);
     }

@@ -190,7 +190,9 @@ export async function restoreBackup(
       heads += await countHeads(disk);
     }
     if (takesOver) {
-      watcher.warn(`objects that the original uploaded after ${beganAt} are unknown to it: delete them yourself`);
+      watcher.warn(
+        `objects that the original uploaded after ${beganAt} are unknown to it: delete them with \`lanemq orphans\``,
+      );
     }
     if (tokens !== undefined) await ledgers.restore(copy.location, tokens);
     return heads === 0 ? facts : { ...facts, objects: heads };

@@ -7,11 +7,18 @@ import {
   type Random,
   type Scheduler,
 } from '../../platform/ports/mod.ts';
-import { type PackPlan, StoreDamage, type TierOptions, type TierStore, type TierWatcher } from '../../runtime/mod.ts';
+import {
+  type ObjectRun,
+  type PackPlan,
+  StoreDamage,
+  type TierOptions,
+  type TierStore,
+  type TierWatcher,
+} from '../../runtime/mod.ts';
 import { areFrames } from '../packs/frames.ts';
 import { indexPosition, readObjectFacts } from '../packs/run-index.ts';
 import { LogDamage } from '../segments/log-damage.ts';
-import { packTemporaryPath, readPackFacts } from '../segments/pack-format.ts';
+import { packTemporaryPath, readPackFacts, transferPath } from '../segments/pack-format.ts';
 import { segmentFolder } from '../segments/segment-format.ts';
 import { snapshotFolder } from '../snapshot-file.ts';
 import { Bucket, fileOf } from '../tier/bucket.ts';
@@ -34,8 +41,8 @@ type TierHost = Pick<PackerParts, 'disk' | 'checksum' | 'compression' | 'state' 
   reserveBytes(): number;
 };
 
-/** The part of the budget that caches objects. */
-const cacheShare = 1 / 8;
+/** The part of the budget that caches objects. A small budget gives more, so that two objects fit. */
+const cacheLimits = { share: 1 / 8, smallShare: 1 / 4, smallBytes: 1024 ** 3 } as const;
 const markBytes = 16;
 /** Most bytes of one request for a run index. */
 const getBytes = 4 * 1024 * 1024;
@@ -45,6 +52,7 @@ export class FolderTier implements TierStore {
   readonly bucket: Bucket;
   readonly cache: ObjectCache;
   readonly #host: TierHost;
+  readonly #cacheBytes: number;
   /** Of the files that never change, by path. */
   #sizes = new Map<string, number>();
 
@@ -52,11 +60,13 @@ export class FolderTier implements TierStore {
     const { scheduler, random, state, say: log } = host;
     this.options = options;
     this.#host = host;
+    const { share, smallShare, smallBytes } = cacheLimits;
+    this.#cacheBytes = Math.max(options.localBytes * share, Math.min(options.localBytes * smallShare, smallBytes));
     this.bucket = new Bucket({ objects, scheduler, checkKey: `check-${drawName(random)}`, log });
     this.cache = new ObjectCache({
       ...host,
       bucket: this.bucket,
-      cacheBytes: options.localBytes * cacheShare,
+      cacheBytes: this.#cacheBytes,
       isLive: (key) => state.tier.isLive(key),
     });
   }
@@ -68,7 +78,7 @@ export class FolderTier implements TierStore {
   async localBytes(): Promise<number> {
     const { disk } = this.#host;
     const sizes = new Map<string, number>();
-    let sum = this.options.localBytes * cacheShare + this.#host.reserveBytes() + (await this.#sizeOf('series'));
+    let sum = this.#cacheBytes + this.#host.reserveBytes() + (await this.#sizeOf('series'));
     for (const folder of [segmentFolder, snapshotFolder]) {
       for (const name of await disk.list(folder)) {
         const path = `${folder}/${name}`;
@@ -104,7 +114,8 @@ export class FolderTier implements TierStore {
     const { inputs, judgedAfter } = plan;
     const facts = packer.factsOf(inputs[0].base, inputs[inputs.length - 1].end, judgedAfter);
     await packer.write({ ...plan, facts, objectKey: key }, watcher);
-    const file = await disk.open(packTemporaryPath, 'read');
+    await disk.rename(packTemporaryPath, transferPath);
+    const file = await disk.open(transferPath, 'read');
     try {
       const { sorted, blockBytes } = await readPackFacts(file, facts, checksum);
       if (sorted === null) throw new Error('an object has no blocks');
@@ -114,7 +125,7 @@ export class FolderTier implements TierStore {
       return object;
     } finally {
       await file.close();
-      await disk.remove(packTemporaryPath);
+      await disk.remove(transferPath);
     }
   }
 
@@ -138,17 +149,34 @@ export class FolderTier implements TierStore {
     await packer.replace(outputs, watcher);
   }
 
-  async download(base: number, watcher: TierWatcher): Promise<void> {
+  async download(base: number, watcher: TierWatcher): Promise<boolean> {
+    const { disk } = this.#host;
     const packer = this.#host.packer();
     const head = packer.heads.get(base) as Head;
     const facts = packer.factsOf(base, head.pack.end, 0);
     const get: ObjectStore['get'] = (...request) => watcher.until(this.bucket.get(...request));
-    const write = (): Promise<void> =>
-      downloadPack(this.#host.disk, { get }, head, facts, this.#host).catch((error: unknown) => {
-        throw error instanceof LogDamage ? new StoreDamage(error.message) : error;
-      });
-    await packer.replace([{ facts, write }], watcher);
+    try {
+      await downloadPack(disk, { get }, head, facts, this.#host, transferPath);
+      if (packer.heads.get(base) !== head) return false;
+      await packer.replace([{ facts, write: () => disk.rename(transferPath, packTemporaryPath) }], watcher);
+      return true;
+    } catch (error) {
+      throw error instanceof LogDamage ? new StoreDamage(error.message) : error;
+    } finally {
+      await disk.remove(transferPath).catch(() => undefined);
+    }
   }
+
+  /** The read that follows reports a damaged head. */
+  findRun(pid: number, offset: number): Promise<ObjectRun | null> {
+    return this.#host
+      .packer()
+      .objects.find(pid, offset)
+      .catch(() => null);
+  }
+
+  /** Half of the cache is left to partitions that are slower, and to other groups. */
+  readonly endOfWindow = (base: number): number => this.#host.packer().objects.endOfWindow(base, this.#cacheBytes / 2);
 
   async readMark(key: string): Promise<string | null> {
     const bytes = new Uint8Array(markBytes);
@@ -156,7 +184,9 @@ export class FolderTier implements TierStore {
       await this.bucket.get(key, bytes, 0);
       return String.fromCharCode(...bytes);
     } catch (error) {
-      if (error instanceof ObjectStoreError && error.fault === 'missing') return null;
+      if (!(error instanceof ObjectStoreError)) throw error;
+      const hidesAbsence = error.fault === 'refused' && this.bucket.faultOf('list') !== undefined;
+      if (error.fault === 'missing' || hidesAbsence) return null;
       throw error;
     }
   }

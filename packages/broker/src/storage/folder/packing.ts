@@ -31,6 +31,7 @@ import { segmentFolder } from '../segments/segment-format.ts';
 import { segmentsAmong } from '../segments/segment-list.ts';
 import { type Head, readHead } from '../tier/head.ts';
 import type { ObjectCache } from '../tier/object-cache.ts';
+import { ObjectFinder } from '../tier/object-finder.ts';
 import { TieredPack } from '../tier/tiered-pack.ts';
 import type { IndexQueue } from './segment-indexes.ts';
 
@@ -67,6 +68,7 @@ class NoBucket extends Error {
 export class SegmentPacker {
   /** By base. */
   readonly heads = new Map<LogAddress, Head>();
+  readonly objects = new ObjectFinder();
   readonly #parts: PackerParts;
   /** Paths of packs that are not in use, but that the next start might prefer to their inputs, in order of address. */
   #strays: string[] = [];
@@ -138,6 +140,7 @@ export class SegmentPacker {
     }
     const oldKeys = old.flatMap((segment) => this.heads.get(segment.base)?.key ?? []);
     for (const segment of old) this.heads.delete(segment.base);
+    this.objects.remove(base, end);
     try {
       await index.usePack(base, end, ...packs.map(([pack, head]) => this.#mount(pack, head)));
     } finally {
@@ -200,6 +203,8 @@ export class SegmentPacker {
     const blocks: SortedPack = new SortedPack(pack, facts, address, remote ?? local);
     if (head === null) return blocks;
     this.heads.set(pack.base, head);
-    return new TieredPack(new SortedPack(pack, head.runs, 0, local), blocks);
+    const runs = new SortedPack(pack, head.runs, 0, local);
+    this.objects.add({ runs, bytes: indexPosition(facts) });
+    return new TieredPack(runs, blocks);
   }
 }

@@ -1,5 +1,5 @@
 /** Merges the live data of neighbouring segments and packs into the temporary pack, and reads that back. Runs in the worker. */
-import { createHasher, type Hasher } from '../../codec/mod.ts';
+import { blankLinks, createHasher, type Hasher } from '../../codec/mod.ts';
 import {
   type Compression,
   type Disk,
@@ -49,7 +49,12 @@ export async function writePack(disk: Disk, compression: Compression, job: PackJ
     for (const input of job.inputs) inputs.push(await openInput(open, input, codec));
     await copyValues(inputs, job.values, writer, codec.checksum, pause);
     const sorted = await SortedWriter.begin(writer, codec, job.objectKey);
-    await mergeBlocks(inputs, sorted, pause);
+    const { deletedOrigins = new Set() } = job;
+    const add: SortedWriter['add'] = (queue, bytes, view, at) => {
+      if (deletedOrigins.size > 0) blankLinks(bytes, view, at, deletedOrigins, codec.checksum);
+      sorted.add(queue, bytes, view, at);
+    };
+    await mergeBlocks(inputs, { add, flush: () => sorted.flush() }, pause);
     await writer.seal(job.facts, await sorted.end(), job.runIndex);
     await readBack(await open(packTemporaryPath), job, sorted.contentChecksums, codec, pause);
   } catch (error) {
@@ -118,7 +123,11 @@ interface Cursor {
 }
 
 /** Copies partition by partition. A partition's offsets rise from input to input, so the first input wins a tie. */
-async function mergeBlocks(inputs: readonly Input[], writer: SortedWriter, pause: Pause): Promise<void> {
+async function mergeBlocks(
+  inputs: readonly Input[],
+  writer: Pick<SortedWriter, 'add' | 'flush'>,
+  pause: Pause,
+): Promise<void> {
   const cursors: Cursor[] = [];
   for (const { batches } of inputs) {
     const first = await batches.next();

@@ -127,6 +127,9 @@ export function packNameOf(name: string): PackName | undefined {
 
 /** Temporary path of a packed segment until it gets its name. Worthless after a crash. */
 export const packTemporaryPath = `${segmentFolder}/pack.tmp`;
+export const cacheFolder = 'tier-cache';
+/** A pack on its way to or from the bucket, while others are written. */
+export const transferPath = `${cacheFolder}/transfer`;
 
 /** Reads and checks the header of the file with this name. Returns the problem as a text. */
 export function readPackHeader(bytes: Uint8Array, name: PackName, checksum: Checksum): PackFacts | string {
@@ -384,17 +387,19 @@ export class PackWriter {
   #blockBytes = 0;
   #liveBytes = 0;
   #syncedPosition = 0;
+  readonly #path: string;
   /** The directory, once the runs have ended. */
   #written: { readonly bytes: Uint8Array; readonly position: number } | null = null;
 
-  private constructor(disk: Disk, file: DiskFile, checksum: Checksum) {
+  private constructor(disk: Disk, path: string, file: DiskFile, checksum: Checksum) {
     this.#disk = disk;
+    this.#path = path;
     this.#file = file;
     this.#checksum = checksum;
   }
 
-  static async begin(disk: Disk, checksum: Checksum): Promise<PackWriter> {
-    return new PackWriter(disk, await disk.open(packTemporaryPath, 'create'), checksum);
+  static async begin(disk: Disk, checksum: Checksum, path = packTemporaryPath): Promise<PackWriter> {
+    return new PackWriter(disk, path, await disk.open(path, 'create'), checksum);
   }
 
   async add(address: LogAddress, bytes: Uint8Array, kind: RunKind): Promise<void> {
@@ -465,7 +470,7 @@ export class PackWriter {
   /** Resolves when the file is on disk under its name. */
   async finish(facts: GivenPackFacts, sorted: Parameters<PackWriter['seal']>[1] = null): Promise<PackFacts> {
     const written = await this.seal(facts, sorted);
-    await this.#disk.rename(packTemporaryPath, packPath(facts));
+    await this.#disk.rename(this.#path, packPath(facts));
     await this.#disk.syncFolder(segmentFolder);
     return written;
   }
@@ -473,7 +478,7 @@ export class PackWriter {
   /** Removes the temporary file. */
   async abandon(): Promise<void> {
     await this.#file.close().catch(() => undefined);
-    await this.#disk.remove(packTemporaryPath).catch(() => undefined);
+    await this.#disk.remove(this.#path).catch(() => undefined);
   }
 
   #header(facts: PackFacts): Uint8Array {

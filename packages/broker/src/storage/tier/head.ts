@@ -73,8 +73,9 @@ export async function downloadPack(
   head: Head,
   { base, end, judgedAfter, firstSequence, epoch, idsStampUs }: GivenPackFacts,
   codec: FrameCodec,
+  path?: string,
 ): Promise<void> {
-  const writer = await PackWriter.begin(disk, codec.checksum);
+  const writer = await PackWriter.begin(disk, codec.checksum, path);
   try {
     const file = await disk.open(packPath(head.pack), 'read');
     await copyValues(file, head.pack, writer, codec).finally(() => file.close());

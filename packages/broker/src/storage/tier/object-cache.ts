@@ -6,9 +6,8 @@ import { Room } from '../../platform/base/room.ts';
 import { type Clock, type Disk, ObjectStoreError, type Scheduler } from '../../platform/ports/mod.ts';
 import { areFrames } from '../packs/frames.ts';
 import type { Checksum } from '../segments/log-checksum.ts';
+import { cacheFolder } from '../segments/pack-format.ts';
 import type { Bucket } from './bucket.ts';
-
-export const cacheFolder = 'tier-cache';
 
 export interface CacheHost {
   readonly disk: Disk;
@@ -31,6 +30,7 @@ interface Page {
   readonly id: string;
   readonly key: string;
   readonly path: string;
+  readonly length: number;
   /** The page before it was cached when it was requested. */
   readonly isSequential: boolean;
   /** Null once the page is in its file. */
@@ -38,20 +38,24 @@ interface Page {
 }
 
 /** A sweep needs a page or two for each object that it spans, so a small cache has smaller pages. */
-const pageLimits = { bytesMin: 128 * 1024, bytesMax: 1024 * 1024, count: 256 } as const;
+const pageLimits = { bytesMin: 256 * 1024, bytesMax: 1024 * 1024, count: 256 } as const;
 /** With fewer pages than this for each cached object, only the last quarter of a page starts a read-ahead. */
 const roomyPagesPerObject = 3;
 const requestsMax = 16;
 const patienceMs = 3000;
-/** An object that was refused or missing is not asked for again for this long. */
+/** So many overdue objects, without a response in between, are taken for an outage. */
+const silentObjectsMax = 3;
+/** An object that could not be read is not asked for again for this long. */
 const failureUs = 1_000_000;
+/** For this long after that, reads of an object that did not respond start a request, but do not wait for it. */
+const silenceUs = 30_000_000;
 /** Pages that stay in memory because the disk is full. */
 const unstoredMax = 16;
 
 export class ObjectCache {
   readonly #host: CacheHost;
   readonly #pageBytes: number;
-  readonly #pagesMax: number;
+  #cachedBytes = 0;
   /** The number of cached pages of each object. */
   readonly #objects = new Map<string, number>();
   readonly #requests = new Room(requestsMax);
@@ -62,15 +66,16 @@ export class ObjectCache {
   /** Changes of files, one after the other. They never reject. */
   #changes: Promise<void> = Promise.resolve();
   #files = 0;
-  /** Requests that have run for longer than a read waits. */
-  #overdue = 0;
+  /** Pages whose requests have run for longer than a read waits. */
+  readonly #overdue = new Set<Page>();
+  /** The objects of those that became overdue since the last response. */
+  readonly #silent = new Set<string>();
   #isClosed = false;
 
   constructor(host: CacheHost) {
     this.#host = host;
     const fitting = 2 ** Math.floor(Math.log2(host.cacheBytes / pageLimits.count));
     this.#pageBytes = Math.min(Math.max(fitting, pageLimits.bytesMin), pageLimits.bytesMax);
-    this.#pagesMax = Math.max(2, host.cacheBytes / this.#pageBytes);
     void this.#change(() => clearCache(host.disk));
   }
 
@@ -94,7 +99,7 @@ export class ObjectCache {
   /** Removes the pages of an object that is no longer read. */
   forget(key: string): Promise<void> {
     this.#failures.delete(key);
-    this.#host.bucket.missing.delete(key);
+    this.#host.bucket.unreadable.delete(key);
     for (const page of this.#pages.values()) if (page.key === key) this.#evict(page);
     return this.#changes;
   }
@@ -111,9 +116,13 @@ export class ObjectCache {
     const obstacle = this.#obstacle(object.key);
     if (obstacle !== undefined && !this.#pages.has(id(number))) throw obstacle;
     const page = this.#pages.get(id(number)) ?? this.#fetch(object, number);
+    const failure = this.#failures.get(object.key);
+    const isSilent =
+      failure?.error.fault === 'unavailable' && this.#host.clock.elapsedUs() < failure.untilUs + silenceUs;
+    if (page.bytes !== null && isSilent) throw failure.error;
     this.#pages.delete(page.id);
     this.#pages.set(page.id, page);
-    const isRoomy = this.#objects.size * roomyPagesPerObject <= this.#pagesMax;
+    const isRoomy = this.#objects.size * roomyPagesPerObject * this.#pageBytes <= this.#host.cacheBytes;
     const isDue = page.isSequential && (isRoomy || from + target.length > 0.75 * this.#pageBytes);
     const isNextMissing = (number + 1) * this.#pageBytes < object.bytes && !this.#pages.has(id(number + 1));
     if (isDue && isNextMissing && obstacle === undefined) this.#fetch(object, number + 1);
@@ -128,8 +137,13 @@ export class ObjectCache {
   #obstacle(key: string): ObjectStoreError | undefined {
     const { bucket, clock } = this.#host;
     const [fault, failure] = [bucket.faultOf('get'), this.#failures.get(key)];
-    if (fault?.fault === 'unavailable') return fault;
-    if (this.#overdue > 0) return this.#slow();
+    if (fault?.fault === 'unavailable') {
+      // The objects were not the cause.
+      this.#failures.clear();
+      return fault;
+    }
+    if (this.#silent.size >= silentObjectsMax) return this.#slow();
+    for (const page of this.#overdue) if (page.key === key) return this.#slow();
     return failure !== undefined && failure.untilUs > clock.elapsedUs() ? failure.error : undefined;
   }
 
@@ -142,21 +156,23 @@ export class ObjectCache {
     const { key } = object;
     const isSequential = this.#pages.has(`${number - 1} ${key}`);
     const path = `${cacheFolder}/${this.#files++}`;
-    const page: Page = { id: `${number} ${key}`, key, path, isSequential, bytes: null };
+    const length = Math.min(this.#pageBytes, object.bytes - number * this.#pageBytes);
+    const page: Page = { id: `${number} ${key}`, key, path, length, isSequential, bytes: null };
     page.bytes = new Promise((resolve, reject) => {
-      let isOverdue = false;
       const cancel = this.#host.scheduler.after(patienceMs, () => {
-        isOverdue = true;
-        this.#overdue++;
+        this.#overdue.add(page);
+        this.#silent.add(key);
         reject(this.#slow());
       });
-      this.#get(object, number)
+      this.#get(key, number * this.#pageBytes, length)
         .finally(() => {
           cancel();
-          if (isOverdue) this.#overdue--;
+          this.#overdue.delete(page);
+          this.#silent.delete(key);
         })
         .then(
           (bytes) => {
+            this.#silent.clear();
             resolve(bytes);
             page.bytes = Promise.resolve(bytes);
             void this.#change(() => this.#store(page, bytes));
@@ -171,25 +187,28 @@ export class ObjectCache {
     page.bytes.catch(() => undefined);
     this.#pages.set(page.id, page);
     this.#objects.set(key, (this.#objects.get(key) ?? 0) + 1);
-    const [oldest] = this.#pages.values();
-    if (this.#pages.size > this.#pagesMax) this.#evict(oldest);
+    this.#cachedBytes += length;
+    for (const oldest of this.#pages.values()) {
+      if (this.#cachedBytes <= this.#host.cacheBytes || this.#pages.size <= 2) break;
+      this.#evict(oldest);
+    }
     return page;
   }
 
-  async #get({ key, bytes: end }: CachedObject, number: number): Promise<Uint8Array> {
+  async #get(key: string, position: number, length: number): Promise<Uint8Array> {
     const { bucket, clock } = this.#host;
-    const position = number * this.#pageBytes;
     await this.#requests.take(1);
     try {
       const fault = bucket.faultOf('get');
       if (fault?.fault === 'unavailable') throw fault;
-      const bytes = new Uint8Array(Math.min(this.#pageBytes, end - position));
+      const bytes = new Uint8Array(length);
       await bucket.get(key, bytes, position);
-      bucket.missing.delete(key);
+      bucket.unreadable.delete(key);
+      this.#failures.delete(key);
       return bytes;
     } catch (error) {
-      if (!(error instanceof ObjectStoreError) || error.fault === 'unavailable') throw error;
-      if (error.fault === 'missing' && this.#host.isLive(key)) bucket.noteMissing(key);
+      if (!(error instanceof ObjectStoreError) || bucket.faultOf('get')?.fault === 'unavailable') throw error;
+      if (this.#host.isLive(key)) bucket.noteUnreadable(key, error);
       this.#failures.set(key, { error, untilUs: clock.elapsedUs() + failureUs });
       throw error;
     } finally {
@@ -221,6 +240,7 @@ export class ObjectCache {
   #evict(page: Page | undefined): void {
     if (page === undefined || this.#pages.get(page.id) !== page) return;
     this.#pages.delete(page.id);
+    this.#cachedBytes -= page.length;
     const left = (this.#objects.get(page.key) ?? 1) - 1;
     if (left === 0) this.#objects.delete(page.key);
     else this.#objects.set(page.key, left);

@@ -2,32 +2,27 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Reply } from '../../../src/engine/mod.ts';
-import { deletePartition } from '../../../src/features/partitions/operations.ts';
 import { forceDelete } from '../../../src/features/queues/operations.ts';
 import { customers, keepSeconds, TierMachine } from './tier-machine.ts';
 
 const periodSeconds = 200;
 const erasing = { housekeeping: { eraseWithinUs: periodSeconds * 1e6 } };
 
-function remove(machine: TierMachine, partition: string): Promise<void> {
-  const request = { queue: 'q', partition, dryRun: false, force: true };
-  return machine.call(
-    (reply: Reply<object>) => machine.shard.run(deletePartition, request, reply),
-    () => undefined,
-  );
-}
-
 it('erases a deleted partition from the bucket and the cache within the period and the keep time', async () => {
   const machine = await new TierMachine(erasing).filled();
   await machine.drain('warms the cache');
   const before = machine.liveKeys();
   assert.deepEqual(machine.objectsWith('<p3:').sort(), before.sort());
-  await remove(machine, 'p3');
+  await machine.deletePartition('p3');
   await machine.pass(keepSeconds - 1);
   assert.ok(before.every((key) => machine.bucket.objects.has(key)));
   machine.kill('power');
   await machine.start();
-  await machine.pass(periodSeconds);
+  for (let sinceSeconds = keepSeconds; sinceSeconds < keepSeconds + periodSeconds; sinceSeconds += 10) {
+    await machine.pass(10);
+    const isLeft = before.some((key) => machine.bucket.objects.has(key));
+    assert.ok(!isLeft || machine.shard.metrics()['erasureAgeSeconds'] > sinceSeconds + 9);
+  }
   assert.deepEqual(machine.objectsWith('<p3:'), []);
   assert.deepEqual(machine.filesWith('<p3:'), []);
   assert.deepEqual(machine.bucket.packs().sort(), machine.liveKeys().sort());
@@ -92,7 +87,7 @@ it('keeps only the dead letters of expired partitions, merges what is left, and 
   const kept = machine.liveKeys();
   await machine.pass(periodSeconds);
   assert.deepEqual(machine.liveKeys(), kept);
-  await remove(machine, 'p1');
+  await machine.deletePartition('p1');
   await machine.pass(periodSeconds + keepSeconds);
   assert.deepEqual(machine.objectsWith('<p1:'), []);
   assert.notDeepEqual(machine.objectsWith('<p2:105>'), []);
@@ -103,7 +98,7 @@ it('erases local files while the bucket is down, and reports the bucket as overd
   const machine = await new TierMachine(erasing).filled();
   machine.bucket.condition = 'down';
   await machine.pushRounds(['p3'], 120, 125);
-  await remove(machine, 'p3');
+  await machine.deletePartition('p3');
   await machine.pass(2 * periodSeconds);
   assert.deepEqual(machine.filesWith('<p3:'), []);
   assert.ok(machine.shard.metrics()['erasureAgeSeconds'] > periodSeconds);

@@ -1,6 +1,7 @@
 /** A broker in virtual time with a bucket. */
 import assert from 'node:assert/strict';
 import { createHasher } from '../../../src/codec/mod.ts';
+import { deletePartition } from '../../../src/features/partitions/operations.ts';
 import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
 import { framesOf } from '../../../src/storage/folder/repair/sorted-pieces.ts';
 import { contentOf } from '../../../src/storage/packs/frames.ts';
@@ -65,6 +66,14 @@ export class TierMachine extends PackMachine {
     await this.fill();
     assert.ok(this.liveKeys().length >= 2);
     return this;
+  }
+
+  deletePartition(partition: string): Promise<void> {
+    const request = { queue: 'q', partition, dryRun: false, force: true };
+    return this.call(
+      (reply) => this.shard.run(deletePartition, request, reply),
+      () => undefined,
+    );
   }
 
   /** The objects that hold a text, once inflated. */

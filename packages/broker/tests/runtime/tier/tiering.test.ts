@@ -1,5 +1,6 @@
 /** One broker with a bucket: its budget, its reads, and a bucket that fails. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { describe, it } from 'node:test';
 import { itemStatus } from '../../../src/core/mod.ts';
 import { sized } from '../../sized.ts';
@@ -14,7 +15,7 @@ describe('a broker with a bucket', () => {
     await machine.start();
     await machine.fill();
     assert.deepEqual([...machine.bucket.objects.keys()], []);
-    assert.deepEqual([machine.bucket.counts.put, machine.bucket.counts.get, machine.bucket.counts.delete], [1, 1, 1]);
+    assert.deepEqual([machine.bucket.counts.put, machine.bucket.counts.get, machine.bucket.counts.delete], [1, 2, 1]);
   });
 
   it('holds ten times its budget, and delivers all of it in order after a restart', async () => {
@@ -46,6 +47,23 @@ describe('a broker with a bucket', () => {
     }
     assert.deepEqual(delivered, payloads);
     assert.deepEqual(machine.errors, []);
+  });
+
+  it('exceeds its budget by no more than half a minute of pushes', async () => {
+    const [budget, bytesPerSecond] = [256 * 1024, 24_000];
+    const machine = new TierMachine({ housekeeping: { intervalMs: 5000 } }, budget);
+    await machine.start();
+    let peak = 0;
+    for (let second = 0; second < 120; second++) {
+      await machine.push([{ payload: randomBytes(0.75 * bytesPerSecond).toString('base64') }]);
+      await machine.pass(1);
+      const moving = machine.disk.paths().filter((path) => !/\.(idx|copy|snap)$|^series/.test(path));
+      peak = Math.max(
+        peak,
+        moving.reduce((sum, path) => sum + machine.disk.contents(path).length, 0),
+      );
+    }
+    assert.ok(peak > budget && peak < budget + 30 * bytesPerSecond, String(peak));
   });
 
   it('recognises the duplicate of a message in the bucket, also after a restart with a damaged sidecar', async () => {

@@ -13,6 +13,10 @@ export class SimulatedBucket {
   readonly counts = { get: 0, put: 0, delete: 0, readBytes: 0 };
   latencyMs = 30;
   condition: 'up' | 'down' | 'stalled' = 'up';
+  /** The condition for one request, if it differs. */
+  conditionOf: (action: Action, key: string) => 'down' | 'stalled' | 'denied' | undefined = () => undefined;
+  /** Added to the latency of one request. */
+  delayMsOf: (action: Action, key: string) => number = () => 0;
   readonly denied = new Set<Action>();
   /** Of requests that fail, by kind. Half of them take effect all the same. */
   failing: Partial<Record<Action, number>> = {};
@@ -43,14 +47,15 @@ export class SimulatedBucket {
           effect();
         };
         this.counts[action]++;
-        if (this.denied.has(action)) fail(1, 'refused', `no permission to ${action}`);
-        else if (this.condition !== 'up') fail(this.condition === 'down' ? 1 : stallMs, 'unavailable', this.condition);
+        const condition = this.conditionOf(action, key) ?? (this.denied.has(action) ? 'denied' : this.condition);
+        if (condition === 'denied') fail(1, 'refused', `no permission to ${action}`);
+        else if (condition !== 'up') fail(condition === 'down' ? 1 : stallMs, 'unavailable', condition);
         else if (this.#random.chance(this.failing[action] ?? 0)) {
           if (action !== 'get' && this.#random.chance(0.5))
             this.#scheduler.after(this.#random.integer(lateMsMax), arrive);
           fail(this.latencyMs, 'unavailable', 'reset');
         } else {
-          this.#scheduler.after(this.latencyMs / 2, () => {
+          this.#scheduler.after(this.latencyMs / 2 + this.delayMsOf(action, key), () => {
             try {
               arrive();
               process.after(this.latencyMs / 2, resolve);

@@ -11,14 +11,14 @@ import { SimulatedBucket } from '../../simulation/host/simulated-bucket.ts';
 import { SimulatedDisk } from '../../simulation/host/simulated-disk.ts';
 import { SimulatedScheduler } from '../../simulation/host/simulated-scheduler.ts';
 
-const pageBytes = 128 * 1024;
+const pageBytes = 256 * 1024;
 const cachedPages = 16;
 const frames = 80;
 
 for (const objects of [1, 10]) {
   it(`downloads each page once when a sweep spans ${objects} objects`, async () => {
     const checksum = await createHasher(0, 0);
-    const frame = encodeFrame({ checksum, compression: zlibCompression }, frameKind.chunk, randomBytes(8000), 0);
+    const frame = encodeFrame({ checksum, compression: zlibCompression }, frameKind.chunk, randomBytes(16_000), 0);
     const content = Buffer.concat(Array(frames).fill(frame));
     const scheduler = new SimulatedScheduler();
     const store = new SimulatedBucket(scheduler);

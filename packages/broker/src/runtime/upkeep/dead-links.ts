@@ -1,0 +1,111 @@
+/**
+ * Finds links whose origin partition was deleted, and that still have its IDs and headers. No index lists them, so the
+ * blocks of reading queues and link targets are read, once after each deletion. The next rewrite blanks them.
+ */
+import { BlockReader, isBlankLink, isWholeBlock } from '../../codec/mod.ts';
+import { type BrokerState, isLive, type Queue } from '../../core/mod.ts';
+import type { Store, StoredSegment } from '../store/store.ts';
+import { StoreDamage } from '../store/store-access.ts';
+
+/** Consecutive records of a partition. */
+interface Run {
+  readonly pid: number;
+  readonly from: number;
+  to: number;
+}
+
+/** Waits for a read. */
+type Until = <Result>(read: Promise<Result>) => Promise<Result>;
+
+const blocksPerStep = 256;
+
+/** A number that changes whenever a partition, queue or tenant is deleted: numbers given out, less those in use. */
+export function deletionsOf({ nextPid, nextQueueNumber, queueByNumber, tenants }: BrokerState): number {
+  let deletions = nextPid + nextQueueNumber - queueByNumber.size + tenants.nextNumber - tenants.count;
+  for (const { slotCount } of queueByNumber.values()) deletions -= slotCount;
+  return deletions;
+}
+
+/** The partitions of a filtered group are deleted with their origins. */
+function mayHoldDeadLinks({ group, route, origins }: Queue): boolean {
+  return group === null && (route !== null || origins.length > 0);
+}
+
+export class DeadLinks {
+  /** The deleted partitions that were found. */
+  readonly originPids = new Set<number>();
+  readonly #store: Store;
+  readonly #pause: () => Promise<void>;
+  /** Files without dead links, by base. */
+  readonly #clean = new Map<number, { readonly end: number; readonly deletions: number }>();
+
+  constructor(store: Store, pause: () => Promise<void>) {
+    this.#store = store;
+    this.#pause = pause;
+  }
+
+  /** Searches a file, or the object of a head. Null while its index is incomplete. Rejects with StoreDamage or ObjectStoreError. */
+  async areIn(
+    { base, end, blockBytes, object }: StoredSegment,
+    until: Until = (read) => read,
+  ): Promise<boolean | null> {
+    const { state } = this.#store;
+    if ((blockBytes === 0 && object === null) || ![...state.queueByNumber.values()].some(mayHoldDeadLinks))
+      return false;
+    const deletions = deletionsOf(state);
+    const known = this.#clean.get(base);
+    if (known?.end === end && known.deletions === deletions) return false;
+    const runs = await this.#runsOfHolders(base);
+    if (runs === null) return null;
+    const isFound = await until(this.#search(runs));
+    if (!isFound) this.#clean.set(base, { end, deletions });
+    return isFound;
+  }
+
+  /** Null while the index of the segment is incomplete. */
+  async #runsOfHolders(base: number): Promise<Run[] | null> {
+    const { state, segments } = this.#store;
+    const runs: Run[] = [];
+    const isVisited = await segments.visitBlocks(
+      base,
+      ({ pid, firstOffset, count }) => {
+        if (!isLive(state, pid, firstOffset, count) || !mayHoldDeadLinks(state.queueOfSlot(state.slotOf(pid)))) return;
+        const last = runs.at(-1);
+        if (last?.pid === pid && last.to === firstOffset) last.to += count;
+        else runs.push({ pid, from: firstOffset, to: firstOffset + count });
+      },
+      this.#pause,
+    );
+    return isVisited ? runs : null;
+  }
+
+  async #search(runs: readonly Run[]): Promise<boolean> {
+    const { state, index, log, hasher } = this.#store;
+    const reader = new BlockReader();
+    let isFound = false;
+    let blocks = 0;
+    for (const { pid, from, to } of runs) {
+      for (let offset = from; offset < to; ) {
+        if (++blocks % blocksPerStep === 0) await this.#pause();
+        const slot = state.slotOf(pid);
+        const place = slot < 0 ? undefined : await index.load(slot, pid, offset);
+        if (place === undefined) break;
+        const { address, length, firstOffset, stampUs, count } = place;
+        await log.load(address, length);
+        const found = log.resident(address, length);
+        if (!found || !isWholeBlock(found.bytes, found.view, found.at, length, pid, firstOffset, stampUs, hasher)) {
+          throw new StoreDamage(`the block of pid ${pid} at offset ${firstOffset} is damaged`);
+        }
+        reader.open(found.bytes, found.view, found.at);
+        for (let i = 0; reader.hasLinks && i < count; i++) {
+          const { originPid } = reader.select(i);
+          if (originPid === 0 || state.slotOf(originPid) >= 0 || isBlankLink(reader, i)) continue;
+          this.originPids.add(originPid);
+          isFound = true;
+        }
+        offset = firstOffset + count;
+      }
+    }
+    return isFound;
+  }
+}
