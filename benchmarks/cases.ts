@@ -5,6 +5,7 @@ import { batchedPushes } from './cases/batched-pushes.ts';
 import type { BenchCase } from './cases/case.ts';
 import { cluster } from './cases/cluster.ts';
 import { coldReplay } from './cases/cold-replay.ts';
+import { deliver } from './cases/deliver.ts';
 import { edgeQueue } from './cases/edge-queue.ts';
 import { embeddedStart } from './cases/embedded-start.ts';
 import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
@@ -18,6 +19,7 @@ import { longOperations } from './cases/long-operations.ts';
 import { longPartition } from './cases/long-partition.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
 import { openDashboard } from './cases/open-dashboard.ts';
+import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { repeatedImport } from './cases/repeated-import.ts';
@@ -75,6 +77,8 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
     name: 'filters',
     summary: 'ten groups that each match a tenth, beside ten that read everything',
   },
+  { ...outbox, name: 'outbox', summary: 'the PostgreSQL outbox, beside a plain insert and pg-boss' },
+  { ...deliver, name: 'deliver', summary: 'lanemq deliver, beside a consumer that calls the same endpoint' },
   { ...openDashboard, name: 'dashboard', summary: 'dashboard views with 1,000,000 partitions' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },

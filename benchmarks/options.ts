@@ -45,10 +45,10 @@ options
   --connections N    instead of the case's own number of connections
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
-  --rate N           cases isolation and soak: messages per second
-  --minutes N        length of the case soak (30)
+  --rate N           cases isolation, outbox and soak: messages per second
+  --minutes N        length of the case soak, and of outbox's steady load (30)
   --payload N        bytes of each payload (256)
-  --only WORD        cases sdk, backlog, filters, tier: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases sdk, backlog, filters, outbox, tier: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)
