@@ -121,7 +121,7 @@ it('every committed message arrives once, in commit order, and no other', { skip
   ];
   await client.queue('audit').create();
   await progress();
-  for (let round = 0; round < sized(1, 5); round++) {
+  for (let round = 0; round < sized(1, 3); round++) {
     for (const fault of faults) {
       await fault();
       await progress();

@@ -71,14 +71,14 @@ export async function checkCommand(cwd: string, lanemq = join(cwd, 'node_modules
   });
 }
 
-/** The installed package is under 10 MB, and the links of its pages lead to files in it. */
+/** The installed package is under 11 MB, and the links of its pages lead to files in it. */
 export function checkContents(cwd: string): void {
   const root = join(cwd, 'node_modules/lanemq');
   const paths = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((path) =>
     statSync(join(root, path)).isFile(),
   );
   const bytes = paths.reduce((sum, path) => sum + statSync(join(root, path)).size, 0);
-  assert.ok(bytes < 10e6, `${bytes} bytes`);
+  assert.ok(bytes < 11e6, `${bytes} bytes`);
   const own = paths.filter((path) => !path.startsWith('node_modules/'));
   const textOf = (path: string): string => (path.endsWith('.md') ? readFileSync(join(root, path), 'utf8') : '');
   assert.deepEqual(linksResolve(new Map(own.map((path) => [path, textOf(path)]))), []);

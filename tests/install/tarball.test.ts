@@ -39,7 +39,7 @@ describe('installing from a tarball', () => {
     await run(project, ['npm', 'ci']);
     await checkCommand(project);
     checkContents(project);
-    await checkClient(project, 'lanemq/client');
+    await checkClient(project, 'lanemq/client', "export { OutboxRelay } from 'lanemq/postgres';");
     const prefix = await sandbox.project();
     await run(prefix, ['npm', 'install', '--global', '--prefix', prefix, tarball]);
     await checkCommand(prefix, join(prefix, 'bin/lanemq'));

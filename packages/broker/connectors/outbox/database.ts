@@ -1,6 +1,6 @@
 /**
  * Connections to the application's database. Each transaction is a single simple query, which the server runs to its end
- * without the client. So a frozen relay holds no lock, and nothing depends on a session, as PgBouncer requires.
+ * without the client. So a frozen relay blocks no write, and nothing depends on a session, as PgBouncer requires.
  */
 import type { Pool, QueryResult, QueryResultRow } from 'pg';
 import { schemaVersion } from './schema.ts';

@@ -33,7 +33,7 @@ export interface OutboxRelayStats {
 
 const leaseMs = 15_000;
 const renewalMs = 2000;
-const pushTimeoutMs = 10_000;
+const pushTimeoutMs = 20_000;
 const failurePauseMs = 1000;
 const heldPollMs = 250;
 /** Bounds the time for which a mass refusal delays new rows. The loop for held rows then tries each partition. */

@@ -4,6 +4,8 @@ import { limits } from '@lanemq/protocol';
 export const schemaVersion = 1;
 
 const nameBytesMax = limits.nameBudgetBytes - limits.tenantBytes;
+/** The rest of a request is left for names, key and headers. */
+const payloadBytesMax = limits.bodyBytesMax - 1024 * 1024;
 
 const overload = (type: string): string => `create or replace function lanemq.push(
   queue text, partition text, payload ${type}, transaction_id text default null, headers jsonb default null
@@ -83,7 +85,7 @@ declare
     when octet_length(convert_to(queue || partition, 'UTF8')) > ${nameBytesMax}
       then 'queue and partition together exceed ${nameBytesMax} bytes'
     when payload is null then 'payload is null'
-    when octet_length(payload) >= ${limits.bodyBytesMax} then 'payload must be smaller than ${limits.bodyBytesMax} bytes'
+    when octet_length(payload) > ${payloadBytesMax} then 'payload exceeds ${payloadBytesMax} bytes'
     when octet_length(dedup_key) > ${limits.transactionIdBytesMax} then 'transaction_id exceeds ${limits.transactionIdBytesMax} bytes'
     when json_typeof(payload::json) is null then 'payload is not JSON'
   end;

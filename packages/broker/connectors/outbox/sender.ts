@@ -28,7 +28,8 @@ export async function sendRows(rows: readonly Row[], push: Push, probesMax: numb
     try {
       await push(part[0].queue, part);
     } catch (error) {
-      if (isRefusal(error)) return `${error.code}: ${error.message}`;
+      // The response of a proxy may have characters that PostgreSQL cannot store.
+      if (isRefusal(error)) return `${error.code}: ${error.message}`.replace(/[\p{Cc}\p{Cs}]/gu, ' ');
       throw error;
     }
     result.sent.push(...part);
