@@ -187,6 +187,17 @@ describe('the outbox', { skip: withoutPostgres() }, () => {
     await until(async () => (await status()).heldPartitions === 0, 'all partitions are released');
   });
 
+  it('holds back no other account for one at its backlog limit', async () => {
+    await client.queue('q.accounts').configure({ accountSeparator: ':', maxSizePerAccount: 1 });
+    await client.queue('q.accounts').partition('acme:0').push(0);
+    await pool.query(`select lanemq.push('q.accounts', 'acme:' || n, '1') from generate_series(1, 100) n;
+      select lanemq.push('q.accounts', name || ':1', '1') from unnest('{ace,zed}'::text[]) name`);
+    startRelay();
+    await backlogIs(100);
+    for (const name of ['ace:1', 'zed:1']) assert.deepEqual(await stored('q.accounts', name), ['1']);
+    assert.match((await status()).refused[0].error, /^queue_full.*acme/);
+  });
+
   it("runs the guide's examples", async () => {
     const [withPg, withDrizzle, embedded] = codeBlocks('outbox', 'js');
     const AsyncFunction = (async () => {}).constructor;
