@@ -28,6 +28,24 @@ for (const library of ['protocol', 'client']) {
   writeFileSync(join(outdir, 'package.json'), '{"type":"commonjs"}\n');
 }
 
+// `lanemq/postgres`, for CommonJS applications such as those of NestJS.
+const [connectors, commonjs] = ['connectors', 'commonjs'].map((name) => join(root, 'packages/broker/dist', name));
+rmSync(commonjs, { recursive: true, force: true });
+for (const path of readdirSync(connectors, { recursive: true })) {
+  if (/^(postgres|outbox.+)\.d\.ts$/.test(path)) cpSync(join(connectors, path), join(commonjs, path));
+}
+await build({
+  entryPoints: [join(connectors, 'postgres.js')],
+  absWorkingDir: connectors,
+  outdir: commonjs,
+  bundle: true,
+  packages: 'external',
+  format: 'cjs',
+  platform: 'node',
+  tsconfigRaw: { compilerOptions: { alwaysStrict: true } },
+});
+writeFileSync(join(commonjs, 'package.json'), '{"type":"commonjs"}\n');
+
 // Of the broker's compiled modules, only the declarations that its entry point reaches are packed.
 const compiled = join(root, 'packages/broker/dist/src');
 const compiler = join(root, 'node_modules/typescript/bin/tsc');

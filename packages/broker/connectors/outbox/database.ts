@@ -2,7 +2,7 @@
  * Connections to the application's database. Each transaction is a single simple query, which the server runs to its end
  * without the client. So a frozen relay blocks no write, and nothing depends on a session, as PgBouncer requires.
  */
-import type { Pool, QueryResult, QueryResultRow } from 'pg';
+import type { Pool } from 'pg';
 import { schemaVersion } from './schema.ts';
 
 /** Quotes a value as an SQL literal, since a simple query has no parameters. Arrays and objects become JSON. */
@@ -45,9 +45,9 @@ export class Database {
   }
 
   /** Runs statements as one transaction, and resolves with the rows of the last. Values are strings or null. */
-  async run<Row extends QueryResultRow>(statements: (quote: Quote) => string): Promise<Row[]> {
+  async run<Row>(statements: (quote: Quote) => string): Promise<Row[]> {
     const { pool, quote } = await this.#connection;
-    const results = (await pool.query(settings + statements(quote))) as unknown as QueryResult<Row>[];
+    const results = (await pool.query(settings + statements(quote))) as unknown as { readonly rows: Row[] }[];
     return results[results.length - 1].rows;
   }
 
