@@ -69,7 +69,7 @@ test('calls that would do more than was asked are refused', async () => {
   await assert.rejects(queue.account('a').configure({ wieght: 2 }), /wieght/);
 });
 
-test('prefetched long jobs get only their share of the slots, until no other account has work', async (t) => {
+test('prefetched long jobs get only their share of the slots, until no other account has work', async () => {
   const named = (account: string, length: number) => Array.from({ length }, (_, i) => `${account}:${i}`);
   const responses = [[...named('long', 4), ...named('short', 4)]];
   let held = [];
@@ -82,16 +82,14 @@ test('prefetched long jobs get only their share of the slots, until no other acc
       );
     if (path.includes('/extend')) return;
     if (!path.includes('/pop/')) return answer(response, 404, {});
-    const messages = responses
-      .shift()
-      ?.map((partition) => ({
-        partition,
-        partitionId: partition,
-        transactionId: 't',
-        leaseId: 'l',
-        deliveryAttempt: 1,
-        data: 1,
-      }));
+    const messages = responses.shift()?.map((partition) => ({
+      partition,
+      partitionId: partition,
+      transactionId: 't',
+      leaseId: 'l',
+      deliveryAttempt: 1,
+      data: 1,
+    }));
     if (messages !== undefined) {
       response.setHeader('LaneMQ-Account-Separator', ':');
       return answer(response, 200, { messages, leaseMs: 600_000 });
@@ -114,17 +112,33 @@ test('prefetched long jobs get only their share of the slots, until no other acc
       },
       { signal: stop.signal },
     );
-  await until(async () => held.length > 0 && started.length >= 6, 'the short jobs are done');
+  // On a slow machine the jobs count as long by now, and the consumer returns those that it has not begun.
+  const areReturned = () => server.seen.some(({ body }) => JSON.stringify(body)?.includes('unhandled'));
+  await until(async () => held.length > 0 || areReturned(), 'the consumer asks for more');
   assert.deepEqual(started.toSorted(), [...named('long', 2), ...named('short', 4)]);
   for (const response of held) answer(response, 204, null);
   held = null;
-  // After a second, the consumer returns partitions that it has not begun.
-  const areReturned = () => server.seen.some(({ body }) => JSON.stringify(body)?.includes('unhandled'));
   await until(async () => started.length === 8 || areReturned(), 'the long jobs get the free slots');
-  t.diagnostic(`started ${started.length}`);
   stop.abort();
   await consumed;
   await scripted.close();
+});
+
+test('a long job turns prefetch off while it runs, and for as long again', async (t) => {
+  const { AccountSlots } = await import(
+    new URL('../../../packages/client/dist/consumer/account-slots.js', import.meta.url).href
+  );
+  let nowMs = 1;
+  t.mock.method(performance, 'now', () => nowMs);
+  const slots = new AccountSlots(2);
+  const isLongAt = (ms: number) => {
+    nowMs = ms;
+    return slots.hasLongJobs;
+  };
+  const task = slots.take([{ account: 'a' }]);
+  assert.deepEqual([100, 300, 1000].map(isLongAt), [false, true, true]);
+  slots.ended(task);
+  assert.deepEqual([1900, 2100].map(isLongAt), [true, false]);
 });
 
 test('the command line shows and changes accounts', async () => {

@@ -1,6 +1,9 @@
 /**
  * Divides the slots of a consumer among accounts. The broker shares leases fairly, but if prefetched partitions started in
  * their order of arrival, long jobs would soon fill every slot. So an account gets slots in proportion to its leases.
+ *
+ * That is not enough when jobs differ much in length: the time that short jobs wait for a slot counts as their account's
+ * lease time, and exceeds the time that they run. So long jobs turn prefetch off.
  */
 
 export interface AccountTask {
@@ -8,13 +11,26 @@ export interface AccountTask {
   readonly account: string | null;
 }
 
+const longJobMillis = 200;
+
 export class AccountSlots {
   readonly #slots: number;
   readonly #running = new Map<string, number>();
   readonly #shares = new Map<string, number>();
+  /** When each running task began, oldest first. */
+  readonly #beganAtMs = new Map<AccountTask, number>();
+  #longUntilMs = 0;
 
   constructor(slots: number) {
     this.#slots = slots;
+  }
+
+  /** True while a long job runs, and for as long again: other accounts catch up in that time. */
+  get hasLongJobs(): boolean {
+    if (this.#beganAtMs.size === 0 && this.#longUntilMs === 0) return false;
+    const nowMs = performance.now();
+    const [oldestMs = nowMs] = this.#beganAtMs.values();
+    return nowMs - oldestMs > longJobMillis || nowMs < this.#longUntilMs;
   }
 
   /** Sets the shares from the leases that are held now. They are rounded up, so every free slot can then be filled. */
@@ -40,12 +56,19 @@ export class AccountSlots {
     const task = waiting[index];
     if (index === 0) waiting.shift();
     else waiting.splice(index, 1);
-    if (task.account !== null) this.#running.set(task.account, (this.#running.get(task.account) ?? 0) + 1);
+    if (task.account === null) return task;
+    this.#running.set(task.account, (this.#running.get(task.account) ?? 0) + 1);
+    this.#beganAtMs.set(task, performance.now());
     return task;
   }
 
-  ended({ account }: AccountTask): void {
+  ended(task: AccountTask): void {
+    const { account } = task;
     if (account === null) return;
+    const nowMs = performance.now();
+    const tookMillis = nowMs - (this.#beganAtMs.get(task) ?? nowMs);
+    if (tookMillis > longJobMillis) this.#longUntilMs = Math.max(this.#longUntilMs, nowMs + tookMillis);
+    this.#beganAtMs.delete(task);
     const running = (this.#running.get(account) ?? 1) - 1;
     if (running === 0) this.#running.delete(account);
     else this.#running.set(account, running);

@@ -13,7 +13,7 @@
  *   work per slot, and returns partitions that it has not begun within a second: a handler that hangs holds up only its
  *   own partition;
  * - on a queue with accounts, a partition whose account has its share of the slots (account-slots.ts) leaves a free slot
- *   empty for one pop, which may bring another account's partition;
+ *   empty for one pop, which may bring another account's partition. Beside long jobs, nothing is prefetched;
  * - under a rate limit, a message begins soon after its delivery or is returned, so handlers see the rate too;
  * - a stop lets running handlers end, settles their messages, and returns fetched but unhandled ones by `retry`, also
  *   those that a poll under way still brings;
@@ -232,6 +232,8 @@ class Consumer<T> {
   #advance(): void {
     const { isStopped, left } = this.#state;
     const { idleMillis, concurrency } = this.#job.settings;
+    const { hasLongJobs } = this.#accounts;
+    if (hasLongJobs) this.#giveBack(this.#ready.splice(0));
     const isQuiet = this.#open.size === 0 && this.#fetcher.polls.size === 0;
     const isIdle = isQuiet && idleMillis !== null && performance.now() - this.#lastMessageAtMs >= idleMillis;
     if (isStopped) {
@@ -243,7 +245,7 @@ class Consumer<T> {
         free: this.#freeSlots - this.#ready.length,
         reserved: this.#reservedSlots,
         allowed: left - this.#ready.length,
-        mayPrefetch: this.#redeliveries === 0,
+        mayPrefetch: this.#redeliveries === 0 && !hasLongJobs,
         timeoutMillis: this.#pollTimeoutMillis(),
       });
     }
