@@ -18,6 +18,8 @@ const groups = ['billing', 'mail', 'search'];
 
 const outputs: Readonly<Record<string, readonly string[]>> = {
   'work-queue': ['beach.jpg at 320', 'city.jpg at 320', 'forest.jpg at 320'],
+  results: ['{ percent: 50 }', "completed { url: '/exports/2026-05.csv' }"],
+  'fan-in': ['doc-1: 3 words, 1 failed'],
   'entity-pipeline': ['alice: 300', 'bob: 300', 'carol: 300'],
   'fan-out': groups.flatMap((group) => [`${group} got 9137`, `${group} got 9138`, `${group} lag: 0`]),
   'retries-and-dead-letters': [

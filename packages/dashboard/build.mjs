@@ -67,12 +67,13 @@ const writeFiles = {
   },
 };
 
-/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, argument checks, parts of its pops, and its HTTP client for Node. */
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, acks, argument checks, parts of its pops, and its HTTP client for Node. */
 const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
-    builder.onLoad({ filter: /client[\\/]dist[\\/]arguments[\\/]/ }, ({ path }) => ({
-      contents: [...readFileSync(path, 'utf8').matchAll(/^export (?:const|function) (\w+)/gm)]
+    const emptied = /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$)/;
+    builder.onLoad({ filter: emptied }, ({ path }) => ({
+      contents: [...readFileSync(path, 'utf8').matchAll(/^export (?:const|class|(?:async )?function) (\w+)/gm)]
         .map(
           ([, name]) => `export function ${name}(${name === 'readArgument' ? 'a, b, value) { return value }' : ') {}'}`,
         )

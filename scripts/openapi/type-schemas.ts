@@ -15,7 +15,8 @@ const fractionalFields =
   /^(avg.*|.*Avg|(?!max).+PerSecond|maxPerSecondPer(Partition|Account)|workerSeconds|share|median|lag_hours|heartbeatAgeMs|push|pop|ack|delta|min|max|last|value|where|seconds|ripe_at_or_before)$/;
 
 /** Rates whose names are those of integers elsewhere, by the name of their type or of its field. */
-const fractionalMembers = /^((PartitionRate(Body)?|rate)\.maxPerSecond|ThrottledReason\.limit)$/;
+const fractionalMembers =
+  /^((PartitionRate(Body)?|rate|Account(Settings|Changes)|settings)\.maxPerSecond|ThrottledReason\.limit)$/;
 
 class Converter {
   readonly named: Schemas = {};

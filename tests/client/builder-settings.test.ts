@@ -28,6 +28,8 @@ const settings = {
   autoAck: [false],
   renewLease: [false],
   each: [],
+  keepPayloadText: [],
+  keepResults: [],
   buffer: [],
 };
 
@@ -45,7 +47,16 @@ const popping = [
   'wait',
 ].concat(['timeoutMillis', 'leaseSeconds', 'retryPolicy', 'commitOnDelivery']);
 /** How handlers run. They show in no first request, and consume.test.ts checks their effect. */
-const handling = ['concurrency', 'limit', 'idleMillis', 'autoAck', 'renewLease', 'each'];
+const handling = [
+  'concurrency',
+  'limit',
+  'idleMillis',
+  'autoAck',
+  'renewLease',
+  'each',
+  'keepPayloadText',
+  'keepResults',
+];
 const delivery = [...popping, ...handling, 'buffer'];
 const notScope = [...creating, ...delivery];
 /** Messages are stored for every group, whatever it filters. */
@@ -67,11 +78,12 @@ const calls = {
   replaceFilter: [(q) => grouped(q).where('data.m', '=', 2).replaceFilter(), notScope],
   push: [(q) => q.push(1, id).then(() => q.flushBuffer()), but(producing, 'config')],
   pushMany: [(q) => q.pushMany([{ value: 1, ...id }]).then(() => q.flushBuffer()), but(producing, 'config')],
+  pushTexts: [(q) => q.pushTexts([{ value: '1', ...id }]).then(() => q.flushBuffer()), but(producing, 'config')],
   flushBuffer: [(q) => q.flushBuffer(), [...producing, 'partition']],
   pop: [(q) => q.pop(), [...labels, ...but(handling, 'limit'), 'buffer']],
   popResult: [(q) => q.popResult(), [...labels, ...but(handling, 'limit'), 'buffer']],
   consume: [(q) => q.consume(() => {}), [...labels, ...handling, 'buffer']],
-  messages: [(q) => q.messages().next(), [...labels, ...but(handling, 'concurrency'), 'buffer']],
+  messages: [(q) => q.messages().next(), [...labels, ...but(handling, 'concurrency', 'keepResults'), 'buffer']],
   // These two name their partition themselves, and need no group.
   fetch: [(q) => q.fetch('p'), [...notScope, 'partition', 'group']],
   follow: [(q) => q.follow('p').next(), [...notScope, 'partition', 'group']],
@@ -93,6 +105,8 @@ const calls = {
   cancel: [(q) => placed(q).cancel('id'), notScope],
   rateLimit: [(q) => placed(q).rateLimit(1), notScope],
   status: [(q) => placed(q).status('id'), notScope],
+  account: [(q) => q.account('a').delete(), notScope],
+  accounts: [(q) => q.accounts(), notScope],
   'transaction push': [(q, client) => client.transaction().push(q, 1, id).commit(), producing],
   'transaction link': [(q, client) => client.transaction().link(q, delivered).commit(), producing],
   'transaction seek': [
@@ -117,7 +131,17 @@ const calls = {
           .foreach(() => {})
           .run({ queryId: 's' })
       ).ended,
-    [...creating, 'autopilot', 'wait', 'timeoutMillis', 'renewLease', 'each', 'buffer', 'concurrency'],
+    [
+      ...creating,
+      'autopilot',
+      'wait',
+      'timeoutMillis',
+      'renewLease',
+      'each',
+      'buffer',
+      'concurrency',
+      'keepPayloadText',
+    ],
   ],
 };
 

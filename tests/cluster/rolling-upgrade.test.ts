@@ -128,7 +128,18 @@ async function assertControlsSurviveFailover(cluster: InstanceType<typeof Broker
   assert.deepEqual(options, { ...options, ...newOptions });
 }
 
-async function assertAccountLimitSurvivesFailover(
+async function assertResultsAreRefused(client): Promise<void> {
+  const ack = { transactionId: 'result', partitionId: '999999', status: 'completed' };
+  const transaction = { operations: [{ type: 'ack', ...ack, result: 1 }] };
+  for (const [path, json] of Object.entries({ ack: { ...ack, result: 1 }, transaction })) {
+    const isRefused = async () =>
+      /results and progress need/.test((await client.request('POST', `/api/v1/${path}`, { json })).body.error);
+    await eventually(isRefused, patienceMs, `a result in ${path} is refused`);
+  }
+  await send(client, 'POST', '/api/v1/ack', { json: ack });
+}
+
+async function assertAccountsAndResultsSurviveFailover(
   cluster: InstanceType<typeof BrokerCluster>,
   json: object,
 ): Promise<void> {
@@ -140,10 +151,17 @@ async function assertAccountLimitSurvivesFailover(
   const items = ['a:1', 'a:2'].map((partition) => ({ queue: 'accounts', partition, transactionId: 't', payload: 1 }));
   await send(client, 'POST', '/api/v1/push', { json: { items } });
   await send(client, 'GET', pop);
+  await send(client, 'POST', '/api/v1/push', { json: { items: [{ ...items[0], queue: 'jobs' }] } });
+  const [job] = await client.pop('jobs');
+  await send(client, 'POST', '/api/v1/ack', { json: { ...job, status: 'completed', result: 'kept' } });
   const leader = await cluster.owner();
   await leader.kill();
   const successor = await cluster.successorOf(leader);
   await send(successor.client, 'GET', pop);
+  assert.match(
+    await send(successor.client, 'GET', '/api/v1/resources/queues/jobs/partitions/a:1/messages/t/status'),
+    /"result":"kept"/,
+  );
   assert.match(await send(successor.client, 'GET', account), /"leasedPartitions":1,"readyPartitions":1,/);
 }
 
@@ -193,11 +211,13 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
     return status === 503 && /accounts need every member/.test(body.error);
   };
   await eventually(refusesAccounts, patienceMs, 'accounts are refused');
+  await assertResultsAreRefused(brokers[0].client);
   for (const [shard, to] of handOvers) await lead(shard, to);
+  await assertResultsAreRefused(brokers[0].client);
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await load.audit();
-  await assertAccountLimitSurvivesFailover(cluster, json);
+  await assertAccountsAndResultsSurviveFailover(cluster, json);
 });
 
 soakTest('a rolling upgrade from 1a8a4eaa holds back partition controls', { skip: withoutNats }, async (t) => {

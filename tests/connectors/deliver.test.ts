@@ -56,6 +56,23 @@ describe('delivery', () => {
     return Object.fromEntries((await list()).map(({ partition, errorMessage }) => [partition, errorMessage]));
   };
 
+  it('keeps JSON responses as results, and acks the others without one', async () => {
+    const bodies = { json: '{"id":9007199254740993}', broken: '{', large: `${'1'.repeat(70_000)}`, html: '1' };
+    const queue = client.queue('q.results');
+    await queue.pushMany(Object.keys(bodies).map((partition) => ({ partition, value: 1, transactionId: 't' })));
+    respond = (response, { headers: { 'lanemq-partition': name } }) =>
+      response.writeHead(200, { 'content-type': name === 'html' ? 'text/html' : 'application/json' }).end(bodies[name]);
+    const command = deliver(queue.name, '--keep-results', '--result-ttl', '5m');
+    for (const name of Object.keys(bodies)) {
+      const status = await queue.partition(name).status('t', { wait: true });
+      assert.deepEqual([status.state, 'result' in status], ['completed', name === 'json']);
+    }
+    await command.stop();
+    assert.equal(requests.length, 4);
+    assert.match(command.stderr, /result of message t was not stored/);
+    assert.match(await lanemq(['message', queue.name, 'json', 't'], env()).output(), /9007199254740993/);
+  });
+
   it("posts a filtered group's payloads in order, with headers that Python verifies by either secret", async () => {
     const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
     const payloads = ['{"k":1, "n":9007199254740993,"s":"\\u0000é😀"}', '{ "k":1 }'];

@@ -16,6 +16,23 @@ describe('lane controls in the dashboard', { skip: withoutBrowser }, () => {
   // The view of a deleted lane may be refreshed once more.
   after(() => stage?.close(/status of 404/));
 
+  it('shows the progress and the result of a message as they were stored', async () => {
+    const jobs = stage.client.queue('exports').partition('anna');
+    await jobs.push(1);
+    await jobs
+      .each()
+      .keepResults({ asText: true })
+      .limit(1)
+      .consume(async (_, { progress }) => {
+        await progress('<b>half</b>');
+        return '9007199254740993';
+      });
+    await stage.show('#/queues/exports/lanes/anna/0', async (page) => {
+      await page.getByText('"<b>half</b>"').waitFor();
+      await page.getByText('9007199254740993').waitFor();
+    });
+  });
+
   it('edits lists, fractions and choices among the options', () =>
     stage.show('#/queues/hooks', async (page) => {
       await page.getByRole('button', { name: 'Edit …' }).click();

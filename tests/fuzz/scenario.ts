@@ -135,6 +135,14 @@ const messages = [
   }),
   ...lease,
   step('POST lease/$lease/extend', { seconds: 600 }),
+  step(
+    'POST lease/$lease/progress',
+    { partitionId: '$pid', offset: '#offset', progress: { percent: 5 }, ttlSeconds: 60 },
+    { isUnreleased: true },
+  ),
+  step('POST ack', { ...ack, result: { url: 'é' }, resultTtlSeconds: 60 }, { isUnreleased: true }),
+  ...lease.map((each) => ({ ...each, isUnreleased: true })),
+  step(`GET ${queue}/partitions/p/messages/$id/status?group=$group&progressAfter=0`, undefined, { isUnreleased: true }),
   step('POST ack/batch', {
     consumerGroup: '$group',
     acknowledgments: [{ ...ack, consumerGroup: undefined, status: 'failed', error: 'e' }],

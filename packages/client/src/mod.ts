@@ -171,6 +171,7 @@ export type { HandlerContext } from './consumer/lease.ts';
 export { Message, type TraceNote } from './consumer/message.ts';
 export { HeldMessage } from './consumer/message-stream.ts';
 export type { AutopilotChoice } from './consumer/pop.ts';
+export type { ResultOptions } from './consumer/results.ts';
 export { RetryLater } from './consumer/retry-later.ts';
 export type { RetryPolicy } from './conventions.ts';
 export { BUFFER_DEFAULTS, CLIENT_DEFAULTS, CONSUME_DEFAULTS, POP_DEFAULTS, QUEUE_DEFAULTS } from './defaults.ts';

@@ -5,3 +5,4 @@ export { OperatorClient } from './admin/operator-client.ts';
 export type { LaneClientConfig, LaneClientOptions } from './client-options.ts';
 export { LaneError } from './errors.ts';
 export { KeyValue } from './keys/kv.ts';
+export { textAt } from './transport/json-text.ts';

@@ -19,6 +19,10 @@ export interface AckItem {
   readonly unhandled?: true;
   /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
   readonly delayMs?: number;
+  /** With `completed`: JSON of at most 64 KiB, stored with the ack and shown in the message's status. Null means none. */
+  readonly result?: unknown;
+  /** How long `result` is kept. Default 3600. */
+  readonly resultTtlSeconds?: number;
 }
 
 /** The body of an ack. The fields of a single item may also be at the top level. */
@@ -47,6 +51,26 @@ export interface AckResult {
   readonly dlq: boolean;
   /** True: the message was already acked. */
   readonly noop: boolean;
+  /** Only for an item with a `result`: null if it is stored, else why not. That does not fail the ack. */
+  readonly resultError?: string | null;
+}
+
+/** The body of a progress report. */
+export interface ProgressBody {
+  /** ID of the partition, as a string. */
+  readonly partitionId: string;
+  /** The `offset` of the delivered message. */
+  readonly offset: number;
+  /** JSON of at most 8 KiB. It replaces the previous report. */
+  readonly progress: unknown;
+  /** How long it is kept. Default 3600. */
+  readonly ttlSeconds?: number;
+}
+
+/** Response to a progress report. */
+export interface ProgressResult {
+  /** As in the message's status. */
+  readonly progressVersion: number;
 }
 
 /** The body of a lease extension. */

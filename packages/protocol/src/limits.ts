@@ -114,6 +114,11 @@ export const limits = {
   cancelledMessagesMax: 1_000_000,
   /** Longest wait of a request for the final state of a message. */
   statusWaitMsMax: 60_000,
+  /** JSON bytes of a message's result, and of its progress. */
+  resultBytesMax: 64 * 1024,
+  progressBytesMax: 8 * 1024,
+  /** Default lifetime of both. The longest is `kvTtlSecondsMax`. */
+  resultTtlSecondsDefault: 3600,
   /** Entries of a queue's `retrySchedule`. */
   retryScheduleLengthMax: 100,
   duePageDefault: 100,

@@ -15,7 +15,16 @@ export {
   accountSettingTable,
   accountSorts,
 } from './accounts.ts';
-export type { AckBody, AckItem, AckResult, AckStatus, ExtendBody, ExtendResult } from './ack.ts';
+export type {
+  AckBody,
+  AckItem,
+  AckResult,
+  AckStatus,
+  ExtendBody,
+  ExtendResult,
+  ProgressBody,
+  ProgressResult,
+} from './ack.ts';
 export type { Activity, ActivityEvent, ActivityKind } from './activity.ts';
 export type {
   DeadLetterCauses,

@@ -91,7 +91,7 @@ export interface DeliveryStatus {
   readonly state: MessageState;
   /** True for `completed`, `dead`, `cancelled` and `unknown`. A wait that times out returns false. */
   readonly final: boolean;
-  /** Offset in the partition; null for `unknown`. */
+  /** Offset in the partition; null for `unknown`, and if only the result is left. */
   readonly offset: number | null;
   /** Deliveries so far, or the failures of a dead letter; null if not known, as after completion. */
   readonly attempts: number | null;
@@ -99,4 +99,10 @@ export interface DeliveryStatus {
   readonly lastError: string | null;
   /** ISO time before which the message is not delivered; null if no such time is known. */
   readonly nextDeliveryAt: string | null;
+  /** What the worker reported last; absent if it has reported nothing, or that has expired. */
+  readonly progress?: unknown;
+  /** With `progress`: rises with each report. Send it as `progressAfter` to wait for the next. */
+  readonly progressVersion?: number;
+  /** With `completed`: the result of the ack; absent if it had none, or that has expired. */
+  readonly result?: unknown;
 }

@@ -59,6 +59,8 @@ export interface TransactionAckResult {
   readonly dlq: boolean;
   /** This ack ended the lease of the message's partition. Not every broker sends it. */
   readonly leaseReleased?: boolean;
+  /** Only for an ack with a `result`: null if it is stored, else why not. The transaction commits either way. */
+  readonly resultError?: string | null;
 }
 
 /** Result of one pushed item in a committed transaction. */

@@ -74,6 +74,8 @@ interface AckCounts {
   failed: number;
   /** The first failure. */
   error: string | null;
+  /** Only if an item had a `result`: why the first one was not stored, or null. */
+  resultError?: string | null;
 }
 
 export interface Push {
@@ -105,4 +107,6 @@ export interface Ack {
 export interface Leases {
   /** Extends a lease. It then lasts at least `seconds` from now, capped by `maxLeaseSeconds`. */
   extendLease: { route: 'POST lease/{leaseId}/extend'; body?: P.ExtendBody; 200: P.ExtendResult };
+  /** Reports the progress of a leased message. Its status shows the latest report. 409 unless the lease holds the message. */
+  reportProgress: { route: 'POST lease/{leaseId}/progress'; body: P.ProgressBody; 200: P.ProgressResult };
 }

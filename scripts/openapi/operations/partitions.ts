@@ -4,6 +4,8 @@ import type * as Q from '../parameters.ts';
 interface StatusQuery extends Q.ByGroup {
   /** Waits this many ms, up to 60,000, for a final state. */
   waitMs?: number;
+  /** The wait also ends once `progressVersion` is higher than this. Start with 0. */
+  progressAfter?: number;
 }
 
 export interface Partitions {

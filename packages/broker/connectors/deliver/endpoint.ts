@@ -15,7 +15,7 @@ export interface EndpointOptions {
 export interface EndpointResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** The first 64 KiB, or what arrived before the body broke off. */
+  /** The first 64 KiB and one byte if there is more, or what arrived before the body broke off. */
   readonly body: Buffer;
 }
 
@@ -98,5 +98,5 @@ async function readStart(body: AsyncIterable<Buffer>): Promise<Buffer> {
   } catch {
     // The status has decided the outcome.
   }
-  return Buffer.concat(chunks, Math.min(bytes, responseBytesMax));
+  return Buffer.concat(chunks, Math.min(bytes, responseBytesMax + 1));
 }

@@ -1,17 +1,18 @@
 /** A consumer's handler that posts each message to an endpoint, and turns the response into an ack. */
 import { type HandlerContext, type LaneClient, type Message, RetryLater } from '@lanemq/client';
 import { errorText } from '../error-text.ts';
-import type { Endpoint, EndpointResponse } from './endpoint.ts';
+import type { Endpoint } from './endpoint.ts';
 
 export type DeliveryCounts = Record<'acked' | 'deferred' | 'dead_lettered' | 'nacked', number>;
 
+const jsonType = /^application\/([a-z0-9.+-]+\+)?json\s*(;|$)/i;
 const errorBytesMax = 500;
 /** A deferral uses no retry, so without a pause it would spin. */
 const deferralMsMin = 1000;
 
-/** The handler resolves with the response if that acks the message. */
+/** The handler resolves with the JSON text of a response that acks the message, for `keepResults({ asText: true })`. */
 export function deliveryHandler(client: LaneClient, endpoint: Endpoint, counts: DeliveryCounts) {
-  return async (message: Message, { signal }: HandlerContext): Promise<EndpointResponse | undefined> => {
+  return async (message: Message, { signal }: HandlerContext): Promise<string | undefined> => {
     const response = await endpoint.post(message, signal).catch((cause: unknown) => {
       counts.nacked++;
       throw new Error(`no response from the endpoint: ${errorText(cause)}`);
@@ -20,7 +21,7 @@ export function deliveryHandler(client: LaneClient, endpoint: Endpoint, counts: 
     const isDeadLetter = String(headers['lanemq-dead-letter']).toLowerCase() === 'true';
     if (status >= 200 && status < 300 && !isDeadLetter) {
       counts.acked++;
-      return response;
+      return body.length > 0 && jsonType.test(String(headers['content-type'])) ? body.toString() : undefined;
     }
     const error = `HTTP ${status}${body.length === 0 ? '' : `: ${body.toString('utf8', 0, errorBytesMax)}`}`;
     if (isDeadLetter) {

@@ -1,7 +1,7 @@
 /** The answer of an ack: one element per item, in input order. */
 
 import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
-import { type AckItems, type AckOutcome, ackError } from '../core/mod.ts';
+import { type AckItems, type AckOutcome, ackError, resultIgnored } from '../core/mod.ts';
 
 const indexIs = asciiBytes('{"index":');
 const transactionIdIs = asciiBytes(',"transactionId":');
@@ -38,13 +38,31 @@ export function writeAcked(
   return true;
 }
 
+/** Undefined for an item without a result. */
+function resultErrorOf({ results }: AckItems, { resultErrors }: AckOutcome, item: number): string | null | undefined {
+  if (!results?.[item]) return undefined;
+  return resultErrors === undefined ? resultIgnored : resultErrors[item];
+}
+
+/** Continues the object of an item. */
+export function writeResultError(writer: ByteWriter, items: AckItems, outcome: AckOutcome, item: number): void {
+  const error = resultErrorOf(items, outcome, item);
+  if (error !== undefined) writer.text(`,"resultError":${JSON.stringify(error)}`);
+}
+
+/** Null if all results are stored; undefined if there are none. */
+export function firstResultError(items: AckItems, outcome: AckOutcome): string | null | undefined {
+  return items.results && (items.results.map((_, item) => resultErrorOf(items, outcome, item)).find(Boolean) ?? null);
+}
+
 /** Writes the response for `"answer":"counts"`, with the first failure as `error`. */
-export function writeAckCounts(writer: ByteWriter, { count, errors }: AckOutcome): void {
+export function writeAckCounts(writer: ByteWriter, items: AckItems, outcome: AckOutcome): void {
+  const { count, errors } = outcome;
   const failures = errors.subarray(0, count).filter((error) => error !== ackError.none);
   const failed = failures.length;
-  writer.text(
-    JSON.stringify({ count, success: count - failed, failed, error: errorTexts[failures[0] ?? ackError.none] }),
-  );
+  const error = errorTexts[failures[0] ?? ackError.none];
+  const resultError = firstResultError(items, outcome);
+  writer.text(JSON.stringify({ count, success: count - failed, failed, error, resultError }));
 }
 
 /** Writes the whole answer. */
@@ -65,6 +83,7 @@ export function writeAckAnswer(writer: ByteWriter, items: AckItems, outcome: Ack
     writer.raw(deadLettered[i] === 0 ? no : yes);
     writer.raw(noopIs);
     writer.raw(noop[i] === 0 ? no : yes);
+    writeResultError(writer, items, outcome, i);
     writer.byte(closeBrace);
   }
   writer.byte(closeBracket);

@@ -12,6 +12,7 @@ import {
   type RolledBack,
   transactionIdIndex,
 } from '../core/mod.ts';
+import { firstResultError, writeResultError } from './ack-answer.ts';
 import type { Times } from './iso-time.ts';
 import { kvLostText, kvResultText } from './kv-json.ts';
 import { writePushedId } from './push-answer.ts';
@@ -58,7 +59,7 @@ export function writeCommitted(
   writer.raw(transactionIdIs);
   writer.id(identity, stampUs, 0, transactionIdIndex);
   writer.raw(quoteSuccess);
-  if (countsOnly) writeCounts(writer, committed);
+  if (countsOnly) writeCounts(writer, items, committed);
   writer.raw(resultsAre);
   let isFirst = countsOnly || order.length === 0;
   if (!countsOnly) writeMessageResults(writer, identity, items, committed);
@@ -84,7 +85,7 @@ export function writeCommitted(
   writer.raw(end);
 }
 
-function writeCounts(writer: ByteWriter, { acks, push }: Committed): void {
+function writeCounts(writer: ByteWriter, { request }: TransactionItems, { acks, push }: Committed): void {
   let duplicates = 0;
   let acked = 0;
   for (let item = 0; push !== null && item < push.count; item++) {
@@ -97,6 +98,8 @@ function writeCounts(writer: ByteWriter, { acks, push }: Committed): void {
   writer.integer(duplicates);
   writer.raw(ackedIs);
   writer.integer(acked);
+  const resultError = acks.map((outcome, call) => firstResultError(request.acks[call].items, outcome)).find(Boolean);
+  if (resultError) writer.text(`,"resultError":${JSON.stringify(resultError)}`);
 }
 
 /** Writes the results of the acks and pushed items, in the order in which they were sent. */
@@ -123,6 +126,7 @@ function writeMessageResults(
       writer.raw(acks[call].deadLettered[item] === 0 ? no : yes);
       writer.raw(leaseReleasedIs);
       writer.raw(acks[call].leaseReleased[item] === 0 ? no : yes);
+      writeResultError(writer, request.acks[call].items, acks[call], item);
     } else if (request.push !== null && push !== null) {
       const item = nextPushed++;
       const { bytes, slices } = request.push;

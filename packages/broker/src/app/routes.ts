@@ -100,7 +100,13 @@ import {
   watchKeys,
 } from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
-import { cancelMessage, deletePartition, messageStatus, setPartitionRate } from '../features/partitions/http.ts';
+import {
+  cancelMessage,
+  deletePartition,
+  messageStatus,
+  reportProgress,
+  setPartitionRate,
+} from '../features/partitions/http.ts';
 import { configure, deleteQueue, listQueues, queueDepth, queueDetail, queueSizes } from '../features/queues/http.ts';
 import {
   claimStreamPartitions,
@@ -174,6 +180,7 @@ export const routes: readonly Route[] = [
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease))),
+  byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/progress', 'read-write', 'id', reportProgress))),
   inBody(
     rules.transaction,
     traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),

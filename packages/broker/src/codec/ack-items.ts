@@ -2,7 +2,7 @@
  * Parser of the body of an acknowledgement. An object is one item; an object with a non-empty `acknowledgments` array
  * has as many items as the array has elements, whatever their types.
  *
- * The whole body is refused only when it is no JSON object, its group cannot be the name of a group, or a delay is invalid. An unusable
+ * The whole body is refused only when it is no JSON object, its group cannot be the name of a group, or a duration is invalid. An unusable
  * value of a single item is answered per item: a bad partitionId becomes pid −1, a bad transactionId the empty one, a
  * bad leaseId −1 (a lease id was sent, and no lease of this broker has it).
  *
@@ -20,6 +20,7 @@ import {
   leaseStampOf,
   parseId,
   partitionIdIndex,
+  type SentResult,
 } from '../core/mod.ts';
 import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
@@ -56,6 +57,8 @@ export const ackFields = [
   'error',
   'unhandled',
   'delayMs',
+  'result',
+  'resultTtlSeconds',
   'consumerGroup',
   'acknowledgments',
   'answer',
@@ -69,12 +72,15 @@ const property = {
   error: 4,
   unhandled: 5,
   delayMs: 6,
-  consumerGroup: 7,
-  acknowledgments: 8,
-  answer: 9,
+  result: 7,
+  resultTtlSeconds: 8,
+  consumerGroup: 9,
+  acknowledgments: 10,
+  answer: 11,
 } as const;
 
 const delayName = asciiBytes('delayMs');
+const resultName = asciiBytes('result');
 const countsWord = asciiBytes('"counts"');
 
 const statusWords = [
@@ -97,6 +103,10 @@ interface OpenItem {
   isUnhandled: boolean;
   /** −1 = none. */
   delayMs: number;
+  /** −1 = none. */
+  resultStart: number;
+  resultEnd: number;
+  resultTtlSeconds: number;
 }
 
 function openItem(): OpenItem {
@@ -110,6 +120,9 @@ function openItem(): OpenItem {
     errorEnd: 0,
     isUnhandled: false,
     delayMs: -1,
+    resultStart: -1,
+    resultEnd: 0,
+    resultTtlSeconds: limits.resultTtlSecondsDefault,
   };
 }
 
@@ -123,6 +136,8 @@ function clearItem(item: OpenItem): void {
   item.errorEnd = 0;
   item.isUnhandled = false;
   item.delayMs = -1;
+  item.resultStart = -1;
+  item.resultTtlSeconds = limits.resultTtlSecondsDefault;
 }
 
 const noIdentity: BrokerIdentity = { shard: 0, saltHigh: 0, saltLow: 0, seedHigh: 0, seedLow: 0 };
@@ -152,6 +167,8 @@ export class AckScan {
   private errors: (string | null)[] = [];
   /** Null until an item has a delay. */
   private delaysMs: number[] | null = null;
+  /** Null until an item has a result. */
+  private results: (SentResult | null)[] | null = null;
 
   /** Position and stamp of the last leaseId: the items of one batch mostly have the same lease. */
   private leaseStart = -1;
@@ -253,6 +270,7 @@ export class AckScan {
       statuses: this.statuses.slice(0, count),
       errors: this.errors,
       ...(this.delaysMs !== null && { delaysMs: this.delaysMs }),
+      ...(this.results !== null && { results: this.results }),
       offsets: null,
     };
   }
@@ -270,7 +288,7 @@ export class AckScan {
     while (p >= 0) {
       const nameAt = scanner.openName(p);
       const name = names.find(scanner, nameAt);
-      if (depth === 1 || name <= property.delayMs) seen = names.note(seen, name, p);
+      if (depth === 1 || name <= property.resultTtlSeconds) seen = names.note(seen, name, p);
       p = scanner.colon(names.after);
       if (name === property.unhandled) {
         item.isUnhandled = scanner.bytes[p] === ascii.lowerT;
@@ -280,6 +298,14 @@ export class AckScan {
         p = scanner.value(p, depth);
         item.delayMs = readDelay(scanner.bytes, valueAt, p);
         if (depth === 1 && item.delayMs >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
+      } else if (name === property.result || name === property.resultTtlSeconds) {
+        const valueAt = p;
+        p = scanner.value(p, depth);
+        if (scanner.bytes[valueAt] !== ascii.lowerN) {
+          if (name === property.result) [item.resultStart, item.resultEnd] = [valueAt, p];
+          else item.resultTtlSeconds = readTtl(scanner.bytes, valueAt, p);
+          if (depth === 1) [ownStart, ownEnd] = [nameAt, names.after - 1];
+        }
       } else if (name >= 0 && name <= property.error) {
         const valueAt = p;
         if (depth === 1 && scanner.bytes[p] !== ascii.lowerN) {
@@ -380,6 +406,15 @@ export class AckScan {
     if (defers) this.delaysMs ??= new Array<number>(i).fill(-1);
     else if (item.delayMs >= 0) this.unread.note(delayName, 0, delayName.length);
     this.delaysMs?.push(defers ? item.delayMs : -1);
+    const hasResult = item.resultStart >= 0 && item.status === ackStatus.completed;
+    if (hasResult) this.results ??= new Array<SentResult | null>(i).fill(null);
+    else if (item.resultStart >= 0) this.unread.note(resultName, 0, resultName.length);
+    this.results?.push(hasResult ? this.resultOf(item) : null);
+  }
+
+  private resultOf({ resultStart, resultEnd, resultTtlSeconds }: OpenItem): SentResult {
+    const fits = resultEnd - resultStart <= limits.resultBytesMax;
+    return { text: fits ? textOf(this.scanner.bytes, resultStart, resultEnd) : null, ttlSeconds: resultTtlSeconds };
   }
 
   /** The error text, cut at a character when it is longer than the limit; null when there is none. */
@@ -453,6 +488,7 @@ export class AckScan {
     // The caller owns the errors of its answer.
     this.errors = [];
     this.delaysMs = null;
+    this.results = null;
   }
 
   private allocate(size: number): void {
@@ -475,6 +511,12 @@ function readDelay(bytes: Uint8Array, from: number, to: number): number {
   const delayMs = Math.ceil(Number(textOf(bytes, from, to)));
   if (delayMs >= 0 && delayMs <= limits.dueDelayMsMax) return Math.abs(delayMs);
   throw new JsonError('value', from, `"delayMs" must be a number from 0 to ${limits.dueDelayMsMax}`);
+}
+
+function readTtl(bytes: Uint8Array, from: number, to: number): number {
+  const seconds = Math.ceil(Number(textOf(bytes, from, to)));
+  if (seconds >= 1 && seconds <= limits.kvTtlSecondsMax) return seconds;
+  throw new JsonError('value', from, `"resultTtlSeconds" must be a number from 1 to ${limits.kvTtlSecondsMax}`);
 }
 
 /** `word` must be in lower case. */

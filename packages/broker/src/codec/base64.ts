@@ -39,3 +39,14 @@ export function decodeBase64(source: Uint8Array, start: number, end: number): Ui
   // Values of the alphabet have six bits.
   return (invalid & 0xc0) === 0 ? bytes : undefined;
 }
+
+/** Without padding. */
+export function encodeBase64(bytes: Uint8Array): Uint8Array {
+  const text = new Uint8Array(Math.ceil((bytes.length * 4) / 3));
+  for (let i = 0; i < text.length; i++) {
+    const bit = i * 6;
+    const pair = (bytes[bit >> 3] << 8) | (bytes[(bit >> 3) + 1] ?? 0);
+    text[i] = alphabet.charCodeAt((pair >> (10 - (bit & 7))) & 63);
+  }
+  return text;
+}

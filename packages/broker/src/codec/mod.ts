@@ -1,6 +1,7 @@
 export { isBinaryAck, scanBinaryAck } from './ack-binary.ts';
 export { ackFields, hashAckItems, type ScannedAck, scanAckBody } from './ack-items.ts';
 export { scanKvScope, scanStreamAddress, scanTimerPartitions } from './address-scan.ts';
+export { decodeBase64, encodeBase64 } from './base64.ts';
 export type { BinaryTools } from './binary-reader.ts';
 export { BlockReader, hasLinks, recordBytes, visitMessageKeys } from './block-reader.ts';
 export { type EnqueueLimits, readSeq, type ScannedEnqueue, scanEnqueueBody, seqText } from './enqueue-items.ts';

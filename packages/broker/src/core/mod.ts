@@ -11,6 +11,7 @@ export {
   type PushNames,
   pushHash,
   pushSlice,
+  type SentResult,
 } from './decisions/commands.ts';
 export { adoptGroups, type ConfigureCommand, decideConfigure, decideDeleteQueue } from './decisions/configure.ts';
 export {
@@ -69,6 +70,7 @@ export {
 export {
   decideKv,
   decideKvExpiry,
+  emitKv,
   type KvLost,
   type KvOperation,
   type KvPage,
@@ -79,6 +81,8 @@ export {
   type KvWriteResult,
   kvOffRefusal,
   listKeys,
+  PlannedKeys,
+  quotaRefusal as keysQuotaRefusal,
   storesKeys,
 } from './decisions/kv.ts';
 export { storedOperation } from './decisions/kv-scope.ts';
@@ -119,6 +123,7 @@ export {
   type PopOutcome,
   type PushOutcome,
   type Refusal,
+  resultIgnored,
 } from './decisions/outcomes.ts';
 export {
   decideEndedPauses,
@@ -390,7 +395,7 @@ export type { MemoryGate } from './state/memory-gate.ts';
 export { forEachKeyIn, type KeyPrefix, scopedKeys, sdkStreamState, streamState } from './state/partition-keys.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
 export { QueueCounters } from './state/queue-counters.ts';
-export { type PartitionScope, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
+export { type PartitionScope, scopedNamespace, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
 export { shardOfPartition } from './state/spread-place.ts';
 export { remainsOf } from './state/state-remains.ts';
 export { cancellationRows, StateLoader, type StatePiece, saveState, stateFormat } from './state/state-snapshot.ts';

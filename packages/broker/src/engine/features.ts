@@ -1,4 +1,5 @@
 /** Gates log records and peer calls that an older member of a cluster cannot read. */
+import type { Refusal } from '../core/mod.ts';
 import type { NodeFacts } from './cluster-view.ts';
 
 /** What this release announces in `NodeFacts`. Names are never reused or removed. */
@@ -31,6 +32,8 @@ export const features = [
   'cancelled-groups',
   // Reads the records `account` and `partitionsErased`, and applies the queue options of accounts.
   'accounts',
+  // Stores the results of acks, and shows them and progress in a status.
+  'results',
 ] as const;
 
 export type Feature = (typeof features)[number];
@@ -53,3 +56,9 @@ export function allMembersHave(cluster: Members | null, feature: Feature): boole
   const nodes = cluster.nodes();
   return nodes.some((node) => node.knowsMembers) && nodes.every((node) => node.features?.includes(feature));
 }
+
+export const resultsNotUpgraded: Refusal = {
+  ok: false,
+  code: 'retry',
+  message: 'results and progress need every member of the cluster to be upgraded: nothing was done',
+};

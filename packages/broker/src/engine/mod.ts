@@ -41,7 +41,7 @@ export type {
   Following,
   SentPayloads,
 } from './ephemeral-engine.ts';
-export { allMembersHave, awaitsMembers, type Feature, features } from './features.ts';
+export { allMembersHave, awaitsMembers, type Feature, features, resultsNotUpgraded } from './features.ts';
 export { givenUpText } from './given-up-text.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
 export type { Cancel, Runnable } from './operation.ts';

@@ -8,6 +8,7 @@ import {
   newOutcome,
   type PushItems,
   type PushOutcome,
+  resultIgnored,
   somePushed,
 } from '../core/mod.ts';
 
@@ -61,7 +62,7 @@ function ownPart(items: PushItems, places: readonly number[]): PushItems {
 
 /** Acks of some items alone. */
 function someAcked(items: AckItems, places: readonly number[]): AckItems {
-  const { offsets, delaysMs } = items;
+  const { offsets, delaysMs, results } = items;
   const ends = new Int32Array(places.length + 1);
   places.forEach((place, i) => {
     ends[i + 1] = ends[i] + items.ends[place + 1] - items.ends[place];
@@ -81,6 +82,7 @@ function someAcked(items: AckItems, places: readonly number[]): AckItems {
     statuses: Uint8Array.from(places, (place) => items.statuses[place]),
     errors: places.map((place) => items.errors[place]),
     ...(delaysMs && { delaysMs: places.map((place) => delaysMs[place]) }),
+    ...(results && { results: places.map((place) => results[place]) }),
     offsets: offsets === null ? null : Float64Array.from(places, (place) => offsets[place]),
   };
 }
@@ -124,6 +126,7 @@ export function copyAckOutcome({ count, ...outcome }: AckOutcome): AckOutcome {
     leaseReleased: outcome.leaseReleased.slice(0, count),
     deadLettered: outcome.deadLettered.slice(0, count),
     noop: outcome.noop.slice(0, count),
+    ...(outcome.resultErrors && { resultErrors: outcome.resultErrors }),
   };
 }
 
@@ -151,13 +154,16 @@ export function joinAckOutcomes(
     deadLettered: new Uint8Array(count),
     noop: new Uint8Array(count),
   };
+  const hasResults = parts.some(({ outcome }) => outcome.resultErrors !== undefined);
+  const resultErrors = hasResults ? new Array<string | null>(count).fill(null) : null;
   for (const { places, outcome } of parts) {
     places.forEach((place, i) => {
       joined.errors[place] = outcome.errors[i];
       joined.leaseReleased[place] = outcome.leaseReleased[i];
       joined.deadLettered[place] = outcome.deadLettered[i];
       joined.noop[place] = outcome.noop[i];
+      if (resultErrors !== null) resultErrors[place] = outcome.resultErrors ? outcome.resultErrors[i] : resultIgnored;
     });
   }
-  return joined;
+  return resultErrors === null ? joined : { ...joined, resultErrors };
 }

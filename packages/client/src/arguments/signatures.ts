@@ -11,7 +11,7 @@ export const GiveUpBodyShape: Shape = { fields: { offset: 'number', reason: 'str
 export const QuotaBodyShape: Shape = { fields: { tenant: 'string', maxBytes: 'number', maxEphemeralBytes: 'number', maxEphemeralMessagesPerSecond: 'number', maxEphemeralQueues: 'number', maxGroups: 'number', maxKeyBytes: 'number', maxMessagesPerSecond: 'number', maxParkedPolls: 'number', maxPartitions: 'number', maxPositions: 'number', maxQueues: 'number', maxTimers: 'number' } };
 export const KeySelectionShape: Shape = { fields: { prefix: 'string', after: 'string', limit: 'number' } };
 export const TokenBodyShape: Shape = { fields: { grants: { list: 'string' }, partition: 'string', ttlSeconds: 'number' } };
-export const AckableShape: Shape = { fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } };
+export const AckableShape: Shape = { fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } };
 export const ReplayTargetShape: Shape = { fields: { queue: 'string', partition: 'string', toAllGroups: 'boolean' } };
 export const RedriveOptionsShape: Shape = { fields: { error: 'string', from: 'string', to: 'string', max: 'Infinity number', perSecond: 'Infinity number', destination: { fields: { queue: 'string', partition: 'string' } }, toAllGroups: 'boolean' } };
 export const EphemeralWindowShape: Shape = { fields: { ms: 'number', count: 'number' } };
@@ -31,16 +31,17 @@ export const LockOperationBodyShape: Shape = { fields: { op: 'string', name: 'st
 export const CallOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] } } };
 export const PushItemShape: Shape = { fields: { payload: 'any', data: 'any', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const BufferOptionsShape: Shape = { fields: { messageCount: 'Infinity number', timeMillis: 'Infinity number', maxSize: 'Infinity number', retryDelayMillis: 'number' } };
-export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number' } };
+export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number', result: 'any', resultTtl: 'string' } };
 export const PushOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', signal: { has: ['addEventListener'] } } };
 export const PushEntryShape: Shape = { fields: { partition: 'string', value: 'any', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const ReadFromOptionsShape: Shape = { fields: { partitionBy: 'string', start: 'string' } };
+export const ResultOptionsShape: Shape = { fields: { ttl: 'string', asText: 'boolean' } };
 export const ConfigureSettingsShape: Shape = { fields: { mode: 'string' } };
 export const ConsumeOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] }, onTrouble: 'function' } };
 export const FetchOptionsShape: Shape = { fields: { offsets: { fields: {}, values: 'number' }, after: { fields: {}, values: { fields: { offset: 'number', ts: 'string' } } }, maxBytes: 'number', waitMillis: 'number', once: 'boolean', signal: { has: ['addEventListener'] } } };
 export const FollowOptionsShape: Shape = { fields: { from: 'number string', onMissed: 'function', signal: { has: ['addEventListener'] } } };
 export const DueFilterShape: Shape = { fields: { from: 'number string', until: 'number string', limit: 'number', after: 'string' } };
-export const StatusOptionsShape: Shape = { fields: { wait: 'Infinity boolean number', signal: { has: ['addEventListener'] } } };
+export const StatusOptionsShape: Shape = { fields: { wait: 'Infinity boolean number', onProgress: 'function', signal: { has: ['addEventListener'] } } };
 export const AccountsQueryShape: Shape = { fields: { sort: 'string', limit: 'number', after: 'string', overridden: 'boolean' } };
 export const QueueV1SettingsShape: Shape = { fields: { partitions: 'number', dedupWindowMillis: 'number', storage: 'string' } };
 export const EnqueueItemShape: Shape = { fields: { key: 'string', seq: 'bigint number', value: 'any', dedupId: 'string' } };
@@ -50,7 +51,7 @@ export const ConsumeV1OptionsShape: Shape = { fields: { signal: { has: ['addEven
 export const JoinOptionsShape: Shape = { fields: { within: 'number', idleFlushMs: 'number' } };
 export const RunOptionsShape: Shape = { fields: { queryId: 'string', batchSize: 'number', maxPartitions: 'number', maxWaitMillis: 'number', subscriptionMode: 'string', subscriptionFrom: 'string', conflation: 'boolean', reset: 'boolean', consumerGroup: 'string', onError: 'function', abortSignal: { has: ['addEventListener'] }, url: 'string', bearerToken: 'string' } };
 export const SinkOptionsShape: Shape = { fields: { partition: 'function string' } };
-export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number' } };
+export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number', result: 'any', resultTtl: 'string' } };
 export const MessageOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const CommitOptionsShape: Shape = { fields: { onDuplicate: 'string', signal: { has: ['addEventListener'] } } };
 
@@ -134,8 +135,8 @@ export const BrokerClient = {
   v1: [{ namespace: 'string' }],
   lock: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
   semaphore: [{ name: 'string', limit: 'number', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
-  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number' } } }, 'Promise'],
-  renew: [{ lease: { or: 'string', list: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } }, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } }, 'seconds?': 'number' }, 'Promise'],
+  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', result: 'any', resultTtl: 'string' } } }, 'Promise'],
+  renew: [{ lease: { or: 'string', list: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'seconds?': 'number' }, 'Promise'],
   deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise'],
   updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise'],
 } satisfies Signatures;
@@ -232,7 +233,7 @@ export const QueenQueue = {
 
 export const QueenTransaction = {
   once: [{ ns: 'string', key: 'string', options: { fields: { ttlSeconds: 'number', required: 'boolean', value: 'any', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
-  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } }, 'status?': 'boolean string', 'options?': QueenAckContextShape }],
+  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'options?': QueenAckContextShape }],
   guard: [{ lock: { has: ['acquire'] } }],
   queue: [{ name: 'string' }],
   timer: [{ queue: 'string' }],
@@ -273,6 +274,7 @@ export const QueueCalls = {
   limit: [{ count: 'number' }],
   idleMillis: [{ millis: 'number' }],
   autoAck: [{ on: 'boolean' }],
+  keepResults: [{ 'options?': ResultOptionsShape }],
   renewLease: [{ 'on?': 'boolean', 'intervalMillis?': 'number' }],
   configure: [{ 'options?': { fields: { accountSeparator: 'string', completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxLeasedPartitionsPerAccount: 'number', maxPerSecond: 'number', maxPerSecondPerAccount: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxSizePerAccount: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } }, 'settings?': ConfigureSettingsShape }, 'Promise'],
   delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation'],
@@ -348,11 +350,11 @@ export const Timers = {
 } satisfies Signatures;
 
 export const Transaction = {
-  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } }, 'status?': 'boolean string', 'context?': AckContextShape }],
+  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': AckContextShape }],
   push: [{ queue: { has: ['account'] }, value: 'any', 'options?': MessageOptionsShape }],
   link: [{ queue: { has: ['account'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' } }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
   seek: [{ queue: { has: ['account'] }, offset: 'number' }],
-  whileLeased: [{ message: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string' } } }],
+  whileLeased: [{ message: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } } }],
   guard: [{ lock: { has: ['acquire'] } }],
   commit: [{ 'options?': CommitOptionsShape }, 'Promise'],
 } satisfies Signatures;

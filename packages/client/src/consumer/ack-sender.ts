@@ -1,14 +1,15 @@
 /** Sends acks and renewals. Concurrent acks of a group share requests, as do concurrent renewals of a lease. */
-import { type AckBody, type AckItem, type AckResult, binaryForms } from '@lanemq/protocol';
+import { type AckItem, type AckResult, binaryForms } from '@lanemq/protocol';
 import { sendInBestForm } from '../transport/binary-fallback.ts';
-import { Merger, type RequestOptions } from '../transport/merger.ts';
+import { Merger, mergedSizeMax, type RequestOptions } from '../transport/merger.ts';
 import type { Transport } from '../transport/transport.ts';
 import { type RenewOutcome, renewLease } from './ack.ts';
 import { withFittingErrors } from './ack-errors.ts';
 import { binaryAck, readAcked } from './binary-ack.ts';
+import { ackText, type OutgoingAck } from './results.ts';
 
 interface Ack {
-  readonly item: AckItem;
+  readonly item: OutgoingAck;
   readonly offset: number | undefined;
   readonly group: string | null;
   readonly callerRepeats: boolean;
@@ -56,14 +57,15 @@ export class AckSender {
   /** `callerRepeats`: the caller is a consumer, which orders and retries the acks of its lease by itself. */
   send(
     group: string | null,
-    items: readonly AckItem[],
+    items: readonly OutgoingAck[],
     offsets: readonly (number | undefined)[],
     callerRepeats: boolean,
   ): Promise<AckResult[]> {
     if (items.length === 0) return Promise.resolve([]);
     const acks = items.map((item, index) => ({ item, offset: offsets[index], group, callerRepeats, call: items }));
     if (callerRepeats && items.length >= unmergedItemsMin) return this.#request(acks, {});
-    return this.#acks.send(JSON.stringify([group, callerRepeats]), {
+    // A cluster refuses results during an upgrade, which must not hold up other acks.
+    return this.#acks.send(JSON.stringify([group, callerRepeats, hasResults(items)]), {
       items: acks,
       size: items.reduce((sum, item) => sum + ackSize(item), 0),
       keys: items.map(({ partitionId }) => partitionId),
@@ -75,22 +77,52 @@ export class AckSender {
     return outcome;
   }
 
+  /** Sends large results in several requests, in order. */
   async #request(acks: readonly Ack[], options: RequestOptions): Promise<AckResult[]> {
+    let end = requestEnd(acks, 0);
+    const results = await this.#requestPart(end === acks.length ? acks : acks.slice(0, end), 0, options);
+    for (let start = end; start < acks.length; start = end) {
+      end = requestEnd(acks, start);
+      results.push(...(await this.#requestPart(acks.slice(start, end), start, options)));
+    }
+    return acks[0].call.length === acks.length ? results : releasedByLast(acks, results);
+  }
+
+  async #requestPart(acks: readonly Ack[], firstIndex: number, options: RequestOptions): Promise<AckResult[]> {
     const [{ group, callerRepeats }] = acks;
     const items = withFittingErrors(acks.map(({ item }) => item));
     const offsets = acks.map(({ offset }) => offset);
     const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats, ...options } as const;
-    const json = () => JSON.stringify({ acknowledgments: items, consumerGroup: group } satisfies AckBody);
-    const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryAck(group, items, offsets) : null;
+    const withResults = hasResults(items);
+    const list = () => (withResults ? `[${items.map(ackText).join(',')}]` : JSON.stringify(items));
+    const json = () => `{"acknowledgments":${list()},"consumerGroup":${JSON.stringify(group)}}`;
+    const bodyBytes =
+      this.#usesBinary && items.length >= binaryItemsMin && !withResults ? binaryAck(group, items, offsets) : null;
     const accepts = { type: binaryForms.acked, read: (bytes: Uint8Array) => readAcked(bytes, items) };
     const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.ack } };
     const answer = await sendInBestForm(this.#transport, call, binary, json, () => {
       this.#usesBinary = false;
     });
     const rows: readonly Partial<AckResult>[] = Array.isArray(answer.body) ? answer.body : [];
-    const results = items.map((item, index) => ackResult(item, index, rows[index]));
-    return acks[0].call.length === acks.length ? results : releasedByLast(acks, results);
+    return items.map((item, index) => ackResult(item, firstIndex + index, rows[index]));
   }
+}
+
+function hasResults(items: readonly OutgoingAck[]): boolean {
+  return items.some(({ resultText }) => resultText !== undefined);
+}
+
+/** A nack ends the lease of its partition, so the items behind it stay in its request. */
+function requestEnd(acks: readonly Ack[], start: number): number {
+  let size = 0;
+  for (let end = start; end < acks.length; end++) {
+    size += acks[end].item.resultText?.length ?? 0;
+    if (size <= mergedSizeMax) continue;
+    const nacks = acks.slice(start, end).filter(({ item }) => item.status !== 'completed');
+    const nacked = new Set(nacks.map(({ item }) => item.partitionId));
+    return Math.max(end, acks.findLastIndex(({ item }) => nacked.has(item.partitionId)) + 1);
+  }
+  return acks.length;
 }
 
 /** The broker tells every item of a partition that the lease has ended, but only the last call can have ended it. */
@@ -106,8 +138,8 @@ function releasedByLast(acks: readonly Ack[], results: readonly AckResult[]): Ac
   });
 }
 
-function ackSize({ transactionId, error = '' }: AckItem): number {
-  return itemOverhead + `${transactionId}${error}`.length;
+function ackSize({ transactionId, error = '', resultText = '' }: OutgoingAck): number {
+  return itemOverhead + `${transactionId}${error}`.length + resultText.length;
 }
 
 function ackResult(item: AckItem, index: number, row: Partial<AckResult> | null | undefined): AckResult {
@@ -120,5 +152,6 @@ function ackResult(item: AckItem, index: number, row: Partial<AckResult> | null 
     leaseReleased: row?.leaseReleased === true,
     dlq: row?.dlq === true,
     noop: row?.noop === true,
+    ...(row?.resultError !== undefined && { resultError: row.resultError }),
   };
 }

@@ -5,6 +5,7 @@ import { errorText, type Log } from '../log.ts';
 import { badArgument, objectIn, pathSegment } from '../transport/answers.ts';
 import type { Call, Transport } from '../transport/transport.ts';
 import { checkDelaySupport, wholeDelay } from './ack-delays.ts';
+import { checkResults, type OutgoingAck, resultSettings, withResult } from './results.ts';
 
 /** Fields by which an ack names its message; every delivered message has them. */
 export interface Ackable {
@@ -24,6 +25,8 @@ export interface Ackable {
   readonly _status?: AckStatus | boolean;
   /** Overrides the error of the call. */
   readonly _error?: string | Error;
+  /** Overrides the result of the call. */
+  readonly _result?: unknown;
 }
 
 /** Group of an ack and, for other statuses than `completed`, its reason. */
@@ -34,6 +37,10 @@ export interface AckContext {
   readonly error?: string | Error;
   /** With `failed` or `retry`: the partition waits this long for its next delivery, instead of the queue's backoff. */
   readonly delayMs?: number;
+  /** With `completed`: JSON of at most 64 KiB, which `status()` shows. If it cannot be stored, that is logged. */
+  readonly result?: unknown;
+  /** How long the result is kept, such as `'10m'`. Default `'1h'`. */
+  readonly resultTtl?: string;
 }
 
 /** Result of the ack of one message. */
@@ -145,6 +152,7 @@ export async function sendAcks(
     const send = () => client.acks.send(group, items, offsets, callerRepeats);
     const checked = checkDelaySupport(client.transport, items);
     results = await (client.tracing?.settle(operationOf(items), { group }, messages, send) ?? send());
+    checkResults(client.log, items, results);
     if (checked !== undefined) await checked;
   } finally {
     for (const [index, lease] of leases.entries()) {
@@ -161,11 +169,20 @@ export function ackItems(
   log: Log,
   messages: readonly Ackable[],
   status: AckStatus | boolean,
-  { error, delayMs }: AckContext,
-): AckItem[] {
-  const items = messages.map((message) =>
-    ackItem(message, statusWord(message._status ?? status), (message._error ?? error) as string | undefined),
-  );
+  { error, delayMs, result, resultTtl }: AckContext,
+): OutgoingAck[] {
+  const settings = resultSettings(resultTtl === undefined ? {} : { ttl: resultTtl });
+  const items = messages.map((message) => {
+    const item = ackItem(
+      message,
+      statusWord(message._status ?? status),
+      (message._error ?? error) as string | undefined,
+    );
+    return item.status === 'completed' ? withResult(log, item, message._result ?? result, settings) : item;
+  });
+  if (result !== undefined && statusWord(status) !== 'completed') {
+    log.warnOnce('option.ignored', "ack ignores result unless the status is 'completed'", { option: 'result' });
+  }
   if (delayMs === undefined) return items;
   const delay = { delayMs: wholeDelay(delayMs) };
   const isReturned = (item: AckItem): boolean => item.status === 'failed' || item.status === 'retry';

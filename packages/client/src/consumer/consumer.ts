@@ -38,6 +38,7 @@ import type { HandlerContext } from './lease.ts';
 import type { Message } from './message.ts';
 import type { PopSettings, PopTarget } from './pop.ts';
 import { batchMillis, rateLimited } from './pop-sizer.ts';
+import type { ResultSettings } from './results.ts';
 import { suspectPause } from './suspects.ts';
 
 /** Handles the messages of one pop. */
@@ -55,6 +56,8 @@ export interface ConsumeSettings {
   readonly autoAck: boolean;
   readonly renewLease: boolean;
   readonly renewIntervalMillis: number | null;
+  /** Missing: what a handler returns is ignored. */
+  readonly results?: ResultSettings | undefined;
 }
 
 /** Options of a call of `consume`. */

@@ -2,6 +2,7 @@
 import type { WireMessage } from '@lanemq/protocol';
 import { isLaneError } from '../errors.ts';
 import { errorText } from '../log.ts';
+import { ackItem } from './ack.ts';
 import type { BatchHandler, ConsumeCallbacks, ConsumerJob, MessageHandler } from './consumer.ts';
 import type { ConsumerVoice } from './consumer-voice.ts';
 import type { Fetched } from './fetcher.ts';
@@ -9,6 +10,7 @@ import type { HandlerWatch } from './handler-watch.ts';
 import { type HandlerContext, Lease } from './lease.ts';
 import { Message } from './message.ts';
 import { readMessage, readValid } from './pop.ts';
+import { withResult } from './results.ts';
 import { isRetryLater } from './retry-later.ts';
 import { Settler } from './settler.ts';
 
@@ -59,6 +61,7 @@ export class Delivery<T> {
       lengthMillis: leaseMillis,
       renews: settings.renewLease,
       intervalMillis: settings.renewIntervalMillis,
+      progressTtlSeconds: settings.results?.ttlSeconds,
       isNeeded: () => !state.isStopped,
       neededMillis: () => state.closesAtMs + leaseRestMillis - performance.now(),
       onLost: (reason, lost) =>
@@ -101,7 +104,8 @@ export class Delivery<T> {
         const result = await this.#call(watch, valid, (handling) => (handler as BatchHandler<T>)(messages, handling));
         if (this.#acksItself()) {
           await this.#tell('onSuccess', messages, result, valid);
-          for (const message of await leftToConsumer(valid, lease)) settler.complete(message);
+          const results = this.#resultsOf(valid, result);
+          for (const message of await leftToConsumer(valid, lease)) this.#complete(message, results?.get(message));
         } else await callbacks.onSuccess?.(messages, result);
       }
     } catch (error) {
@@ -142,7 +146,7 @@ export class Delivery<T> {
           await (acksItself ? this.#tell('onSuccess', message, result, [wire]) : callbacks.onSuccess(message, result));
         }
         const programAck = lease.hasProgramAcks ? await lease.programAck(wire) : null;
-        if (programAck === null && acksItself) settler.complete(wire);
+        if (programAck === null && acksItself) this.#complete(wire, result);
         if (programAck !== null && programAck !== 'completed') break;
       } catch (error) {
         await this.#failed(error, [wire], read);
@@ -154,6 +158,24 @@ export class Delivery<T> {
     }
     if (begun < messages.length) this.giveBack(messages.slice(begun));
     return begun;
+  }
+
+  #complete(message: WireMessage, result: unknown): void {
+    const { context, settings } = this.#job;
+    const item = ackItem(message, 'completed');
+    this.settler.complete(message, settings.results ? withResult(context.log, item, result, settings.results) : item);
+  }
+
+  /** The handler of a batch returns an array with the result of each message. */
+  #resultsOf(messages: readonly WireMessage[], returned: unknown): Map<WireMessage, unknown> | undefined {
+    const { context, settings } = this.#job;
+    if (!settings.results || returned === undefined || returned === null) return undefined;
+    if (Array.isArray(returned) && returned.length === messages.length) {
+      return new Map(messages.map((message, index) => [message, returned[index]]));
+    }
+    const text = 'results were not stored: return an array with one for each message of the batch, or use each()';
+    context.log.error('result.dropped', text, { messages: messages.length });
+    return undefined;
   }
 
   async #failed(error: unknown, wire: readonly WireMessage[], messages: readonly Message<T>[]): Promise<void> {
@@ -214,13 +236,14 @@ export class Delivery<T> {
     wire: readonly WireMessage[],
     run: (handling: HandlerContext) => unknown,
   ): Promise<unknown> {
-    const handling = this.lease.begin(wire.map(({ partitionId }) => partitionId));
+    const handling = this.lease.begin(wire);
     watch.begin(wire);
     try {
       return await this.#traced(wire, () => run(handling));
     } finally {
       watch.end();
-      this.lease.finish(handling);
+      const reported = this.lease.finish(handling);
+      if (reported !== undefined) await reported;
     }
   }
 

@@ -14,6 +14,7 @@ import { startTimer } from '../host.ts';
 import { errorText } from '../log.ts';
 import { pause } from '../transport/transport.ts';
 import { extendLease } from './ack.ts';
+import { ProgressReporter } from './progress.ts';
 import { endSuspect } from './suspects.ts';
 
 /** Second argument of a handler. */
@@ -27,16 +28,52 @@ export interface HandlerContext {
    * `closed`, and the message of a handler that throws is returned: it has not failed.
    */
   readonly signal: AbortSignal;
+  /**
+   * Reports progress, as JSON of at most 8 KiB, which `status()` shows. Best effort: the latest value is sent at most four
+   * times a second, and a failure is logged, not thrown. The handler of a batch names the message.
+   */
+  readonly progress: (value: unknown, message?: Pick<WireMessage, 'partitionId' | 'offset'>) => Promise<void>;
 }
 
 /** The context of one call of a handler. Its signal is made on first use: most handlers never use it. */
 class Handling implements HandlerContext {
-  readonly partitionIds: readonly string[];
+  readonly messages: readonly WireMessage[];
+  readonly #context: ClientContext;
+  readonly #terms: LeaseTerms;
   #stop: AbortController | null = null;
   #reason: LaneError | null = null;
+  #reporters: Map<WireMessage, ProgressReporter> | null = null;
+  #isFinished = false;
 
-  constructor(partitionIds: readonly string[]) {
-    this.partitionIds = partitionIds;
+  constructor(context: ClientContext, terms: LeaseTerms, messages: readonly WireMessage[]) {
+    this.#context = context;
+    this.#terms = terms;
+    this.messages = messages;
+  }
+
+  get progress(): HandlerContext['progress'] {
+    return async (value, named) => {
+      const message = this.messages.find(({ partitionId, offset }, _, all) =>
+        named === undefined ? all.length === 1 : partitionId === named?.partitionId && offset === named.offset,
+      );
+      if (message === undefined) {
+        this.#context.log.warnOnce('progress.dropped', 'progress(value, message) needs a message of the batch');
+      } else if (!this.#isFinished) {
+        this.#reporters ??= new Map();
+        const reporter =
+          this.#reporters.get(message) ?? new ProgressReporter(this.#context, message, this.#terms.progressTtlSeconds);
+        this.#reporters.set(message, reporter);
+        await reporter.report(value);
+      }
+    };
+  }
+
+  /** Resolves once the last progress reports are sent. Undefined: there were none. */
+  finish(): Promise<unknown> | undefined {
+    this.#isFinished = true;
+    return this.#reporters === null
+      ? undefined
+      : Promise.all([...this.#reporters.values()].map((each) => each.close()));
   }
 
   get signal(): AbortSignal {
@@ -68,6 +105,7 @@ export interface LeaseTerms {
   readonly isNeeded: () => boolean;
   /** Time for which the lease may still be needed: no renewal asks for more. Default: no limit. */
   readonly neededMillis?: () => number;
+  readonly progressTtlSeconds?: number | undefined;
   /** Called once for every lost partition, together with the others lost at the same moment. */
   readonly onLost: (reason: LaneError, partitionIds: readonly string[]) => void;
 }
@@ -161,15 +199,16 @@ export class Lease {
     return this.#lost.has(partitionId);
   }
 
-  /** Called before a handler begins with messages of these partitions. */
-  begin(partitionIds: readonly string[]): Handling {
-    const handling = new Handling(partitionIds);
+  /** Called before a handler begins with these messages. */
+  begin(messages: readonly WireMessage[]): Handling {
+    const handling = new Handling(this.#context, this.#terms, messages);
     this.#handlings.add(handling);
     return handling;
   }
 
-  finish(handling: Handling): void {
+  finish(handling: Handling): Promise<unknown> | undefined {
     this.#handlings.delete(handling);
+    return handling.finish();
   }
 
   /** Tells the running handlers that the client closes without them. */
@@ -185,7 +224,7 @@ export class Lease {
     endSuspect(this.#terms.leaseId);
     const reason = new LaneError({ code: 'lease_lost', message: `the lease is lost: ${why}` });
     for (const handling of this.#handlings) {
-      if (handling.partitionIds.some((id) => found.includes(id))) handling.lose(reason);
+      if (handling.messages.some(({ partitionId }) => found.includes(partitionId))) handling.lose(reason);
     }
     this.#terms.onLost(reason, found);
   }

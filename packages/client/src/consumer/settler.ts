@@ -11,6 +11,7 @@ import { pause } from '../transport/transport.ts';
 import { ackItem, sendAcks } from './ack.ts';
 import { cutError } from './ack-errors.ts';
 import type { Lease } from './lease.ts';
+import type { OutgoingAck } from './results.ts';
 import type { RetryLater } from './retry-later.ts';
 
 export interface SettlerEvents {
@@ -32,7 +33,7 @@ export interface FailedMessage {
 
 interface Entry {
   readonly message: WireMessage;
-  readonly item: AckItem;
+  readonly item: OutgoingAck;
 }
 
 /** The acks of one request, by partition. */
@@ -63,8 +64,8 @@ export class Settler {
       [this.#waiting, this.#sending].find((round) => round?.entries.has(partitionId))?.answered;
   }
 
-  complete(message: WireMessage): void {
-    this.#add(message, ackItem(message, 'completed'));
+  complete(message: WireMessage, item: OutgoingAck): void {
+    this.#add(message, item);
   }
 
   fail(message: WireMessage, error: string): void {
@@ -174,9 +175,10 @@ export class Settler {
 
 /**
  * For each ack the one that is sent for it. `completed` settles a message and all before it in its partition, so one item speaks for neighbours
- * that are all completed: that of the last one.
+ * that are all completed: that of the last one. Acks with results are all sent.
  */
 function sentFor(batch: readonly Entry[]): readonly Entry[] {
+  if (batch.some(({ item }) => item.resultText !== undefined)) return batch;
   const sent = [...batch];
   for (let end = batch.length; end > 0; ) {
     const last = sent[end - 1];

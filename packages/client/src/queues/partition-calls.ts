@@ -26,6 +26,8 @@ export interface PartitionDeleteOptions {
 export interface StatusOptions {
   /** Waits for a final state: true or `Infinity` without a limit, or at most so many milliseconds. Default false. */
   readonly wait?: boolean | number;
+  /** Called with each progress report that the call sees. While it waits, it sees them as they arrive. */
+  readonly onProgress?: (progress: unknown) => void;
   /** Ends the call. */
   readonly signal?: AbortSignal;
 }
@@ -69,7 +71,7 @@ export class PartitionCalls {
 
   async status(id: string, group: string | null, options: StatusOptions): Promise<DeliveryStatus> {
     warnOfUnknownOptions(this.#context.log, 'status', options);
-    const { wait = false, signal } = options;
+    const { wait = false, signal, onProgress } = options;
     if (typeof wait !== 'boolean' && !(typeof wait === 'number' && wait >= 0)) {
       throw badArgument(`wait must be true, false or milliseconds, got ${shown(wait)}`);
     }
@@ -77,10 +79,10 @@ export class PartitionCalls {
     const untilMs = performance.now() + (wait === true ? Number.POSITIVE_INFINITY : Number(wait));
     const stored = this.#context.order.earlier(this.#queue, this.#partition).then(() => this.#flush());
     await unlessAborted(stored, signal);
-    for (;;) {
+    for (let seen = 0; ; ) {
       const askedAtMs = performance.now();
       const waitMillis = Math.min(limits.statusWaitMsMax, Math.max(0, Math.ceil(untilMs - askedAtMs)));
-      const path = place + queryOf({ group, waitMs: waitMillis || null });
+      const path = place + queryOf({ group, waitMs: waitMillis || null, progressAfter: onProgress ? seen : null });
       const longPoll = { waitMillis, shortened: waitInQuery(path, 'waitMs') };
       const waiting = waitMillis > 0 && { waiting: true, longPoll, timeoutMillis: waitMillis + graceMillis };
       const status = await sendIfSupported<DeliveryStatus>(this.#context, 'message status', {
@@ -89,6 +91,10 @@ export class PartitionCalls {
         signal,
         ...waiting,
       });
+      if (Number(status.progressVersion) > seen) {
+        seen = Number(status.progressVersion);
+        onProgress?.(status.progress);
+      }
       const nowMs = performance.now();
       if (status.final || nowMs >= untilMs) return status;
       if (nowMs - askedAtMs < pollPauseMillis) {

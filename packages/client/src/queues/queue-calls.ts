@@ -52,6 +52,7 @@ import {
   type SourceQueue,
 } from '../consumer/pop.ts';
 import { popUntil } from '../consumer/pop-stop.ts';
+import { type ResultOptions, resultSettings } from '../consumer/results.ts';
 import { checkStart } from '../consumer/start-check.ts';
 import type { ClientContext } from '../context.ts';
 import type { RetryPolicy } from '../conventions.ts';
@@ -505,6 +506,26 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
+   * Stores what the handler of `consume` returns with its ack, for `status()`. The handler of a batch returns an array with a
+   * result for each message. A result that is not JSON, or has more than 64 KiB, is logged and dropped; the message is
+   * still acked.
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .each()
+   *   .keepResults({ ttl: '1h' })
+   *   .consume(async (order, { progress }) => {
+   *     await progress({ percent: 50 });
+   *     return { invoice: order.transactionId };
+   *   }, { signal });
+   */
+  keepResults(options: ResultOptions = {}): this {
+    warnOfUnknownOptions(this.context.log, 'keepResults', options);
+    return this.changed({ results: resultSettings(options) });
+  }
+
+  /**
    * Whether a consumer keeps its lease while its handler runs, however long that takes: it renews the lease by its full
    * length every `intervalMillis`, by default a third of that length, and checks at least every 5 s that the lease
    * still exists. Default true. (`Queen`: false.) Without renewals the lease expires while a slow handler runs, and
@@ -686,6 +707,13 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       if (this.settings.commitOnDelivery) {
         throw badArgument('commitOnDelivery() is a pop() option; consume() always leases its messages');
       }
+      if (!this.settings.autoAck) {
+        this.checkScope({
+          call: 'consume() with autoAck(false)',
+          ignores: ['keepResults'],
+          effect: 'pass { result } to ack()',
+        });
+      }
       await runConsumer(this.#job(handler, given, callbacks as ConsumeCallbacks<Out>));
     });
   }
@@ -705,7 +733,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   messages(options: ConsumeOptions = {}): AsyncIterableIterator<HeldMessage<Out>> {
     const effect = 'it leases one message at a time';
     this.checkScope({ call: 'messages()', ignores: ['concurrency', 'commitOnDelivery'], effect });
-    const one = this.changed({ each: true, concurrency: 1, commitOnDelivery: false });
+    this.checkScope({ call: 'messages()', ignores: ['keepResults'], effect: 'pass { result } to ack()' });
+    const one = this.changed({ results: undefined, each: true, concurrency: 1, commitOnDelivery: false });
     const given = { ...options };
     return messageStream<Out>((handler, signal) => one.#job(handler, { ...given, signal }, {}), given.signal);
   }
@@ -927,7 +956,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /**
    * What has happened to a message of the named partition in the named group, or else in queue mode. `id` is its
    * transactionId or message ID. With `wait`, resolves once the state is `completed`, `dead`, `cancelled` or `unknown`; if
-   * the wait times out, `final` is false.
+   * the wait times out, `final` is false. `progress` and `result` are what the worker has stored: see {@link keepResults}.
    *
    * @throws LaneError `bad_argument` without `partition()`.
    *

@@ -199,7 +199,7 @@ export const Stream = {
 /** The function of a join. */
 const streamScope: ScopeRule = {
   call: 'Stream.from()',
-  ignores: ['group', 'batch', 'partitions', 'limit', 'idleMillis', 'autoAck', 'commitOnDelivery'],
+  ignores: ['group', 'batch', 'partitions', 'limit', 'idleMillis', 'autoAck', 'commitOnDelivery', 'keepResults'],
   effect: 'a stream takes its settings from run()',
 };
 

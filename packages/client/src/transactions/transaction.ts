@@ -16,6 +16,7 @@ import * as signatures from '../arguments/signatures.ts';
 import { type Ackable, type AckContext, ackItems, commonGroup, ownAcks } from '../consumer/ack.ts';
 import { checkDelaySupport } from '../consumer/ack-delays.ts';
 import { withFittingErrors } from '../consumer/ack-errors.ts';
+import { ackText, checkResults } from '../consumer/results.ts';
 import type { ClientContext } from '../context.ts';
 import { LaneError } from '../errors.ts';
 import { secondsUntil } from '../keys/kv.ts';
@@ -209,6 +210,7 @@ export class TransactionOperations {
       if (answer.success) {
         await checkDelaySupport(transport, acks);
         const results = answer.results.filter((result) => result.type === 'ack');
+        checkResults(this.#context.log, acks, results);
         released = results.map(({ leaseReleased }) => leaseReleased === true);
       }
       return answer;
@@ -266,7 +268,7 @@ export class TransactionOperations {
     const operations = this.#collected.map((operation) => {
       if (operation.type === 'link') return JSON.stringify(operation);
       return operation.type === 'ack'
-        ? JSON.stringify({ type: 'ack', consumerGroup: operation.group, ...acks.next().value })
+        ? ackText({ type: 'ack', consumerGroup: operation.group, ...(acks.next().value as AckItem) })
         : `{"type":"push","items":[${itemText(operation.outgoing, traceHeaders)}]}`;
     });
     const kv = [...guards, ...this.#keys.map((make) => make())];

@@ -16,11 +16,14 @@ import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { groupName } from '../parts/words.ts';
 import { askToCancel } from './lane-controls.tsx';
+import { Results } from './results.tsx';
 
 /** What was removed does not change any more. */
 const removedMillis = 60_000;
 /** Dead letters of a lane among which a removed message is looked for. */
 const lettersMax = 1000;
+/** Each group costs a request in every poll. */
+const resultGroupsMax = 10;
 
 interface Facts {
   readonly queue: string;
@@ -89,6 +92,9 @@ export function MessageDrawer({ queue, lane, offset, group }: Facts) {
       {record !== undefined && page !== undefined && (
         <Traces partitionId={page.partitionId} transactionId={record.transactionId} />
       )}
+      {record?.states.slice(0, resultGroupsMax).map(({ group }) => (
+        <Results key={group} id={record.id} {...{ queue, lane, group }} />
+      ))}
       {record?.payloadAvailable === false && <p>The payload is gone, or encrypted with a missing key.</p>}
       {text !== undefined && record?.payloadAvailable !== false && <Payload {...{ queue, lane, text }} />}
     </Drawer>

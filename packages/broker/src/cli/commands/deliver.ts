@@ -28,6 +28,10 @@ function consumerOf(client: LaneClient, given: Given) {
   if (group !== undefined) queue = queue.group(group);
   if (from !== undefined) queue = queue.subscriptionMode(from);
   if (where !== undefined) queue = queue.where(where);
+  const ttlMs = given.duration('--result-ttl');
+  if (given.has('--keep-results'))
+    queue = queue.keepResults({ asText: true, ...(ttlMs !== undefined && { ttl: `${ttlMs}ms` }) });
+  else if (ttlMs !== undefined) throw new UsageError('--result-ttl needs --keep-results');
   return queue.keepPayloadText().each();
 }
 
@@ -75,6 +79,8 @@ export const deliver = callCommand({
     { flag: '--where', value: 'filter', meaning: 'Filter of the group, such as "data.total > 100".' },
     { flag: '--concurrency', value: 'count', meaning: 'Requests in flight, one per lane. Default 10.' },
     { flag: '--timeout', value: 'time', meaning: 'Time limit of a request. Default 30s.' },
+    { flag: '--keep-results', meaning: "Store the JSON body of a 2xx response as the message's result." },
+    { flag: '--result-ttl', value: 'time', meaning: 'How long results are kept. Default 1h.' },
     ...serviceFlags,
   ],
   run,

@@ -97,19 +97,22 @@ export const rate = callCommand({
   },
 });
 
-function statusText(id: string, { state, attempts, lastError, nextDeliveryAt }: DeliveryStatus): string {
+function statusText(id: string, status: DeliveryStatus): string {
+  const { state, attempts, lastError, nextDeliveryAt, progress, result } = status;
   return [
     `${id} is ${state}`,
     ...(attempts ? [count(attempts, 'attempt')] : []),
     ...(nextDeliveryAt === null ? [] : [`next delivery at ${nextDeliveryAt}`]),
     ...(lastError === null ? [] : [`last error: ${lastError}`]),
+    ...(progress === undefined ? [] : [`progress: ${JSON.stringify(progress)}`]),
+    ...(result === undefined ? [] : [`result: ${JSON.stringify(result)}`]),
   ].join('; ');
 }
 
 export const messageStatus = callCommand({
   name: 'message',
   topic: 'messages',
-  summary: 'Show the status of a message in a consumer group.',
+  summary: 'Show the status, progress and result of a message in a consumer group.',
   details: 'Exits with 5 if the message is unknown. With --wait, exits with 1 unless it is completed.',
   operands: [queueOperand, requiredLane, idOperand],
   flags: [

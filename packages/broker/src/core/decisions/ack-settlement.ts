@@ -119,6 +119,7 @@ export class Settlement {
     this.#named = signal === Number.POSITIVE_INFINITY ? null : this.#name(offsets, before, end);
     this.#move(signal);
     this.#answer(offsets, before);
+    if (outcome.completed !== undefined) this.#noteCompleted(offsets, before, outcome.completed);
     return this.#changes;
   }
 
@@ -430,6 +431,17 @@ export class Settlement {
         status === ackStatus.dlq ||
         (status === ackStatus.retry && offsets[i] === this.#lastDelivered);
       if (gaveUp && filed.has(offsets[i])) this.#outcome.deadLettered[item] = 1;
+    }
+  }
+
+  /** A completed item behind a failed one does not count: its message comes again. */
+  #noteCompleted(offsets: Float64Array, before: number, completed: Float64Array): void {
+    for (let i = 0; i < this.#count; i++) {
+      const offset = offsets[i];
+      const status = this.#named?.get(offset)?.status ?? ackStatus.completed;
+      if (offset > before && offset <= this.record.committed && status === ackStatus.completed) {
+        completed[this.#order[this.#begin + i]] = offset;
+      }
     }
   }
 

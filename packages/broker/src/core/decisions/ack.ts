@@ -56,6 +56,7 @@ export class AckDecider {
     const tooLong = nameRefusal(0, groupBytes, 'consumerGroup');
     if (tooLong !== null) return tooLong;
     const outcome = this.#emptyOutcome(items.count);
+    outcome.completed = items.results && new Float64Array(items.count).fill(-1);
     const targets = this.#targets;
     targets.split(items, overlay === null ? 0 : overlay.ackCalls++, outcome);
     // Two targets of a call, one with and one without a lease id, may have the same cursor.
@@ -84,7 +85,7 @@ export class AckDecider {
     for (let plan = 0; plan < this.#planCount; plan++) letter = this.#plans[plan].emit(letter);
   }
 
-  #emptyOutcome(count: number): AckOutcome {
+  #emptyOutcome(count: number): OpenOutcome {
     if (count > this.#outcome.errors.length) this.#outcome = newOutcome(count * 2);
     const outcome = this.#outcome;
     outcome.count = count;
@@ -163,7 +164,9 @@ export class AckDecider {
   }
 }
 
-function newOutcome(capacity: number): { -readonly [K in keyof AckOutcome]: AckOutcome[K] } {
+type OpenOutcome = { -readonly [K in keyof AckOutcome]: AckOutcome[K] };
+
+function newOutcome(capacity: number): OpenOutcome {
   return {
     ok: true,
     count: 0,
@@ -171,6 +174,7 @@ function newOutcome(capacity: number): { -readonly [K in keyof AckOutcome]: AckO
     leaseReleased: new Uint8Array(capacity),
     deadLettered: new Uint8Array(capacity),
     noop: new Uint8Array(capacity),
+    completed: undefined,
   };
 }
 

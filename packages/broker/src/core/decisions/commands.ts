@@ -83,6 +83,13 @@ export interface Origin extends OriginPlace {
 export const ackStatus = { completed: 0, failed: 1, retry: 2, dlq: 3, unhandled: 4 } as const;
 export type AckStatus = (typeof ackStatus)[keyof typeof ackStatus];
 
+/** The result that comes with a completed item. */
+export interface SentResult {
+  /** JSON text; null = it is too large. */
+  readonly text: string | null;
+  readonly ttlSeconds: number;
+}
+
 /** The acknowledgements of one call, in input order. */
 export interface AckItems {
   readonly count: number;
@@ -101,6 +108,8 @@ export interface AckItems {
   readonly errors: readonly (string | null)[];
   /** `delayMs` of each item; −1 = it has none. Absent if no item has one. */
   readonly delaysMs?: readonly number[];
+  /** The result of each item; null = it has none. Absent if no item has one. */
+  readonly results?: readonly (SentResult | null)[];
   /** Offsets of the messages, whose ids are then not needed; null = the ids name them. */
   readonly offsets: Float64Array | null;
   /** True: a completed item stands for all messages of its lease, whichever of them it names. */

@@ -116,6 +116,9 @@ export interface PopOutcome {
 
 export const ackError = { none: 0, notAPartitionId: 1, noPartition: 2, lease: 3, stale: 4 } as const;
 
+/** The error of a result whose outcome has no `resultErrors`. */
+export const resultIgnored = 'the leader does not store results: upgrade it';
+
 /** One element per item, in input order; reused like the arrays of a push. */
 export interface AckOutcome {
   readonly ok: true;
@@ -124,6 +127,10 @@ export interface AckOutcome {
   readonly leaseReleased: Uint8Array;
   readonly deadLettered: Uint8Array;
   readonly noop: Uint8Array;
+  /** Only if an item has a result: the offset of each item that this call has completed; −1 for the others. */
+  readonly completed?: Float64Array | undefined;
+  /** Present once results were handled: why that of an item is not stored; null = it is, or there is none. */
+  readonly resultErrors?: readonly (string | null)[] | undefined;
 }
 
 export interface ExtendOutcome {

@@ -1,7 +1,13 @@
-/** Routes under /api/v1/resources/queues/{queue}/partitions/{partition}. */
-import { type DeliveryStatus, limits, type PartitionRateBody, readQueueOption } from '@lanemq/protocol';
+/** Routes under /api/v1/resources/queues/{queue}/partitions/{partition}, and progress reports. */
+import {
+  type DeliveryStatus,
+  limits,
+  type PartitionRateBody,
+  type ProgressBody,
+  readQueueOption,
+} from '@lanemq/protocol';
 import * as v from 'valibot';
-import { defaultGroup } from '../../core/mod.ts';
+import { defaultGroup, leaseStampOf } from '../../core/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody, BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
@@ -68,11 +74,12 @@ export const messageStatus = endpoint({
     ...messageName(names),
     group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup,
     waitMs: Math.min(Math.max(query.integer('waitMs') ?? 0, 0), limits.statusWaitMsMax),
+    progressAfter: query.integer('progressAfter'),
   }),
   operation: operations.messageStatus,
-  respond: ({ nextDeliveryUs, ...view }, { queue, partition, group }, { times }) => {
+  respond: ({ nextDeliveryUs, progress, result, ...view }, { queue, partition, group }, { times }) => {
     const nextDeliveryAt = times.textOrNull(nextDeliveryUs);
-    return ok({
+    const known = JSON.stringify({
       queue,
       partition,
       group,
@@ -80,5 +87,46 @@ export const messageStatus = endpoint({
       final: isFinal(view.state),
       nextDeliveryAt,
     } satisfies DeliveryStatus);
+    const texts = `${progress ? `,"progress":${progress}` : ''}${result ? `,"result":${result}` : ''}`;
+    return ok(`${known.slice(0, -1)}${texts}}`);
   },
+});
+
+const badPartitionId = 'partitionId must be that of a delivered message';
+const badOffset = 'offset must be that of a delivered message';
+const badTtl = `ttlSeconds must be a number from 1 to ${limits.kvTtlSecondsMax}`;
+
+const progressBody = field.object(
+  {
+    partitionId: v.pipe(v.string(badPartitionId), v.regex(/^\d{1,16}$/, badPartitionId)),
+    offset: v.pipe(v.number(badOffset), v.safeInteger(badOffset)),
+    progress: v.nonNullish(v.unknown(), 'progress must be a JSON value other than null'),
+    ttlSeconds: v.nullish(v.pipe(v.number(badTtl), v.minValue(1, badTtl), v.maxValue(limits.kvTtlSecondsMax, badTtl))),
+  } satisfies field.Entries<ProgressBody>,
+  {
+    message: 'the body must be a JSON object with partitionId, offset and progress',
+    unknown: (name) => `a progress report has no field ${name}`,
+  },
+);
+
+/** POST /api/v1/lease/{leaseId}/progress */
+export const reportProgress = endpoint({
+  query: 'reject',
+  body: { name: 'bad progress body', schema: progressBody },
+  input: ({ names, body, exchange }) => {
+    const text = JSON.stringify(body.progress);
+    if (Buffer.byteLength(text) > limits.progressBytesMax) {
+      throw new BadBody(`progress has more than ${limits.progressBytesMax} bytes`);
+    }
+    const leaseId = Buffer.from(names[0]);
+    return {
+      leaseStamp: leaseStampOf(exchange.services.engine.identity, leaseId, 0, leaseId.length),
+      pid: Number(body.partitionId),
+      offset: body.offset,
+      text,
+      ttlSeconds: Math.ceil(body.ttlSeconds ?? limits.resultTtlSecondsDefault),
+    };
+  },
+  operation: operations.reportProgress,
+  respond: (result) => ok(result),
 });

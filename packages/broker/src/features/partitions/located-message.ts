@@ -27,15 +27,26 @@ export interface Located extends Place {
   readonly stampUs: number;
 }
 
+export interface Found extends Located {
+  /** Its transactionId and its message ID. */
+  readonly ids: readonly string[];
+}
+
 /** Null if the partition retains no such message. Call it within `readInSteps`. */
-export async function locate(session: Session, caller: Caller, name: MessageName): Promise<Located | null> {
+export async function locate(session: Session, caller: Caller, name: MessageName): Promise<Found | null> {
   const address = await walked(session, caller, (sight) => {
     const queue = findQueue(sight, name.queue);
     return found(addressOf(sight, queue === undefined ? -1 : slotOfName(session, queue, name.partition)));
   });
   const record =
     address && ((await findIn(session, address, name.id)) ?? (await findLetter(session, address, name.id)));
-  return record && { pid: record.pid, offset: record.offset, stampUs: record.createdAtUs };
+  if (!record) return null;
+  return {
+    pid: record.pid,
+    offset: record.offset,
+    stampUs: record.createdAtUs,
+    ids: [record.transactionId, record.id],
+  };
 }
 
 /** Messages that only dead letters keep, of which a search reads at most this many. */

@@ -1,15 +1,16 @@
 /** Operations on one partition. Each runs in the shard that has the partition. */
-import type { MessageCancellation, PartitionDeletion, PartitionRate } from '@lanemq/protocol';
+import type { MessageCancellation, PartitionDeletion, PartitionRate, ProgressResult } from '@lanemq/protocol';
 import type { Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { readInSteps } from '../browse/stepped-read.ts';
 import type { Operation } from '../operation.ts';
 import { decideCancel } from './cancellation.ts';
 import { Deletion } from './deletion.ts';
-import { type Located, locate } from './located-message.ts';
+import { type Found, locate } from './located-message.ts';
+import { decideProgress } from './progress.ts';
 import { decideRate } from './rate.ts';
 import { StatusRead } from './status.ts';
-import type { DeletionRequest, MessageName, RateRequest, StatusRequest, StatusView } from './views.ts';
+import type { DeletionRequest, MessageName, ProgressRequest, RateRequest, StatusRequest, StatusView } from './views.ts';
 
 /** Safe to repeat. Without `force`, a partition of a queue that others read or link to is refused. */
 export const deletePartition: Operation<DeletionRequest, PartitionDeletion> = {
@@ -33,17 +34,21 @@ export const messageStatus: Operation<StatusRequest, StatusView> = {
   },
 };
 
+export const reportProgress: Operation<ProgressRequest, ProgressResult> = {
+  run: (session, request, reply) => session.decide(() => decideProgress(session, request), reply),
+};
+
 /** Searches for the message, then calls `next`, or sends the refusal. */
 function withMessage(
   session: Session,
   name: MessageName,
   reply: Pick<Reply<never>, 'caller' | 'send'>,
-  next: (message: Located | null) => void,
+  next: (message: Found | null) => void,
 ): void {
   // The search changes nothing, so it must not write the request's audit entry.
   const { audit, ...caller } = reply.caller;
-  let message: Located | null = null;
-  const searched: Reply<Located | null> = {
+  let message: Found | null = null;
+  const searched: Reply<Found | null> = {
     caller,
     encode: (located) => {
       message = located;

@@ -11,13 +11,15 @@ import {
   type Refusal,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
+import { progressKey, readResult, resultKey } from '../../runtime/changes/result-keys.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
+import { utf8 } from '../../runtime/loop/text.ts';
 import { standingOf } from '../../runtime/reads/group-standing.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
 import { FetchedFacts } from '../../runtime/store/store-access.ts';
-import { isBeforeStart, type Located, linkIn, originOf } from './located-message.ts';
+import { type Found, isBeforeStart, type Located, linkIn, originOf } from './located-message.ts';
 import type { StatusRequest, StatusView } from './views.ts';
 
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
@@ -37,7 +39,7 @@ export class StatusRead implements WaitingStatus {
   readonly #request: StatusRequest;
   readonly #reply: Reply<StatusView>;
   readonly #wait: Wait<WaitingStatus>;
-  #message: Located | null = null;
+  #message: Found | null = null;
   #origin: OriginPlace | undefined;
   /** The message as the group reads it: its link, for a filtered group. */
   #copy: Located | null | undefined;
@@ -52,9 +54,13 @@ export class StatusRead implements WaitingStatus {
     this.#wait = new Wait(session, session.parkedStatuses, this, request.waitMs);
   }
 
-  start(message: Located | null): void {
+  start(message: Found | null): void {
     this.#message = message;
     this.#session.submit(this);
+  }
+
+  get followsProgress(): boolean {
+    return this.#request.progressAfter !== null;
   }
 
   /** The client has gone. */
@@ -69,10 +75,12 @@ export class StatusRead implements WaitingStatus {
   decide(): 'done' | 'parked' | 'needs-load' {
     const { context, access } = this.#session;
     if (this.facts.refusal !== null) return 'done';
-    const view = this.#view();
-    if (view === undefined) return 'needs-load';
+    const bare = this.#view();
+    if (bare === undefined) return 'needs-load';
+    const view = this.#withResults(bare);
+    const hasProgressed = (view.progressVersion ?? 0) > (this.#request.progressAfter ?? Number.POSITIVE_INFINITY);
     const untilUs = this.#copy ? undefined : context.nowUs + backfillPollUs;
-    if (isFinal(view.state) || !this.#wait.park(untilUs)) {
+    if (isFinal(view.state) || hasProgressed || !this.#wait.park(untilUs)) {
       this.#reply.encode(view);
       return 'done';
     }
@@ -90,6 +98,27 @@ export class StatusRead implements WaitingStatus {
       }
     }
     return false;
+  }
+
+  /** A result outlives its message, and then tells that the message was completed. */
+  #withResults(view: StatusView): StatusView {
+    const session = this.#session;
+    const { queue, partition, group, id } = this.#request;
+    const subscription = findQueue(session.context, queue)?.forGroup(group).subscription(group);
+    if (subscription === undefined || view.state === 'cancelled') return view;
+    const copy = this.#copy;
+    const report = copy && readResult(session, progressKey(subscription, partition, copy));
+    const shown = report?.text ? { ...view, progress: report.text, progressVersion: report.version } : view;
+    if (view.state !== 'completed' && view.state !== 'unknown') return shown;
+    const { hasher } = session;
+    for (const name of (this.#message?.ids ?? [id]).map(utf8)) {
+      hasher.hash(name, 0, name.length);
+      const result = readResult(session, resultKey(subscription, partition, hasher.high, hasher.low));
+      // An earlier message may have had the same transactionId.
+      const isOwn = !copy || (result?.pid === copy.pid && result.offset === copy.offset);
+      if (result?.text && isOwn) return { ...shown, state: 'completed', result: result.text };
+    }
+    return shown;
   }
 
   /** Undefined = something must be loaded. */

@@ -23,9 +23,22 @@ export interface MessageName extends PartitionName {
 export interface StatusRequest extends MessageName {
   readonly group: string;
   readonly waitMs: number;
+  /** A wait also ends at a progress report with a higher version; null = it does not. */
+  readonly progressAfter: number | null;
 }
 
-/** `nextDeliveryUs`: a stamp; 0 = not known. */
-export type StatusView = Pick<DeliveryStatus, 'state' | 'offset' | 'attempts' | 'lastError'> & {
+export interface ProgressRequest {
+  readonly leaseStamp: number;
+  readonly pid: number;
+  readonly offset: number;
+  /** JSON text. */
+  readonly text: string;
+  readonly ttlSeconds: number;
+}
+
+/** `nextDeliveryUs`: a stamp; 0 = not known. `progress` and `result` are JSON texts. */
+export type StatusView = Pick<DeliveryStatus, 'state' | 'offset' | 'attempts' | 'lastError' | 'progressVersion'> & {
+  readonly progress?: string;
+  readonly result?: string;
   readonly nextDeliveryUs: number;
 };

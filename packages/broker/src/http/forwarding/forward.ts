@@ -2,6 +2,7 @@
 
 import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
+import { resultsNotUpgraded } from '../../engine/mod.ts';
 import type { Receiver, Work } from '../../routing/delivery.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { type Cancel, noTenant, type Sink } from '../../routing/transport.ts';
@@ -10,6 +11,7 @@ import { smallBytes } from '../exchange/body-exchange.ts';
 import type { Destination } from '../gates.ts';
 import { forwardedHeaders } from './headers.ts';
 import { isIdempotent, isWrite } from './idempotent-requests.ts';
+import { wouldLoseResult } from './result-gate.ts';
 import { senderText } from './sender.ts';
 import { waitedFor } from './waited-for.ts';
 
@@ -64,6 +66,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     // The shard would recreate a tenant that was deleted in the meantime.
     const gone = to === coordinator ? null : services.whyGone(to.tenant, to.number);
     if (gone !== null) return gone;
+    if (transport.kind === 'peer' && wouldLoseResult(this.#call, this.#route.path, body)) return resultsNotUpgraded;
     const sinceMs = this.#sinceMs;
     const query = sinceMs === null ? this.#query : waitedFor(this.#query, services.time.nowMs() - sinceMs);
     const { method = 'GET', url = '' } = request;

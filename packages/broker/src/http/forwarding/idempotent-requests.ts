@@ -35,6 +35,7 @@ export function isIdempotent(
     case '/api/v1/ack/batch':
       return isLeasedAck(body);
     case '/api/v1/lease/*/extend':
+    case '/api/v1/lease/*/progress':
       return true;
     default:
       return false;

@@ -4,7 +4,7 @@ import { binaryForms } from '@lanemq/protocol';
 import { writeAckAnswer, writeAckCounts, writeAcked } from '../../answers/mod.ts';
 import { ackFields, isBinaryAck, type ScannedAck } from '../../codec/mod.ts';
 import type { AckItems, AckOutcome, Refusal } from '../../core/mod.ts';
-import type { Reply } from '../../engine/mod.ts';
+import { type Reply, resultsNotUpgraded } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
@@ -13,6 +13,7 @@ import { jsonType } from '../exchange/exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanAck } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
+import { hasOlderMember } from '../forwarding/result-gate.ts';
 
 export function statusWarning(status: string): string {
   return (
@@ -61,6 +62,10 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
       this.failBody(scanned.message);
       return;
     }
+    if (scanned.items.results !== undefined && hasOlderMember(this.services)) {
+      this.send(resultsNotUpgraded);
+      return;
+    }
     const isPassed =
       body !== undefined &&
       placement?.passesAck(scanned.items, { exchange: this, body, answered: () => this.releaseBody() });
@@ -81,8 +86,8 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
     if (items === null || this.answered) return;
     const { writer } = this.services;
     writer.reset();
-    if (this.#wantsCounts) writeAckCounts(writer, outcome);
-    else if (prefers(this.call.request, binaryForms.acked) && writeAcked(writer, outcome))
+    if (this.#wantsCounts) writeAckCounts(writer, items, outcome);
+    else if (!items.results && prefers(this.call.request, binaryForms.acked) && writeAcked(writer, outcome))
       this.#answerType = binaryForms.acked;
     else writeAckAnswer(writer, items, outcome);
     this.#answer = this.services.takeAnswer();

@@ -28,12 +28,14 @@ import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
+import { storeResults } from './ack-results.ts';
 import { encryptItems } from './encrypt-items.ts';
 import { scopeRefusal } from './key-scope.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
 import { groupNameRefusal } from './names.ts';
 import { HandBackOperation, PopOperation } from './pop-operation.ts';
 import { preparingTimers } from './prepare-timers.ts';
+import { resultsRefusal } from './result-keys.ts';
 import { keyMissing, storageFull } from './storage-refusals.ts';
 
 /** Work of deciding one item, in bytes delivered in the same time. */
@@ -174,10 +176,13 @@ export class MessageOperations implements LargePushHost {
     const groupBytes = utf8Length(group);
     this.#session.submit(
       new SimpleOperation(() => {
+        const refused = items.results === undefined ? null : resultsRefusal(this.#session);
+        if (refused !== null) return refused;
         hashAckItems(items, this.hasher);
         const outcome = this.#ackDecider.decide(context, group, groupBytes, items);
-        if (outcome.ok === true) tally.counters.ackedItems += outcome.count;
-        return outcome;
+        if (outcome.ok !== true) return outcome;
+        tally.counters.ackedItems += outcome.count;
+        return storeResults(this.#session, group, items, outcome);
       }, reply),
     );
   }
@@ -199,6 +204,7 @@ export class MessageOperations implements LargePushHost {
     const readyItems = request.push === null ? null : this.#preparing(request.push);
     const links = request.links && new TransactionLinks(this.#session, request.links);
     for (const { items } of acks) hashAckItems(items, this.hasher);
+    const hasResults = acks.some(({ items }) => items.results !== undefined);
     const positions = request.positions.map((sent): PositionChange => {
       const partition = utf8(sent.partition);
       this.hasher.hash(partition, 0, partition.length);
@@ -206,7 +212,8 @@ export class MessageOperations implements LargePushHost {
     });
     this.#session.submit(
       new SimpleOperation(() => {
-        const refused = refusal() ?? scopeRefusal(this.#session, kv);
+        const refused =
+          refusal() ?? scopeRefusal(this.#session, kv) ?? (hasResults ? resultsRefusal(this.#session) : null);
         if (refused !== null) return refused;
         const sent = readyItems === null ? null : readyItems();
         const push = links === undefined || sent === null || 'ok' in sent ? sent : links.resolve(sent);
@@ -237,6 +244,12 @@ export class MessageOperations implements LargePushHost {
         if (outcome.ok === true && outcome.isCommitted) {
           for (const { count } of outcome.acks) tally.counters.ackedItems += count;
           if (outcome.push !== null) tally.countPushed(outcome.push);
+          if (hasResults) {
+            const stored = acks.map(({ group, items }, call) =>
+              storeResults(this.#session, group, items, outcome.acks[call]),
+            );
+            return { ...outcome, acks: stored };
+          }
         }
         return outcome;
       }, reply),

@@ -5,6 +5,7 @@ import { ParkedRequests, type Wait } from '../loop/parked.ts';
 export interface WaitingStatus extends Operation {
   /** Does not change while the request is parked. */
   readonly slot: number;
+  readonly followsProgress: boolean;
   /** Called in the middle of a state change, so it may only read columns. */
   mayBeFinal(): boolean;
 }
@@ -23,6 +24,10 @@ export class StatusWaiters extends ParkedRequests<WaitingStatus> {
     const waiting = this.#bySlot.get(wait.request.slot);
     waiting?.delete(wait);
     if (waiting?.size === 0) this.#bySlot.delete(wait.request.slot);
+  }
+
+  progressed(slot: number): void {
+    for (const wait of [...(this.#bySlot.get(slot) ?? [])]) if (wait.request.followsProgress) wait.wake();
   }
 
   slotChanged(slot: number, isRemoved: boolean): void {

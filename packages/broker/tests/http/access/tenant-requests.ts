@@ -31,6 +31,7 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   'POST /api/v1/ack': (ids) => ({ ...group, ...ackOf(ids), status: 'completed' }),
   'POST /api/v1/ack/batch': (ids) => ({ ...group, acknowledgments: [{ ...ackOf(ids), status: 'completed' }] }),
   'POST /api/v1/lease/*/extend': () => ({ seconds: 9 }),
+  'POST /api/v1/lease/*/progress': ({ pid }) => ({ partitionId: pid, offset: 1, progress: 1 }),
   'POST /api/v1/transaction': (ids) => ({
     operations: [
       { type: 'ack', ...group, ...ackOf(ids), status: 'completed' },

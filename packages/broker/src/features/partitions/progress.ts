@@ -1,0 +1,29 @@
+/** Stores the progress that the holder of a lease reports for one of its messages. */
+import type { ProgressResult } from '@lanemq/protocol';
+import { isReachable, type Refusal } from '../../core/mod.ts';
+import { progressKey, resultsRefusal, writeResult } from '../../runtime/changes/result-keys.ts';
+import type { Session } from '../../runtime/loop/session.ts';
+import { leasedFrom } from '../../runtime/reads/group-standing.ts';
+import type { ProgressRequest } from './views.ts';
+
+export function decideProgress(session: Session, request: ProgressRequest): ProgressResult | Refusal {
+  const { context, state } = session;
+  const { cursors, partitions } = state;
+  const { leaseStamp, pid, offset } = request;
+  const refusal = resultsRefusal(session);
+  if (refusal !== null) return refusal;
+  const slot = state.slotOf(pid);
+  for (let row = slot < 0 ? -1 : partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
+    const claim = cursors.claim[row];
+    if (!cursors.hasLiveLease(row, context.nowUs) || cursors.leaseStamp[claim] !== leaseStamp) continue;
+    const subscription = state.subscriptionOf(row);
+    if (subscription === undefined || !isReachable(context, subscription.queue)) break;
+    if (offset < leasedFrom(state, row) || offset > cursors.leaseEnd[claim]) break;
+    const key = progressKey(subscription, partitions.nameText(slot), request);
+    const written = writeResult(session, subscription, key, request);
+    if (typeof written !== 'number') return written;
+    session.parkedStatuses.progressed(slot);
+    return { progressVersion: written };
+  }
+  return { ok: false, code: 'conflict', message: 'the lease is invalid or expired, or does not hold this message' };
+}

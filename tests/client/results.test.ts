@@ -1,0 +1,342 @@
+/** Results and progress, through the SDK, plain HTTP and the command line, on three shards. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, beforeEach, test } from 'node:test';
+import { promisify } from 'node:util';
+import { LaneClient } from '@lanemq/client';
+import { ackOf, freshName } from '../e2e/broker-client.ts';
+import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import '../e2e/documented-responses.ts';
+import { clock } from '../e2e/manual-clock.ts';
+import { answer, ScriptedServer } from './scripted-server.ts';
+
+let [broker, client, logged] = [];
+const logger = {
+  info() {},
+  warn: (line) => /is new on/.test(line) || logged.push(line),
+  error: (line) => logged.push(line),
+};
+const connect = (options = {}) => new LaneClient({ url: broker.url, logger, ...options });
+
+before(async () => {
+  const args = ['--shards', '3', '--trust-tenant-header', 'true'];
+  broker = await BrokerProcess.start({ args, env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
+  client = connect();
+});
+beforeEach(() => {
+  logged = [];
+});
+after(async () => {
+  await client.close();
+  await broker.dispose();
+});
+
+/** `jobs` has partitions and transactionIds, as `a/1`. The payload is the transactionId. */
+async function newQueue(jobs: string[], options = {}, owner = client) {
+  const queue = owner.queue(freshName('jobs')).subscriptionMode('all');
+  await queue.configure(options);
+  await queue.pushMany(
+    jobs.map((job) => job.split('/')).map(([partition, id]) => ({ partition, value: id, transactionId: id })),
+  );
+  return queue;
+}
+
+const statusOf = (queue, job: string) => queue.partition(job.split('/')[0]).status(job.split('/')[1]);
+const resultsOf = (queue, jobs: string[]) => Promise.all(jobs.map(async (job) => (await statusOf(queue, job)).result));
+const statusPath = (queue, query = '') =>
+  `/api/v1/resources/queues/${queue.name}/partitions/a/messages/1/status${query}`;
+const post = (path: string, json: object) => broker.client.request('POST', `/api/v1/${path}`, { json });
+const rawAck = (acknowledgments: object[], more = {}) => post('ack/batch', { acknowledgments, ...more });
+const jobsIn = (partitions: string, length: number) =>
+  [...partitions].flatMap((name) => Array.from({ length }, (_, id) => `${name}/${id}`));
+
+test('each message of a spread queue gets its result, from single, batch and merged acks', async () => {
+  const jobs = jobsIn('abcdef', 9);
+  const queue = await newQueue(jobs, { spread: true });
+  const nameOf = ({ partition, data }) => `${partition}/${data}`;
+  const all = (group: string) => queue.group(group).batch(99).partitions(9).limit(jobs.length);
+  await all('each').keepResults().each().consume(nameOf);
+  await all('batch')
+    .keepResults()
+    .consume((messages) => messages.map(nameOf));
+  await all('ignored').each().consume(nameOf);
+  for (const group of ['merged', 'listed']) {
+    const messages = [];
+    while (messages.length < jobs.length) messages.push(...(await queue.group(group).batch(99).partitions(9).pop()));
+    if (group === 'listed') await client.ack(messages.map((message) => ({ ...message, _result: nameOf(message) })));
+    else await Promise.all(messages.map((message) => client.ack(message, true, { result: nameOf(message) })));
+  }
+  for (const group of ['each', 'batch', 'merged', 'listed'])
+    assert.deepEqual(await resultsOf(queue.group(group), jobs), jobs, group);
+  const ignored = await statusOf(queue.group('ignored'), 'a/1');
+  assert.deepEqual(
+    [ignored.state, 'result' in ignored, 'progress' in ignored, logged],
+    ['completed', false, false, []],
+  );
+});
+
+test('large results are split over requests', async () => {
+  const jobs = jobsIn('a', 12);
+  const queue = await newQueue(jobs);
+  const texts = jobs.map((job) => job.padEnd(65_534, '.'));
+  const { results } = await client.ack(
+    (await queue.batch(12).pop()).map((message, i) => ({ ...message, _result: texts[i] })),
+  );
+  assert.deepEqual(
+    results.map(({ index, success, resultError }) => [index, success, resultError]),
+    jobs.map((_, i) => [i, true, null]),
+  );
+  assert.deepEqual(await resultsOf(queue, jobs), texts);
+});
+
+test('a result that cannot be kept is logged, and its job does not run again', async () => {
+  const deep = JSON.parse(`${'['.repeat(999)}${']'.repeat(999)}`);
+  const values = ['é'.repeat(33_000), 1n, () => {}, new Map([[1, 2]]), deep, null, false];
+  const jobs = jobsIn('a', values.length);
+  const queue = await newQueue(jobs);
+  await queue
+    .each()
+    .keepResults()
+    .limit(jobs.length)
+    .consume(({ data }) => values[data]);
+  assert.deepEqual(await resultsOf(queue, jobs), [...Array(6).fill(undefined), false]);
+  assert.equal((await statusOf(queue, 'a/0')).state, 'completed');
+  const reasons = [/more than 65536 bytes/, /BigInt/, /function is not JSON/, /Map/, /nested too deeply/];
+  assert.equal(logged.length, reasons.length);
+  for (const [id, reason] of reasons.entries()) assert.match(logged[id], reason);
+  await queue
+    .group('batch')
+    .batch(9)
+    .keepResults()
+    .limit(jobs.length)
+    .consume(() => ['one']);
+  assert.match(logged.at(-1), /an array with one for each message/);
+  assert.throws(() => queue.keepResults({ ttl: '0s' }), { code: 'bad_argument' });
+});
+
+test('over HTTP, only the ack that completes a message stores its result', async () => {
+  const queue = await newQueue(jobsIn('a', 4), { retryDelay: 0 });
+  const acks = (await queue.batch(4).pop()).map((message) => ackOf(message, 'completed'));
+  assert.match((await rawAck([{ ...acks[0], result: 1, resultTtlSeconds: 0 }])).body.error, /resultTtlSeconds/);
+  const items = [
+    { ...acks[0], result: 'x'.repeat(65_535) },
+    { ...acks[1], result: 'first' },
+    { ...acks[2], status: 'failed', result: 2 },
+    { ...acks[3], result: 3 },
+  ];
+  const { body, headers } = await rawAck(items);
+  assert.deepEqual(
+    body.map(({ success, resultError }) => [success, resultError]),
+    [
+      [true, 'it has more than 65536 bytes'],
+      [true, null],
+      [true, undefined],
+      [true, 'this ack did not complete the message'],
+    ],
+  );
+  assert.match(headers['lanemq-warning'], /result/);
+  assert.equal((await rawAck([{ ...acks[1], result: 'second' }], { answer: 'counts' })).body.resultError, null);
+  assert.equal((await rawAck([{ ...acks[3], result: 3 }])).body[0].resultError, 'the ack was refused');
+  assert.deepEqual(await resultsOf(queue, jobsIn('a', 4)), [undefined, 'first', undefined, undefined]);
+});
+
+test('JSON text keeps its digits, also in `lanemq message`', async () => {
+  const queue = await newQueue(['a/1', 'a/2']);
+  const text = '{"id": 9007199254740993}';
+  await queue
+    .each()
+    .keepResults({ asText: true })
+    .limit(2)
+    .consume(async ({ data }, { progress }) => {
+      await progress({ percent: 50 });
+      return data === '1' ? text : '1},{';
+    });
+  assert.match(logged.join(), /result of message 2 was not stored/);
+  assert.ok((await broker.client.request('GET', statusPath(queue))).bytes.toString().endsWith(`"result":${text}}`));
+  const words = [brokerMain, 'message', queue.name, 'a', '1', '--url', broker.url, '-o', 'table'];
+  const { stdout } = await promisify(execFile)(process.execPath, words);
+  assert.match(stdout, /completed; progress: \{"percent":50\}; result: \{"id":9007199254740993\}/);
+});
+
+test('a transaction stores a result with its keys, or neither', async () => {
+  const queue = await newQueue(['a/1'], { spread: true });
+  const [message] = await queue.pop();
+  const commit = (expect: number) =>
+    client
+      .transaction()
+      .ack(message, true, { result: expect })
+      .kv.of(message)
+      .put('n', 'k', 1, { ttl: '1h', expect, required: true })
+      .commit();
+  await assert.rejects(commit(7), { code: 'rolled_back' });
+  assert.equal((await statusOf(queue, 'a/1')).state, 'leased');
+  assert.equal((await commit(0)).results[0].resultError, null);
+  assert.deepEqual([await resultsOf(queue, ['a/1']), (await client.kv.of(message).get('n', 'k')).value], [[0], 1]);
+});
+
+test('filtered groups and reading queues have their own, and deleting a partition or account erases them', async () => {
+  const queue = await newQueue(['a/0', 'a/1', 'b:x/1'], { accountSeparator: ':' });
+  const reader = client.queue(freshName('reader'));
+  await reader.readFrom(queue, { start: 'all' });
+  const groups = { filtered: queue.group('f').where('transactionId', '=', '1'), reader };
+  for (const [name, group] of Object.entries(groups)) {
+    await group
+      .each()
+      .keepResults()
+      .limit(name === 'reader' ? 3 : 2)
+      .consume(async (_, { progress }) => {
+        await progress(name);
+        return name;
+      });
+    const { progress, result } = await statusOf(group, 'a/1');
+    assert.deepEqual([progress, result], [name, name]);
+  }
+  assert.equal((await statusOf(queue.group('f'), 'a/0')).state, 'unknown');
+  assert.equal((await reader.partition('a').delete()).keys, 4);
+  assert.equal((await queue.partition('a').delete({ force: true })).keys, 2);
+  assert.equal((await queue.account('b').delete({ force: true })).keys, 2);
+  for (const [group, job] of [
+    [reader, 'a/1'],
+    [groups.filtered, 'a/1'],
+    [groups.filtered, 'b:x/1'],
+  ]) {
+    assert.equal((await statusOf(group, job)).state, 'unknown');
+  }
+});
+
+test('a result is found by message ID, belongs to one message, and is stored after a redrive but not a cancellation', async () => {
+  const queue = await newQueue(['a/1'], { dedupWindowSeconds: 0 });
+  const lane = queue.partition('a');
+  await client.ack(await lane.pop(), 'dlq');
+  await queue.dlq().redrive();
+  const [message] = await lane.pop();
+  await client.ack(message, true, { result: 'redriven' });
+  assert.equal((await lane.status(message.id)).result, 'redriven');
+  await lane.push('again', { transactionId: '1' });
+  await client.ack(await lane.pop());
+  assert.deepEqual(await resultsOf(queue, ['a/1']), [undefined]);
+  await lane.push('unwanted', { transactionId: '2' });
+  const [unwanted] = await lane.pop();
+  await lane.cancel('2');
+  assert.equal((await client.ack(unwanted, true, { result: 1 })).resultError, 'the message was cancelled');
+});
+
+test('progress comes only from the lease holder, and ends a wait that asks for it', async () => {
+  const queue = await newQueue(['a/1', 'a/2', 'b/1'], { spread: true });
+  const [{ leaseId, partitionId }] = await queue.partition('a').batch(1).pop();
+  const [other] = await queue.partition('b').pop();
+  const report = (fields, lease = leaseId) =>
+    post(`lease/${lease}/progress`, { partitionId, offset: 0, progress: 1, ...fields });
+  const refused = [
+    report({ offset: 1 }),
+    report({}, other.leaseId),
+    report({}, 'none'),
+    report({ progress: 'x'.repeat(8191) }),
+    report({ progress: null }),
+  ];
+  assert.deepEqual(
+    (await Promise.all(refused)).map(({ status }) => status),
+    [409, 409, 409, 400, 400],
+  );
+  const seen = [];
+  const waited = queue.partition('a').status('1', { wait: true, onProgress: (value) => seen.push(value) });
+  for (const progress of [0, 'two']) {
+    await report({ progress });
+    await until(async () => seen.at(-1) === progress, 'the wait sees the report');
+  }
+  await client.ack({ leaseId, partitionId, transactionId: '1' }, 'dlq');
+  assert.deepEqual([(await waited).state, (await waited).progress, seen], ['dead', 'two', [0, 'two']]);
+  assert.equal((await report({})).status, 409);
+});
+
+test('the SDK sends the first and the last of many reports, and a batch names its message', async () => {
+  const queue = await newQueue(['a/1', 'a/2']);
+  let first = null;
+  await queue
+    .batch(2)
+    .limit(2)
+    .consume(async (messages, { progress }) => {
+      await progress('whose?');
+      await progress(0, messages[1]);
+      first = await statusOf(queue, 'a/2');
+      for (let percent = 1; percent <= 100; percent++) void progress(percent, messages[1]);
+    });
+  const last = await statusOf(queue, 'a/2');
+  assert.deepEqual([first.progress, last.progress, (await statusOf(queue, 'a/1')).progress], [0, 100, undefined]);
+  assert.ok(last.progressVersion - first.progressVersion <= 2);
+  assert.match(logged.join(), /needs a message of the batch/);
+});
+
+test('over the quota of keys, the ack succeeds without its result', async (t) => {
+  const name = '5f0c9a52-7f0e-4c62-9a60-3d1c7a2f6b11';
+  const tenant = connect({ headers: { 'x-queen-tenant': name } });
+  t.after(() => tenant.close());
+  const queue = await newQueue(['a/1'], {}, tenant);
+  await client.admin.setQuota({ tenant: name, maxKeyBytes: 1000 });
+  await queue
+    .each()
+    .keepResults()
+    .limit(1)
+    .consume(async (_, { progress }) => {
+      await progress('x'.repeat(1000));
+      return 'x'.repeat(1000);
+    });
+  const { state, result } = await statusOf(queue, 'a/1');
+  assert.deepEqual([state, result], ['completed', undefined]);
+  assert.match(logged.join('\n'), /progress was not stored: .*quota.*\n.*result of message 1 was not stored: .*quota/);
+});
+
+test('a broker that ignores results is reported', async (t) => {
+  const server = await ScriptedServer.start((_, response) => answer(response, 200, [{ success: true }]));
+  const old = connect({ url: server.url });
+  t.after(() => old.close().then(() => server[Symbol.asyncDispose]()));
+  assert.equal((await old.ack({ partitionId: '1', transactionId: 't' }, true, { result: 1 })).success, true);
+  assert.match(logged.join(), /does not support results/);
+});
+
+test('those of an encrypted queue are in no file, and survive a kill', async () => {
+  const queues = { plain: await newQueue(['a/1']), secret: await newQueue(['a/1'], { encryptionEnabled: true }) };
+  for (const [name, queue] of Object.entries(queues)) {
+    await queue
+      .each()
+      .keepResults()
+      .limit(1)
+      .consume(async (_, { progress }) => {
+        await progress(`${name}-progress`);
+        return `${name}-result é`;
+      });
+  }
+  await client.close();
+  await broker.kill();
+  const found = new Set();
+  for (const entry of await readdir(broker.dataFolder, { recursive: true, withFileTypes: true })) {
+    const bytes = entry.isFile() ? await readFile(join(entry.parentPath, entry.name)) : Buffer.of();
+    for (const text of ['plain-result', 'secret-result', 'secret-progress']) if (bytes.includes(text)) found.add(text);
+  }
+  assert.deepEqual([...found], ['plain-result']);
+  await broker.launch();
+  client = connect();
+  const { progress, result } = await statusOf(client.queue(queues.secret.name), 'a/1');
+  assert.deepEqual([progress, result], ['secret-progress', 'secret-result é']);
+});
+
+test('a result outlives its message and its idle partition, until its own lifetime ends', async (t) => {
+  const timed = await BrokerProcess.pooled({ clock });
+  const own = connect({ url: timed.url });
+  t.after(() => own.close().then(() => timed.dispose()));
+  const queue = await newQueue(
+    ['a/1', 'a/2'],
+    { completedRetentionSeconds: 1, retentionEnabled: true, dedupWindowSeconds: 1, partitionIdleSeconds: 60 },
+    own,
+  );
+  for (const resultTtl of ['30d', '30s'])
+    await own.ack(await queue.batch(1).pop(), true, { result: 'kept', resultTtl });
+  const isCleanedUp = async () => (await timed.client.queueDetail(queue.name)).partitions.length === 0;
+  await clock.advanceUntil(60_000, isCleanedUp, 'the partition is cleaned up');
+  const { state, offset, result } = await statusOf(queue, 'a/1');
+  assert.deepEqual([state, offset, result], ['completed', null, 'kept']);
+  assert.equal((await statusOf(queue, 'a/2')).state, 'unknown');
+});
