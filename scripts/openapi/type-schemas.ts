@@ -16,7 +16,7 @@ const fractionalFields =
 
 /** Rates whose names are those of integers elsewhere, by the name of their type or of its field. */
 const fractionalMembers =
-  /^((PartitionRate(Body)?|rate|Account(Settings|Changes)|settings)\.maxPerSecond|ThrottledReason\.limit)$/;
+  /^((PartitionRate(Body)?|rate|Account(Settings|Changes)|settings)\.maxPerSecond|(Throttled|Limit)Reason\.limit)$/;
 
 class Converter {
   readonly named: Schemas = {};
