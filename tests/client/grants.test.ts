@@ -254,3 +254,25 @@ it('creates a token with the most grants from the command line, and shows only i
   const listed = JSON.parse((await lanemq(['token', 'list', '--data', broker.dataFolder, '--json'])).stdout).at(-1);
   assert.deepEqual([listed.role, listed.grants.length], [null, 128]);
 });
+
+it('a token for one partition follows its progress and result, and cannot write them', async () => {
+  const jobs = (await clientWith('push:exports', 'consume:exports')).queue('exports');
+  await jobs.partition('acme:1').push(1, { transactionId: 't' });
+  const { token } = await admin.issueToken({ grants: ['read:exports'], partition: 'acme:*', ttlSeconds: 600 });
+  const browser = clientFor(token).queue('exports');
+  const seen = [];
+  const waited = browser.partition('acme:1').status('t', { wait: true, onProgress: (value) => seen.push(value) });
+  let refusal = 0;
+  await jobs
+    .each()
+    .keepResults()
+    .limit(1)
+    .consume(async ({ leaseId, partitionId, offset }, { progress }) => {
+      await progress(50);
+      const request = { headers: { authorization: `Bearer ${token}` }, json: { partitionId, offset, progress: 99 } };
+      refusal = (await broker.client.request('POST', `/api/v1/lease/${leaseId}/progress`, request)).status;
+      return 'done';
+    });
+  assert.deepEqual([(await waited).result, seen, refusal], ['done', [50], 403]);
+  await assert.rejects(browser.partition('rival:1').status('t'), denied);
+});

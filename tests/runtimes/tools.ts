@@ -23,7 +23,8 @@ const cache = join(homedir(), '.cache/lanemq-runtimes');
 export const tool = (name: string): string => join(cache, 'node_modules/.bin', name);
 export const quiet = { ...environment, NEXT_TELEMETRY_DISABLED: '1', DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' };
 
-async function install(): Promise<void> {
+/** Installs packages into a directory that is kept between runs. */
+export async function install(cache: string, dependencies: Readonly<Record<string, string>>): Promise<void> {
   const manifest = JSON.stringify({ private: true, dependencies });
   const mark = join(cache, 'installed');
   if (existsSync(mark) && (await readFile(mark, 'utf8')) === manifest) return;
@@ -35,7 +36,7 @@ async function install(): Promise<void> {
 
 /** A directory with these files, below the tools. The caller deletes it. */
 export async function createProject(files: Readonly<Record<string, string>>): Promise<string> {
-  await install();
+  await install(cache, dependencies);
   const project = await mkdtemp(join(cache, 'project-'));
   for (const name of ['protocol', 'client']) {
     const [from, to] = [join(checkout, 'packages', name), join(project, 'node_modules/@lanemq', name)];

@@ -18,6 +18,7 @@ const entryPoints: readonly string[] = [
   'scripts/signatures/mod.ts',
   'tests/fuzz/main.ts',
   'tests/conformance/queen-rust.ts',
+  'examples/saas/main.ts',
   'benchmarks/chart.ts',
   'benchmarks/main.ts',
   'tests/browser/foreign-page.ts',

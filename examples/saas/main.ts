@@ -1,0 +1,42 @@
+/** A NestJS service that imports contacts in the background. */
+import { randomUUID } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { BadRequestException, Body, Controller, Get, Inject, Module, Param, Post } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { Database } from './database.ts';
+import { Imports, Mailer, Worker } from './jobs.ts';
+
+@Controller()
+class ImportController {
+  @Inject(Database) private readonly database!: Database;
+  @Inject(Imports) private readonly imports!: Imports;
+
+  @Get()
+  page(): Promise<string> {
+    return readFile(new URL('page.html', import.meta.url), 'utf8');
+  }
+
+  /** This example has no sign-in. Take the account from the user's session instead. */
+  @Post('accounts/:account/imports')
+  async create(@Param('account') account: string, @Body('emails') emails: unknown) {
+    if (!/^[\w-]{1,64}$/.test(account)) throw new BadRequestException('invalid account');
+    if (!Array.isArray(emails) || emails.some((email) => typeof email !== 'string')) {
+      throw new BadRequestException('emails must be a list of strings');
+    }
+    const id = randomUUID();
+    // First, so that a request that fails has started nothing.
+    const link = await this.imports.statusLink(account, id);
+    await this.database.transaction(async (db) => {
+      await db.query('insert into imports values ($1, $2)', [id, account]);
+      await this.imports.enqueue(db, id, { account, emails });
+    });
+    return link;
+  }
+}
+
+@Module({ controllers: [ImportController], providers: [Database, Imports, Worker, Mailer] })
+class App {}
+
+const app = await NestFactory.create(App, { logger: ['error', 'warn'] });
+await app.enableShutdownHooks().listen(process.env.PORT ?? 3000, '127.0.0.1');
+console.log(`open ${await app.getUrl()}`);
