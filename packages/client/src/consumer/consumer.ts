@@ -57,7 +57,7 @@ export interface ConsumeSettings {
   readonly renewLease: boolean;
   readonly renewIntervalMillis: number | null;
   /** Missing: what a handler returns is ignored. */
-  readonly results?: ResultSettings | undefined;
+  readonly results?: ResultSettings;
 }
 
 /** Options of a call of `consume`. */

@@ -734,7 +734,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const effect = 'it leases one message at a time';
     this.checkScope({ call: 'messages()', ignores: ['concurrency', 'commitOnDelivery'], effect });
     this.checkScope({ call: 'messages()', ignores: ['keepResults'], effect: 'pass { result } to ack()' });
-    const one = this.changed({ results: undefined, each: true, concurrency: 1, commitOnDelivery: false });
+    const one = this.changed({ each: true, concurrency: 1, commitOnDelivery: false });
     const given = { ...options };
     return messageStream<Out>((handler, signal) => one.#job(handler, { ...given, signal }, {}), given.signal);
   }
