@@ -284,7 +284,7 @@ export const importsAreDeclared: Rule = (tree) => {
   const root = packageFile(tree, 'package.json');
   for (const [path, text] of tree) {
     if (!isSource(path)) continue;
-    const home = /^packages\/[^/]+(?=\/src\/)/.exec(path)?.[0];
+    const home = /^packages\/[^/]+(?=\/src\/)|^examples\/saas/.exec(path)?.[0];
     const { dependencies, peerDependencies } = packageFile(tree, `${home}/package.json`);
     const declared = new Set(
       home === undefined
