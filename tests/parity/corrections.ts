@@ -31,6 +31,11 @@ export const spreadCorrections: readonly Correction[] = [
 ];
 
 export const corrections: readonly Correction[] = [
+  {
+    reason: 'The bound on erasure is a new metric',
+    request: /^GET \/metrics/,
+    accepts: /^\/body\/(erasureBoundSeconds|lanemq_erasure_bound_seconds): was absent/,
+  },
   { reason: 'Short-lived tokens are new', request: /^POST \S+\/tokens\b/ },
   {
     reason: 'The default group is called by that name',
