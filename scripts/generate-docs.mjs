@@ -210,16 +210,20 @@ function commandSection({ name, summary, details, operands, flags, optionsHelp }
     ...flags
       .filter(({ flag }) => !sharedFlags.includes(flag))
       .map((facts) => [`\`${flagText(facts)}\``, meaningText(facts)]),
-  ];
+  ].filter(([, meaning]) => !/^(Queue|Lane \(partition\)) name\.$/.test(meaning));
   const text =
     `### ${name}\n\n\`lanemq ${name}${operandsText(operands)}\`\n\n${summary} ${details.replaceAll('\n', ' ')}`.trimEnd();
   if (name === 'serve') return `${text} See [all options](options.md#broker-options).`;
-  if (optionsHelp !== undefined) return `${text}\n\n\`\`\`\n${optionsHelp().trimEnd()}\n\`\`\``;
+  if (optionsHelp !== undefined) return `${text}\n\n\`\`\`\n${withoutSharedFlags(optionsHelp())}\n\`\`\``;
   return rows.length === 0 ? text : `${text}\n\n${table(['Argument', 'Meaning'], rows)}`;
 }
 
 /** Flags of all commands that call a broker. */
 const sharedFlags = ['--output', '--url', '--profile'];
+
+/** @type {(help: string) => string} */
+const withoutSharedFlags = (help) =>
+  help.replace(new RegExp(`^ +(-o, )?(${sharedFlags.join('|')}) .*\n`, 'gm'), '').trimEnd();
 
 function cliPage() {
   const shared = commands.find(({ name }) => name === 'status').flags.filter(({ flag }) => sharedFlags.includes(flag));

@@ -1,4 +1,4 @@
-/** docs/internals/promises.md is complete and true: every promise has a row, and every test named there mentions the promise. */
+/** tests/e2e/promises.md is complete and true: every promise has a row, and every test named there mentions the promise. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +37,7 @@ const behaviours: Readonly<Record<string, readonly number[]>> = {
 const scenarioCount = 86;
 
 function readPromises(): Promised[] {
-  const text = readFileSync(join(repositoryRoot, 'docs/internals/promises.md'), 'utf8');
+  const text = readFileSync(join(repositoryRoot, 'tests/e2e/promises.md'), 'utf8');
   return [...text.matchAll(/^\| ((?:B-[A-Z]+|S)-\d+) \| [^|]+ \| ([^|]+) \|$/gm)].map(([, id, where]) => ({
     id,
     files: [...where.matchAll(/`([^`]+\.ts)`/g)].map(([, file]) => file),
@@ -51,7 +51,7 @@ function commentsOf(file: string): string {
   return [...text.matchAll(/^\s*(?:\/\/|\/\*\*?|\*)(.*)$/gm)].map(([, comment]) => comment).join('\n');
 }
 
-describe('docs/internals/promises.md', () => {
+describe('tests/e2e/promises.md', () => {
   const promises = readPromises();
 
   it('has one row for every behaviour and every scenario', () => {
