@@ -52,6 +52,7 @@ export function changeQuery(changes: Readonly<Record<string, string | undefined>
 }
 
 export const queueLink = (queue: string): string => linkTo(['queues', queue]);
+export const accountLink = (queue: string, account: string): string => linkTo(['queues', queue, 'accounts', account]);
 export const laneLink = (queue: string, lane: string, group?: string): string =>
   linkTo(['queues', queue, 'lanes', lane], { group });
 /** With a filtered group, `offset` is one of its own. */

@@ -21,6 +21,7 @@ function commandOf({ path: [view, first, second, lane, offset], query }: Place):
       return { words: ['status'] };
     case 'queues': {
       if (first === undefined) return { words: ['queues'] };
+      if (second === 'accounts' && lane !== undefined) return { words: ['account', first, lane] };
       if (lane !== undefined) return laneCommand(first, lane, offset, query['group']);
       const { lane: prefix, sort } = query;
       const flags = prefix ? { prefix } : { leased: sort === 'leased', waiting: sort === 'waiting' };

@@ -3,7 +3,7 @@ import type { MessageCancellation, PeekRecord, Why } from '@lanemq/protocol';
 import { signal } from '@preact/signals';
 import { ask } from '../frame/dialog.tsx';
 import { act, say } from '../frame/notices.tsx';
-import { queueLink } from '../frame/place.ts';
+import { accountLink, queueLink } from '../frame/place.ts';
 import { client } from '../live/client.ts';
 import { Allowed } from '../live/rights.tsx';
 import { counted, groupName } from '../parts/words.ts';
@@ -91,6 +91,11 @@ export function askToCancel(queue: string, lane: string, { id, offset }: PeekRec
 export function LaneControls({ why }: { readonly why: Why }) {
   return (
     <>
+      {why.account !== undefined && (
+        <a class="button" href={accountLink(why.queue, why.account)}>
+          Open the account
+        </a>
+      )}
       <Allowed right="read-write" on={why.queue}>
         <button type="button" onClick={() => askForRate(why)}>
           Rate limit …

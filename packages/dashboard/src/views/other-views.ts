@@ -1,4 +1,5 @@
 /** Views, and parts of them, that nobody begins with. They are loaded when the first view is there, or when they are needed. */
+export { AccountView } from './account.tsx';
 export { BrokerView } from './broker.tsx';
 export { ChangesView } from './changes.tsx';
 export { DeadLettersView } from './dead-letters.tsx';

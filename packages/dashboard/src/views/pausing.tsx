@@ -1,4 +1,4 @@
-/** Pausing a queue, a lane, or a group on a queue: done at once, and undone by resuming. */
+/** Pausing a queue, an account, a lane, or a group on a queue: done at once, and undone by resuming. */
 import type { PauseTerms } from '@lanemq/client';
 import { ask } from '../frame/dialog.tsx';
 import { act } from '../frame/notices.tsx';
@@ -7,17 +7,25 @@ import { groupName } from '../parts/words.ts';
 
 export interface PauseTarget {
   readonly queue: string;
+  readonly account?: string;
   readonly lane?: string;
   readonly group?: string;
 }
 
-function nameOf({ queue, lane, group }: PauseTarget): string {
+function nameOf({ queue, account, lane, group }: PauseTarget): string {
+  if (account !== undefined) return `The account ${account}`;
   if (lane !== undefined) return `The lane ${lane}`;
   return group === undefined ? `The queue ${queue}` : `The group ${groupName(group)} on ${queue}`;
 }
 
-function callsOf({ queue, lane, group }: PauseTarget) {
+interface PauseCalls {
+  pause(terms?: PauseTerms): Promise<unknown>;
+  resume(): Promise<unknown>;
+}
+
+function callsOf({ queue, account, lane, group }: PauseTarget): PauseCalls {
   const calls = client.value.queue(queue);
+  if (account !== undefined) return calls.account(account);
   if (lane !== undefined) return calls.partition(lane);
   return group === undefined ? calls : calls.group(group);
 }

@@ -16,6 +16,7 @@ import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
 import { Time } from '../parts/time.tsx';
 import { count, counted, duration, groupName, size } from '../parts/words.ts';
+import { AccountTable } from './accounts.tsx';
 import { GroupTable } from './group-table.tsx';
 import { LaneTable } from './lane-table.tsx';
 import { askToPause, resume } from './pausing.tsx';
@@ -133,6 +134,7 @@ export function QueueView({ queue }: { readonly queue: string }) {
         showsQueue={false}
         empty="No consumer groups. The first pop creates one."
       />
+      {shown?.options.accountSeparator && <AccountTable queue={queue} />}
       {shown?.route && <RouteTables route={shown.route} />}
       <LaneTable queue={queue} />
       {shown !== undefined && <QueueOptions detail={shown} />}

@@ -19,6 +19,13 @@ function wholeNumber(text: string | undefined): number | null {
 
 function ofQueue([, queue, part, lane, offset]: readonly string[], query: Place['query']): ShownView {
   if (queue === undefined) return { title: 'Queues', content: <Later show={({ QueuesView }) => <QueuesView />} /> };
+  if (part === 'accounts' && lane !== undefined) {
+    const key = JSON.stringify([queue, lane]);
+    return {
+      title: `${lane} in ${queue}`,
+      content: <Later show={({ AccountView }) => <AccountView key={key} queue={queue} account={lane} />} />,
+    };
+  }
   if (part !== 'lanes' || lane === undefined) {
     return { title: queue, content: <Later show={({ QueueView }) => <QueueView key={queue} queue={queue} />} /> };
   }
