@@ -45,6 +45,8 @@ export interface ClusterOptions {
   readonly refusing: 'none' | 'dead' | 'all';
   /** If present, partition-client.ts runs too. */
   readonly partitionRoundEnded?: () => void;
+  /** If present, account-client.ts runs too. */
+  readonly accountRoundEnded?: () => void;
   /** Bytes that stay in the shared log when it is trimmed; null = it never is. */
   readonly keepBytes: number | null;
   readonly faults: ClusterFaults;

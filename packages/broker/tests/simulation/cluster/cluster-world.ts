@@ -25,6 +25,7 @@ import { SimulatedScheduler } from '../host/simulated-scheduler.ts';
 import { SimulatedSharedLog } from '../host/simulated-shared-log.ts';
 import { TierAudit } from '../tier/tier-audit.ts';
 import { Trace } from '../trace.ts';
+import { runAccountRounds } from './account-client.ts';
 import { ClusterAudit, type Sent } from './cluster-audit.ts';
 import type { ClusterFaults, ClusterOptions } from './cluster-options.ts';
 import { type Call, runPartitionRounds } from './partition-client.ts';
@@ -538,15 +539,16 @@ class ClusterWorld {
   }
 
   #controlPartitions(): void {
-    const { partitionRoundEnded } = this.#options;
-    if (partitionRoundEnded === undefined) return;
+    const { partitionRoundEnded, accountRoundEnded } = this.#options;
     const call: Call = (send, take) =>
       new Promise((resolve) =>
         this.#next(() =>
           this.#call(send, take, (answer) => resolve(answer && 'outcome' in answer ? answer.outcome : undefined)),
         ),
       );
-    runPartitionRounds(call, popOf(group), partitionRoundEnded).catch((error: Error) => this.#fail(error));
+    const fail = (error: Error): void => this.#fail(error);
+    if (partitionRoundEnded) runPartitionRounds(call, popOf(group), partitionRoundEnded).catch(fail);
+    if (accountRoundEnded) runAccountRounds(call, popOf(group), accountRoundEnded).catch(fail);
   }
 
   /** The only writer of the newest key. */
