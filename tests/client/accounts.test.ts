@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { LaneClient } from '@lanemq/client';
+import { LaneClient, Stream } from '@lanemq/client';
 import { freshName } from '../e2e/broker-client.ts';
 import { brokerModule } from '../e2e/broker-module.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
@@ -67,6 +67,62 @@ test('calls that would do more than was asked are refused', async () => {
   ];
   for (const call of calls) await assert.rejects(async () => call(), { code: 'bad_argument' }, `${call}`);
   await assert.rejects(queue.account('a').configure({ wieght: 2 }), /wieght/);
+});
+
+test('a batch handler gets partitions of several accounts, within their limits', async () => {
+  const queue = await newQueue({ flood: 9, a: 1, b: 1 }, { spread: false, maxLeasedPartitionsPerAccount: 2 });
+  const batches: string[][] = [];
+  await queue
+    .partitions(10)
+    .batch(10)
+    .limit(4)
+    .consume((messages) => void batches.push(messages.map(({ partition }) => partition).sort()));
+  assert.deepEqual(batches[0], ['a:0', 'b:0', 'flood:0', 'flood:1']);
+  assert.ok(batches.slice(1).every((batch) => batch.length <= 2));
+});
+
+test('buffered pushes to a full account are stored once it has room, in order', async () => {
+  const queue = await newQueue({ full: 2 }, { spread: false, maxSizePerAccount: 2 });
+  const buffered = queue.buffer({ messageCount: 100, timeMillis: 60_000 });
+  for (const value of [2, 3, 4, 5]) await buffered.partition('full:0').push(value);
+  await buffered.partition('other:0').push(9);
+  const flushed = buffered.flushBuffer();
+  const seen: unknown[] = [];
+  const consumed = queue
+    .limit(7)
+    .each()
+    .consume(({ partition, data }) => void (partition === 'full:0' && seen.push(data)));
+  await Promise.all([flushed, consumed]);
+  assert.deepEqual(seen, [1, 2, 3, 4, 5]);
+});
+
+test('transactions and streams between spread queues name unequal separators as the cause', async () => {
+  const [source, same, plain] = [
+    await newQueue({}),
+    await newQueue({}),
+    await newQueue({}, { accountSeparator: null }),
+  ];
+  const names = Array.from({ length: 12 }, (_, i) => `a:${i}`);
+  const step = (sink: typeof source, name: string) =>
+    client.transaction().push(source.partition(name), 1).push(sink.partition(name), 1).commit();
+  for (const name of names) await step(same, name);
+  const results = await Promise.allSettled(names.map((name) => step(plain, name)));
+  const refusals = results.flatMap((result) => (result.status === 'rejected' ? result.reason : []));
+  assert.ok(refusals.length > 0);
+  for (const { message } of refusals) assert.match(message, /same accountSeparator/);
+
+  const forwarded: unknown[] = [];
+  for (const message of await same.partitions(12).batch(12).pop()) {
+    const forward = client.transaction().ack(message).push(plain.partition(message.partition), 1);
+    await forward.commit().catch((error) => forwarded.push(error.message));
+  }
+  assert.match(`${forwarded[0]}`, /acked message have the same accountSeparator/);
+
+  await assert.rejects(Stream.from(source).to(plain).run({ queryId: plain.name }), /same accountSeparator/);
+  const run = await Stream.from(source).to(same).run({ queryId: same.name });
+  await source.partition('b:0').push(1);
+  await until(async () => (await same.account('b').get()).partitions === 1, 'the stream keeps the account');
+  await run.stop();
 });
 
 test('prefetched long jobs get only their share of the slots, until no other account has work', async () => {

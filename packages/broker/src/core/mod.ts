@@ -171,7 +171,7 @@ export {
   type Trim,
 } from './decisions/retention.ts';
 export { retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
-export { atomicRule, otherShard, unequalWidths, widthOf } from './decisions/spread.ts';
+export { atomicRule, otherShard, unequalSeparators, unequalWidths, widthOf } from './decisions/spread.ts';
 export { cycleItemsRefusal, streamQueueRefusal, streamShardRefusal } from './decisions/spread-streams.ts';
 export {
   decideStreamClaims,

@@ -23,6 +23,7 @@ import { tooManyRefusal, tooMuchMetadataRefusal } from './decisions/quota.ts';
 import {
   footprintOf,
   partitionElsewhere,
+  placingSeparator,
   severalLanesRefusal,
   unequalSeparators,
   unequalWidths,
@@ -450,7 +451,9 @@ export class TransactionDecider {
       timers: timers?.outcomes ?? [],
       warning:
         [
-          footprint && (unequalWidths(footprint.widths) ?? unequalSeparators(context, footprint.widths.keys())),
+          footprint &&
+            (unequalWidths(footprint.widths) ??
+              unequalSeparators(footprint.widths.keys(), (name) => placingSeparator(context, name))),
           positions?.warning,
         ]
           .filter(Boolean)

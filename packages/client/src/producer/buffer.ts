@@ -355,6 +355,8 @@ class MessageBuffer {
     } catch (error) {
       if (this.#end.signal.aborted) return;
       if (error instanceof LaneError && error.retriable) {
+        // The batch may be larger than the backlog limit, and would then never fit.
+        if (error.code === 'queue_full') this.#batchMax = Math.ceil(batch.length / 2);
         this.#sayItWaits(error);
         await pause(retryDelayMillis, this.#end.signal).catch(() => {});
       } else if (batch.length > 1 && isAboutContent(error)) {

@@ -2,14 +2,14 @@
 import type { TransactionRequest } from '../transaction.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
-import { footprintOf, otherShard, unequalSeparators, widthOf } from './spread.ts';
+import { footprintOf, otherShard, placingSeparator, unequalSeparators, widthOf } from './spread.ts';
 import type { StreamDescription } from './streams.ts';
 
 /** Refuses a queue that is not spread like the stream's source. */
 export function streamQueueRefusal(context: DecisionContext, source: string, queue: string | null): Refusal | null {
   if (queue === null) return null;
   if (widthOf(context, queue) === widthOf(context, source)) {
-    const fault = unequalSeparators(context, [source, queue]);
+    const fault = unequalSeparators([source, queue], (name) => placingSeparator(context, name));
     return fault === null ? null : otherShard(fault);
   }
   const described = (name: string): string => {

@@ -97,12 +97,9 @@ export function placingSeparator(context: Pick<DecisionContext, 'state' | 'tenan
 }
 
 /** Explains why spread queues keep partitions of one name in different shards; null = they have the same separator. */
-export function unequalSeparators(
-  context: Pick<DecisionContext, 'state' | 'tenant'>,
-  queues: Iterable<string>,
-): string | null {
+export function unequalSeparators(queues: Iterable<string>, separatorOf: (queue: string) => string): string | null {
   const [first, ...others] = queues;
-  const other = others.find((each) => placingSeparator(context, each) !== placingSeparator(context, first));
+  const other = others.find((each) => separatorOf(each) !== separatorOf(first));
   if (other === undefined) return null;
   return `the spread queues ${first} and ${other} keep partitions of one name in different shards: create them with the same accountSeparator`;
 }

@@ -1,8 +1,15 @@
 /** Targets that choose the shard from the request's body, and forward the request whole. */
 
 import type { ErrorCode } from '@lanemq/protocol';
-import { atomicRule, otherShard, partitionRequired, type Refusal, unequalWidths } from '../../core/mod.ts';
-import { changing, changingRefusal } from '../../routing/shard-map.ts';
+import {
+  atomicRule,
+  otherShard,
+  partitionRequired,
+  type Refusal,
+  unequalSeparators,
+  unequalWidths,
+} from '../../core/mod.ts';
+import { changing, changingRefusal, type SpreadTenant } from '../../routing/shard-map.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import { errorsOfPath } from '../exchange/error-format.ts';
@@ -13,12 +20,15 @@ export interface NamedPartition {
   readonly partition?: string | undefined;
 }
 
-/** An ack does not name its queue, so the router can only tell that the tenant has queues of another width. */
-function ackWidthHint(named: ReadonlyMap<string, number>, all: ReadonlyMap<string, number>): string | null {
+/** An ack does not name its queue, so the router can only tell that the tenant has queues of another width or separator. */
+function ackHint(named: ReadonlyMap<string, number>, { queues, separators }: SpreadTenant): string | null {
   if (named.size === 0) return null;
   const [[queue, width]] = named;
-  if ([...all.values()].every((other) => other === width || other === changing)) return null;
-  return `${queue} is spread over ${width} shards: check that the queue of the acked message has the same spread`;
+  if ([...queues.values()].some((other) => other !== width && other !== changing)) {
+    return `${queue} is spread over ${width} shards: check that the queue of the acked message has the same spread`;
+  }
+  if ([...queues.keys()].every((other) => separators.get(other) === separators.get(queue))) return null;
+  return `check that ${queue} and the queue of the acked message have the same accountSeparator`;
 }
 
 /** The one shard of an atomic request. An undefined item is tenant-wide; `pids` are the partitions that it acks. */
@@ -27,7 +37,8 @@ export function soleShard(
   items: readonly (NamedPartition | undefined)[],
   pids: readonly number[] = [],
 ): number | Refusal {
-  const { queues, home } = spread.tenant;
+  const { queues, separators, home } = spread.tenant;
+  const separatorOf = (queue: string): string => separators.get(queue) ?? '';
   const { grants } = spread.call.identity;
   // The handler refuses it. An error from here would tell how the queue is spread.
   if (grants !== undefined && items.some((item) => item !== undefined && !grants.knows(item.queue))) return home;
@@ -49,7 +60,9 @@ export function soleShard(
   const unspread = items.find((item) => item !== undefined && !queues.has(item.queue));
   const hint = unspread
     ? `the queue ${unspread.queue} does not exist or is not spread`
-    : (unequalWidths(widths) ?? (pids.length === 0 ? null : ackWidthHint(widths, queues)));
+    : (unequalWidths(widths) ??
+      unequalSeparators(widths.keys(), separatorOf) ??
+      (pids.length === 0 ? null : ackHint(widths, spread.tenant)));
   return otherShard(
     `the request spans several shards: ${atomicRule}${hint === null ? '' : `; ${hint}`}. Nothing was done`,
   );
