@@ -11,6 +11,7 @@ import { embeddedStart } from './cases/embedded-start.ts';
 import { ephemeralPushes } from './cases/ephemeral-pushes.ts';
 import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
+import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { interference } from './cases/interference.ts';
 import { isolation } from './cases/isolation.ts';
@@ -53,6 +54,11 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
   { ...interference, name: 'interference', summary: 'cost of a message beside long polls, lag and expired data' },
   { ...isolation, name: 'isolation', summary: 'latency beside failing, throttled, flooding and deleted partitions' },
+  {
+    ...fairness,
+    name: 'fairness',
+    summary: 'shares, limits and costs of accounts; a flood, beside BullMQ and GroupMQ',
+  },
   { ...soak, name: 'soak', summary: 'a partition per job for 30 minutes under a 512 MiB limit' },
   { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },

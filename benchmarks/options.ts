@@ -13,6 +13,8 @@ export interface BenchOptions {
   readonly seconds: number;
   /** Length of the case `soak`. */
   readonly minutes: number;
+  /** Factor on the sizes and durations of the case `fairness`. */
+  readonly scale: number;
   /** Overrides for the values that a case chooses; null = the case's own value. */
   readonly connections: number | null;
   readonly partitions: number | null;
@@ -28,6 +30,7 @@ export interface BenchOptions {
   /** Folder in which the brokers' data folders are created. */
   readonly folder: string;
   readonly jsonFile: string | null;
+  readonly chartFile: string | null;
   /** Extra arguments for `lanemq serve`, and for node. */
   readonly brokerArgs: readonly string[];
   readonly nodeArgs: readonly string[];
@@ -47,13 +50,15 @@ options
   --messages N       instead of the case's own number of messages
   --rate N           cases isolation, outbox and soak: messages per second
   --minutes N        length of the case soak, and of outbox's steady load (30)
+  --scale N          case fairness: factor on all sizes and durations (1)
+  --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256)
-  --only WORD        cases sdk, backlog, filters, outbox, tier: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases sdk, backlog, fairness, filters, outbox, tier: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)
   --folder DIR       where data directories are created (.bench-data)
-  --baseline DIR     cases baseline, sdk, backlog and embedded-start: the built checkout to compare with
+  --baseline DIR     cases baseline, sdk, backlog, fairness and embedded-start: the built checkout to compare with
   --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof
@@ -71,6 +76,8 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
       messages: { type: 'string' },
       rate: { type: 'string' },
       minutes: { type: 'string', default: '30' },
+      scale: { type: 'string', default: '1' },
+      chart: { type: 'string' },
       payload: { type: 'string', default: '256' },
       only: { type: 'string', multiple: true, default: [] },
       'no-ids': { type: 'boolean', default: false },
@@ -98,6 +105,8 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
     messages: optionalIn('messages', values.messages, 1, 100_000_000),
     rate: optionalIn('rate', values.rate, 1, 1_000_000),
     minutes: numberIn('minutes', values.minutes, 0.5, 10_080),
+    scale: numberIn('scale', values.scale, 0.001, 10),
+    chartFile: values.chart === undefined ? null : resolve(values.chart),
     payloadBytes: numberIn('payload', values.payload, payloadBytesMin, 1_000_000),
     withIds: !values['no-ids'],
     withJson: values['json-forms'],
