@@ -18,6 +18,7 @@ const groups = ['billing', 'mail', 'search'];
 
 const outputs: Readonly<Record<string, readonly string[]>> = {
   'work-queue': ['beach.jpg at 320', 'city.jpg at 320', 'forest.jpg at 320'],
+  fairness: ['hobby: 50 documents exceed the plan', 'among the first 20 jobs: acme, hobby, solo'],
   results: ['{ percent: 50 }', "completed { url: '/exports/2026-05.csv' }"],
   'fan-in': ['doc-1: 3 words, 1 failed'],
   'entity-pipeline': ['alice: 300', 'bob: 300', 'carol: 300'],
@@ -53,13 +54,7 @@ const outputs: Readonly<Record<string, readonly string[]>> = {
   'keys-and-values': ['1 of 3 sends the report', 'call 4 refused', 'basket: milk,tea'],
   timers: ['9138: cancelled', '9137: reminder sent', '9137: already fired'],
   'due-messages': ['delayed: trip, party', 'pack'],
-  'erase-customer': [
-    'anna: 2 messages, 1 timer, 1 key, read by large-bills',
-    'bills: 0 of anna',
-    'bills: 2 of ben',
-    'large-bills: 0 of anna',
-    'large-bills: 1 of ben',
-  ],
+  'erase-customer': ['anna: 4 messages, 2 timers, 2 keys, read by large-bills', 'bills: ben', 'large-bills: ben'],
   'one-at-a-time': ['start', 'end', 'start', 'end', 'stale write refused'],
 };
 /** Examples whose lines come from several partitions or groups, in any order. */

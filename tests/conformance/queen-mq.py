@@ -11,6 +11,7 @@ import traceback
 from contextlib import asynccontextmanager
 from datetime import timedelta
 
+import httpx
 from queen import Queen
 from queen.errors import EphemeralQueueNotFoundError
 
@@ -470,6 +471,47 @@ async def framed_pop(queen):
         ], (plain, seen)
         await framed.ack(seen, True, {"group": "framed"})
         assert await framed.queue(queue).group("framed").wait(False).pop() == []
+
+
+async def fill_accounts(queue, sizes):
+    for account, size in sizes.items():
+        for n in range(size):
+            await queue.partition(f"{account}:{n}").push([{"data": {"account": account}}])
+
+
+@check
+async def accounts_share_workers(queen):
+    await queen.queue("py-flood").config({"account_separator": ":"}).create()
+    await fill_accounts(queen.queue("py-flood"), {"flood": 30, "a": 1, "b": 1, "c": 1})
+    seen = []
+
+    async def handle(message):
+        seen.append(message["data"]["account"])
+
+    await queen.queue("py-flood").group("g").subscription_mode("all").batch(1).limit(4).each().consume(handle)
+    assert sorted(seen) == ["a", "b", "c", "flood"], seen
+
+
+@check
+async def accounts_have_limits(queen):
+    limits = {"max_leased_partitions_per_account": 2, "max_size_per_account": 5}
+    await queen.queue("py-plans").config({"account_separator": ":", **limits}).create()
+    await fill_accounts(queen.queue("py-plans"), {"big": 5, "small": 1})
+    try:
+        async with packed(retry_429={"max_attempts": 1}) as impatient:
+            await fill_accounts(impatient.queue("py-plans"), {"big": 1})
+        raise AssertionError("a push beyond the backlog limit was accepted")
+    except httpx.HTTPStatusError as error:
+        assert error.response.status_code == 429 and "account big" in error.response.text, error
+
+    async def pop():
+        return await queen.queue("py-plans").batch(10).partitions(10).wait(False).pop()
+
+    held = sorted(await pop(), key=lambda message: message["partition"])
+    assert [message["partition"] for message in held] == ["big:0", "big:1", "small:0"], held
+    assert await pop() == []
+    await queen.ack(held[0])
+    assert [message["partition"] for message in await pop()] == ["big:2"]
 
 
 async def main():

@@ -40,6 +40,8 @@ const checks = [
   'binary_push',
   'compressed_push',
   'framed_pop',
+  'accounts_share_workers',
+  'accounts_have_limits',
 ];
 
 interface Line {
