@@ -285,7 +285,7 @@ export class Connection {
     const known = this.#lastHead;
     if (known !== null && bytes.length >= known.bytes.length && known.bytes.compare(bytes, 0, known.bytes.length) === 0)
       return known.head;
-    const head = readHead(bytes);
+    const head = readHead(bytes, known?.head);
     if (head === null) return null;
     // Not from the pool, of which a few bytes would keep 8 KiB.
     const copy = Buffer.allocUnsafeSlow(head.headBytes);

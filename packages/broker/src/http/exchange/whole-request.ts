@@ -14,16 +14,21 @@ export interface RequestHead {
   readonly target: string;
   /** Names and values in turn. */
   readonly fields: readonly string[];
+  /** The last field line of more than `shortLineMax` characters, with its line end; empty = there is none. */
+  readonly longLine: string;
   readonly headBytes: number;
   readonly bodyBytes: number;
 }
 
 /** Longer heads are left to node, which knows their limit. */
 const headBytesMax = 4096;
+/** Longer lines are faster to compare than to validate. */
+const shortLineMax = 256;
 const headEnd = Buffer.from('\r\n\r\n');
 
 /** A request line and header fields as RFC 9112 has them, in ASCII. The lines must end with both CR and LF. */
-const head = /^(GET|POST|PUT|DELETE) (\/[!-~]*) HTTP\/1\.1\r\n((?:[\w!#$%&'*+.^`|~-]+:[\t -~]*\r\n)+)\r\n/;
+const requestLine = /^(GET|POST|PUT|DELETE) (\/[!-~]*) HTTP\/1\.1\r\n/;
+const fieldLine = /[\w!#$%&'*+.^`|~-]+:[\t -~]*\r\n/y;
 
 /** Names in lower case of fields that change how a request is read, or how its connection goes on. */
 const unusual: ReadonlySet<string> = new Set(['transfer-encoding', 'expect', 'trailer', 'proxy-connection']);
@@ -31,19 +36,29 @@ const unusual: ReadonlySet<string> = new Set(['transfer-encoding', 'expect', 'tr
 const staysOpen = /^(?:(?:keep-alive|upgrade|http2-settings)(?:, ?|$))+$/i;
 const lengthPattern = /^\d{1,12}$/;
 
-/** Reads the head at the start of `bytes`; null when it is incomplete or unusual. */
-export function readHead(bytes: Buffer): RequestHead | null {
+/**
+ * Reads the head at the start of `bytes`; null when it is incomplete or unusual.
+ *
+ * @param previous its long line, usually a token with many grants, is not validated again
+ */
+export function readHead(bytes: Buffer, previous?: RequestHead): RequestHead | null {
   const headBytes = bytes.subarray(0, headBytesMax).indexOf(headEnd) + headEnd.length;
   if (headBytes < headEnd.length) return null;
-  const found = head.exec(bytes.toString('latin1', 0, headBytes));
+  const lines = bytes.toString('latin1', 0, headBytes - 2);
+  const found = requestLine.exec(lines);
   if (found === null) return null;
-  const [, method, target, lines] = found;
+  const [first, method, target] = found;
   const fields: string[] = [];
   let bodyBytes = -1;
   let hosts = 0;
-  for (let at = 0; at < lines.length; ) {
+  let longLine = '';
+  for (let at = first.length; at < lines.length; ) {
+    const end = lines.indexOf('\r', at);
+    const isLong = end - at > shortLineMax;
+    if (isLong) longLine = lines.slice(at, end + 2);
+    fieldLine.lastIndex = at;
+    if (!(isLong && longLine === previous?.longLine) && !fieldLine.test(lines)) return null;
     const colon = lines.indexOf(':', at);
-    const end = lines.indexOf('\r', colon);
     const name = lines.slice(at, colon);
     const value = lines.slice(colon + 1, end).trim();
     fields.push(name, value);
@@ -60,7 +75,7 @@ export function readHead(bytes: Buffer): RequestHead | null {
     } else if ([6, 7, 16, 17].includes(name.length) && unusual.has(name.toLowerCase())) return null;
   }
   if (hosts !== 1) return null;
-  return { method, target, fields, headBytes, bodyBytes: Math.max(0, bodyBytes) };
+  return { method, target, fields, longLine, headBytes, bodyBytes: Math.max(0, bodyBytes) };
 }
 
 /** Fields that the broker reads, and of which node's server knows only the first value. */

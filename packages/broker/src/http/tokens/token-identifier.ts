@@ -66,6 +66,8 @@ export class TokenIdentifier implements Identifier {
   readonly #remembered = new Map<string, TokenIdentity>();
   /** The same identities by the fields of requests: those of one connection that send the same head share them. */
   #byFields = new WeakMap<readonly string[], TokenIdentity>();
+  /** Hashing a token with many grants takes longer than comparing it with the last one of its connection. */
+  readonly #lastDigests = new WeakMap<object, { readonly authorization: string; readonly digest: string }>();
   readonly #clockSkewMs: number;
   readonly #stops: readonly (() => void)[];
   readonly #keySet: KeySet | null;
@@ -116,20 +118,25 @@ export class TokenIdentifier implements Identifier {
 
   identify({
     rawHeaders,
+    clientConnection,
   }: {
     readonly rawHeaders: readonly string[];
+    readonly clientConnection?: object | null;
   }): Identity | Refusal | Promise<Identity | Refusal> {
     const sameHead = this.#byFields.get(rawHeaders);
     if (sameHead !== undefined) return this.endOf(sameHead) ?? sameHead;
     const authorization = authorizationOf(rawHeaders);
     if (authorization === null) return missing;
     if (typeof authorization !== 'string') return authorization;
-    const digest = hash('sha256', authorization, 'base64');
+    const last = clientConnection ? this.#lastDigests.get(clientConnection) : undefined;
+    const digest = last?.authorization === authorization ? last.digest : hash('sha256', authorization, 'base64');
     const known = this.#remembered.get(digest);
     if (known === undefined) return this.#verify(authorization, digest);
     const end = this.endOf(known);
     if (end === null) {
       this.#byFields.set(rawHeaders, known);
+      if (clientConnection && last?.digest !== digest)
+        this.#lastDigests.set(clientConnection, { authorization, digest });
       return known;
     }
     this.#remembered.delete(digest);

@@ -30,6 +30,7 @@ const field = fc.oneof(
     ' folded',
     'Authorization: Bearer a.b',
     'authorization: Bearer c',
+    ...['', '\0', '\rb', '\nX: y'].map((end) => `Authorization: ${'a'.repeat(300)}${end}`),
     'Content-Type: text/plain',
     'Content-type: application/json',
     'X-Queen-Tenant: a',
@@ -94,10 +95,12 @@ describe('the head of a request', () => {
   }
 
   it('is read as node reads it, or not at all', async () => {
-    let read = 0;
+    let [read, previous] = [0, undefined];
     await fc.assert(
       fc.asyncProperty(request, async (bytes) => {
         const head = readHead(bytes);
+        assert.deepEqual(readHead(bytes, previous), head, 'the previous head of the connection matters');
+        if (head?.longLine) previous = head;
         if (head === null || head.headBytes + head.bodyBytes !== bytes.length) return;
         read++;
         const found = await readByNode(bytes);

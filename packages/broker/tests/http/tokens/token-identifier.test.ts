@@ -65,6 +65,16 @@ describe('a hostile token', () => {
     }
   });
 
+  it('gains nothing from a valid one that used the same connection', async () => {
+    const [identifier, clientConnection] = [await open(secretProvider), {}];
+    const tokens = [secret, 'another secret'].map((key) => handmade({ alg: 'HS256' }, goodClaims('admin'), key));
+    const refused = [];
+    for (const index of [0, 0, 0, 1, 0]) {
+      refused.push('code' in (await identifier.identify({ ...request(tokens[index]), clientConnection })));
+    }
+    assert.deepEqual(refused, [false, false, false, true, false]);
+  });
+
   it('is refused when it brings or names its own key', async () => {
     const claims = goodClaims('admin');
     const own = await open(secretProvider);
