@@ -157,20 +157,18 @@ export const configure = callCommand({
     'A reading queue takes `from=QUEUE` (repeatable), `where=FILTER`, `partitionBy=FIELD` and `start=all`.\n' +
     'The table shows the values in effect; JSON output has them in `effective`.',
   operands: [queueOperand, { name: 'name=value', repeats: true, meaning: 'Options to change. Default: show them.' }],
-  run: async ({ client, given, printer, terminal }) => {
+  run: async ({ client, given, printer }) => {
     const queue = given.required('queue');
     const changes = given.list('name=value').map(optionChange);
     const {
       options,
       setOptions = [],
       route,
-      ...rest
     } = changes.length === 0
       ? await client.admin.getQueue(queue, { partitionsLimit: 1 })
       : await client
           .queue(queue)
           .configure({ ...(Object.fromEntries(changes) as QueueOptionChanges), ...sourcesIn(changes) });
-    for (const warning of 'warnings' in rest ? (rest.warnings ?? []) : []) terminal.err(`warning: ${warning}`);
     const rows = effectiveOptions(options, setOptions);
     const effective = Object.fromEntries(rows.map(({ option, value }) => [option, value]));
     for (const line of route === undefined ? [] : routeLines(route)) printer.say(line);
