@@ -181,6 +181,12 @@ it('reads grants from OAuth scopes, and rejects a JWT that also has a role', asy
   await client.queue('jwt.a').push(1);
   await assert.rejects(async () => client.queue('jwt.a').pop(), denied);
   await assert.rejects(clientFor(jwt({ scope: ['push:a'], role: 'admin' })).admin.whoAmI(), /both grants and the role/);
+  await assert.rejects(
+    clientFor(jwt({ scp: 'push:a' }))
+      .queue('a')
+      .push(1),
+    /no grant .*--jwt-grants-claim/,
+  );
   const { expiresAt } = await client.issueToken({ grants: ['push:jwt.a'], ttlSeconds: 3600 });
   assert.equal(expiresAt, (await client.admin.whoAmI()).expiresAt);
 });
@@ -196,6 +202,9 @@ it('issues only a subset of its rights, limited to partitions', async () => {
     { grants: ['read:chat.a'], partition: 'a*b' },
   ]) {
     await assert.rejects(issuer.issueToken(body), { status: 400 });
+  }
+  for (const partition of [null, undefined]) {
+    await assert.rejects(async () => issuer.issueToken({ grants: ['read:chat.a'], partition }), /partition/);
   }
   await assert.rejects(clientFor(await tokenWith('read-only')).issueToken({ grants: ['push:a'] }), denied);
   const device = clientFor(
@@ -248,6 +257,8 @@ it('creates a token with the most grants from the command line, and shows only i
       'read:feed',
     ]);
   await assert.rejects(create(129), /1 to 128 grants/);
+  const joined = await lanemq(['token', 'create', '--data', broker.dataFolder, '--grant', 'push:a,read:b']);
+  assert.match(joined.stderr, /is one grant/);
   const token = (await create(128)).stdout.trim();
   assert.match((await lanemq(['whoami', '--output', 'table'], token)).stdout, /read:feed/);
   assert.equal(JSON.parse((await lanemq(['status', '--output', 'json'], token)).stdout).queues, 1);

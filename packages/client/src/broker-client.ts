@@ -42,7 +42,7 @@ import { Enqueuer } from './queue-v1/queue-v1-enqueue.ts';
 import { Ephemeral } from './queues/ephemeral.ts';
 import { Tracing } from './tracing.ts';
 import { TransactionSender } from './transactions/transaction-sender.ts';
-import { objectIn } from './transport/answers.ts';
+import { badArgument, objectIn } from './transport/answers.ts';
 import { Transport } from './transport/transport.ts';
 
 const bufferMillis = 30_000;
@@ -142,6 +142,9 @@ export abstract class BrokerClient {
    * const { token, expiresAt } = await client.issueToken({ grants: ['read:orders'], partition: 'acme:*', ttlSeconds: 300 });
    */
   async issueToken(options: TokenBody): Promise<IssuedToken> {
+    if ('partition' in options && options.partition === undefined) {
+      throw badArgument('issueToken(): partition is undefined; omit it for a token that covers all partitions');
+    }
     return objectIn(await this.context.transport.send({ method: 'POST', path: '/api/v1/tokens', body: options }));
   }
 

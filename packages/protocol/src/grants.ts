@@ -10,8 +10,8 @@ export type GrantAction = (typeof grantActions)[number];
 export interface TokenBody {
   /** `push:PATTERN` or `read:PATTERN`, each within the caller's own rights. */
   readonly grants: readonly string[];
-  /** A partition name, or a prefix followed by `*`. Default: all partitions. */
-  readonly partition?: string | null;
+  /** A partition name, or a prefix followed by `*`. Omit it for all partitions: null is refused. */
+  readonly partition?: string;
   /** 1 to 3,600. Default: 300. */
   readonly ttlSeconds?: number | null;
 }

@@ -17,6 +17,9 @@ const rolesOnly: Refusal = {
   message: 'no grant allows this route: it needs a token with a role',
 };
 
+/** Only a JWT can have neither, usually because the broker reads other claims than the provider writes. */
+const noRights = 'no role and no grant (see --jwt-roles-claim and --jwt-grants-claim)';
+
 /** Why the caller must not enter the route; null = it may. */
 export function entryRefusal(identity: Identity, { access, grant }: Route, visit: Visit): Refusal | null {
   if (mayUse(identity, access)) return null;
@@ -27,7 +30,7 @@ export function entryRefusal(identity: Identity, { access, grant }: Route, visit
     return missing === null ? null : scopeDenied(missing);
   }
   const needed = (rolesByAccess[access] ?? []).join(' or ');
-  const had = roles.size === 0 ? 'no role' : `the role ${[...roles].join(', ')}`;
+  const had = roles.size === 0 ? noRights : `the role ${[...roles].join(', ')}`;
   return {
     ok: false,
     code: 'forbidden',

@@ -17,13 +17,13 @@ const { issuedTokenSecondsDefault: secondsDefault, issuedTokenSecondsMax: second
 const tokenBody = field.object(
   {
     grants: v.array(v.string(badGrants), badGrants),
-    partition: v.nullish(
+    // Null is refused: from a failed lookup, it would give a token for all partitions.
+    partition: v.optional(
       v.pipe(
         v.string(badPartition),
         v.check(isNamePattern, badPartition),
         v.maxBytes(limits.nameBudgetBytes, badPartition),
       ),
-      null,
     ),
     ttlSeconds: v.nullish(
       field.range(`ttlSeconds must be a whole number from 1 to ${secondsMax}`, 1, secondsMax),
@@ -54,7 +54,7 @@ function issueRefusal(identity: Identity, grants: readonly string[]): Refusal | 
 export const issueToken = withBody(
   tokenBody,
   { name: 'bad token body' },
-  (exchange, { grants, partition, ttlSeconds }) => {
+  (exchange, { grants, partition = null, ttlSeconds }) => {
     const { call, request, response, services } = exchange;
     const { identity } = call;
     const { identifier, trustsTenantHeader } = services.options;
