@@ -14,6 +14,7 @@ import { clock } from '../e2e/manual-clock.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
 
 let [broker, client, logged] = [];
+const env = { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) };
 const logger = {
   info() {},
   warn: (line) => /is new on/.test(line) || logged.push(line),
@@ -23,7 +24,7 @@ const connect = (options = {}) => new LaneClient({ url: broker.url, logger, ...o
 
 before(async () => {
   const args = ['--shards', '3', '--trust-tenant-header', 'true'];
-  broker = await BrokerProcess.start({ args, env: { LANEMQ_ENCRYPTION_KEY: 'ab'.repeat(32) } });
+  broker = await BrokerProcess.start({ args, env });
   client = connect();
 });
 beforeEach(() => {
@@ -252,6 +253,21 @@ test('progress comes only from the lease holder, and ends a wait that asks for i
   assert.equal((await report({})).status, 409);
 });
 
+test('with waitIfUnknown, a wait outlasts the time before the push', async (t) => {
+  const states = ['unknown', 'unknown', 'pending', 'completed'];
+  const server = await ScriptedServer.start((_, response) => {
+    const state = states.shift() ?? 'unknown';
+    answer(response, 200, { state, final: state !== 'pending' });
+  });
+  const own = connect({ url: server.url });
+  t.after(() => own.close().then(() => server[Symbol.asyncDispose]()));
+  const stateOf = async (options) => (await own.queue('q').partition('a').status('1', options)).state;
+  assert.equal(await stateOf({ wait: true }), 'unknown');
+  assert.equal(await stateOf({ wait: true, waitIfUnknown: true }), 'completed');
+  assert.equal(await stateOf({ wait: 1, waitIfUnknown: true }), 'unknown');
+  await assert.rejects(stateOf({ waitIfUnknown: true }), { code: 'bad_argument' });
+});
+
 test('the SDK sends the first and the last of many reports, and a batch names its message', async () => {
   const queue = await newQueue(['a/1', 'a/2']);
   let first = null;
@@ -297,7 +313,7 @@ test('a broker that ignores results is reported', async (t) => {
   assert.match(logged.join(), /does not support results/);
 });
 
-test('those of an encrypted queue are in no file, and survive a kill', async () => {
+test('those of an encrypted queue are in no file, survive a kill, and need the key', async () => {
   const queues = { plain: await newQueue(['a/1']), secret: await newQueue(['a/1'], { encryptionEnabled: true }) };
   for (const [name, queue] of Object.entries(queues)) {
     await queue
@@ -321,6 +337,13 @@ test('those of an encrypted queue are in no file, and survive a kill', async () 
   client = connect();
   const { progress, result } = await statusOf(client.queue(queues.secret.name), 'a/1');
   assert.deepEqual([progress, result], ['secret-progress', 'secret-result é']);
+  await client.close();
+  await broker.kill();
+  delete env.LANEMQ_ENCRYPTION_KEY;
+  await broker.launch();
+  client = connect();
+  await assert.rejects(statusOf(client.queue(queues.secret.name), 'a/1'), { code: 'encryption_key_missing' });
+  assert.equal((await statusOf(client.queue(queues.plain.name), 'a/1')).result, 'plain-result é');
 });
 
 test('a result outlives its message and its idle partition, until its own lifetime ends', async (t) => {

@@ -40,7 +40,7 @@ const optionNames = {
   accounts: ['sort', 'limit', 'after', 'overridden'],
   ack: ['group', 'error', 'delayMs', 'result', 'resultTtl'],
   keepResults: ['ttl', 'asText'],
-  status: ['wait', 'signal', 'onProgress'],
+  status: ['wait', 'waitIfUnknown', 'signal', 'onProgress'],
   commit: ['signal', 'onDuplicate'],
   fetch: ['offsets', 'after', 'maxBytes', 'waitMillis', 'once', 'signal'],
   follow: ['from', 'onMissed', 'signal'],

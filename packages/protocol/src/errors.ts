@@ -131,7 +131,7 @@ export const errorTable = {
   encryption_key_missing: {
     status: 409,
     retriable: false,
-    meaning: 'The queue is encrypted and the broker was started without a key: nothing was stored.',
+    meaning: 'The queue is encrypted and the broker lacks its key: nothing was stored or read.',
   },
   data_corrupt: {
     status: 409,

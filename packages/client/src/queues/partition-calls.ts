@@ -26,6 +26,11 @@ export interface PartitionDeleteOptions {
 export interface StatusOptions {
   /** Waits for a final state: true or `Infinity` without a limit, or at most so many milliseconds. Default false. */
   readonly wait?: boolean | number;
+  /**
+   * The wait goes on while the state is `unknown`, for a message that is still on its way, as from an outbox. Give `wait` a
+   * limit: a message that retention has removed stays `unknown`.
+   */
+  readonly waitIfUnknown?: boolean;
   /** Called with each progress report that the call sees. While it waits, it sees them as they arrive. */
   readonly onProgress?: (progress: unknown) => void;
   /** Ends the call. */
@@ -36,6 +41,8 @@ export interface StatusOptions {
 const graceMillis = 10_000;
 /** Between polls that a broker ends early, as it does while it stops. */
 const pollPauseMillis = 100;
+/** The broker does not wait for an unknown message, so polls for one back off to this interval. */
+const unknownPauseMillisMax = 2000;
 
 export class PartitionCalls {
   readonly #context: ClientContext;
@@ -71,15 +78,16 @@ export class PartitionCalls {
 
   async status(id: string, group: string | null, options: StatusOptions): Promise<DeliveryStatus> {
     warnOfUnknownOptions(this.#context.log, 'status', options);
-    const { wait = false, signal, onProgress } = options;
+    const { wait = false, waitIfUnknown = false, signal, onProgress } = options;
     if (typeof wait !== 'boolean' && !(typeof wait === 'number' && wait >= 0)) {
       throw badArgument(`wait must be true, false or milliseconds, got ${shown(wait)}`);
     }
+    if (waitIfUnknown && options.wait === undefined) throw badArgument('waitIfUnknown needs the option wait');
     const place = `${this.#messagePath(id)}/status`;
     const untilMs = performance.now() + (wait === true ? Number.POSITIVE_INFINITY : Number(wait));
     const stored = this.#context.order.earlier(this.#queue, this.#partition).then(() => this.#flush());
     await unlessAborted(stored, signal);
-    for (let seen = 0; ; ) {
+    for (let seen = 0, pauseMillis = pollPauseMillis; ; ) {
       const askedAtMs = performance.now();
       const waitMillis = Math.min(limits.statusWaitMsMax, Math.max(0, Math.ceil(untilMs - askedAtMs)));
       const path = place + queryOf({ group, waitMs: waitMillis || null, progressAfter: onProgress ? seen : null });
@@ -96,10 +104,13 @@ export class PartitionCalls {
         onProgress?.(status.progress);
       }
       const nowMs = performance.now();
-      if (status.final || nowMs >= untilMs) return status;
-      if (nowMs - askedAtMs < pollPauseMillis) {
-        await pause(Math.min(pollPauseMillis, untilMs - nowMs), signal ?? new AbortController().signal);
+      const isToCome = waitIfUnknown && status.state === 'unknown';
+      if ((status.final && !isToCome) || nowMs >= untilMs) return status;
+      if (!isToCome) pauseMillis = pollPauseMillis;
+      if (nowMs - askedAtMs < pauseMillis) {
+        await pause(Math.min(pauseMillis, untilMs - nowMs), signal ?? new AbortController().signal);
       }
+      pauseMillis = Math.min(2 * pauseMillis, unknownPauseMillisMax);
     }
   }
 

@@ -25,6 +25,12 @@ import type { StatusRequest, StatusView } from './views.ts';
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
 const backfillPollUs = 200_000;
 
+const undecryptable: Refusal = {
+  ok: false,
+  code: 'encryption_key_missing',
+  message: 'the result is encrypted, and the broker has no key or another one: start it with LANEMQ_ENCRYPTION_KEY',
+};
+
 const unknown: StatusView = { state: 'unknown', offset: null, attempts: null, lastError: null, nextDeliveryUs: 0 };
 
 export function isFinal(state: MessageState): boolean {
@@ -78,6 +84,10 @@ export class StatusRead implements WaitingStatus {
     const bare = this.#view();
     if (bare === undefined) return 'needs-load';
     const view = this.#withResults(bare);
+    if ('code' in view) {
+      this.facts.refusal = view;
+      return 'done';
+    }
     const hasProgressed = (view.progressVersion ?? 0) > (this.#request.progressAfter ?? Number.POSITIVE_INFINITY);
     const untilUs = this.#copy ? undefined : context.nowUs + backfillPollUs;
     if (isFinal(view.state) || hasProgressed || !this.#wait.park(untilUs)) {
@@ -101,7 +111,7 @@ export class StatusRead implements WaitingStatus {
   }
 
   /** A result outlives its message, and then tells that the message was completed. */
-  #withResults(view: StatusView): StatusView {
+  #withResults(view: StatusView): StatusView | Refusal {
     const session = this.#session;
     const { queue, partition, group, id } = this.#request;
     const subscription = findQueue(session.context, queue)?.forGroup(group).subscription(group);
@@ -116,7 +126,8 @@ export class StatusRead implements WaitingStatus {
       const result = readResult(session, resultKey(subscription, partition, hasher.high, hasher.low));
       // An earlier message may have had the same transactionId.
       const isOwn = !copy || (result?.pid === copy.pid && result.offset === copy.offset);
-      if (result?.text && isOwn) return { ...shown, state: 'completed', result: result.text };
+      if (result === null || !isOwn) continue;
+      return result.text === null ? undecryptable : { ...shown, state: 'completed', result: result.text };
     }
     return shown;
   }
