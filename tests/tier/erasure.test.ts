@@ -98,7 +98,13 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
   if (bucket) await until(async () => search([], bucket).length >= 5, 'the links are in the bucket');
   await Promise.all([push('customer', 'secret', 1), push('other', 'public', 1)]);
   assert.deepEqual(new Set(search(folders, bucket).map((line) => line.split(' ')[0])), new Set(parts));
-  for (const folder of folders) await until(async () => search([folder], null).length > 0, `${folder} has markers`);
+  // NATS may have erased the earlier ones already.
+  let marks = 2;
+  const isMarked = async (folder: string): Promise<boolean> => {
+    await push('customer', 'secret', marks++);
+    return search([folder], null).length > 0;
+  };
+  for (const folder of folders) await until(() => isMarked(folder), `${folder} has markers`);
 
   await customer.delete({ force: true });
   const deletedMs = Date.now();
@@ -116,7 +122,7 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
     [late, 2],
     [review, 1],
   ] as const) {
-    const pop = () => queue.batch(9).commitOnDelivery().pop();
+    const pop = () => queue.batch(9).commitOnDelivery().wait(false).pop();
     const popped = [...(await pop()), ...(await pop())];
     const expected = Array.from({ length: count }, (_, number) => [
       `public-id-${number}`,

@@ -345,8 +345,16 @@ export class ClusterMember {
       const begun = first === 1 ? ((await this.#copyInstead(ends)) ?? (await this.#begin())) : null;
       if (begun !== null) return begun;
     }
-    const copied = await this.#parts.copyFolder(await this.#findPeer(ends, known), known?.member ?? drawName(random));
+    return this.#copy(await this.#findPeer(ends, known), known?.member ?? drawName(random));
+  }
+
+  /** The copy has entries that were written while it was made. Until the shared log is read that far, the two differ. */
+  async #copy(url: string, member: string): Promise<Membership> {
+    const { clock, shared } = this.#parts;
+    const copied = await this.#parts.copyFolder(url, member);
     this.#hasDiverged = false;
+    const { last } = await shared.ends().catch(() => ({ last: this.#opened.place }));
+    this.#opened = { place: last, atUs: clock.elapsedUs() };
     return copied;
   }
 
@@ -355,7 +363,7 @@ export class ClusterMember {
     const { options, disk, random } = this.#parts;
     if (ends.bytes <= (options.replayBytesMax ?? Number.POSITIVE_INFINITY)) return null;
     try {
-      return await this.#parts.copyFolder(await this.#findPeer(ends, null), drawName(random));
+      return await this.#copy(await this.#findPeer(ends, null), drawName(random));
     } catch (error) {
       if (error instanceof OwnerMoved || (await disk.list('')).includes(unfinishedCopy)) throw error;
       return null;

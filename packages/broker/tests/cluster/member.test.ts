@@ -437,3 +437,31 @@ it('a leader serves reads and writes when every append takes longer than its rea
   await cluster.scheduler.advance(1000);
   assert.deepEqual(answers, ['done', 'done']);
 });
+
+it('does not report a copy as diverged that has entries written while it was made', async () => {
+  const cluster = new Cluster(1);
+  const { scheduler, disks, processes } = cluster;
+  const leader = await cluster.ownerWithin(5000);
+  await scheduler.advance(12_000);
+  await cluster.run(leader.connection.trim(3));
+  const list = disks[0].list.bind(disks[0]);
+  const copying = new Promise((resolve) => scheduler.after(1500, resolve));
+  disks[0].list = (folder) => copying.then(() => list(folder));
+  disks.push(new SimulatedDisk({ seed: 1, scheduler, latencyMsMax: 1 }));
+  cluster.start(1);
+  const { connection } = processes[1];
+  const read = connection.read.bind(connection);
+  const refusals = new Set();
+  const noting = (take) => (place, frame) => {
+    refusals.add(processes[1].member?.refusal ?? '');
+    return take(place, frame);
+  };
+  connection.read = (after, take, failed) => read(after, noting(take), failed);
+  for (let round = 0; round < 300; round++) {
+    void cluster.push(leader);
+    await scheduler.advance(10);
+  }
+  assert.deepEqual([...refusals], ['']);
+  const [first, second] = await cluster.hashes();
+  assert.equal(first, second);
+});
