@@ -83,7 +83,8 @@ test('a batch handler gets partitions of several accounts, within their limits',
 
 test('buffered pushes to a full account are stored once it has room, in order', async () => {
   const queue = await newQueue({ full: 2 }, { spread: false, maxSizePerAccount: 2 });
-  const buffered = queue.buffer({ messageCount: 100, timeMillis: 60_000 });
+  await using producer = new LaneClient({ url: broker.url, logger: null, retry429: { maxAttempts: 1 } });
+  const buffered = producer.queue(queue.name).buffer({ timeMillis: 60_000, retryDelayMillis: 10 });
   for (const value of [2, 3, 4, 5]) await buffered.partition('full:0').push(value);
   await buffered.partition('other:0').push(9);
   const flushed = buffered.flushBuffer();
