@@ -21,6 +21,8 @@ export interface Health {
   readonly detail?: string;
   /** Shards that reject writes; absent if there are none. */
   readonly failingShards?: readonly { readonly shard: number; readonly status: string; readonly detail: string }[];
+  /** Members of the cluster not heard from within `--cluster-lease-ms`; absent if there are none. */
+  readonly silentMembers?: number;
   /** The default start of a new group: `all` or `new`. */
   readonly defaultSubscriptionMode?: string;
   /** The TLS certificate, if the broker has one. */

@@ -202,7 +202,13 @@ export async function startBroker(
     cluster:
       cluster === null
         ? null
-        : { view: cluster, peers: cluster.peers, holdMs: config.clusterHoldMs, ...further?.options },
+        : {
+            view: cluster,
+            peers: cluster.peers,
+            holdMs: config.clusterHoldMs,
+            leaseMs: config.clusterLeaseMs,
+            ...further?.options,
+          },
     ownShard: 0,
     shardPorts: threads?.ports ?? [],
     sharesPort,

@@ -10,7 +10,7 @@
  */
 import type { Refusal } from '../core/mod.ts';
 import type { ClusterNode } from '../engine/mod.ts';
-import { type Dependent, ownerMoved, type ShardOwner } from './shard-owner.ts';
+import { type Dependent, type Owner, ownerMoved } from './shard-owner.ts';
 import type { ShardTime } from './shard-time.ts';
 import type { Cancel, Failure, Sink } from './transport.ts';
 
@@ -26,7 +26,7 @@ export interface Work<Transport, Result> {
   /** The answer comes from the former owner, as that of a hand-over does. */
   readonly outlivesOwner?: boolean | undefined;
   /** The shards in which the work may end up, if its receiver routes it again. */
-  readonly reaches?: readonly ShardOwner[] | undefined;
+  readonly reaches?: readonly Owner[] | undefined;
   /** Returns a refusal if the work must not be sent any more. */
   attempt(transport: Transport, sink: Sink<Result>): Cancel | Refusal;
   /** Of a write. `withoutDedup`: names of queues whose deduplication is off; null = not known. */
@@ -40,14 +40,12 @@ export interface Path<Transport> {
   /** To the shard on this broker. */
   readonly here: Transport;
   /** Null = there is one attempt, on this broker. */
-  readonly owner: ShardOwner | null;
+  readonly owner: Owner | null;
   readonly time: ShardTime;
   peer(node: ClusterNode): Transport;
 }
 
 const retryMs = 100;
-/** Time that a former owner has to answer. It knows the outcome, unless it is frozen or cut off. */
-const lateAnswerMs = 2000;
 /** An attempt that fails within this time counts as waiting. A longer one was a long poll. */
 const failedAttemptMs = 4000;
 
@@ -118,7 +116,7 @@ export class Delivery<Transport, Result> implements Dependent {
     else this.#refuse(sent);
   }
 
-  #hold(owner: ShardOwner, ms: number): void {
+  #hold(owner: Owner, ms: number): void {
     if (this.#work.failsFast) {
       this.#refuse({ ...owner.noLeader, message: `shard ${owner.shard} has no leader: nothing was done` });
     } else if (this.#heldMs >= owner.holdMs) {
@@ -178,8 +176,8 @@ export class Delivery<Transport, Result> implements Dependent {
     if (this.#isDone) return;
     this.#cancelTimer?.();
     if (this.#heldSinceMs !== null) this.#send();
-    else if (this.#attempt !== null && this.#attempt.to !== owner?.node?.url && !this.#work.outlivesOwner) {
-      this.#cancelTimer = time.after(lateAnswerMs, () => this.ownerSilent());
+    else if (owner && this.#attempt !== null && this.#attempt.to !== owner.node?.url && !this.#work.outlivesOwner) {
+      this.#cancelTimer = time.after(owner.lateAnswerMs(this.#attempt.to), () => this.ownerSilent());
     }
   }
 
@@ -225,7 +223,7 @@ export class Delivery<Transport, Result> implements Dependent {
   }
 }
 
-async function queuesWithoutDedup(shards: readonly ShardOwner[]): Promise<ReadonlySet<string> | null> {
+async function queuesWithoutDedup(shards: readonly Owner[]): Promise<ReadonlySet<string> | null> {
   const names = await Promise.all(shards.map(({ view }) => view.forgetfulQueues()));
   return names.includes(null) ? null : new Set(names.flatMap((some) => [...(some ?? [])]));
 }

@@ -15,6 +15,17 @@ export interface Dependent {
   stop(): void;
 }
 
+/** Time that a former owner has to answer. It knows the outcome, unless it is frozen or cut off. */
+export const lateAnswerMs = { handedOver: 2000, replaced: 250 } as const;
+
+/** What a delivery needs to know of the broker that serves its work. */
+export interface Owner
+  extends Pick<ShardOwner, 'shard' | 'holdMs' | 'counters' | 'running' | 'isDown' | 'isSelf' | 'node' | 'noLeader'> {
+  readonly view: Pick<ClusterView, 'forgetfulQueues'>;
+  /** How long to wait for the answer of the former owner at this URL. */
+  lateAnswerMs(url: string | undefined): number;
+}
+
 export class ShardOwner {
   readonly shard: number;
   readonly view: ClusterView;
@@ -30,11 +41,16 @@ export class ShardOwner {
   isDown = false;
   /** An owner that announced itself. It counts for as long as the shared log names `insteadOf`. */
   #announced: { readonly node: ClusterNode; readonly insteadOf: string | undefined } | null = null;
+  /** The URL that the shared log named last; undefined = none. */
+  #logged: string | undefined;
+  /** The last owner that lost the shard without releasing it. */
+  #replaced: string | undefined;
 
   constructor(shard: number, view: ClusterView, holdMs: number) {
     this.shard = shard;
     this.view = view;
     this.holdMs = holdMs;
+    this.#logged = view.owner?.url;
     view.watch(() => this.#changed());
   }
 
@@ -55,6 +71,11 @@ export class ShardOwner {
     return { ok: false, code: 'no_leader', message };
   }
 
+  lateAnswerMs(url: string | undefined): number {
+    const isReplaced = url === this.#replaced && url !== this.view.self.url;
+    return isReplaced ? lateAnswerMs.replaced : lateAnswerMs.handedOver;
+  }
+
   /** `node` has responded as the owner. A broker that is cut off from the shared log has no other way to learn that. */
   announce(node: ClusterNode): void {
     if (node.url === this.node?.url) return;
@@ -73,6 +94,9 @@ export class ShardOwner {
   }
 
   #changed(): void {
+    const logged = this.view.owner?.url;
+    if (logged !== this.#logged) this.#replaced = logged === undefined ? undefined : this.#logged;
+    this.#logged = logged;
     if (this.node !== null) for (const each of [...this.held, ...this.running]) each.ownerChanged();
   }
 }

@@ -29,11 +29,12 @@ export async function* serverEvents(
   signal?.addEventListener('abort', onAbort, { once: true });
   if (signal?.aborted) stop.abort();
   const ended = context.track(onAbort);
-  const place = { lastId: '', reconnectMillis: reconnectMillisDefault };
+  const place = { lastId: '', reconnectMillis: reconnectMillisDefault, isMoving: false };
   try {
     while (!stop.signal.aborted) {
       yield* eventsOfOneConnection(context, path, place, stop.signal);
-      await pause(place.reconnectMillis, stop.signal);
+      if (!place.isMoving) await pause(place.reconnectMillis, stop.signal);
+      place.isMoving = false;
     }
   } catch (error) {
     if (!isLaneError(error, 'aborted') && !isLaneError(error, 'closed')) throw error;
@@ -47,6 +48,8 @@ export async function* serverEvents(
 interface Place {
   lastId: string;
   reconnectMillis: number;
+  /** The broker is frozen, so the next connection goes to another address at once. */
+  isMoving: boolean;
 }
 
 /** Ends without an error when the connection ends, however it does. */
@@ -62,7 +65,10 @@ async function* eventsOfOneConnection(
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
     const headers = place.lastId === '' ? {} : { 'last-event-id': place.lastId };
-    const call = { method: 'GET', path, headers, isStream: true, signal: connection.signal } as const;
+    const onFrozen = () => {
+      place.isMoving = true;
+    };
+    const call = { method: 'GET', path, headers, isStream: true, onFrozen, signal: connection.signal } as const;
     const { body, status } = await transport.send(call);
     if (!(body instanceof ReadableStream)) {
       throw new LaneError({ code: 'bad_answer', status, message: 'the response is not an event stream' });

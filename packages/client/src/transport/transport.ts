@@ -8,7 +8,7 @@
  * while it is certain that nothing was done.
  */
 
-import type { ErrorBody, ErrorBodyV1, ErrorCode, PushResult } from '@lanemq/protocol';
+import type { ErrorBody, ErrorBodyV1, ErrorCode, Health, PushResult } from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import type { ClientSettings } from '../client-options.ts';
 import type { Conventions } from '../conventions.ts';
@@ -26,6 +26,7 @@ import { type LongPoll, LongPolls } from './long-poll.ts';
 import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
 import { RequestStop } from './request-stop.ts';
+import { SilenceWatch } from './silence-watch.ts';
 import { jsonOf } from './snapshot.ts';
 
 /** A binary form of an answer. */
@@ -73,6 +74,8 @@ export interface Call {
   readonly affinityKey?: string;
   /** True for an answer without an end: its body is the stream itself, and the signal ends it. */
   readonly isStream?: boolean;
+  /** Called when the stream is ended because its broker is frozen. */
+  readonly onFrozen?: () => void;
   /** False: a second execution would have a second effect. Default true. */
   readonly repeatable?: boolean;
   /** Makes each attempt in place of the transport, for example as a part of a shared request. */
@@ -133,6 +136,8 @@ export class Transport {
    */
   readonly #active = new Set<RequestStop>();
   readonly #addressCheck: AddressCheck | null;
+  /** Empty with one address, or without failover. */
+  readonly #watches = new Map<Endpoint, SilenceWatch>();
   /** Warnings of the broker that were logged. */
   readonly #warnings = new Set<string>();
   #isClosed = false;
@@ -165,12 +170,24 @@ export class Transport {
     };
     const checksAddresses = isOutspoken && settings.urls.length > 1;
     this.#addressCheck = checksAddresses ? new AddressCheck(this.#endpoints.all, instanceAt, log) : null;
+    if (settings.enableFailover && settings.urls.length > 1) {
+      for (const endpoint of this.#endpoints.all) this.#watches.set(endpoint, this.#watchOf(endpoint));
+    }
+  }
+
+  #watchOf({ url }: Endpoint): SilenceWatch {
+    const others = this.#settings.urls.filter((other) => other !== url);
+    return new SilenceWatch(others, {
+      probe: async (signal) => (await this.#get(url, '/api/v1/raft/liveness', signal)).text(),
+      confirm: async (other) => ((await this.#health(other))?.silentMembers ?? 0) > 0,
+    });
   }
 
   /** Ends all requests under way; later calls are refused with the code `closed`. */
   close(): void {
     this.#isClosed = true;
     for (const controller of this.#active) controller.abort();
+    for (const watch of this.#watches.values()) watch.close();
   }
 
   /** As `close`, but only for calls that consume. */
@@ -356,6 +373,16 @@ export class Transport {
     this.#active.add(stop);
     if (call.consumes) this.#consuming.add(stop);
     let isStreaming = false;
+    let isFrozen = false;
+    const watch = this.#watches.get(endpoint);
+    watch?.add(stop, () => {
+      isFrozen = true;
+      if (isStreaming) {
+        this.#markDown(endpoint, frozenError(call));
+        call.onFrozen?.();
+      }
+      stop.abort();
+    });
     try {
       const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
       const url = endpoint.url + call.path;
@@ -364,6 +391,7 @@ export class Transport {
       // After a blocked event loop, timers run before a response that has arrived is read.
       timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
       let response = await sent;
+      watch?.heard();
       if (isRedirect(response)) response = await follow(send, url, init, response);
       isStreaming = call.isStream === true && response.ok;
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
@@ -379,6 +407,7 @@ export class Transport {
       }
       this.#throwIfEnded(call.signal, true);
       if (call.consumes && !this.#consumes) throw closedError(true);
+      if (isFrozen) throw frozenError(call);
       throw new LaneError({
         code: 'network',
         message: `no response to ${nameOf(call)}: ${networkReason(error)}`,
@@ -388,7 +417,9 @@ export class Transport {
       clearTimeout(timer);
       this.#active.delete(stop);
       this.#consuming.delete(stop);
-      if (!isStreaming) cut?.removeEventListener('abort', onAbort);
+      if (isStreaming) cut?.addEventListener('abort', () => watch?.delete(stop), { once: true });
+      else cut?.removeEventListener('abort', onAbort);
+      if (!isStreaming || stop.isAborted) watch?.delete(stop);
     }
   }
 
@@ -419,22 +450,28 @@ export class Transport {
   }
 
   /** The body of `/health`; null when the broker is not healthy or does not answer. */
-  async #health(url: string): Promise<{ readonly instance?: string } | null> {
+  async #health(url: string): Promise<Partial<Health> | null> {
     try {
-      const stop = new RequestStop();
-      AbortSignal.timeout(probeTimeoutMillis).addEventListener('abort', () => stop.abort());
-      // A gateway may ask for the token here, too.
-      const headers = this.#headersWith(url, this.#token.held);
-      const init = { method: 'GET', headers, stop };
-      const response = await follow(this.#fetch, `${url}/health`, init, await this.#fetch(`${url}/health`, init));
+      const response = await this.#get(url, '/health', AbortSignal.timeout(probeTimeoutMillis));
       const text = await response.text();
-      return response.ok
-        ? ((parsedOrUndefined(text) as { readonly instance?: string } | null | undefined) ?? {})
-        : null;
+      return response.ok ? ((parsedOrUndefined(text) as Health | null | undefined) ?? {}) : null;
     } catch {
       return null;
     }
   }
+
+  async #get(url: string, path: string, signal: AbortSignal): Promise<HttpResponse> {
+    const stop = new RequestStop();
+    signal.addEventListener('abort', () => stop.abort());
+    // A gateway may ask for the token here, too.
+    const init = { method: 'GET', headers: this.#headersWith(url, this.#token.held), stop };
+    return follow(this.#fetch, url + path, init, await this.#fetch(url + path, init));
+  }
+}
+
+function frozenError(call: Call): LaneError {
+  const message = `no response to ${nameOf(call)}: the broker is silent, also to other members of its cluster`;
+  return new LaneError({ code: 'network', message, outcomeUnknown: true });
 }
 
 /** Made once, so that every try sends what the arguments were at the call. */

@@ -10,6 +10,8 @@ export interface ClusterOptions {
   readonly peers: Peers;
   /** Time that a request waits for a broker that decides. */
   readonly holdMs: number;
+  /** Time after which a silent broker counts as failed. */
+  readonly leaseMs: number;
   /** Missing = there is one shard. */
   readonly further?: FurtherShards;
 }

@@ -87,18 +87,25 @@ class Relay extends BodyExchange {
   }
 }
 
+/** Clients of a stream that has moved reconnect within this time, each at another moment. */
+const reconnectMsMax = 500;
+
 /** The stream ends when its shard's owner changes or goes silent. The client then reconnects. */
 class EventRelay extends EventStream {
   #cancel: Cancel | null = null;
   #resume: (() => void) | null = null;
+  #isBetweenEvents = false;
 
   start(route: RelayedRoute, to: Destination): void {
     const finish = (response: ForwardedResponse | Refusal): void => {
+      if (this.isOpen && !this.isWriting && this.#isBetweenEvents && 'code' in response && !this.services.closing)
+        this.sendEvents(Buffer.from(`retry: ${1 + Math.floor(Math.random() * reconnectMsMax)}\n\n`));
       if (this.answered || this.response.destroyed) this.endWait();
       else respond(this, response);
     };
     const piece: Receiver<ForwardedResponse>['piece'] = ({ status, headers, body: [bytes = noBody] }, resume) => {
       this.#resume = resume;
+      this.#isBetweenEvents = bytes.at(-1) === 0x0a && bytes.at(-2) === 0x0a;
       if (this.isOpen || this.beginWith(status, headers)) this.sendEvents(bytes);
     };
     this.#cancel = new Forward(this.call, route, to, {}).send({ answered: finish, refused: finish, piece });

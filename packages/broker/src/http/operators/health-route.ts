@@ -27,7 +27,11 @@ export function isServing(services: Services, others: readonly NumberedReport[])
 function answer(exchange: Exchange, others: readonly NumberedReport[]): void {
   const { options } = exchange.services;
   const { report, leads } = exchange.services.health();
-  const health = { ...healthJson(report, leads, options), ...certificateOf(options.tls) };
+  const health = {
+    ...healthJson(report, leads, options),
+    ...certificateOf(options.tls),
+    ...silentOf(exchange.services),
+  };
   const isFirstServed = report.state === 'healthy';
   const isServed = isServing(exchange.services, others);
   const shards = isFirstServed || !isServed ? others : [{ shard: 0, health: report }, ...others];
@@ -53,6 +57,14 @@ function detailOf({ state, detail }: HealthReport, shards: readonly ShardHealth[
     .filter(({ health }) => health.state !== 'healthy' || (health.detail !== '' && !own.includes(health.detail)))
     .map(({ shard, health }) => `shard ${shard}: ${health.detail}`);
   return [...own, ...others].join('; ');
+}
+
+/** Lets a client tell a failed broker from one that it merely cannot ask. */
+function silentOf({ cluster }: Services): Pick<Health, 'silentMembers'> {
+  if (cluster === null) return {};
+  const { view, leaseMs } = cluster.options;
+  const silentMembers = view.nodes().filter(({ heardMs }) => heardMs > leaseMs).length;
+  return silentMembers === 0 ? {} : { silentMembers };
 }
 
 function certificateOf(tls: TlsOptions | null): Pick<Health, 'certificate'> {
