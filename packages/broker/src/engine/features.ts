@@ -34,6 +34,8 @@ export const features = [
   'accounts',
   // Stores the results of acks, and shows them and progress in a status.
   'results',
+  // Serves a batch of transactions that another member forwards whole.
+  'forwarded-batches',
 ] as const;
 
 export type Feature = (typeof features)[number];

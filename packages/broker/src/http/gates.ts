@@ -6,7 +6,7 @@
 import type { Times } from '../answers/mod.ts';
 import type { Presence } from '../cluster/transport/peer/presence.ts';
 import type { AckItems, PushItems, Refusal, TenantPlacements } from '../core/mod.ts';
-import type { Caller, Siblings, SwitchChange } from '../engine/mod.ts';
+import type { Caller, Feature, Siblings, SwitchChange } from '../engine/mod.ts';
 import type { Coordinator } from '../routing/coordinator.ts';
 import type { AskedShards } from '../routing/merge/asked-shards.ts';
 import type { RefusedRequests } from '../routing/operations.ts';
@@ -45,6 +45,7 @@ export interface Cluster {
   readonly links: LinkServer;
   readonly owners: readonly ShardOwner[];
   readonly presences: readonly Presence[];
+  allHave(feature: Feature): boolean;
   admits(visit: Visit, route: Route): boolean;
   relay(call: Call, route: Route, to: Destination): void;
   refuseMoved(visit: Visit): void;
@@ -83,6 +84,7 @@ export interface ListeningThread {
 export interface ShardFinder {
   readonly traffic: SpreadTraffic;
   route(call: Call, route: Route, caller: Caller, name: string): Caller | null;
+  homeOf(call: Call, name: string): Destination | null;
   reroutes(exchange: Exchange, refusal: Refusal): boolean;
   shardsOf(caller: Caller, times: Times): AskedShards | undefined;
   passesPush(items: PushItems, request: ReadRequest): boolean;

@@ -14,7 +14,7 @@ import { PeerTransport } from '../../cluster/transport/peer/peer-transport.ts';
 import { Presence } from '../../cluster/transport/peer/presence.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { defaultTenantName } from '../../core/mod.ts';
-import type { ClusterNode } from '../../engine/mod.ts';
+import { allMembersHave, type ClusterNode, type Feature } from '../../engine/mod.ts';
 import { ownerMoved, ShardOwner } from '../../routing/shard-owner.ts';
 import { entryRefusal } from '../access/authorize.ts';
 import { refuseAccess } from '../access/challenge.ts';
@@ -35,6 +35,9 @@ import { NodesExchange } from './nodes-exchange.ts';
 import type { ClusterOptions } from './options.ts';
 import { relay } from './relay.ts';
 
+/** Time for which the features of the members are remembered. */
+const featuresMs = 500;
+
 export class ClusterGate implements Cluster {
   readonly options: ClusterOptions;
   readonly senders: SenderCheck;
@@ -45,6 +48,7 @@ export class ClusterGate implements Cluster {
   readonly presences: readonly Presence[];
   readonly #held = new HeldRequests();
   readonly #client: PeerClient;
+  readonly #features = new Map<Feature, { readonly isCommon: boolean; readonly atMs: number }>();
   readonly #warn: (text: string) => void;
 
   constructor(options: ClusterOptions, warn: (text: string) => void) {
@@ -59,6 +63,17 @@ export class ClusterGate implements Cluster {
 
   transportTo({ url }: ClusterNode, shard: number): PeerTransport {
     return new PeerTransport(this.#client, url, shard, this.#warn);
+  }
+
+  /** `allMembersHave`, cheap enough for every request. */
+  allHave(feature: Feature): boolean {
+    const atMs = performance.now();
+    let known = this.#features.get(feature);
+    if (known === undefined || atMs - known.atMs > featuresMs) {
+      known = { isCommon: allMembersHave(this.options.view, feature), atMs };
+      this.#features.set(feature, known);
+    }
+    return known.isCommon;
   }
 
   /** False = the gate has taken over the request. */

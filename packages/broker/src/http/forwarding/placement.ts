@@ -71,6 +71,16 @@ export class Placement implements ShardFinder {
     return newer.epoch;
   }
 
+  /** Where all requests of a tenant go; null = it is unknown, or has spread queues. */
+  homeOf(call: Call, name: string): Destination | null {
+    const caller = call.services.callerOf(name);
+    if (caller === undefined) return null;
+    const { tenant: number, shard = 0 } = caller;
+    const epoch = this.#epochOf(call, name, number);
+    if (this.#routing.map.of(number) !== undefined) return null;
+    return shard === 0 ? coordinator : { shard, tenant: name, number, epoch };
+  }
+
   reroutes(exchange: Exchange, refusal: Refusal): boolean {
     return reroute(this.#routing, exchange, refusal);
   }

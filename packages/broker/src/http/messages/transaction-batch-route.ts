@@ -1,19 +1,27 @@
 /**
- * POST /api/v1/transaction/batch. The broker that receives a batch runs each transaction as a request of its own, so each
- * is authorized, limited, routed and forwarded as if it had come alone, also to a leader that does not know this route.
+ * POST /api/v1/transaction/batch. Each transaction runs as a request of its own, so it is authorized, limited and routed as
+ * if it had come alone. A follower leaves that to the leader if it can, and runs only what the leader has not executed.
  */
 
-import type { ErrorCode } from '@lanemq/protocol';
+import { type ErrorCode, errorTable } from '@lanemq/protocol';
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
+import { refusalOf } from '../../cluster/transport/peer/peer-headers.ts';
 import { splitTransactionBatch, transactionBatchFields } from '../../codec/mod.ts';
+import type { Cancel } from '../../routing/transport.ts';
 import type { Call } from '../call.ts';
 import { headerOf } from '../exchange/client-request.ts';
-import { errorBody, jsonType } from '../exchange/exchange.ts';
+import { errorBody, jsonType, retryAfter } from '../exchange/exchange.ts';
 import { SmallBodyExchange } from '../exchange/small-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { WholeRequest } from '../exchange/whole-request.ts';
-import { forwardedHeaders } from '../forwarding/headers.ts';
+import { batchForward } from '../forwarding/batch-forward.ts';
+import { forwardedHeaders, staleName } from '../forwarding/headers.ts';
 import { allTaken, LinkedResponse } from '../forwarding/linked-response.ts';
 import { runWhole } from '../router.ts';
+
+const responsesStart = '{"responses":[';
+/** In the response to another broker: the length of each item. An empty item was not executed. */
+const lengthsName = 'lanemq-response-lengths';
 
 export function transactBatch(call: Call): void {
   new BatchExchange(call).start();
@@ -59,33 +67,85 @@ class BatchExchange extends SmallBodyExchange {
       this.badBody(batch.message);
       return;
     }
-    this.warnings = unreadWarnings(batch.unread, transactionBatchFields);
     this.#left = batch.transactions.length;
+    const { transactions } = batch;
+    const forward = batchForward(this.call, body);
+    if (this.request.forwardedFor === null) this.warnings = unreadWarnings(batch.unread, transactionBatchFields);
+    let cancel: Cancel | undefined;
     // A transaction that waits for a leader must not run after its client has given up.
     this.response.once('close', () => {
+      cancel?.();
       for (const response of this.#running) response?.destroy();
     });
-    const socket = { remoteAddress: this.request.clientAddress ?? undefined };
+    if (forward === null) {
+      this.#run([...transactions.entries()]);
+      return;
+    }
+    cancel = forward.send({
+      answered: (response) => this.#takeForwarded(transactions, response),
+      refused: ({ code, message }) => {
+        const headers = ['Retry-After', String(retryAfter(code, undefined))];
+        const text = responseText(errorTable[code].status, headers, [errorBody(code, message)]);
+        if (code === 'owner_moved') this.#run([...transactions.entries()]);
+        else for (const index of transactions.keys()) this.#collect(index, text);
+      },
+    });
+  }
+
+  /** Runs what the leader has not executed, which is everything if it has refused the batch. */
+  #takeForwarded(transactions: readonly Uint8Array[], { status, headers, body }: ForwardedResponse): void {
+    const lengths = headerOf({ rawHeaders: headers }, lengthsName)?.split(',').map(Number);
+    if (lengths === undefined && (status === 200 || status >= 500)) {
+      this.releaseBody();
+      this.relay(status, headers, body, false);
+      return;
+    }
+    this.#takeWarning(headers);
+    const text = body.map(textOfBytes).join('');
+    let at = responsesStart.length;
+    for (const [index, length] of lengths?.entries() ?? []) {
+      if (length > 0) this.#collect(index, text.slice(at, at + length));
+      at += length + 1;
+    }
+    this.#run([...transactions.entries()].filter(([index]) => !lengths?.[index]));
+  }
+
+  #run(transactions: readonly (readonly [index: number, body: Uint8Array])[]): void {
+    if (this.response.destroyed) {
+      if (this.#left > 0) this.releaseBody();
+      return;
+    }
+    const { clientAddress, forwardedFor } = this.request;
+    const socket = { remoteAddress: clientAddress ?? undefined };
     const headers = forwardedHeaders(this.request, 'all', 0, false);
-    for (const [index, transaction] of batch.transactions.entries()) {
+    for (const [index, transaction] of transactions) {
       const fields = [...headers, 'Content-Length', String(transaction.length)];
       const head = { method: 'POST', target: '/api/v1/transaction', fields };
-      const response = new LinkedResponse(allTaken, (status, names, pieces) =>
-        this.#collect(index, status, names, pieces),
-      );
-      this.#running.push(response);
+      const response = new LinkedResponse(allTaken, (status, names, pieces) => {
+        const isMoved = forwardedFor !== null && (refusalOf(names) !== null || names.includes(staleName));
+        this.#takeWarning(names);
+        this.#collect(index, isMoved ? '' : responseText(status, names, pieces));
+      });
+      this.#running[index] = response;
       // A copy, because a request may free its body or move it to another thread.
-      runWhole(this.services, new WholeRequest(socket, null, head, Buffer.from(transaction)), response);
+      const request = new WholeRequest(socket, null, head, Buffer.from(transaction));
+      request.forwardedFor = forwardedFor;
+      runWhole(this.services, request, response);
     }
   }
 
-  #collect(index: number, status: number, rawHeaders: readonly string[], pieces: readonly Uint8Array[]): void {
-    this.#running[index] = null;
-    this.#texts[index] = responseText(status, rawHeaders, pieces);
+  #takeWarning(rawHeaders: readonly string[]): void {
     const warning = headerOf({ rawHeaders }, 'lanemq-warning');
     if (warning !== undefined && !this.warnings.includes(warning)) this.warnings = [...this.warnings, warning];
+  }
+
+  #collect(index: number, text: string): void {
+    this.#running[index] = null;
+    this.#texts[index] = text;
     if (--this.#left > 0) return;
     this.releaseBody();
-    this.answerJson(200, Buffer.from(`{"responses":[${this.#texts.join(',')}]}`, 'latin1'));
+    if (this.request.forwardedFor !== null)
+      this.response.setHeader(lengthsName, this.#texts.map(({ length }) => length).join());
+    this.answerJson(200, Buffer.from(`${responsesStart}${this.#texts.join(',')}]}`, 'latin1'));
   }
 }
