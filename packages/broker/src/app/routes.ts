@@ -155,7 +155,7 @@ import { setMaintenance, showMaintenance } from '../http/operators/maintenance-r
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
-import { bodyRoute, endless, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
+import { bodyRoute, endless, hashed, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
 import * as rules from './grant-rules.ts';
 
 const databases = '/graph/v3/databases';
@@ -369,33 +369,42 @@ export const routes: readonly Route[] = [
 
   inBody(
     rules.queueField('push'),
-    traffic(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral)),
+    hashed('push', traffic(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral))),
   ),
-  inQuery('consume', traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral))),
+  inQuery('consume', hashed('query', traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral)))),
   inBody(
     rules.queueField('consume'),
-    traffic(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral)),
+    hashed('ack', traffic(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral))),
   ),
   inBody(
     rules.queueField('manage'),
-    noted(
-      'ephemeral.configure',
-      bodyRoute('POST', `${ephemeral}/configure`, 'read-write', 'tenant', configureEphemeral),
+    hashed(
+      'configure',
+      noted(
+        'ephemeral.configure',
+        bodyRoute('POST', `${ephemeral}/configure`, 'read-write', 'tenant', configureEphemeral),
+      ),
     ),
   ),
   inBody(
     rules.queueField('manage'),
-    noted('ephemeral.reset', bodyRoute('POST', `${ephemeral}/reset`, 'read-write', 'tenant', resetEphemeral)),
+    hashed(
+      'reset',
+      noted('ephemeral.reset', bodyRoute('POST', `${ephemeral}/reset`, 'read-write', 'tenant', resetEphemeral)),
+    ),
   ),
   inPath(
     'manage',
-    noted('ephemeral.delete', route('DELETE', `${ephemeral}/queue/*`, 'read-write', 'tenant', deleteEphemeral)),
+    hashed(
+      'delete',
+      noted('ephemeral.delete', route('DELETE', `${ephemeral}/queue/*`, 'read-write', 'tenant', deleteEphemeral)),
+    ),
   ),
-  filtered('read', route('GET', `${ephemeral}/queues`, 'read-only', 'tenant', listEphemeral)),
-  inPath('read', route('GET', `${ephemeral}/queues/*/depth`, 'read-only', 'tenant', ephemeralDepth)),
+  filtered('read', hashed('list', route('GET', `${ephemeral}/queues`, 'read-only', 'tenant', listEphemeral))),
+  inPath('read', hashed('path', route('GET', `${ephemeral}/queues/*/depth`, 'read-only', 'tenant', ephemeralDepth))),
   guarded(
     rules.followedEphemeral,
-    endless(route('GET', `${ephemeral}/queues/*/events`, 'read-only', 'tenant', followEphemeral)),
+    hashed('path', endless(route('GET', `${ephemeral}/queues/*/events`, 'read-only', 'tenant', followEphemeral))),
   ),
 
   inBody(rules.keyOperations, traffic(bodyRoute('POST', '/api/v1/kv', 'read-write', keyShard, runKeyOperations))),

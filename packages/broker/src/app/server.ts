@@ -237,6 +237,7 @@ export async function startBroker(
   };
   let stopped: Promise<void> | undefined;
   const stopServing = async (): Promise<void> => {
+    if (cluster !== null && !failure.signal.aborted) await Promise.race([failed, http.handOverEphemeral()]);
     // After a failure, some requests never get a response.
     const closed = Promise.all([http.close(failure.signal.aborted ? 0 : undefined), threads?.stopListening()]);
     cluster?.leave();

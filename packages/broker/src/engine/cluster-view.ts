@@ -110,6 +110,8 @@ export interface LentFolder {
 
 /** One shard of the cluster, as this broker sees it. Each shard has a log of its own, and a broker that decides. */
 export interface ClusterView {
+  /** The tenant by this broker's copy of the shard, whether it leads or follows. Only on the shard's own thread. */
+  callerOf?(name: string): { readonly tenant: number; readonly shard?: number } | undefined;
   readonly folder: LentFolder;
   readonly self: ClusterNode;
   /** Name of the cluster. */

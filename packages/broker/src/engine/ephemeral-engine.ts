@@ -12,6 +12,7 @@ import type {
 } from '@lanemq/protocol';
 import type { Refusal } from '../core/mod.ts';
 import type { Caller, Reply } from './engine.ts';
+import type { EphemeralHolder } from './ephemeral-holder.ts';
 
 /** Messages as they were sent: payload `i` is bytes[slices[2i], slices[2i + 1]). The bytes are copied. */
 export interface SentPayloads {
@@ -101,7 +102,7 @@ export interface Following {
   stop(): void;
 }
 
-export interface EphemeralEngine {
+export interface EphemeralEngine extends EphemeralHolder {
   /** Null = all messages are in the queue; after a refusal none is. */
   push(caller: Caller, queue: string, partition: string, payloads: SentPayloads): Refusal | null;
   /**
@@ -122,7 +123,7 @@ export interface EphemeralEngine {
   ): readonly EphemeralAckOutcome[] | Refusal;
   queues(caller: Caller): EphemeralQueueList;
   /** Null = there is no such queue. `group`: only this one; null = all. */
-  depth(caller: Caller, queue: string, group: string | null): EphemeralDepth | null;
+  depth(caller: Caller, queue: string, group: string | null): EphemeralDepth | Refusal | null;
   follow(caller: Caller, request: EphemeralFollowRequest, follower: Follower): Following | Refusal;
   /** Stores the options; they hold at once. */
   declare(queue: string, options: EphemeralOptions, reply: Reply<object>): void;

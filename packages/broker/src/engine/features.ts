@@ -36,6 +36,8 @@ export const features = [
   'results',
   // Serves a batch of transactions that another member forwards whole.
   'forwarded-batches',
+  // Holds ephemeral queues while it follows, and hands them over.
+  'ephemeral-members',
 ] as const;
 
 export type Feature = (typeof features)[number];

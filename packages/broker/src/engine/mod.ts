@@ -41,6 +41,14 @@ export type {
   Following,
   SentPayloads,
 } from './ephemeral-engine.ts';
+export type {
+  EphemeralDefinition,
+  EphemeralGroupSnapshot,
+  EphemeralHolder,
+  EphemeralName,
+  EphemeralSnapshot,
+  EphemeralUse,
+} from './ephemeral-holder.ts';
 export { allMembersHave, awaitsMembers, type Feature, features, resultsNotUpgraded } from './features.ts';
 export { givenUpText } from './given-up-text.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';

@@ -21,8 +21,7 @@ export function buildServices(engine: Engine, options: HttpOptions, front: Servi
   const services = new Services(engine, options, front);
   const { ownShard: own, shardPorts, sharesPort, identifier, trustsTenantHeader } = options;
   const { supervisor, time, times } = services;
-  const cluster =
-    options.cluster && new ClusterGate(options.cluster, (text) => services.tellSeldom('cluster token', text));
+  const cluster = options.cluster && new ClusterGate(options.cluster, services);
   const isSharded = shardPorts.length > 0;
   const shardView = options.cluster?.view;
   const backend =

@@ -71,6 +71,11 @@ export interface Route {
   readonly audit: AuditAction | 'traffic' | 'reading';
   /** Where the request is served. */
   readonly target: Target;
+  /**
+   * For ephemeral queues in a cluster: where a request for the queue's owner names the queue, or what a request for the
+   * leader also asks of the owners.
+   */
+  readonly ephemeral?: 'query' | 'path' | 'push' | 'ack' | 'configure' | 'reset' | 'delete' | 'list';
   /** True: the answer is a stream of events. */
   readonly isEndless?: boolean;
   /** The query parameters that narrow the change. Others of that kind are refused: see ignored-scope.ts. */

@@ -4,10 +4,12 @@
  */
 
 import type { Times } from '../answers/mod.ts';
+import type { HttpTransport } from '../cluster/transport/forwarded.ts';
 import type { Presence } from '../cluster/transport/peer/presence.ts';
 import type { AckItems, PushItems, Refusal, TenantPlacements } from '../core/mod.ts';
-import type { Caller, Feature, Siblings, SwitchChange } from '../engine/mod.ts';
+import type { Caller, ClusterNode, Feature, Siblings, SwitchChange } from '../engine/mod.ts';
 import type { Coordinator } from '../routing/coordinator.ts';
+import type { Path } from '../routing/delivery.ts';
 import type { AskedShards } from '../routing/merge/asked-shards.ts';
 import type { RefusedRequests } from '../routing/operations.ts';
 import type { PlacedTenants } from '../routing/placed-tenants.ts';
@@ -28,6 +30,8 @@ export interface Destination extends Context {
   readonly number: number;
   /** See `Router.deliver`. */
   readonly isPinned?: boolean;
+  /** Leads to the owner of an ephemeral queue instead of the shard's leader. */
+  readonly path?: Path<HttpTransport>;
 }
 
 /** A request whose body has been read. */
@@ -45,6 +49,12 @@ export interface Cluster {
   readonly links: LinkServer;
   readonly owners: readonly ShardOwner[];
   readonly presences: readonly Presence[];
+  readonly ephemeral: {
+    takes(call: Call, route: Route, caller: Caller, name: string): boolean;
+    start(): void;
+    leave(): Promise<void>;
+  };
+  transportTo(node: ClusterNode, shard: number): HttpTransport;
   allHave(feature: Feature): boolean;
   admits(visit: Visit, route: Route): boolean;
   relay(call: Call, route: Route, to: Destination): void;

@@ -53,6 +53,8 @@ export interface HttpServer {
   listen(port?: number): Promise<{ readonly url: string; readonly port: number }>;
   /** Serves what other threads pass on to the shard of this one. The first port is that of the main thread. */
   serveThreads(ports: readonly MessagePort[]): ShardServer;
+  /** Gives this broker's ephemeral queues to the other members of its cluster. Must precede `close`. */
+  handOverEphemeral(): Promise<void> | undefined;
   /** Writes down what is not in the audit logs yet of refused requests. Shards that have stopped take no notes. */
   noteRefusals(): Promise<void>;
   /**
@@ -317,11 +319,14 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
         log({ level: 'error', text: `a connection could not be accepted: ${message}` }),
       );
       if (options.healthPort) closeHealthPort = await openHealthPort(services, options.healthPort);
+      services.cluster?.ephemeral.start();
       const bound = server.address() as AddressInfo;
       const scheme = options.tls === null ? 'http' : 'https';
       const name = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address;
       return { url: `${scheme}://${name}:${bound.port}`, port: bound.port };
     },
+
+    handOverEphemeral: () => services.cluster?.ephemeral.leave(),
 
     noteRefusals: () => services.refusalNotes.close(),
 

@@ -48,6 +48,10 @@ export function narrowedBy(scopes: readonly string[], row: Route): Route {
   return { ...row, scopes };
 }
 
+export function hashed(ephemeral: NonNullable<Route['ephemeral']>, row: Route): Route {
+  return { ...row, ephemeral };
+}
+
 /** The route, whose answer is a stream of events without an end. */
 export function endless(row: Route): Route {
   return { ...row, isEndless: true };

@@ -180,13 +180,14 @@ export class Services {
 
   /** On whose behalf requests of the tenant with this name run; undefined = it is not known. */
   callerOf(name: string): Caller | undefined {
-    return (this.listener ?? this.tenants).callerOf(name);
+    const view = this.shards === null ? (this.options.shardView ?? this.options.cluster?.view) : undefined;
+    return view?.callerOf ? view.callerOf(name) : (this.listener ?? this.tenants).callerOf(name);
   }
 
   /** Why a request must not go on that began on behalf of this tenant; null = it may. */
   whyGone(name: string, number: number): Refusal | null {
     if (this.listener !== null) return this.listener.whyGone(name, number);
-    return this.tenants.callerOf(name)?.tenant === number ? null : tenantGone;
+    return this.callerOf(name)?.tenant === number ? null : tenantGone;
   }
 
   /** Finds out who makes requests. */

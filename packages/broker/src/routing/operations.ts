@@ -16,6 +16,7 @@ import {
   type ClusterView,
   type DeleteQueueOutcome,
   type Engine,
+  type EphemeralDefinition,
   type Fence,
   type GroupOnQueue,
   type KnownNode,
@@ -58,6 +59,17 @@ function noteRefused({ tenants }: Engine, { tenant, facts, count }: RefusedReque
   // A shard learns of a tenant with its first request.
   if (tenants.callerOf(tenant) === undefined) tenants.create(tenant, { ...reply, send: note });
   else note(null);
+}
+
+/** A shard learns of a tenant with its first request, which a follower cannot store. */
+function ephemeralDefinition(
+  { ephemeral, tenants }: Engine,
+  name: { readonly tenant: string; readonly queue: string; readonly mayCreate: boolean },
+  reply: Reply<EphemeralDefinition | null>,
+): void {
+  const defining = { ...reply, encode: () => reply.encode(ephemeral.definition(name)) };
+  if (!name.mayCreate || tenants.callerOf(name.tenant) !== undefined) tenants.note(defining);
+  else tenants.create(name.tenant, defining);
 }
 
 /** An operation that may end this broker's leadership of the shard. */
@@ -155,6 +167,7 @@ export const operations = {
     ({ tenants }, { name }: PlacedTenant, reply: Reply<{ existed: boolean }>) => tenants.delete(name, reply),
   ),
   noteRefused: served(shardWide(once('noteRefused')), noteRefused),
+  ephemeralDefinition: served(shardWide(idempotent('ephemeralDefinition')), ephemeralDefinition),
   handOver: leadership('handOver', (view, to: string) => view.handOver(to)),
   remove: leadership('remove', (view, node: KnownNode) => view.remove(node)),
 };

@@ -140,6 +140,7 @@ async function serve(): Promise<void> {
       siblings: siblingsThrough(order.siblingPort, config.shards),
       series: new FolderSeries(disk),
       reopen: () => (member === null ? folder.open() : member.side.member.open()),
+      replica: () => member?.side.member.store?.state,
       waitsGoOn: member !== null,
       servingChanged: () => member?.side.servingChanged(),
       hasFollowers: member !== null,

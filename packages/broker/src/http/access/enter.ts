@@ -6,7 +6,7 @@
  * A caller whose token was seen before is let in at once, without a promise.
  */
 
-import type { Refusal } from '../../core/mod.ts';
+import { defaultTenantName, type Refusal } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
 import type { Call, Route, Visit } from '../call.ts';
 import { exchangeByPath } from '../exchange/exchange.ts';
@@ -53,8 +53,15 @@ function admit(visit: Visit, route: Route, identified: Identity | Refusal): void
   const { services, request, response, names, query } = visit;
   const call: Call = { services, request, response, identity, caller: defaultCaller, names, query, grant: undefined };
   if (refusal === null) handleForTenant(call, route);
-  else if (isPublicPath(visit)) route.handler(anonymousCall(visit));
-  else refuseAccess(exchangeByPath(call), refusal);
+  else if (!isPublicPath(visit)) refuseAccess(exchangeByPath(call), refusal);
+  else if (!routesPublicly(visit, route)) route.handler(anonymousCall(visit));
+}
+
+/** True if a request that needs no token has gone to the owner of its ephemeral queue. */
+export function routesPublicly(visit: Visit, route: Route): boolean {
+  const { cluster } = visit.services;
+  if (cluster === null || route.ephemeral === undefined || !isPublicPath(visit)) return false;
+  return cluster.ephemeral.takes(anonymousCall(visit), route, defaultCaller, defaultTenantName);
 }
 
 /** True for a path that an operator has opened. An entry that ends in a slash, but for `/` itself, opens all paths below. */

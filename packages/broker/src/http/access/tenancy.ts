@@ -8,6 +8,7 @@
 import { defaultTenantName, type Refusal, tenantGone, tenantNameRefusal } from '../../core/mod.ts';
 import { AuditNote, type Caller, defaultCaller, strangerCaller } from '../../engine/mod.ts';
 import { fenced } from '../../routing/operation.ts';
+import { ownerMoved } from '../../routing/shard-owner.ts';
 import type { Call, Route } from '../call.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import { errorsBeforeRouting } from '../exchange/error-format.ts';
@@ -39,6 +40,7 @@ export function handleForTenant(call: Call, route: Route): void {
   const name = wanted as string;
   const known = services.callerOf(name);
   if (known !== undefined) runForTenant(call, route, known, name);
+  else if (services.options.shardView?.decidesHere === false) exchangeByPath(call).refuse(ownerMoved);
   else if (!mayStore(route)) runForTenant(call, route, strangerCaller, name);
   // The fence creates the tenant in every shard that may get its requests, so it has been deleted since.
   else if (call.request.epoch) exchangeByPath(call).refuse(tenantGone);
@@ -66,9 +68,10 @@ function mayStore({ method, access }: Route): boolean {
 
 /** Runs the handler when it is the tenant's turn, or passes the request on to the shard that has the tenant. */
 export function runForTenant(call: Call, route: Route, known: Caller, name: string): void {
-  const { placement, tenantTurns } = call.services;
+  const { cluster, placement, tenantTurns } = call.services;
   const { epoch } = call.request;
   if (call.identity.grants !== undefined) call.grant = route.grant;
+  if (route.ephemeral !== undefined && cluster?.ephemeral.takes(call, route, known, name)) return;
   const isFenced = epoch !== undefined && route.target !== 'tenant';
   const caller =
     placement !== null ? placement.route(call, route, known, name) : isFenced ? fenced(known, epoch) : known;

@@ -15,14 +15,18 @@ const controlCharacter = /[\x00-\x1f\x7f]/;
 const bytesMax = limits.ephemeralNameBytesMax;
 const rule = `must be a string of 1 to ${bytesMax} bytes without control characters`;
 
-function isName(value: string): boolean {
+export function isName(value: unknown): value is string {
+  if (typeof value !== 'string' || value === '') return false;
   return !controlCharacter.test(value) && (value.length * 3 <= bytesMax || Buffer.byteLength(value) <= bytesMax);
 }
 
-export const ephemeralName = v.pipe(field.nonEmpty(`{name} ${rule}`), v.check(isName, `{name} ${rule}`));
+export const ephemeralName = v.pipe(
+  field.nonEmpty(`{name} ${rule}`),
+  v.check((name) => isName(name), `{name} ${rule}`),
+);
 
 /** The name in a path, query or scanned body. Throws BadEphemeralRequest when it cannot be one. */
 export function readName(what: 'queue' | 'partition' | 'group', value: unknown): string {
-  if (typeof value === 'string' && value !== '' && isName(value)) return value;
+  if (isName(value)) return value;
   throw new BadEphemeralRequest(`${what} ${rule}`);
 }

@@ -59,11 +59,12 @@ export function popEphemeral(call: Call): void {
   exchange.warnings = read.warnings;
   if (!admitLargeResponse(exchange)) return;
   const cancel = engine.ephemeral.pop(call.caller, request, (outcome) => {
-    if ('ok' in outcome) {
+    // A forwarded pop continues at the queue's next owner. One that waited before queues were hashed ends empty.
+    if ('ok' in outcome && (outcome.code !== 'owner_moved' || call.request.forwardedFor !== null)) {
       exchange.refuse(outcome);
       return;
     }
-    if (outcome.messages.length === 0) {
+    if ('ok' in outcome || outcome.messages.length === 0) {
       exchange.answerValue(200, { queue: request.queue, messages: [] } satisfies EphemeralPopped);
       return;
     }

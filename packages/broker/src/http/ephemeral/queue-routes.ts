@@ -138,8 +138,10 @@ export function ephemeralDepth(call: Call): void {
   const read = readParameters(exchange, call.query, (parameters) => ({ group: parameters.name('group') }));
   if (read === null) return;
   const depth = exchange.services.engine.ephemeral.depth(call.caller, queue, read.group);
-  if (depth !== null) exchange.answerValue(200, depth);
-  else exchange.fail('ephemeral_queue_not_found', `there is no ephemeral queue ${JSON.stringify(queue)}`);
+  if (depth === null)
+    exchange.fail('ephemeral_queue_not_found', `there is no ephemeral queue ${JSON.stringify(queue)}`);
+  else if ('ok' in depth) exchange.refuse(depth);
+  else exchange.answerValue(200, depth);
 }
 
 function runSwitch(exchange: Exchange, isOn: boolean | null): void {

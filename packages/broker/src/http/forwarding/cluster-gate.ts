@@ -7,6 +7,7 @@ import { PeerClient } from '../../cluster/transport/peer/peer-client.ts';
 import {
   type BrokerRefusal,
   linkPath,
+  membersPath,
   readInternalPath,
   refusalName,
 } from '../../cluster/transport/peer/peer-headers.ts';
@@ -18,19 +19,23 @@ import { allMembersHave, type ClusterNode, type Feature } from '../../engine/mod
 import { ownerMoved, ShardOwner } from '../../routing/shard-owner.ts';
 import { entryRefusal } from '../access/authorize.ts';
 import { refuseAccess } from '../access/challenge.ts';
-import { anonymousCall } from '../access/enter.ts';
+import { anonymousCall, routesPublicly } from '../access/enter.ts';
 import type { Identity } from '../access/identity.ts';
 import { runForTenant, tenantWanted } from '../access/tenancy.ts';
 import type { Call, Route, Visit } from '../call.ts';
 import { exchangeByPath } from '../exchange/exchange.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import type { Cluster, Destination } from '../gates.ts';
+import type { Services } from '../services.ts';
 import { CallExchange } from './call-exchange.ts';
+import { EphemeralGate } from './ephemeral-gate.ts';
+import { EphemeralMember } from './ephemeral-member.ts';
 import { FolderExchange } from './folder-exchange.ts';
 import { coordinator } from './forward.ts';
 import { SenderCheck } from './headers.ts';
 import { HeldRequests } from './held-requests.ts';
 import { LinkServer, type RunLinked } from './link-server.ts';
+import { MemberExchange } from './member-exchange.ts';
 import { NodesExchange } from './nodes-exchange.ts';
 import type { ClusterOptions } from './options.ts';
 import { relay } from './relay.ts';
@@ -46,19 +51,23 @@ export class ClusterGate implements Cluster {
   /** One for each shard, in the order of their numbers. */
   readonly owners: readonly ShardOwner[];
   readonly presences: readonly Presence[];
+  readonly ephemeral: EphemeralGate;
+  readonly #member: EphemeralMember;
   readonly #held = new HeldRequests();
   readonly #client: PeerClient;
   readonly #features = new Map<Feature, { readonly isCommon: boolean; readonly atMs: number }>();
   readonly #warn: (text: string) => void;
 
-  constructor(options: ClusterOptions, warn: (text: string) => void) {
+  constructor(options: ClusterOptions, services: Services) {
     const { peers, holdMs, further } = options;
     this.options = options;
     this.senders = new SenderCheck(peers.token);
     this.#client = new PeerClient(peers);
-    this.#warn = warn;
+    this.#warn = (text) => services.tellSeldom('cluster token', text);
     this.owners = [options.view, ...(further?.views ?? [])].map((view, shard) => new ShardOwner(shard, view, holdMs));
     this.presences = this.owners.map((owner) => new Presence(owner, this.#client, peers));
+    this.#member = new EphemeralMember(services, this, this.#client);
+    this.ephemeral = new EphemeralGate(this.#member, this);
   }
 
   transportTo({ url }: ClusterNode, shard: number): PeerTransport {
@@ -80,7 +89,8 @@ export class ClusterGate implements Cluster {
   admits(visit: Visit, route: Route): boolean {
     if (route.target === 'node' || this.owners[0].isSelf) return true;
     const { services, request, response } = visit;
-    const mayRoute = this.options.further !== undefined && route.access !== 'public';
+    const isHashed = route.ephemeral !== undefined && this.#member.isHashing;
+    const mayRoute = (this.options.further !== undefined || isHashed) && route.access !== 'public';
     const identified = mayRoute ? services.options.identifier.identify(request) : null;
     if (identified instanceof Promise) {
       identified
@@ -95,11 +105,12 @@ export class ClusterGate implements Cluster {
       const call = { ...anonymousCall(visit), identity };
       const name = tenantWanted(call) ?? defaultTenantName;
       const caller = typeof name === 'string' ? visit.services.callerOf(name) : undefined;
-      if (caller !== undefined) {
+      if (caller !== undefined && this.options.further !== undefined) {
         runForTenant(call, route, caller, name as string);
         return;
       }
-    }
+      if (caller !== undefined && this.ephemeral.takes(call, route, caller, name as string)) return;
+    } else if (routesPublicly(visit, route)) return;
     this.relay(anonymousCall(visit), route, coordinator);
   }
 
@@ -135,7 +146,8 @@ export class ClusterGate implements Cluster {
     const asked = readInternalPath(request.url ?? '');
     const owner = this.owners[asked?.shard ?? -1];
     const call = anonymousCall(visit);
-    if (asked?.what === 'nodes' && owner !== undefined) new NodesExchange(call, owner.view).start();
+    if (request.url === membersPath) new MemberExchange(call, this.#member).start();
+    else if (asked?.what === 'nodes' && owner !== undefined) new NodesExchange(call, owner.view).start();
     else if (asked?.what === 'folder' && owner !== undefined) new FolderExchange(call, owner.view.folder).start();
     else if (asked?.what === 'call' && owner !== undefined) new CallExchange(call, owner.shard).start();
     else exchangeByPath(call).fail('no_such_route', `this broker has no ${request.url}`);
@@ -144,11 +156,13 @@ export class ClusterGate implements Cluster {
   /** Takes no further requests from other brokers, ends each connection when its requests are answered, and refuses those that wait. */
   drain(): void {
     for (const owner of this.owners) owner.drain();
+    this.#member.drain();
     this.links.close();
   }
 
   close(): void {
     for (const presence of this.presences) presence.close();
+    this.#member.close();
     this.#client.close();
   }
 }

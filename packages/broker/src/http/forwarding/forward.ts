@@ -3,7 +3,7 @@
 import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { resultsNotUpgraded } from '../../engine/mod.ts';
-import type { Receiver, Work } from '../../routing/delivery.ts';
+import { Delivery, type Receiver, type Work } from '../../routing/delivery.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { type Cancel, noTenant, type Sink } from '../../routing/transport.ts';
 import type { Call, Route } from '../call.ts';
@@ -56,7 +56,9 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
   }
 
   send(receiver: Receiver<ForwardedResponse>): Cancel {
-    return this.#call.services.router.deliver(this.#to.shard, this, receiver, this.#to.isPinned);
+    const { path, shard, isPinned } = this.#to;
+    if (path !== undefined) return new Delivery(path, this, receiver).start();
+    return this.#call.services.router.deliver(shard, this, receiver, isPinned);
   }
 
   attempt(transport: HttpTransport, sink: Sink<ForwardedResponse>): Cancel | Refusal {

@@ -1,7 +1,7 @@
 /** The transport to the shard on this thread. The thread and peer transports end in it. */
 
 import type { ForwardedRequest, ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
-import { refusalOf } from '../../cluster/transport/peer/peer-headers.ts';
+import { queueName, refusalOf } from '../../cluster/transport/peer/peer-headers.ts';
 import { execute, type OperationHost } from '../../routing/operation.ts';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from '../../routing/transport.ts';
 import type { Identifier, Identity } from '../access/identity.ts';
@@ -59,7 +59,7 @@ export class LocalTransport implements HttpTransport {
   }
 
   forward({ tenant, epoch }: Context, forwarded: ForwardedRequest, sink: Sink<ForwardedResponse>): Cancel {
-    if (this.#host.view?.decidesHere === false) {
+    if (this.#host.view?.decidesHere === false && !forwarded.headers.includes(queueName)) {
       sink.failed('not executed', 'it is not the leader');
       return () => undefined;
     }

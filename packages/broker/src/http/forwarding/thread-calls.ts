@@ -1,7 +1,7 @@
 /** Calls between the threads of one broker. Unlike operations, they concern a thread, whoever owns its shard. */
 
 import type { TenantPlacements } from '../../core/mod.ts';
-import type { Durations } from '../../engine/mod.ts';
+import type { Durations, EphemeralHolder } from '../../engine/mod.ts';
 import { noTenant, type ShardCall, type ShardTransport } from '../../routing/transport.ts';
 import { joinDurations, threadFigures } from '../http-figures.ts';
 import type { Services } from '../services.ts';
@@ -41,6 +41,8 @@ const calls = {
     front?.listener?.forget(tenant, version),
   /** Returns when everything that the calling thread sent before has arrived. */
   arrive: (_services: Services, _: null) => null,
+  ephemeral: ({ engine }: Services, { name, input }: { name: keyof EphemeralHolder; input: unknown }): unknown =>
+    engine.ephemeral[name](input as never),
   health: ({ engine }: Services, _: null) => ({ health: engine.health() }),
   report: (services: Services, _: null) => reportOf(services),
 };

@@ -1,6 +1,6 @@
 /** Operations on what the log knows of ephemeral queues: their declarations, and the switch for all of them. */
 import type { EphemeralOptions } from '@lanemq/protocol';
-import { decideSwitches, declareEphemeral, type Refusal, removeEphemeral } from '../../core/mod.ts';
+import { decideSwitches, declareEphemeral, removeEphemeral } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { DeclarationLog } from '../ephemeral/ephemeral-queues.ts';
 import { SimpleOperation } from '../loop/operations.ts';
@@ -11,10 +11,6 @@ export class EphemeralDeclarations implements DeclarationLog {
 
   constructor(session: Session) {
     this.#session = session;
-  }
-
-  get state(): DeclarationLog['state'] {
-    return this.#session.state;
   }
 
   declare(queue: string, options: EphemeralOptions, reply: Reply<object>): void {
@@ -38,9 +34,5 @@ export class EphemeralDeclarations implements DeclarationLog {
 
   note(reply: Reply<object>): void {
     this.#session.submit(new SimpleOperation<object>(() => ({}), reply));
-  }
-
-  parkRefusal(tenant: number): Refusal | null {
-    return this.#session.pace.parkRefusal(tenant);
   }
 }

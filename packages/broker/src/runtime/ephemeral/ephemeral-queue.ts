@@ -6,7 +6,7 @@
  * when the queue is full, and never cause a refusal.
  */
 import type { EphemeralDrops, EphemeralOptionsInForce } from '@lanemq/protocol';
-import type { EphemeralDelivery, SentPayloads } from '../../engine/mod.ts';
+import type { EphemeralDelivery, EphemeralSnapshot, SentPayloads } from '../../engine/mod.ts';
 import { LinkedList } from '../../platform/base/linked-list.ts';
 import { type Delivery, EphemeralGroup } from './group.ts';
 import { type EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
@@ -21,6 +21,8 @@ const memoryOf = { queue: 2048, message: 512, partition: 400, group: 800, delive
 const characterBytes = 2;
 
 const msPerSecond = 1000;
+/** Numbers per message in a snapshot. */
+const snapshotStride = 6;
 
 export class EphemeralQueue {
   readonly tenant: number;
@@ -111,17 +113,21 @@ export class EphemeralQueue {
       const message = this.#memory.store(bytes, slices[2 * i], slices[2 * i + 1], place);
       message.arrivedMs = nowMs;
       message.waiting = this.groups.size;
-      message.deliveries = 0;
       message.isSettled = false;
-      message.isGone = false;
-      this.messages.add(message);
-      partition.messages.add(message);
-      partition.bytes += message.bytes;
-      this.bytes += message.bytes;
-      if (message.waiting === 0) this.#place(message);
+      this.#add(message);
     }
     const { maxBytes, maxLength } = this.options;
     while (this.messages.size > maxLength || this.bytes > maxBytes) this.#dropOne();
+  }
+
+  #add(message: EphemeralMessage): void {
+    message.deliveries = 0;
+    message.isGone = false;
+    this.messages.add(message);
+    message.partition.messages.add(message);
+    message.partition.bytes += message.bytes;
+    this.bytes += message.bytes;
+    if (message.waiting === 0) this.#place(message);
   }
 
   #partition(name: string): EphemeralPartition {
@@ -316,6 +322,64 @@ export class EphemeralQueue {
   /** True while something of the queue ends by itself. */
   get isTimed(): boolean {
     return (this.options.ttlSeconds > 0 && this.messages.size > 0) || this.#deliveries > 0;
+  }
+
+  snapshot(nowMs: number): EphemeralSnapshot {
+    const indexes = new Map([...this.partitions.values()].map((partition, index) => [partition, index]));
+    const messages = new Float64Array(this.messages.size * snapshotStride);
+    const payloads = new Uint8Array(this.bytes);
+    let at = 0;
+    for (const [i, message] of this.#all().entries()) {
+      const { sequence, partition, block, start, bytes, arrivedMs, waiting, isSettled } = message;
+      const row = [sequence, indexes.get(partition) as number, bytes, nowMs - arrivedMs, waiting, Number(isSettled)];
+      messages.set(row, i * snapshotStride);
+      payloads.set(block.bytes.subarray(start, start + bytes), at);
+      at += bytes;
+    }
+    const { incarnation, last, goneThrough, isFollowed } = this;
+    const partitions = [...this.partitions.keys()];
+    const groups = [...this.groups.values()].map((group) => group.snapshot(nowMs));
+    return {
+      incarnation,
+      last,
+      goneThrough,
+      isFollowed,
+      drops: { ...this.drops },
+      partitions,
+      messages,
+      payloads,
+      groups,
+    };
+  }
+
+  /** Fills a new queue. */
+  restore(snapshot: EphemeralSnapshot, nowMs: number): void {
+    const { messages: rows, payloads } = snapshot;
+    this.last = snapshot.last;
+    this.goneThrough = snapshot.goneThrough;
+    this.drops = { ...snapshot.drops };
+    this.#isFollowed = snapshot.isFollowed;
+    this.lastFollowedMs = nowMs;
+    const partitions = snapshot.partitions.map((name) => this.#partition(name));
+    const messages = new Map<number, EphemeralMessage>();
+    for (let row = 0, at = 0; row < rows.length; row += snapshotStride) {
+      const [sequence, index, bytes, ageMs, waiting, settled] = rows.subarray(row, row + snapshotStride);
+      const message = this.#memory.store(payloads, at, at + bytes, { sequence, partition: partitions[index] });
+      at += bytes;
+      message.arrivedMs = nowMs - ageMs;
+      message.waiting = waiting;
+      message.isSettled = settled === 1;
+      this.#settled += settled;
+      this.#add(message);
+      messages.set(sequence, message);
+    }
+    for (const given of snapshot.groups) {
+      const group = new EphemeralGroup(given.name, nowMs);
+      group.restore(given, this.partitions, messages, nowMs);
+      this.groups.set(group.name, group);
+      this.#nameLength += group.name.length;
+      this.#deliveries += given.deliveries.length;
+    }
   }
 
   /** Drops all messages and groups. Returns the number of messages that were pending. */

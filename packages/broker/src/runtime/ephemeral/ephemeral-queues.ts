@@ -3,6 +3,8 @@
  * the disk, and nothing outlives the process. Only declarations (name and options) are in the log; they are looked up there at each
  * request, and hold from that moment on.
  *
+ * In a cluster, followers hold queues too, and read the declarations from their replica: see routing/ephemeral-placement.ts.
+ *
  * Three bounds hold whatever clients do: that of a queue, that of its tenant, and that of the broker.
  */
 import {
@@ -18,10 +20,14 @@ import { type BrokerState, isListed, type Refusal, type Tenant, TenantNames } fr
 import type {
   Caller,
   EphemeralAckItem,
+  EphemeralDefinition,
   EphemeralDelivered,
   EphemeralEngine,
   EphemeralFollowRequest,
+  EphemeralName,
   EphemeralPopRequest,
+  EphemeralSnapshot,
+  EphemeralUse,
   Follower,
   Following,
   Reply,
@@ -38,20 +44,24 @@ import { WaitingPop, WaitingPops } from './waiting-pops.ts';
 
 /** The log with the declarations. It is another one after a failure of the disk. */
 export interface DeclarationLog {
-  readonly state: Pick<BrokerState, 'ephemeralQueues' | 'switches' | 'tenants'>;
   declare(queue: string, options: EphemeralOptions, reply: Reply<object>): void;
   remove(queue: string, reply: Reply<{ readonly declared: boolean }>): void;
   switch(isOn: boolean | null, reply: Reply<{ readonly isOn: boolean }>): void;
   /** Changes nothing in the log but the audit log, if the caller is to be noted there. */
   note(reply: Reply<object>): void;
-  /** A refusal when as many requests of the tenant wait as may. */
-  parkRefusal(tenant: number): Refusal | null;
 }
+
+type State = Pick<BrokerState, 'ephemeralQueues' | 'switches' | 'tenants'>;
 
 export interface EphemeralHost {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly log: () => DeclarationLog;
+  /** Null while a member of a cluster opens its data directory. */
+  state(): State | null;
+  isLeader(): boolean;
+  /** A refusal when as many requests of the tenant wait as may. */
+  parkRefusal(tenant: Tenant): Refusal | null;
 }
 
 /** Counters since the start of the process. */
@@ -71,11 +81,14 @@ const lookEveryMs = 250;
 const tidyEveryMs = 5000;
 /** Memory with leases and groups, as a multiple of the limit for messages. */
 const leasedShare = 1.25;
+/** The same with queues that other members have handed over. */
+const adoptedShare = 2;
 /** A tenant with less than this has no ephemeral queues at all. */
 const tenantBytesMin = 1024;
 const retryAfterSeconds = 1;
 
 const nothingCounted = { bytes: 0, queues: 0, waiting: 0 } as const;
+const moved = refused('owner_moved', 'another member holds the ephemeral queue: nothing was done');
 type Use = { -readonly [Name in keyof typeof nothingCounted]: number };
 
 export class EphemeralQueues implements EphemeralEngine {
@@ -90,6 +103,12 @@ export class EphemeralQueues implements EphemeralEngine {
   /** Queues in which something ends by itself. */
   readonly #timed = new Set<EphemeralQueue>();
   readonly #credits = new Credits();
+  /** What tenants use on the other members; null = the leader holds all queues. */
+  #elsewhere: Map<number, EphemeralUse> | null = null;
+  /** Messages by tenant that the other members have yet to charge. */
+  readonly #pushed = new Map<number, number>();
+  /** Queues that went to other members since the last two tidyings. A late request must not create them again. */
+  #given = [new TenantNames<true>(), new TenantNames<true>()] as const;
   readonly counters: EphemeralCounters = {
     ephemeralPushed: 0,
     ephemeralDelivered: 0,
@@ -112,12 +131,14 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#followers = new Followers(host.scheduler);
   }
 
-  get #state(): DeclarationLog['state'] {
-    return this.#host.log().state;
+  /** Only after a check that there is one. */
+  get #state(): State {
+    return this.#host.state() as State;
   }
 
+  /** Unlike stamps, it does not jump when this broker becomes the leader. */
   #nowMs(): number {
-    return this.#host.clock.nowUs() / 1000;
+    return this.#host.clock.elapsedUs() / 1000;
   }
 
   /** Stamps rise over restarts, too: what is gone never has the name of what is there. */
@@ -130,7 +151,9 @@ export class EphemeralQueues implements EphemeralEngine {
 
   /** Why the tenant may not use ephemeral queues at all; null = it may. */
   #refusal(number: number): Refusal | null {
-    const { switches, tenants } = this.#state;
+    const state = this.#host.state();
+    if (state === null) return moved;
+    const { switches, tenants } = state;
     if (switches.ephemeral === false) {
       return refused('ephemeral_disabled', 'ephemeral queues are disabled by an operator', 10);
     }
@@ -142,6 +165,10 @@ export class EphemeralQueues implements EphemeralEngine {
     const { maxEphemeralBytes } = tenant.quota;
     if (maxEphemeralBytes === 0 || maxEphemeralBytes >= tenantBytesMin) return null;
     return refused('feature_gated', 'the tenant has no quota for ephemeral queues (maxEphemeralBytes)');
+  }
+
+  #moved(tenant: number, name: string): Refusal | null {
+    return this.#given[0].get(tenant, name) || this.#given[1].get(tenant, name) ? moved : null;
   }
 
   #tenant({ tenant }: Caller): Tenant {
@@ -157,16 +184,22 @@ export class EphemeralQueues implements EphemeralEngine {
     return use;
   }
 
-  /** What a tenant uses. */
+  /** What a tenant uses, on all members. */
   useOf(tenant: number): Readonly<Use> {
-    return this.#use.get(tenant) ?? nothingCounted;
+    const own = this.#use.get(tenant) ?? nothingCounted;
+    const other = this.#elsewhere?.get(tenant);
+    if (other === undefined) return own;
+    return { bytes: own.bytes + other.bytes, queues: own.queues + other.queues, waiting: own.waiting + other.waiting };
   }
 
   #rateRefusal({ number, quota }: Tenant, count: number): Refusal | null {
     const perSecond = quota.maxEphemeralMessagesPerSecond;
     if (perSecond === 0) return null;
-    const waitSeconds = this.#credits.take(number, count, perSecond, this.#host.clock.nowUs());
-    if (waitSeconds === 0) return null;
+    const waitSeconds = this.#credits.take(number, count, perSecond, this.#host.clock.elapsedUs());
+    if (waitSeconds === 0) {
+      if (this.#elsewhere !== null) this.#pushed.set(number, (this.#pushed.get(number) ?? 0) + count);
+      return null;
+    }
     const message =
       `the tenant pushes more than ${counted(perSecond, 'ephemeral message')} per second, its quota: nothing was ` +
       'stored';
@@ -224,7 +257,7 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   #optionsOf(tenant: number, name: string) {
-    const declared = this.#state.ephemeralQueues.get(tenant, name)?.options;
+    const declared = this.#host.state()?.ephemeralQueues.get(tenant, name)?.options;
     return declared === undefined ? this.#implicit : this.#declaredOptions(declared);
   }
 
@@ -265,17 +298,26 @@ export class EphemeralQueues implements EphemeralEngine {
     });
     const noRoom = this.#memoryRefusal(tenant, queue.memory);
     if (noRoom !== null) return noRoom;
-    this.#queues.set(number, name, queue);
-    this.#useOf(number).queues++;
-    this.#count(queue);
-    this.#tidyLater();
+    this.#add(queue);
     return queue;
+  }
+
+  #add(queue: EphemeralQueue): void {
+    this.#queues.set(queue.tenant, queue.name, queue);
+    this.#useOf(queue.tenant).queues++;
+    this.#changed(queue);
+    this.#tidyLater();
   }
 
   /** Queues of a tenant, declared ones and those in memory. */
   #countQueues(tenant: number): number {
+    const elsewhere = this.#elsewhere?.get(tenant)?.undeclared ?? 0;
+    return this.#state.ephemeralQueues.of(tenant).size + this.#countUndeclared(tenant) + elsewhere;
+  }
+
+  #countUndeclared(tenant: number): number {
     const declared = this.#state.ephemeralQueues.of(tenant);
-    let count = declared.size;
+    let count = 0;
     for (const name of this.#queues.of(tenant).keys()) if (!declared.has(name)) count++;
     return count;
   }
@@ -312,16 +354,16 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   /** Adds the drops of a queue to the counters, which must not fall when it is gone. */
-  #keepDrops({ drops }: EphemeralQueue): void {
-    this.counters.ephemeralDroppedForBounds += drops.bounds;
-    this.counters.ephemeralDroppedForAge += drops.ttl;
-    this.counters.ephemeralDroppedAfterRetries += drops.retry;
+  #keepDrops({ drops }: EphemeralQueue, sign = 1): void {
+    this.counters.ephemeralDroppedForBounds += sign * drops.bounds;
+    this.counters.ephemeralDroppedForAge += sign * drops.ttl;
+    this.counters.ephemeralDroppedAfterRetries += sign * drops.retry;
   }
 
   // Requests
 
   push({ tenant: number }: Caller, name: string, partition: string, payloads: SentPayloads): Refusal | null {
-    const refusal = this.#refusal(number);
+    const refusal = this.#refusal(number) ?? this.#moved(number, name);
     if (refusal !== null || payloads.count === 0) return refusal;
     const tenant = this.#state.tenants.of(number);
     const tooFast = this.#rateRefusal(tenant, payloads.count);
@@ -348,7 +390,7 @@ export class EphemeralQueues implements EphemeralEngine {
     request: EphemeralPopRequest,
     answer: (outcome: EphemeralDelivered | Refusal) => void,
   ): () => void {
-    const refusal = this.#refusal(caller.tenant);
+    const refusal = this.#refusal(caller.tenant) ?? this.#moved(caller.tenant, request.queue);
     const queue = refusal ?? this.#ensure(this.#tenant(caller), request.queue);
     const tooMuch = request.commitOnDelivery || refusal !== null ? null : this.#leaseRefusal(this.#tenant(caller));
     const group = 'ok' in queue ? queue : (tooMuch ?? this.#group(queue, request.group));
@@ -360,7 +402,7 @@ export class EphemeralQueues implements EphemeralEngine {
     if (queue.isTimed) queue.passTime(nowMs);
     const pop = new WaitingPop(caller, request, answer);
     if (this.#answer(queue, group, pop, request.waitMs === 0)) return () => undefined;
-    const tooMany = this.#host.log().parkRefusal(caller.tenant);
+    const tooMany = this.#host.parkRefusal(this.#tenant(caller));
     if (tooMany !== null) {
       answer(tooMany);
       return () => undefined;
@@ -378,7 +420,8 @@ export class EphemeralQueues implements EphemeralEngine {
       existing.lastUsedMs = nowMs;
       return existing;
     }
-    const tooMuch = this.#leaseRefusal(this.#state.tenants.of(queue.tenant));
+    const tenant = this.#host.state()?.tenants.find(queue.tenant);
+    const tooMuch = tenant === undefined ? null : this.#leaseRefusal(tenant);
     if (tooMuch !== null) return tooMuch;
     if (queue.groups.size >= limits.ephemeralGroupsMax) {
       const message = `the queue has ${queue.groups.size} groups, the limit ephemeralGroupsMax; to send every message to many clients, let them follow the queue`;
@@ -462,7 +505,7 @@ export class EphemeralQueues implements EphemeralEngine {
     groupName: string,
     items: readonly EphemeralAckItem[],
   ): readonly EphemeralAckOutcome[] | Refusal {
-    const refusal = this.#refusal(tenant);
+    const refusal = this.#refusal(tenant) ?? this.#moved(tenant, name);
     if (refusal !== null) return refusal;
     const queue = this.#find(tenant, name);
     if (queue === undefined) return items.map(({ incarnation }) => (incarnation === '' ? 'unknown' : 'stale'));
@@ -504,9 +547,7 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#host.log().note({
       caller: reply.caller,
       encode: () => {
-        const queue = this.#find(tenant, name);
-        const dropped = queue?.reset(this.#nextIncarnation()) ?? 0;
-        if (queue !== undefined) this.#changed(queue);
+        const dropped = this.clear({ number: tenant, queue: name, isDeleted: false }) ?? 0;
         audit?.add('ephemeralMessages', -dropped);
         reply.encode({ dropped });
       },
@@ -515,7 +556,10 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   follow({ tenant }: Caller, request: EphemeralFollowRequest, follower: Follower): Following | Refusal {
-    const refusal = this.#refusal(tenant) ?? this.#host.log().parkRefusal(tenant);
+    const refusal =
+      this.#refusal(tenant) ??
+      this.#moved(tenant, request.queue) ??
+      this.#host.parkRefusal(this.#state.tenants.of(tenant));
     const queue = refusal ?? this.#ensure(this.#state.tenants.of(tenant), request.queue);
     if ('ok' in queue) return queue;
     queue.isFollowed = true;
@@ -556,10 +600,11 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   #tierOf(tenant: number, name: string) {
-    return this.#state.ephemeralQueues.get(tenant, name) === undefined ? 'implicit' : 'declared';
+    return this.#host.state()?.ephemeralQueues.get(tenant, name) === undefined ? 'implicit' : 'declared';
   }
 
-  depth({ tenant }: Caller, name: string, groupName: string | null): EphemeralDepth | null {
+  depth({ tenant }: Caller, name: string, groupName: string | null): EphemeralDepth | Refusal | null {
+    if (this.#host.state() === null || this.#moved(tenant, name) !== null) return moved;
     const queue = this.#find(tenant, name);
     const tier = this.#tierOf(tenant, name);
     if (queue === undefined && tier === 'implicit') return null;
@@ -653,6 +698,95 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#host.log().switch(isOn, reply);
   }
 
+  // Members of a cluster
+
+  definition({ tenant, queue }: { readonly tenant: string; readonly queue: string }): EphemeralDefinition | null {
+    const state = this.#host.state();
+    const number = state?.tenants.named(tenant)?.number;
+    if (number === undefined) return null;
+    return { number, declaration: JSON.stringify(state?.ephemeralQueues.get(number, queue)?.options ?? null) };
+  }
+
+  held(): (EphemeralName & { readonly tenant: string })[] | false {
+    const tenants = this.#host.state()?.tenants;
+    if (tenants === undefined) return this.#queues.size === 0 ? [] : false;
+    return [...this.#queues.values()]
+      .filter(({ tenant }) => tenants.isOpen(tenant))
+      .map(({ tenant, name }) => ({ tenant: tenants.of(tenant).name, number: tenant, queue: name }));
+  }
+
+  give({ number, queue: name }: EphemeralName): EphemeralSnapshot | null {
+    this.#given[0].set(number, name, true);
+    this.#tidyLater();
+    const queue = this.#queues.get(number, name);
+    if (queue === undefined) return null;
+    const snapshot = queue.snapshot(this.#nowMs());
+    this.#evict(queue);
+    return snapshot;
+  }
+
+  #evict(queue: EphemeralQueue): void {
+    for (const pop of this.#waiting.get(queue)?.all() ?? []) if (this.#leave(queue, pop)) pop.answer(moved);
+    this.#followers.end(queue);
+    this.#remove(queue);
+  }
+
+  adopt(given: EphemeralName & { readonly snapshots: readonly EphemeralSnapshot[] }): boolean {
+    const { number, queue: name } = given;
+    this.#elsewhere ??= new Map();
+    for (const names of this.#given) names.delete(number, name);
+    for (const snapshot of given.snapshots) {
+      const stamp = Number.parseInt(snapshot.incarnation, 36);
+      const own = this.#queues.get(number, name);
+      if (own !== undefined && Number.parseInt(own.incarnation, 36) >= stamp) continue;
+      if (this.#bytes + snapshot.payloads.length > this.#settings.bytesMax * adoptedShare) return false;
+      if (own !== undefined) this.#evict(own);
+      this.#newestIncarnation = Math.max(this.#newestIncarnation, stamp);
+      const place = { nowMs: this.#nowMs(), memory: this.#memory };
+      const queue = new EphemeralQueue(number, name, snapshot.incarnation, this.#optionsOf(number, name), place);
+      queue.restore(snapshot, place.nowMs);
+      // The former holder goes on counting them.
+      this.#keepDrops(queue, -1);
+      this.#add(queue);
+    }
+    return true;
+  }
+
+  clear({ number, queue: name, isDeleted }: EphemeralName & { readonly isDeleted: boolean }): number | null {
+    const queue = this.#queues.get(number, name);
+    if (queue === undefined) return null;
+    const { pending } = queue;
+    if (isDeleted) this.#empty(queue);
+    else {
+      queue.reset(this.#nextIncarnation());
+      this.#changed(queue);
+    }
+    return pending;
+  }
+
+  rows(tenant: string): { readonly rows: EphemeralQueueRow[]; readonly bytes: number } {
+    const number = this.#host.state()?.tenants.named(tenant)?.number ?? -1;
+    return { rows: [...this.#queues.of(number).keys()].map((name) => this.#row(number, name)), bytes: this.#bytes };
+  }
+
+  share(others: readonly EphemeralUse[] | null): EphemeralUse[] {
+    this.#elsewhere = others && new Map(others.map((use) => [use.number, use]));
+    if (others === null && !this.#host.isLeader()) this.forgetAll();
+    const tenants = this.#host.state()?.tenants;
+    for (const { number, pushed } of others ?? []) {
+      const perSecond = tenants?.find(number)?.quota.maxEphemeralMessagesPerSecond ?? 0;
+      if (perSecond > 0) this.#credits.charge(number, pushed, perSecond, this.#host.clock.elapsedUs());
+    }
+    const own = [...this.#use].map(([number, use]) => ({
+      ...use,
+      number,
+      undeclared: tenants?.find(number)?.quota.maxEphemeralQueues ? this.#countUndeclared(number) : 0,
+      pushed: this.#pushed.get(number) ?? 0,
+    }));
+    this.#pushed.clear();
+    return own;
+  }
+
   // Time
 
   #lookLater(): void {
@@ -661,7 +795,7 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#host.scheduler.after(lookEveryMs, () => {
       this.#isLooking = false;
       const nowMs = this.#nowMs();
-      for (const queue of [...this.#timed]) {
+      for (const queue of this.#host.state() === null ? [] : [...this.#timed]) {
         queue.options = this.#optionsOf(queue.tenant, queue.name);
         if (queue.passTime(nowMs)) this.#serve(queue, null);
         this.#count(queue);
@@ -676,8 +810,9 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#isTidying = true;
     this.#host.scheduler.after(tidyEveryMs, () => {
       this.#isTidying = false;
-      this.#tidy();
-      if (this.#queues.size > 0) this.#tidyLater();
+      this.#given = [new TenantNames(), this.#given[0]];
+      if (this.#host.state() !== null) this.#tidy();
+      if (this.#queues.size > 0 || this.#given[1].size > 0) this.#tidyLater();
     });
   }
 
@@ -728,8 +863,9 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#followers.end(queue);
   }
 
-  /** Another broker of the cluster decides from now on, with queues of its own: answers all who wait, and drops everything. */
+  /** Another broker leads from now on. If the leader holds all queues, answers all who wait, and drops everything. */
   forgetAll(): void {
+    if (this.#elsewhere !== null) return;
     for (const queue of [...this.#queues.values()]) {
       this.#end(queue);
       this.#remove(queue);

@@ -4,6 +4,7 @@
  * A message goes to one consumer of the group at a time. Its lease concerns it alone: the next messages of its partition go to
  * others meanwhile. Messages that come again are delivered before all others.
  */
+import type { EphemeralGroupSnapshot } from '../../engine/mod.ts';
 import { LinkedList, ListNode } from '../../platform/base/linked-list.ts';
 import type { EphemeralMessage, EphemeralPartition, MessageList } from './message-list.ts';
 
@@ -137,6 +138,42 @@ export class EphemeralGroup {
     this.#deliveries.delete(message.sequence);
     message.deliveries--;
     if (!this.#leased.remove(delivery)) this.#returned = this.#returned.filter((each) => each !== delivery);
+  }
+
+  snapshot(nowMs: number): EphemeralGroupSnapshot {
+    const live = [...this.#nextOf].filter(([partition]) => partition.messages.size > 0);
+    return {
+      name: this.name,
+      skipped: this.skipped,
+      next: this.#next,
+      nextOf: live.map(([{ name }, next]) => [name, next]),
+      deliveries: [...this.#leased, ...this.#returned].map(({ message, attempts, expiresMs, list }) => [
+        message.sequence,
+        attempts,
+        list === null ? null : expiresMs - nowMs,
+      ]),
+    };
+  }
+
+  /** Fills a new group. */
+  restore(
+    { skipped, next, nextOf, deliveries }: EphemeralGroupSnapshot,
+    partitions: ReadonlyMap<string, EphemeralPartition>,
+    messages: ReadonlyMap<number, EphemeralMessage>,
+    nowMs: number,
+  ): void {
+    this.skipped = skipped;
+    this.#next = next;
+    for (const [name, sequence] of nextOf) this.#nextOf.set(partitions.get(name) as EphemeralPartition, sequence);
+    for (const [sequence, attempts, leaseMs] of deliveries) {
+      const delivery = new Delivery(messages.get(sequence) as EphemeralMessage);
+      delivery.attempts = attempts;
+      delivery.expiresMs = nowMs + (leaseMs ?? 0);
+      delivery.message.deliveries++;
+      this.#deliveries.set(sequence, delivery);
+      if (leaseMs === null) this.#returned.push(delivery);
+      else this.#leased.add(delivery);
+    }
   }
 
   /** True when the group still has to settle the message. */

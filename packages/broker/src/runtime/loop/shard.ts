@@ -49,12 +49,13 @@ import type {
 } from '../../engine/mod.ts';
 import { OwnerMoved } from '../../platform/ports/mod.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
-import { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
+import { type EphemeralHost, EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../ephemeral/options.ts';
 import { asError } from '../reads/failed-read.ts';
 import { Meter } from '../reads/measurements.ts';
 import { givenUp } from '../store/given-up-store.ts';
 import type { Store } from '../store/store.ts';
+import { parkRefusal } from '../tenants/tenant-pace.ts';
 import { SeriesKeeper } from '../upkeep/series-keeper.ts';
 import { gaugesOf } from './gauges.ts';
 import { GivenUpLog } from './given-up-log.ts';
@@ -103,8 +104,18 @@ export class Shard implements Engine {
     this.#tally = new Tally((text) => host.log('error', text));
     this.#givenUpLog = new GivenUpLog(host.scheduler, (text) => host.log('warn', text));
     const { clock, scheduler } = host;
-    const log = () => this.session.ephemeralDeclarations;
-    this.#ephemeral = new EphemeralQueues({ clock, scheduler, log }, { ...ephemeralDefaults, ...options.ephemeral });
+    const ephemeralHost: EphemeralHost = {
+      clock,
+      scheduler,
+      log: () => this.session.ephemeralDeclarations,
+      state: () => (this.isServing || host.hasFollowers !== true ? this.session.state : (host.replica?.() ?? null)),
+      isLeader: () => this.isServing,
+      parkRefusal: ({ number, quota }) =>
+        this.isServing
+          ? this.session.pace.parkRefusal(number)
+          : parkRefusal(this.#ephemeral.useOf(number).waiting, quota.maxParkedPolls),
+    };
+    this.#ephemeral = new EphemeralQueues(ephemeralHost, { ...ephemeralDefaults, ...options.ephemeral });
     this.#owner = {
       host,
       options,
@@ -323,6 +334,7 @@ export class Shard implements Engine {
   async stop(): Promise<void> {
     await this.#handingOver;
     if (this.#phase === 'stopped') return;
+    this.#ephemeral.close();
     if (this.#session === null) {
       this.#phase = 'stopped';
       await this.#reopening;
@@ -331,7 +343,6 @@ export class Shard implements Engine {
     const { housekeeping, parked, store, turns } = this.#session;
     this.#redrives.fail(refusals.stopping.message);
     const wasServing = this.#phase === 'serving';
-    this.#ephemeral.close();
     if (wasServing) {
       for (const waiting of parked) waiting.endAll();
       this.#leave('stopping');

@@ -16,6 +16,17 @@ export interface ParkedCount {
   countParked(tenant: number, change: 1 | -1): void;
 }
 
+/** @param max 0 = no limit */
+export function parkRefusal(parked: number, max: number): Refusal | null {
+  if (max === 0 || parked < max) return null;
+  return {
+    ok: false,
+    code: 'rate_limited',
+    message: `the tenant has ${counted(max, 'long poll')} open, which is its quota`,
+    retryAfterSeconds: parkedRetryAfterSeconds,
+  };
+}
+
 export class TenantPace implements ParkedCount {
   readonly #tenants: Tenants;
   readonly #clock: Clock;
@@ -62,13 +73,7 @@ export class TenantPace implements ParkedCount {
   /** A refusal when as many requests of the tenant wait as may. */
   parkRefusal(number: number): Refusal | null {
     const max = this.#tenants.find(number)?.quota.maxParkedPolls ?? 0;
-    if (max === 0 || this.parkedOf(number) < max) return null;
-    return {
-      ok: false,
-      code: 'rate_limited',
-      message: `the tenant has ${counted(max, 'long poll')} open, which is its quota`,
-      retryAfterSeconds: parkedRetryAfterSeconds,
-    };
+    return max === 0 ? null : parkRefusal(this.parkedOf(number), max);
   }
 
   parkedOf(number: number): number {

@@ -9,6 +9,10 @@ export const clientName = 'lanemq-client-address';
 export const epochName = 'lanemq-epoch';
 /** The shard that must serve or refuse the request. Without it, the owner of shard 0 routes the request. */
 export const shardName = 'lanemq-shard';
+/** The ephemeral queue of a request that its owner must serve or refuse, as URI-encoded JSON. */
+export const queueName = 'lanemq-ephemeral-queue';
+/** Marks a request about ephemeral queues that the shard's leader must serve or refuse. */
+export const forLeaderName = 'lanemq-for-leader';
 /** Marks an answer that is meant for the broker and not for the client: nothing was done. Its value says why. */
 export const refusalName = 'lanemq-refusal';
 
@@ -29,6 +33,9 @@ export function readInternalPath(path: string): { readonly shard: number; readon
   const [, shard = '0', what = ''] = internalPattern.exec(path) ?? [];
   return what === '' ? null : { shard: Number(shard), what };
 }
+
+/** Calls between members about ephemeral queues. */
+export const membersPath = `${internalPrefix}members`;
 
 /** Opens a connection for frames, see link-frames.ts. */
 export const linkPath = `${internalPrefix}link`;

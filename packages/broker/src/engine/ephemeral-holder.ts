@@ -1,0 +1,67 @@
+/** A shard as the holder of ephemeral queues in a cluster. These values are part of the peer protocol. */
+import type { EphemeralDrops, EphemeralQueueRow } from '@lanemq/protocol';
+
+/** Times are relative to the moment of the snapshot, since members have different clocks. */
+export interface EphemeralSnapshot {
+  readonly incarnation: string;
+  readonly last: number;
+  readonly goneThrough: number;
+  readonly isFollowed: boolean;
+  readonly drops: EphemeralDrops;
+  readonly partitions: readonly string[];
+  /** Per message: sequence, index of its partition, bytes, age in ms, groups that wait for it, 1 if settled. */
+  readonly messages: Float64Array;
+  readonly payloads: Uint8Array;
+  readonly groups: readonly EphemeralGroupSnapshot[];
+}
+
+export interface EphemeralGroupSnapshot {
+  readonly name: string;
+  readonly skipped: number;
+  readonly next: number;
+  readonly nextOf: readonly (readonly [partition: string, next: number])[];
+  /** The oldest lease first. `leaseMs` is null for a message that is to be delivered again. */
+  readonly deliveries: readonly (readonly [sequence: number, attempts: number, leaseMs: number | null])[];
+}
+
+/** A queue within its shard. All members know a tenant by the same number. */
+export interface EphemeralName {
+  readonly number: number;
+  readonly queue: string;
+}
+
+/** What the log says about a queue. */
+export interface EphemeralDefinition {
+  readonly number: number;
+  /** Equal for equal declarations. */
+  readonly declaration: string;
+}
+
+/** What a tenant uses on one or more members. */
+export interface EphemeralUse {
+  readonly number: number;
+  readonly bytes: number;
+  readonly queues: number;
+  /** Counted only under a quota of queues. */
+  readonly undeclared: number;
+  readonly waiting: number;
+  /** Messages since the previous report, under a rate quota. */
+  readonly pushed: number;
+}
+
+export interface EphemeralHolder {
+  /** Null = this member's state lacks the tenant, or is not open. */
+  definition(name: { readonly tenant: string; readonly queue: string }): EphemeralDefinition | null;
+  /** The queues in memory; false = there are some, but the state is not open. */
+  held(_: null): (EphemeralName & { readonly tenant: string })[] | false;
+  /** Removes a queue. Its open pops, and requests still on their way, get `owner_moved`. */
+  give(name: EphemeralName): EphemeralSnapshot | null;
+  /** Serves the queue from now on. Of several copies the newest wins. Returns false if one was dropped for lack of memory. */
+  adopt(given: EphemeralName & { readonly snapshots: readonly EphemeralSnapshot[] }): boolean;
+  /** Resets or deletes the contents. Returns the number of dropped messages; null = the queue is not in memory. */
+  clear(name: EphemeralName & { readonly isDeleted: boolean }): number | null;
+  /** The tenant's queues in memory, and the bytes of all tenants. */
+  rows(tenant: string): { readonly rows: EphemeralQueueRow[]; readonly bytes: number };
+  /** Takes the use of the other members, and returns its own. Null = all queues belong to the leader. */
+  share(others: readonly EphemeralUse[] | null): EphemeralUse[];
+}

@@ -1,0 +1,169 @@
+/**
+ * Places each ephemeral queue on one member of a cluster.
+ *
+ * The member that the hash names serves a queue only after it has claimed it: every live member must agree that it is
+ * the owner, and gives up what it holds of the queue. While members disagree, requests wait and no second copy begins.
+ * A claim lasts until the membership changes. It is also the only way for a queue to move: a member that holds a queue
+ * of another one asks that member to claim it.
+ */
+import type { EphemeralDefinition, EphemeralHolder, EphemeralName, EphemeralSnapshot } from '../engine/mod.ts';
+import type { Members } from './members.ts';
+
+export interface QueuePlace {
+  readonly tenant: string;
+  /** The tenant's home shard. */
+  readonly shard: number;
+  readonly queue: string;
+}
+
+type Numbered = QueuePlace & EphemeralName;
+
+export interface PlacementHost {
+  readonly shards: number;
+  /** Calls a shard of this member. Null = it has not started. */
+  local<Name extends keyof EphemeralHolder>(
+    shard: number,
+    name: Name,
+    input: Parameters<EphemeralHolder[Name]>[0],
+  ): Promise<ReturnType<EphemeralHolder[Name]> | null>;
+  /** Asks the shard's leader. Null = no answer. */
+  definition(place: QueuePlace): Promise<EphemeralDefinition | null>;
+  /** Calls `take` or `offer` of another member. Null = no answer. */
+  take(url: string, place: Numbered & { readonly to: string }): Promise<Taken | null>;
+  offer(url: string, place: Numbered): Promise<boolean | null>;
+  warn(text: string): void;
+}
+
+export type Taken = 'refused' | { readonly snapshot: EphemeralSnapshot | null };
+
+/** Beyond this, all claims are forgotten. */
+const claimsMax = 200_000;
+/** Queues that one member hands over at the same time. */
+const transfersMax = 8;
+
+/** Queue names have no control characters. */
+export function keyOf({ tenant, queue }: QueuePlace): string {
+  return `${tenant}\n${queue}`;
+}
+
+export class EphemeralPlacement {
+  readonly #members: Members;
+  readonly #host: PlacementHost;
+  /** For each claimed queue, the number of its tenant in its shard. */
+  readonly #claims = new Map<string, number>();
+  readonly #claiming = new Map<string, Promise<number | null>>();
+  /** Rises whenever all claims end. */
+  #round = 0;
+
+  constructor(members: Members, host: PlacementHost) {
+    this.#members = members;
+    this.#host = host;
+  }
+
+  isClaimed(key: string): boolean {
+    return this.#claims.has(key);
+  }
+
+  /** The next request claims the queue again, and so waits for its current declaration. */
+  endClaim(key: string): void {
+    this.#claims.delete(key);
+  }
+
+  endClaims(): void {
+    this.#claims.clear();
+    this.#round++;
+  }
+
+  #isOwner(key: string, url = this.#members.self.url): boolean {
+    return this.#members.ownerOf(key)?.url === url;
+  }
+
+  /** Resolves with the number of the tenant in its shard once this member may serve the queue; null = not now. */
+  async claim(place: QueuePlace): Promise<number | null> {
+    const key = keyOf(place);
+    return this.#claims.get(key) ?? this.#exclusively(key, () => this.#claim(key, place));
+  }
+
+  async #claim(key: string, place: QueuePlace): Promise<number | null> {
+    const current = await this.#host.definition(place);
+    const own = await this.#host.local(place.shard, 'definition', place);
+    // The replica lags.
+    if (current === null || own?.number !== current.number || own.declaration !== current.declaration) return null;
+    const round = this.#round;
+    const isAgreed = await this.#gather(key, { ...place, number: own.number });
+    if (!isAgreed || round !== this.#round) return null;
+    if (this.#claims.size >= claimsMax) this.#claims.clear();
+    this.#claims.set(key, own.number);
+    return own.number;
+  }
+
+  /** Joins the claim that is under way, if there is one. */
+  #exclusively(key: string, work: () => Promise<number | null>): Promise<number | null> {
+    let running = this.#claiming.get(key);
+    if (running === undefined) {
+      if (!this.#isOwner(key)) return Promise.resolve(null);
+      running = work().finally(() => this.#claiming.delete(key));
+      this.#claiming.set(key, running);
+    }
+    return running;
+  }
+
+  /** Takes the queue from all other members. Resolves with whether they all agreed. */
+  async #gather(key: string, place: Numbered): Promise<boolean> {
+    if (!this.#isOwner(key)) return false;
+    const asked = { ...place, to: this.#members.self.url };
+    const answers = await Promise.all(this.#members.live.map((url) => this.#host.take(url, asked)));
+    const given = answers.filter((answer) => answer !== null && answer !== 'refused');
+    const snapshots = given.flatMap(({ snapshot }) => snapshot ?? []);
+    const isAdopted = await this.#host.local(place.shard, 'adopt', { ...place, snapshots });
+    if (isAdopted === false) {
+      this.#host.warn(
+        `the ephemeral queue ${JSON.stringify(place.queue)} was dropped in a hand-over: --ephemeral-bytes is too low`,
+      );
+    }
+    return isAdopted !== null && given.length === answers.length;
+  }
+
+  /** Another member claims the queue. */
+  async take(place: Numbered & { readonly to: string }): Promise<Taken> {
+    const key = keyOf(place);
+    // The queue may be on its way here.
+    if (!this.#isOwner(key, place.to) || this.#claiming.has(key)) return 'refused';
+    this.#claims.delete(key);
+    return { snapshot: await this.#host.local(place.shard, 'give', place) };
+  }
+
+  /** Another member holds a queue of this one. The leader is not asked, so that a hand-over works without one. */
+  async offer(place: Numbered): Promise<boolean> {
+    const key = keyOf(place);
+    this.#claims.delete(key);
+    let isAgreed = false;
+    await this.#exclusively(key, async () => {
+      isAgreed = await this.#gather(key, place);
+      return null;
+    });
+    return isAgreed;
+  }
+
+  /** Offers each queue that belongs elsewhere to its owner. Resolves with true if there was none, and none is on its way here. */
+  async sweep(): Promise<boolean> {
+    let isClean = this.#claiming.size === 0;
+    for (let shard = 0; shard < this.#host.shards; shard++) {
+      const held = await this.#host.local(shard, 'held', null);
+      if (held === false) isClean = false;
+      const places = (held || []).values();
+      const offerAll = async (): Promise<void> => {
+        for (const name of places) {
+          const place = { ...name, shard };
+          const owner = this.#members.ownerOf(keyOf(place));
+          if (owner === null && this.#members.hasStandby) isClean = false;
+          if (owner === null || owner.url === this.#members.self.url) continue;
+          isClean = false;
+          await this.#host.offer(owner.url, place);
+        }
+      };
+      await Promise.all(Array.from({ length: transfersMax }, offerAll));
+    }
+    return isClean;
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * The live members of a cluster, by heartbeats between all of them, and the rendezvous hash over those that are ready.
+ * Members may disagree for a moment: see ephemeral-placement.ts.
+ */
+import type { ClusterNode } from '../engine/mod.ts';
+
+/** `standby` and `leaving` take no queues, but may still hold some. `gone`: stopped or failed. */
+export type MemberState = 'ready' | 'standby' | 'leaving' | 'gone';
+
+export interface Heartbeat extends ClusterNode {
+  /** Differs between the runs of a process. */
+  readonly run: number;
+  /** Rises within a run, since heartbeats may overtake each other. */
+  readonly number: number;
+  readonly state: MemberState;
+}
+
+interface Peer {
+  last: Heartbeat;
+  /** Unlike a clock, this stands still while this process is frozen. */
+  silentTicks: number;
+  hasFailed: boolean;
+}
+
+export class Members {
+  readonly self: ClusterNode;
+  readonly #run: number;
+  readonly #silentTicksMax: number;
+  readonly #changed: () => void;
+  readonly #peers = new Map<string, Peer>();
+  #ready: readonly { readonly node: ClusterNode; readonly seed: number }[] = [];
+  #state: MemberState = 'standby';
+  #number = 0;
+
+  constructor(self: ClusterNode, run: number, silentTicksMax: number, changed: () => void) {
+    this.self = self;
+    this.#run = run;
+    this.#silentTicksMax = silentTicksMax;
+    this.#changed = changed;
+  }
+
+  get state(): MemberState {
+    return this.#state;
+  }
+
+  set state(state: MemberState) {
+    if (state === this.#state) return;
+    this.#state = state;
+    this.#update();
+  }
+
+  /** URLs of all other members. */
+  get known(): string[] {
+    return [...this.#peers.keys()];
+  }
+
+  /** URLs of the other members that may hold queues. */
+  get live(): string[] {
+    return [...this.#peers].filter(([, peer]) => stateOf(peer) !== 'gone').map(([url]) => url);
+  }
+
+  /** Another member may become ready. */
+  get hasStandby(): boolean {
+    return [...this.#peers.values()].some((peer) => stateOf(peer) === 'standby');
+  }
+
+  hasFailed(url: string): boolean {
+    return this.#peers.get(url)?.hasFailed === true;
+  }
+
+  /** Null = no member is ready. */
+  ownerOf(key: string): ClusterNode | null {
+    const hash = hashOf(key);
+    let owner: ClusterNode | null = null;
+    let highest = -1;
+    for (const { node, seed } of this.#ready) {
+      const weight = mix(hash ^ seed);
+      if (weight <= highest) continue;
+      highest = weight;
+      owner = node;
+    }
+    return owner;
+  }
+
+  heartbeat(): Heartbeat {
+    this.#number++;
+    return { node: this.self.node, url: this.self.url, run: this.#run, number: this.#number, state: this.#state };
+  }
+
+  hear(heartbeat: Heartbeat): void {
+    const peer = this.#peers.get(heartbeat.url);
+    if (peer?.last.run === heartbeat.run && peer.last.number > heartbeat.number) return;
+    this.#peers.set(heartbeat.url, { last: heartbeat, silentTicks: 0, hasFailed: false });
+    if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run) this.#update();
+  }
+
+  /** The member refuses connections, or has been silent for too long. */
+  fail(url: string): void {
+    const peer = this.#peers.get(url);
+    if (peer === undefined || peer.hasFailed) return;
+    peer.hasFailed = true;
+    this.#update();
+  }
+
+  /** @param listed the other members that the leader knows of */
+  list(listed: readonly (ClusterNode & { readonly isSilent: boolean })[]): void {
+    for (const { node, url, isSilent } of listed) {
+      if (this.#peers.has(url)) continue;
+      const last = { node, url, run: 0, number: 0, state: 'standby' } as const;
+      this.#peers.set(url, { last, silentTicks: 0, hasFailed: isSilent });
+      this.#update();
+    }
+    for (const [url, peer] of this.#peers) {
+      if (peer.hasFailed && !listed.some((node) => node.url === url)) this.#peers.delete(url);
+    }
+  }
+
+  tick(): void {
+    for (const [url, peer] of this.#peers) {
+      peer.silentTicks++;
+      if (peer.silentTicks > this.#silentTicksMax) this.fail(url);
+    }
+  }
+
+  #update(): void {
+    const others = [...this.#peers.values()].filter((peer) => stateOf(peer) === 'ready').map(({ last }) => last);
+    this.#ready = [...others, ...(this.#state === 'ready' ? [this.self] : [])]
+      .sort((a, b) => (a.url < b.url ? -1 : 1))
+      .map((node) => ({ node, seed: hashOf(node.url) }));
+    this.#changed();
+  }
+}
+
+function stateOf({ hasFailed, last }: Peer): MemberState {
+  return hasFailed ? 'gone' : last.state;
+}
+
+/** FNV-1a. All releases must hash alike. */
+function hashOf(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  return mix(hash);
+}
+
+/** The finalizer of MurmurHash3. */
+function mix(value: number): number {
+  let hash = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return (hash ^ (hash >>> 16)) >>> 0;
+}
