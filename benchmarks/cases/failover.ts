@@ -8,6 +8,7 @@ import type { BenchOptions } from '../options.ts';
 import { BenchCluster } from '../support/bench-cluster.ts';
 import { healthy } from '../support/nats-servers.ts';
 import type { BenchCase } from './case.ts';
+import { heldAfterElectionMs } from './held-clients.ts';
 
 const stream = 'lanemq-0';
 const pushPauseMs = 5;
@@ -68,13 +69,20 @@ export const failover: BenchCase = {
   id: 'failover',
   async run(options) {
     const table: Record<string, string | number>[] = [];
-    for (const fault of faults) {
-      if (options.only.length > 0 && !options.only.some((word) => fault.name.includes(word))) continue;
-      const pauseMs = Math.round(await longestPauseMs(options, fault));
-      const { name, targetMs } = fault;
-      table.push({ fault: name, 'pause ms': pauseMs, 'target ms': targetMs, 'pause / target': pauseMs / targetMs });
-    }
-    const question = 'longest time without an acknowledged write';
+    const isChosen = (name: string) => options.only.length === 0 || options.only.some((word) => name.includes(word));
+    const add = (fault: string, pauseMs: number, targetMs: number) =>
+      table.push({
+        fault,
+        'pause ms': Math.round(pauseMs),
+        'target ms': targetMs,
+        'pause / target': pauseMs / targetMs,
+      });
+    for (const fault of faults)
+      if (isChosen(fault.name)) add(fault.name, await longestPauseMs(options, fault), fault.targetMs);
+    const held = 'leader frozen, after the election';
+    if (isChosen(held)) for (const [name, ms] of await heldAfterElectionMs(options)) add(`${held}: ${name}`, ms, 1000);
+    const question =
+      'longest time without an acknowledged write, and time for which requests are held after an election';
     return { name: 'failover', question, shape: { brokers: 3, 'NATS servers': 3 }, phases: [], facts: {}, table };
   },
 };

@@ -3,13 +3,15 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
+import { LaneClient } from '@lanemq/client';
 import type { ErrorBody, HandOverResult } from '@lanemq/protocol';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import type { BrokerClient, PopBody, PushResult } from '../e2e/broker-client.ts';
 import { BrokerProcess, brokerMain } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
-import { testedShards } from '../e2e/tested-shards.ts';
+import { tenantHeaders, testedShards } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
+import { EphemeralLoad, heldBy } from './ephemeral-load.ts';
 import { NatsServers, withoutNats } from './nats-servers.ts';
 
 const patienceMs = 60_000;
@@ -179,6 +181,92 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     assert.equal((await client.request('POST', '/internal/nodes')).status, 404);
   });
 
+  it('forwards a batch of transactions as one request, also through a hand-over', async () => {
+    const [{ client }] = await followers();
+    let sent = 0;
+    const commit = async (): Promise<void> => {
+      const transactions = [sent++, sent++, sent++].map((payload) => ({
+        operations: [{ type: 'push', items: [{ queue: 'written', partition: 'batched', payload }] }],
+      }));
+      const json = { transactions: [...transactions, { operations: 'é' }] };
+      const { body } = await client.request('POST', '/api/v1/transaction/batch', { json });
+      assert.deepEqual(
+        body.responses.map(({ status }) => status),
+        [200, 200, 200, 400],
+        JSON.stringify(body),
+      );
+    };
+    const isWhole = async (): Promise<boolean> => {
+      const forwarded = 'lanemq_cluster_forwarded_total{outcome="answered"}';
+      const before = await figure(client, forwarded);
+      await commit();
+      return (await figure(client, forwarded)) === before + 1;
+    };
+    await eventually(isWhole, patienceMs, 'the members have reported their features');
+    let isHandedOver = false;
+    const handing = cluster.handOver(cluster.brokers[0]).finally(() => {
+      isHandedOver = true;
+    });
+    while (!isHandedOver) await commit();
+    await handing;
+    assert.deepEqual(
+      (await written(client, 'batched')).sort((a, b) => a - b),
+      [...Array(sent).keys()],
+    );
+  });
+
+  it('keeps ephemeral queues through a rolling restart, and loses only those of a killed member', async (t) => {
+    const { brokers } = cluster;
+    const load = await EphemeralLoad.begin(brokers, 'moved');
+    t.after(() => load.abandon());
+    const placed = await heldBy(brokers);
+    for (const broker of brokers) {
+      await broker.restart();
+      await cluster.ready();
+    }
+    await load.audit();
+    await eventually(async () => `${await heldBy(brokers)}` === `${placed}`, patienceMs, 'the queues have returned');
+
+    const leader = await cluster.owner();
+    const [{ client }] = await followers();
+    for (const queue of load.queues) {
+      await client.request('POST', '/api/v1/ephemeral/push', { json: { queue, messages: [{ payload: 1 }] } });
+    }
+    await leader.kill();
+    let kept = 0;
+    for (const queue of load.queues) {
+      kept += (await client.request('GET', `/api/v1/ephemeral/queues/${queue}/depth`)).body.pending;
+    }
+    assert.equal(kept, load.queues.length - placed[brokers.indexOf(leader)]);
+    await cluster.mend();
+  });
+
+  it('declares, bounds, lists, resets and deletes an ephemeral queue at any broker', async () => {
+    for (const round of [0, 1, 2, 3, 4, 5]) {
+      const queue = `é/"${round}`;
+      let turn = round;
+      const ask = (method: string, path: string, json?: object) =>
+        clients[turn++ % clients.length].request(method, `/api/v1/ephemeral/${path}`, { json });
+      const push = async () => (await ask('POST', 'push', { messages: [{ payload: 1 }], queue })).status;
+      const listed = async () => (await ask('GET', 'queues')).body.queues.find((row) => row.queue === queue);
+      const name = encodeURIComponent(queue);
+      const waiting = ask('GET', `pop?queue=${name}&wait=true&timeout=60000&autoAck=true`);
+      assert.equal(await push(), 201);
+      assert.equal((await waiting).body.messages.length, 1);
+      assert.equal((await ask('POST', 'configure', { queue, options: { maxLength: 2 } })).status, 201);
+      assert.deepEqual([await push(), await push(), await push()], [201, 201, 429]);
+      const { tier, depth } = await listed();
+      assert.deepEqual([tier, depth], ['declared', 2]);
+      assert.deepEqual((await ask('POST', 'reset', { queue })).body, { queue, dropped: 2 });
+      assert.equal(await push(), 201);
+      assert.deepEqual((await ask('DELETE', `queue/${name}`)).body, { queue, deleted: true, declared: true });
+      assert.equal((await ask('GET', `queues/${name}/depth`)).status, 404);
+      assert.equal(await listed(), undefined);
+      assert.equal((await ask('POST', 'push', { queue: '', messages: [] })).body.code, 'ephemeral_bad_request');
+      assert.equal((await ask('GET', 'pop')).body.code, 'ephemeral_bad_request');
+    }
+  });
+
   it('hands over without an error for anybody', async () => {
     const writers = clients.map((client, index) => new Writer(client, `handed-${index}`));
     await Promise.all(writers.map((writer) => writer.goesOn()));
@@ -229,12 +317,30 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     });
 
   // S-085
-  it('a frozen broker decides nothing when it wakes up, and its clients go on', async () => {
+  it('a frozen broker decides nothing when it wakes up, and its clients go on', async (t) => {
     const owner = await cluster.owner();
     const [first, second] = await followers();
     const writer = new Writer(first.client, 'frozen');
     await writer.goesOn();
+    // It begins with the leader, and would wait for it for ever.
+    t.mock.method(Math, 'random', () => 0, { times: 1 });
+    await using sdk = new LaneClient({
+      urls: [owner.url, first.url, second.url],
+      loadBalancingStrategy: 'session',
+      timeoutMillis: 3_600_000,
+      headers: tenantHeaders,
+      logger: null,
+    });
+    const moved = sdk.queue('moved');
+    await moved.partition('p').push('before');
+    const events = moved.follow('p', { from: 'all' })[Symbol.asyncIterator]();
+    await events.next();
     await owner.freeze();
+    const unknown = assert.rejects(moved.dlq().replay('none'), { outcomeUnknown: true }).catch((error) => error);
+    await moved.partition('p').push('after');
+    assert.equal((await events.next()).value.payload, 'after');
+    await events.return();
+    assert.equal(await unknown, undefined);
     const items = [{ queue: 'written', partition: 'woken', payload: 0 }];
     const late = owner.client.request('POST', '/api/v1/push', { json: { items } });
     await writer.goesOn();

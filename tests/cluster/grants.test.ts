@@ -82,6 +82,23 @@ test('a mixed cluster never widens a token, and an upgraded one serves it', { sk
     async () => (await call(newer, admin, 'audit')).text.includes('push:at-follower'),
     'the refusal is audited',
   );
+  const queues = Array.from({ length: 8 }, (_, i) => `live-${i}`);
+  const pushing = JSON.parse(
+    (await call(newer, admin, 'tokens', { grants: ['push:live-*', 'read:live-1'] })).text,
+  ).token;
+  for (const queue of queues) {
+    const json = { queue, messages: [{ payload: 1 }] };
+    assert.equal((await call(older, pushing, 'ephemeral/push', json)).status, 201);
+    assert.equal((await call(older, scoped, 'ephemeral/push', json)).status, 403);
+    assert.equal((await call(older, pushing, `ephemeral/pop?queue=${queue}`)).status, 403);
+  }
+  const listed = JSON.parse((await call(older, pushing, 'ephemeral/queues')).text).queues;
+  assert.deepEqual(
+    listed.map(({ queue, depth }) => [queue, depth]),
+    [['live-1', 1]],
+  );
+  const audited = async () => (await call(newer, admin, 'audit')).text;
+  await until(async () => (await audited()).includes('push:live-0'), 'the ephemeral refusal is audited');
   await revokeTokens(newer.dataFolder, { token: 'ocr' });
   await until(async () => (await call(older, shortLived, 'whoami')).status === 401, 'it ends with its issuer');
 });

@@ -14,6 +14,7 @@ const { eventually } = await import('../e2e/clock.ts');
 const { buildRelease, latestRelease, mainOf } = await import('../install/release-build.ts');
 const { BrokerCluster } = await import('./broker-cluster.ts');
 const { ClusterLoad } = await import('./cluster-load.ts');
+const { EphemeralLoad } = await import('./ephemeral-load.ts');
 const { withoutNats } = await import('./nats-servers.ts');
 
 const patienceMs = 120_000;
@@ -51,6 +52,16 @@ async function usePeerProtocol({ client, operator, url }: BrokerProcess): Promis
     return false;
   };
   await eventually(streams, patienceMs, 'the message arrives as an event');
+  await send(client, 'POST', '/api/v1/ephemeral/push', { json: { queue: tenant, messages: [{ payload: 'brief' }] } });
+  assert.match(await send(client, 'GET', `/api/v1/ephemeral/pop?queue=${tenant}&autoAck=true`), /brief/);
+  const transactions = ['a', 'b'].map((partition) => ({
+    operations: [{ type: 'push', items: [{ queue: 'batched', partition, payload: 1 }] }],
+  }));
+  const batch = await send(client, 'POST', '/api/v1/transaction/batch', { json: { transactions } });
+  assert.deepEqual(
+    JSON.parse(batch).responses.map(({ status }) => status),
+    [200, 200],
+  );
   await send(client, 'POST', '/api/v1/push', { json, headers: { 'x-queen-tenant': tenant } });
   await send(operator, 'POST', '/api/v1/resources/quota', { json: { tenant, maxQueues: 77 } });
   assert.match(await send(operator, 'GET', '/api/v1/resources/tenants'), /"maxQueues":77/);
@@ -217,6 +228,11 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await load.audit();
+  const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
+  t.after(() => ephemeral.abandon());
+  await brokers[0].restart();
+  await cluster.ready();
+  await ephemeral.audit();
   await assertAccountsAndResultsSurviveFailover(cluster, json);
 });
 

@@ -85,6 +85,24 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
     assert.deepEqual(places.sort(), [0, 0, 1, 1, 2, 2]);
   });
 
+  it('counts the ephemeral queues of all members against the quota of their tenant', async () => {
+    const { brokers } = cluster;
+    const push = (tenant: number, i: number) =>
+      send(brokers[i % 3], tenant, 'POST', '/api/v1/ephemeral/push', { queue: `q${i}`, messages: [{ payload: 1 }] });
+    for (const tenant of tenants.slice(1, 4)) {
+      const quota = { tenant: nameOf(tenant), maxEphemeralQueues: 9 };
+      assert.equal((await send(brokers[0], 0, 'POST', '/api/v1/resources/quota', quota)).status, 200);
+      for (let i = 0; i < 9; i++) assert.equal((await push(tenant, i)).status, 201);
+      const shown = () => send(brokers[0], tenant, 'GET', '/api/v1/resources/tenant');
+      const isCounted = async () => /"ephemeralQueues":9\b/.test((await shown()).bytes.toString());
+      await eventually(isCounted, patienceMs, 'the use of all members is shown');
+      // A member that has not heard from the others yet may admit one more.
+      let next = 9;
+      await eventually(async () => (await push(tenant, next++)).status === 403, patienceMs, 'the quota is reached');
+      assert.ok(next < 18, `${next}`);
+    }
+  });
+
   it('forgets a tenant everywhere, and begins anew with the next one of that name', async () => {
     const [first, second, third] = cluster.brokers as [BrokerProcess, BrokerProcess, BrokerProcess];
     for (const tenant of [101, 102, 103]) {

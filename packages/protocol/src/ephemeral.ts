@@ -142,7 +142,7 @@ export interface EphemeralQueueRow {
 export interface EphemeralQueueList {
   readonly queues: readonly EphemeralQueueRow[];
   readonly count: number;
-  /** Memory used by the ephemeral queues of all tenants on this broker. */
+  /** Memory used by the ephemeral queues of all tenants, on all members of a cluster. */
   readonly cellBytes: number;
 }
 

@@ -52,6 +52,8 @@ export class EphemeralPlacement {
   /** For each claimed queue, the number of its tenant in its shard. */
   readonly #claims = new Map<string, number>();
   readonly #claiming = new Map<string, Promise<number | null>>();
+  /** For each queue that this member gave away, those that have claimed it since. */
+  readonly #given = new Map<string, Set<string>>();
   /** Rises whenever all claims end. */
   #round = 0;
 
@@ -129,8 +131,18 @@ export class EphemeralPlacement {
     const key = keyOf(place);
     // The queue may be on its way here.
     if (!this.#isOwner(key, place.to) || this.#claiming.has(key)) return 'refused';
+    // The claimant may have asked the receiver before that had the queue, so it must ask everybody again.
+    const informed = this.#given.get(key);
+    if (informed?.has(place.to) === false) {
+      informed.add(place.to);
+      return 'refused';
+    }
     this.#claims.delete(key);
-    return { snapshot: await this.#host.local(place.shard, 'give', place) };
+    if (this.#given.size >= claimsMax) this.#given.clear();
+    this.#given.set(key, new Set([place.to]));
+    const snapshot = await this.#host.local(place.shard, 'give', place);
+    if (snapshot === null && informed === undefined) this.#given.delete(key);
+    return { snapshot };
   }
 
   /** Another member holds a queue of this one. The leader is not asked, so that a hand-over works without one. */

@@ -102,6 +102,19 @@ describe('a delivery', () => {
     assert.deepEqual(results, ['no_leader']);
   });
 
+  for (const [how, owners, expected] of [
+    ['lost its lease', ['b'], ['outcome_unknown']],
+    ['released the shard', [null, 'b'], []],
+  ] as const) {
+    it(`gives up within a second only on a former owner that was replaced: one that ${how}`, async (t) => {
+      const { elect, pass, results } = deliver(t);
+      for (const url of owners) elect(url);
+      await pass(900);
+      assert.deepEqual(results, expected);
+      await pass(holdMs);
+    });
+  }
+
   it('never restarts a stream', async (t) => {
     const { owner, sinks, pass, sentTo, results } = deliver(t, { isWrite: false });
     sinks[0].piece?.('event', () => undefined);

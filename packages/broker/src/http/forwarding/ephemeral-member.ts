@@ -6,7 +6,13 @@ import type { PeerClient } from '../../cluster/transport/peer/peer-client.ts';
 import { membersPath } from '../../cluster/transport/peer/peer-headers.ts';
 import { allMembersHave, type EphemeralUse } from '../../engine/mod.ts';
 import { isRefused } from '../../routing/called.ts';
-import { EphemeralPlacement, keyOf, type PlacementHost, type QueuePlace, type Taken } from '../../routing/ephemeral-placement.ts';
+import {
+  EphemeralPlacement,
+  keyOf,
+  type PlacementHost,
+  type QueuePlace,
+  type Taken,
+} from '../../routing/ephemeral-placement.ts';
 import { type Heartbeat, Members } from '../../routing/members.ts';
 import type { Dependent } from '../../routing/shard-owner.ts';
 import { pause } from '../../routing/shard-time.ts';
@@ -125,7 +131,8 @@ export class EphemeralMember {
     const nodes = view.nodes();
     const wasHashing = this.#isHashing;
     this.#isHashing = allMembersHave({ nodes: () => nodes }, 'ephemeral-members');
-    if (this.#isHashing) this.members.list(nodes.slice(1).map((node) => ({ ...node, isSilent: node.heardMs > 2 * leaseMs })));
+    if (this.#isHashing)
+      this.members.list(nodes.slice(1).map((node) => ({ ...node, isSilent: node.heardMs > 2 * leaseMs })));
     if (!this.#isLeaving) this.members.state = this.#isHashing && this.#isFit() ? 'ready' : 'standby';
     if (wasHashing !== this.#isHashing) this.#share(this.#isHashing ? [] : null).catch(this.#warn);
   }

@@ -29,6 +29,7 @@ const step = fc.oneof(
     arbitrary: fc.record({ do: fc.constant('ack' as const), group: fc.nat(1), which: fc.nat(9), isDone: fc.boolean() }),
   },
   fc.record({ do: fc.constant('wait' as const), ms: fc.integer({ min: 100, max: 3000 }) }),
+  fc.record({ do: fc.constant('move' as const) }),
   fc.record({ do: fc.constant('follow' as const), isFollowed: fc.boolean() }),
   fc.record({ do: fc.constant('forget' as const), group: fc.nat(1) }),
 );
@@ -54,7 +55,7 @@ it('does what a queue does that keeps a note about every message for every group
         let nowMs = 1_000_000;
         const inForce = { maxBytes: 1000, maxLength, policy, ttlSeconds, leaseSeconds: 1, retryLimit };
         const memory = new MessageMemory();
-        const queue = new EphemeralQueue(0, 'q', 'i', inForce, { nowMs, memory });
+        let queue = new EphemeralQueue(0, 'q', 'i', inForce, { nowMs, memory });
         const twin = new TwinQueue({ maxLength, policy, retryLimit, leaseMs: 1000, ttlMs: ttlSeconds * 1000 });
         const delivered: number[][] = [[], []];
         for (const each of steps) {
@@ -102,6 +103,13 @@ it('does what a queue does that keeps a note about every message for every group
               queue.passTime(nowMs);
               twin.passTime(nowMs);
               break;
+            case 'move': {
+              const given = queue;
+              queue = new EphemeralQueue(0, 'q', 'i', inForce, { nowMs, memory });
+              queue.restore(structuredClone(given.snapshot(nowMs)), nowMs);
+              assert.equal(queue.memory, given.memory);
+              break;
+            }
             case 'follow':
               queue.isFollowed = each.isFollowed;
               twin.follow(each.isFollowed);
