@@ -341,6 +341,8 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     assert.equal((await events.next()).value.payload, 'after');
     await events.return();
     assert.equal(await unknown, undefined);
+    const queues = Array.from({ length: 12 }, (_, i) => `meanwhile-${i}`);
+    for (const queue of queues) await sdk.ephemeral.push(queue, 1);
     const items = [{ queue: 'written', partition: 'woken', payload: 0 }];
     const late = owner.client.request('POST', '/api/v1/push', { json: { items } });
     await writer.goesOn();
@@ -355,6 +357,9 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     const { status, body } = await late;
     if (status !== 201) assert.deepEqual([status, body.code], [503, 'retry']);
     assert.equal((await owner.client.push(items))[0].offset, status === 201 ? 1 : 0);
+    for (const queue of queues) {
+      assert.equal((await owner.client.request('GET', `/api/v1/ephemeral/queues/${queue}/depth`)).body.pending, 1);
+    }
     // The lease that the new broker has given holds at the old one, too.
     const again = await owner.client.request('GET', `/api/v1/pop/queue/written/partition/frozen?${group}`);
     assert.equal(again.status, 204);

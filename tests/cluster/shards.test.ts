@@ -103,6 +103,27 @@ describe('a cluster with several shards', { skip: withoutNats }, () => {
     }
   });
 
+  it('commits a batch of transactions at each broker, also just after the queue was spread', async () => {
+    const transactions = [...'abcdefgh'].map((partition) => ({
+      operations: [{ type: 'push', items: [{ queue: 'batched', partition, payload: partition }] }],
+    }));
+    const commit = async (tenant: number): Promise<void> => {
+      for (const broker of cluster.brokers) {
+        const { body } = await send(broker, tenant, 'POST', '/api/v1/transaction/batch', { transactions });
+        assert.deepEqual(new Set(body.responses.map(({ status }) => status)), new Set([200]), JSON.stringify(body));
+      }
+      assert.equal((await read(cluster.brokers[0], tenant, 'batched', 'g')).length, 3 * transactions.length);
+    };
+    for (const tenant of [201, 202, 203]) {
+      await commit(tenant);
+      await send(cluster.brokers[0], tenant, 'DELETE', '/api/v1/resources/queues/batched');
+      const json = { queue: 'batched', options: { spread: true } };
+      assert.equal((await send(cluster.brokers[0], tenant, 'POST', '/api/v1/configure', json)).status, 200);
+      await commit(tenant);
+      await send(cluster.brokers[0], 0, 'DELETE', '/api/v1/resources/tenant', { tenant: nameOf(tenant) });
+    }
+  });
+
   it('forgets a tenant everywhere, and begins anew with the next one of that name', async () => {
     const [first, second, third] = cluster.brokers as [BrokerProcess, BrokerProcess, BrokerProcess];
     for (const tenant of [101, 102, 103]) {
