@@ -178,7 +178,10 @@ export class LinksWorld {
   async #addReader(name: string): Promise<void> {
     const machine = this.#machine;
     const [isGroup, isAll] = [this.#random.chance(0.4), this.#random.chance(0.6)];
-    const chained = this.#consumed.filter((each) => each.group === 'main' && !this.#actual(each)?.backfill);
+    // Before its first pop, a group holds nothing back from completed retention, which the new reader would start.
+    const chained = this.#consumed.filter(
+      (each) => each.group === 'main' && !this.#actual(each)?.backfill && this.#actual(each)?.subscription('main'),
+    );
     const choice = [...this.#sources, ...(isAll ? [] : chained.slice(0, 6))];
     const sources = [...new Set([this.#pick(choice), this.#pick(choice)].slice(isGroup ? 1 : this.#random.integer(2)))];
     const model = isGroup ? new ModelQueue(sources[0].name, name) : new ModelQueue(name);
