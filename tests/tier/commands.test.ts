@@ -180,7 +180,26 @@ describe('a tiered data directory', () => {
     for (const key of [later, foreign]) bucket.versions.put(key, Buffer.alloc(100));
     const orphans = (folder: string, ...flags: string[]) => run('orphans', '--data', folder, ...url, ...flags);
     // The object may be newer than what this directory has logged.
-    assert.match(await orphans(original, '--yes'), /^deleted 0 objects/);
+    assert.match(await orphans(original, '--yes'), /^deleted 0 objects.*kept 1 unknown object/s);
+    const mistyped = await lanemq(['orphans', '--data', original, '--tier-url', `${bucket.url}/typo`, '--yes'], env);
+    assert.match(mistyped.output, /is empty: check --tier-url/);
+    // An old object may be the original's, while this directory is a copy that the original has yet to notice.
+    const marker = `lanemq/${history}/${shard}/owner`;
+    const token = bucket.objects.get(marker) as Buffer;
+    const store = (key: string, bytes: Buffer, hoursAgo: number): void => {
+      bucket.versions.put(key, bytes);
+      for (const each of bucket.versions.all) if (each.key === key) each.modifiedMs -= hoursAgo * 3_600_000;
+    };
+    store(later, Buffer.alloc(100), 2);
+    for (const [bytes, hoursAgo, count] of [
+      [token, 0, 0],
+      [token, 3, 0],
+      [Buffer.from('shared'.padEnd(16)), 1, 0],
+      [token, 1, 1],
+    ] as const) {
+      store(marker, bytes, hoursAgo);
+      assert.match(await orphans(original, '--dry-run'), new RegExp(`would delete ${count} object`));
+    }
     await run('restore', '--from', backup, '--data', restored, '--take-over');
     assert.equal((await lanemq(['orphans', '--data', restored, ...url], env)).code, 2);
     assert.match(
@@ -189,6 +208,10 @@ describe('a tiered data directory', () => {
     );
     assert.ok(bucket.objects.has(later));
     const marks = [...bucket.objects].filter(([key]) => key.endsWith('/owner'));
+    bucket.inject({ status: 403, code: 'AccessDenied' }, { method: 'DELETE' });
+    const refused = await lanemq(['orphans', '--data', restored, ...url, '--yes'], env);
+    assert.equal(refused.code, 1);
+    assert.match(refused.output, /deleted [1-9].*refused to delete 1 object/s);
     await orphans(restored, '--yes');
     assert.deepEqual(packs(), [...known, foreign]);
     await orphans(restored, '--yes', '--abandoned', 'f'.repeat(16));

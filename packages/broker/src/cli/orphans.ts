@@ -1,6 +1,7 @@
 /** `lanemq orphans`: lists and deletes the objects that a data directory has lost track of. */
 import { counted } from '@lanemq/protocol';
 import { sizeText } from '../platform/config/mod.ts';
+import { BackupError } from '../storage/backup/backup-manifest.ts';
 import type { Orphans } from '../storage/backup/orphans.ts';
 import { type FlagFacts, readFlags, usage } from './arguments.ts';
 import { watched } from './backup.ts';
@@ -55,21 +56,38 @@ export const orphansCommand: Command = {
       );
     }
     return watched('orphans', 'run it again to continue', terminal, (watcher) =>
-      tools.withOrphans({ folder, tierUrl, abandoned }, async ({ objects, others }, store) => {
+      tools.withOrphans({ folder, tierUrl, abandoned }, async ({ objects, others, undecided }, store) => {
         let total = 0;
+        let refused = 0;
         for (const [key, bytes] of objects) {
           watcher.signal.throwIfAborted();
           watcher.status(`deleting ${key}`);
-          if (!isDryRun) await store.delete(key);
+          try {
+            if (!isDryRun) await store.delete(key);
+          } catch (error) {
+            if ((error as { fault?: unknown }).fault !== 'refused') throw error;
+            watcher.warn((error as Error).message);
+            refused++;
+            continue;
+          }
           terminal.out(`${key}  ${sizeText(bytes)}`);
           total += bytes;
         }
-        terminal.out(`${isDryRun ? 'would delete' : 'deleted'} ${counted(objects.size, 'object')}, ${sizeText(total)}`);
+        terminal.out(
+          `${isDryRun ? 'would delete' : 'deleted'} ${counted(objects.size - refused, 'object')}, ${sizeText(total)}`,
+        );
         for (const [history, count] of others) {
           terminal.out(
             `kept ${counted(count, 'object')} of the history ${history}, which another data directory may need`,
           );
         }
+        if (undecided.size > 0) {
+          terminal.out(
+            `kept ${counted(undecided.size, 'unknown object')} of its own history, which may be in use: ` +
+              'they count once the broker has been restarted after their upload, and has run for 15 minutes',
+          );
+        }
+        if (refused > 0) throw new BackupError(`the bucket refused to delete ${counted(refused, 'object')}`);
       }),
     );
   },

@@ -1,7 +1,7 @@
 /** Finds the objects in a data directory's part of the bucket that its catalogue does not list. */
 import { createHasher } from '../../codec/mod.ts';
 import type { BrokerState } from '../../core/mod.ts';
-import type { ListableStore } from '../../platform/ports/mod.ts';
+import type { ListableStore, ListedObject } from '../../platform/ports/mod.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { Replay } from '../folder/replay.ts';
 import { newestState } from '../folder/snapshots.ts';
@@ -15,6 +15,8 @@ export interface Orphans {
   readonly objects: ReadonlyMap<string, number>;
   /** Numbers of objects by history, of those that belong to other data directories as far as this one knows. */
   readonly others: ReadonlyMap<string, number>;
+  /** Unknown objects of its own history that the broker, or a copy of the directory, may need. */
+  readonly undecided: ReadonlySet<string>;
 }
 
 /** Keys of data objects and ownership markers, with their history and shard. */
@@ -23,6 +25,7 @@ const objectKey = /^([\da-f]{16})\/(\d+)\/(?:owner|[\da-f-]+\.pack)$/;
 const checkKey = /^check-[\da-f]{16}$/;
 /** The clocks of the store and the broker may differ by this much. */
 const skewMs = 15 * 60_000;
+const markerBytes = 16;
 
 async function stateOf(disk: NodeDisk): Promise<BrokerState> {
   const hasher = await createHasher(0, 0);
@@ -37,9 +40,26 @@ async function stateOf(disk: NodeDisk): Promise<BrokerState> {
 }
 
 /**
- * The directory may be in use, or lag behind its cluster. A key is logged before its upload, so an unknown object of the
- * current history is an orphan only if it is older than the log's last entry.
- *
+ * The time before which an unknown object of a shard's current history is an orphan. The directory may be in use or lag
+ * behind its cluster, and a key is logged before its upload, so that time precedes the log's last entry. It may also be a
+ * copy that was started beside its original. The original objects to a new ownership marker within minutes, so only
+ * objects older than an unchallenged marker count.
+ */
+async function orphanedBeforeMs(
+  { tier, identity, timeline, lastStampUs }: BrokerState,
+  store: ListableStore,
+  listed: readonly ListedObject[],
+): Promise<number> {
+  const markerKey = `${tier.ownership.history}/${identity.shard}/owner`;
+  const markedMs = Math.max(...listed.filter(({ key }) => key === markerKey).map(({ modifiedMs }) => modifiedMs));
+  if (!Number.isFinite(markedMs) || markedMs > Date.now() - skewMs) return 0;
+  const marker = new Uint8Array(markerBytes);
+  await store.get(markerKey, marker, 0);
+  if (!tier.ownership.tokens.includes(String.fromCharCode(...marker))) return 0;
+  return Math.min(markedMs, timeline.timeOf(lastStampUs) / 1000 - skewMs);
+}
+
+/**
  * @param abandoned histories that the operator declares unused
  */
 export async function findOrphans(
@@ -54,21 +74,27 @@ export async function findOrphans(
     states.set(shard, await stateOf(new NodeDisk(shardLocation(folder, shard))));
   }
   const known = new Set([...states.values()].flatMap(({ tier }) => tier.keys()));
+  const listed = await store.list('');
+  if (known.size > 0 && listed.length === 0) throw new BackupError(`${store.location} is empty: check --tier-url`);
+  const beforeMs = new Map<BrokerState, number>();
+  for (const state of states.values()) beforeMs.set(state, await orphanedBeforeMs(state, store, listed));
   const objects = new Map<string, number>();
+  const undecided = new Set<string>();
   const others = new Map<string, number>();
-  for (const { key, bytes, modifiedMs } of await store.list('')) {
+  for (const { key, bytes, modifiedMs } of listed) {
     if (checkKey.test(key) && modifiedMs < Date.now() - skewMs) objects.set(key, bytes);
     const [, history, shard] = objectKey.exec(key) ?? [];
     if (history === undefined || known.has(key)) continue;
     const state = states.get(Number(shard));
     if (history === state?.tier.ownership.history) {
-      const loggedMs = state.timeline.timeOf(state.lastStampUs) / 1000;
-      if (key.endsWith('/owner') || !(modifiedMs < loggedMs - skewMs)) continue;
+      if (key.endsWith('/owner')) continue;
+      if (!(modifiedMs < (beforeMs.get(state) ?? 0))) undecided.add(key);
     } else if (!state?.tier.owns(key) && !abandoned.includes(history)) {
       others.set(history, (others.get(history) ?? 0) + 1);
       continue;
     }
     objects.set(key, (objects.get(key) ?? 0) + bytes);
   }
-  return { objects, others };
+  for (const key of undecided) objects.delete(key);
+  return { objects, others, undecided };
 }
