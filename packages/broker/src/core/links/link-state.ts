@@ -30,6 +30,8 @@ export class LinkState {
   isUsed = false;
   /** Queues that are being backfilled. */
   readonly backfilling = new Set<Queue>();
+  /** Numbers of the queues that had links into a queue that was deleted. Erasure still has to search them. */
+  readonly formerHolders = new Set<number>();
   readonly #state: BrokerState;
   /** By pid and offset of the origin. Pins that are no longer in force are ignored, and swept when the table has doubled. */
   readonly #pins = new Map<number, Map<number, PinRecord[]>>();
@@ -105,7 +107,9 @@ export class LinkState {
     for (const hold of queue.linkHolds) {
       const holder = this.queue(hold.holder);
       holder.origins = holder.origins.filter((origin) => origin !== queue);
+      this.formerHolders.add(holder.number);
     }
+    this.formerHolders.delete(queue.number);
   }
 
   pin(record: PinRecord): void {

@@ -109,12 +109,15 @@ interface Meta {
   readonly lastEpoch?: number;
   /** The log may contain links. */
   readonly hasLinks?: true;
+  /** See `LinkState.formerHolders`. Earlier releases ignore it. */
+  readonly formerHolders?: readonly number[];
 }
 
 /** Yields the pieces of a state, which must not change meanwhile. A piece is valid until the next is requested. */
 export function* saveState(state: BrokerState): Generator<StatePiece> {
   const queues = [...state.queueByNumber.values()].sort((a, b) => a.number - b.number);
   const subscriptions = [...state.subscriptions.values()].sort((a, b) => a.number - b.number);
+  const formerHolders = [...state.links.formerHolders].sort((a, b) => a - b);
   const meta: Meta = {
     identity: state.identity,
     createdAtUs: state.createdAtUs,
@@ -131,6 +134,7 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
     partitions: queues.reduce((sum, { slotCount }) => sum + slotCount, 0),
     cursors: subscriptions.reduce((sum, { placedCursors }) => sum + placedCursors, 0),
     ...(state.links.isUsed ? { hasLinks: true } : {}),
+    ...(formerHolders.length > 0 ? { formerHolders } : {}),
     ...(state.tenants.lastEpoch > 0 ? { lastEpoch: state.tenants.lastEpoch } : {}),
   };
   yield { name: 'meta', bytes: textEncoder.encode(JSON.stringify(meta)) };
@@ -495,6 +499,7 @@ export class StateLoader {
 
   #meta(meta: Meta): void {
     this.state.links.isUsed = meta.hasLinks === true;
+    for (const number of meta.formerHolders ?? []) this.state.links.formerHolders.add(number);
     const { state } = this;
     state.identity = meta.identity;
     state.createdAtUs = meta.createdAtUs;

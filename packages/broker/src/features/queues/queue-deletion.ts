@@ -9,6 +9,7 @@ import {
   type NeedsLoad,
   needsLoad,
   type Refusal,
+  removeDeadLetters,
   widthOf,
 } from '../../core/mod.ts';
 import type { DeleteQueueOutcome, Reply } from '../../engine/mod.ts';
@@ -64,13 +65,13 @@ class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
     return unfinished;
   }
 
-  /** Without force, a queue is deleted only when no link to it is left. */
+  /** Without force, a queue is deleted only when no link to it is left. With it, the dead letters of links go too. */
   #releaseLinks(): ReturnType<LinkRelease['step']> {
     const { context } = this.#session;
     const queue = findQueue(context, this.#queue);
     if (queue === undefined || this.#mode !== 'force' || dependentsOf(context, queue).length === 0) return 'done';
     this.#links ??= new LinkRelease(context, queue, null);
-    return this.#links.step(context);
+    return this.#links.step(context, (pin) => removeDeadLetters(context, pin));
   }
 }
 

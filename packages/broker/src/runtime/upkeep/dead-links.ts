@@ -27,8 +27,8 @@ export function deletionsOf({ nextPid, nextQueueNumber, queueByNumber, tenants }
 }
 
 /** The partitions of a filtered group are deleted with their origins. */
-function mayHoldDeadLinks({ group, route, origins }: Queue): boolean {
-  return group === null && (route !== null || origins.length > 0);
+function mayHoldDeadLinks({ links }: BrokerState, { number, group, route, origins }: Queue): boolean {
+  return group === null && (route !== null || origins.length > 0 || links.formerHolders.has(number));
 }
 
 export class DeadLinks {
@@ -50,8 +50,8 @@ export class DeadLinks {
     until: Until = (read) => read,
   ): Promise<boolean | null> {
     const { state } = this.#store;
-    if ((blockBytes === 0 && object === null) || ![...state.queueByNumber.values()].some(mayHoldDeadLinks))
-      return false;
+    if (blockBytes === 0 && object === null) return false;
+    if (![...state.queueByNumber.values()].some((queue) => mayHoldDeadLinks(state, queue))) return false;
     const deletions = deletionsOf(state);
     const known = this.#clean.get(base);
     if (known?.end === end && known.deletions === deletions) return false;
@@ -69,7 +69,8 @@ export class DeadLinks {
     const isVisited = await segments.visitBlocks(
       base,
       ({ pid, firstOffset, count }) => {
-        if (!isLive(state, pid, firstOffset, count) || !mayHoldDeadLinks(state.queueOfSlot(state.slotOf(pid)))) return;
+        if (!isLive(state, pid, firstOffset, count)) return;
+        if (!mayHoldDeadLinks(state, state.queueOfSlot(state.slotOf(pid)))) return;
         const last = runs.at(-1);
         if (last?.pid === pid && last.to === firstOffset) last.to += count;
         else runs.push({ pid, from: firstOffset, to: firstOffset + count });

@@ -147,6 +147,28 @@ describe('filters and links with other features', () => {
     assert.deepEqual([await drain('reader'), await drain('target')], [[9], [9]]);
   });
 
+  it('erases the dead letters and IDs that a link target and a detached reader have of a deleted queue', async () => {
+    await broker.configure('source');
+    await broker.configure('reader', { from: 'source', partitionBy: 'data.key' });
+    await forward(9);
+    const places = { reader: 'k', target: 'p' };
+    for (const queue in places) await broker.ack(await broker.pop(queue), () => 'dlq');
+    await broker.configure('reader', { from: null });
+    await broker.call('DELETE', 'resources/queues/source?force=true');
+    for (const queue in places) assert.deepEqual(await broker.deadLetters(queue), []);
+    // The snapshots that follow must remember which queues had links.
+    for (let n = 0; n < 8; n++) await push('filler', n, { payload: 'x'.repeat(12_000) });
+    await broker.pass(3);
+    broker.cutPower();
+    broker.eraseWithinUs = 20_000_000;
+    await broker.start();
+    await broker.pass(40);
+    for (const [queue, partition] of Object.entries(places)) {
+      const fetched = await broker.call('POST', 'fetch', { entries: [{ queue, partition, offset: 0 }] });
+      assert.match(JSON.stringify(fetched), /"transactionId":"------"/);
+    }
+  });
+
   it('says that a reader is cut off when the source of its chain was deleted', async () => {
     await broker.configure('q');
     await broker.configure('first', { from: 'q' });

@@ -33,6 +33,8 @@ export const partitionIdleSeconds = 8;
 export class HttpMachine {
   readonly scheduler: SimulatedScheduler;
   readonly isSpread: boolean;
+  /** Applies from the next start. */
+  eraseWithinUs: number | undefined;
   readonly #disks: SimulatedDisk[];
   #broker!: ShardedBroker;
   #life = 0;
@@ -59,7 +61,11 @@ export class HttpMachine {
       disks: this.#disks,
       scheduler: this.scheduler,
       options: { ...drawShards(1), ...sizes },
-      housekeeping: { intervalMs: 1000, cleanupUs: partitionIdleSeconds * 1_000_000 },
+      housekeeping: {
+        intervalMs: 1000,
+        cleanupUs: partitionIdleSeconds * 1_000_000,
+        ...(this.eraseWithinUs && { eraseWithinUs: this.eraseWithinUs }),
+      },
       life: ++this.#life,
       wallUs: () => this.nowUs,
       log: () => undefined,
