@@ -76,9 +76,9 @@ export const orphansCommand: Command = {
         terminal.out(
           `${isDryRun ? 'would delete' : 'deleted'} ${counted(objects.size - refused, 'object')}, ${sizeText(total)}`,
         );
-        for (const [history, count] of others) {
+        for (const [history, { size }] of others) {
           terminal.out(
-            `kept ${counted(count, 'object')} of the history ${history}, which another data directory may need`,
+            `kept ${counted(size, 'object')} of the history ${history}, which another data directory may need`,
           );
         }
         if (undecided.size > 0) {

@@ -13,8 +13,8 @@ import { listShards, shardLocation } from './shard-folders.ts';
 export interface Orphans {
   /** Sizes by key. */
   readonly objects: ReadonlyMap<string, number>;
-  /** Numbers of objects by history, of those that belong to other data directories as far as this one knows. */
-  readonly others: ReadonlyMap<string, number>;
+  /** Keys by history, of the objects that belong to other data directories as far as this one knows. */
+  readonly others: ReadonlyMap<string, ReadonlySet<string>>;
   /** Unknown objects of its own history that the broker, or a copy of the directory, may need. */
   readonly undecided: ReadonlySet<string>;
 }
@@ -80,7 +80,7 @@ export async function findOrphans(
   for (const state of states.values()) beforeMs.set(state, await orphanedBeforeMs(state, store, listed));
   const objects = new Map<string, number>();
   const undecided = new Set<string>();
-  const others = new Map<string, number>();
+  const others = new Map<string, Set<string>>();
   for (const { key, bytes, modifiedMs } of listed) {
     if (checkKey.test(key) && modifiedMs < Date.now() - skewMs) objects.set(key, bytes);
     const [, history, shard] = objectKey.exec(key) ?? [];
@@ -90,7 +90,7 @@ export async function findOrphans(
       if (key.endsWith('/owner')) continue;
       if (!(modifiedMs < (beforeMs.get(state) ?? 0))) undecided.add(key);
     } else if (!state?.tier.owns(key) && !abandoned.includes(history)) {
-      others.set(history, (others.get(history) ?? 0) + 1);
+      others.set(history, (others.get(history) ?? new Set<string>()).add(key));
       continue;
     }
     objects.set(key, (objects.get(key) ?? 0) + bytes);
