@@ -3,8 +3,6 @@ import { LaneClient } from 'lanemq/client';
 const client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 await client
   .queue<{ order: string; event: string }>('shop-orders')
-  .group('billing')
-  .subscriptionMode('all') // Start with the oldest message.
   .concurrency(10) // Ten customers in parallel, each in order.
   .each()
   .consume(async ({ partition, data }) => {

@@ -92,7 +92,11 @@ describe('the examples', () => {
   function startWorker(t: TestContext, name: string, ...args: string[]) {
     const child = spawn(process.execPath, [program(name), ...args], {
       ...options(),
-      stdio: ['ignore', 'pipe', 'inherit'],
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    let errors = '';
+    child.stderr.on('data', (chunk) => {
+      errors += chunk;
     });
     const closed = once(child, 'close');
     t.after(() => child.kill('SIGKILL'));
@@ -101,6 +105,7 @@ describe('the examples', () => {
       output += chunk;
     });
     return {
+      errors: () => errors,
       lines: () => output.split('\n').slice(0, -1),
       async stop() {
         child.kill('SIGTERM');
@@ -157,9 +162,9 @@ describe('the examples', () => {
   });
 
   it('the quickstart worker handles each event once, in order, and stops on SIGTERM', async (t) => {
+    assert.match(await run('quickstart-shop', 'anna', 'order-of-anna'), /shipped, queued/);
     const worker = startWorker(t, 'quickstart-billing');
     for (const [customer, status] of [
-      ['anna', 'queued'],
       ['anna', 'duplicate'],
       ['ben', 'queued'],
     ]) {
@@ -168,6 +173,7 @@ describe('the examples', () => {
     }
     await until(async () => worker.lines().length >= 8, 'both orders are handled');
     await worker.stop();
+    assert.equal(worker.errors(), '');
     for (const customer of ['anna', 'ben']) {
       const order = `order-of-${customer}`;
       const done = (event: string) => `${customer}: ${order} ${event}, done`;
