@@ -54,6 +54,21 @@ test('an account is configured, paused, listed and deleted', async () => {
   assert.equal((await account.delete()).partitions, 3);
 });
 
+test('a deletion follows the earlier pushes to the account, and waits for no other account', async () => {
+  const queue = await newQueue({ ab: 1 });
+  await queue.account('ab').configure({ maxSize: 1 });
+  const patient = new LaneClient({ url: broker.url, logger: null, retry429: { maxAttempts: 60 } });
+  const jobs = patient.queue(queue.name);
+  const refused = jobs.partition('ab:1').push(1);
+  const pushes = [jobs.partition('a').push(1), jobs.partition('a:1').push(1), jobs.partition('a:1').push(2)];
+  pushes.push(jobs.partition('a:2').buffer({ messageCount: 100, timeMillis: 600_000 }).push(1));
+  const { partitions, messages } = await jobs.account('a').delete();
+  await queue.account('ab').configure({ maxSize: 0 });
+  await Promise.all([refused, ...pushes]);
+  await patient.close();
+  assert.deepEqual([partitions, messages], [3, 4]);
+});
+
 test('calls that would do more than was asked are refused', async () => {
   const queue = await newQueue({ a: 1 });
   const calls = [

@@ -131,9 +131,9 @@ export class BufferManager {
     await this.#buffers.get(queue)?.flush();
   }
 
-  /** Resolves when the messages of this partition that are now in the buffer are stored or refused. */
-  async flushPartition(queue: string, partition: string): Promise<void> {
-    await this.#buffers.get(queue)?.flushPartition(partition);
+  /** Resolves when the messages of these partitions that are now in the buffer are stored or refused. */
+  async flushPartitions(queue: string, includes: (partition: string) => boolean): Promise<void> {
+    await this.#buffers.get(queue)?.flushPartitions(includes);
   }
 
   async flushAll(): Promise<void> {
@@ -246,9 +246,8 @@ class MessageBuffer {
     while (this.#draining !== null && this.#sent < this.#flushTo) await this.#draining;
   }
 
-  async flushPartition(partition: string): Promise<void> {
-    const target =
-      this.#sent + this.#entries.findLastIndex(({ outgoing }) => outgoing.item.partition === partition) + 1;
+  async flushPartitions(includes: (partition: string) => boolean): Promise<void> {
+    const target = this.#sent + this.#entries.findLastIndex(({ outgoing }) => includes(outgoing.item.partition)) + 1;
     this.#flushTo = Math.max(this.#flushTo, target);
     this.#wake();
     // The caller may be that callback.

@@ -39,9 +39,15 @@ export class PartitionOrder {
 
   /** Resolves when the pushes and calls made so far on the partition have ended. */
   earlier(queue: string, partition: string): Promise<unknown> {
-    const waits = [this.#gates.get(keyOf(queue, partition))];
+    const gate = this.#gates.get(keyOf(queue, partition));
+    return Promise.all([gate, this.earlierPushes(queue, (name) => name === partition)]);
+  }
+
+  /** Resolves when the pushes made so far to the partitions that `includes` accepts have ended. */
+  earlierPushes(queue: string, includes: (partition: string) => boolean): Promise<unknown> {
+    const waits: Promise<void>[] = [];
     for (const push of this.#pushes) {
-      if (push.queue !== queue || !push.items.some(({ item }) => item.partition === partition)) continue;
+      if (push.queue !== queue || !push.items.some(({ item }) => includes(item.partition))) continue;
       waits.push(
         new Promise((resolve) => {
           push.waiters ??= [];

@@ -14,6 +14,11 @@ function accountsPath(queue: string): string {
   return `/api/v1/resources/queues/${pathSegment(queue)}/accounts`;
 }
 
+/** True if the partition belongs to the account under some separator. The client does not know the queue's. */
+function mayBelongTo(account: string, partition: string): boolean {
+  return partition.startsWith(account) && /^(?:[!-/:-@[-`{-~]|$)/.test(partition.slice(account.length));
+}
+
 export function listAccounts(
   context: ClientContext,
   queue: string,
@@ -37,12 +42,16 @@ export function listAccounts(
  */
 export class AccountCalls {
   readonly #context: ClientContext;
+  readonly #queue: string;
+  readonly #account: string;
   readonly #path: string;
   readonly #group: string | null;
 
   /** @internal */
   constructor(context: ClientContext, queue: string, account: string, group: string | null) {
     this.#context = context;
+    this.#queue = queue;
+    this.#account = String(account);
     this.#path = `${accountsPath(queue)}/${pathSegment(account)}`;
     this.#group = group;
   }
@@ -106,7 +115,7 @@ export class AccountCalls {
 
   /**
    * Deletes the account's partitions with their dead letters, timers and keys, then its settings and pause. Idempotent.
-   * Stop producers and flush their buffers first: a later push creates the account again.
+   * It waits for this client's earlier pushes to the account. Stop producers first: a later push creates the account again.
    *
    * @throws LaneError `has_readers` without `force`, if other queues read this one or link to it.
    *
@@ -117,6 +126,12 @@ export class AccountCalls {
   async delete(options: PartitionDeleteOptions = {}): Promise<AccountDeletion> {
     refuseUnknownOptions('account().delete', options);
     const query = queryOf({ dryRun: options.dryRun || null, force: options.force || null });
+    const { order, buffers } = this.#context;
+    const includes = (partition: string): boolean => mayBelongTo(this.#account, partition);
+    // A push begins a microtask after its call.
+    await Promise.resolve();
+    await order.earlierPushes(this.#queue, includes);
+    await buffers.flushPartitions(this.#queue, includes);
     return await this.#change('delete()', { method: 'DELETE', path: this.#path + query });
   }
 

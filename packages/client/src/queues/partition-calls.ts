@@ -120,7 +120,7 @@ export class PartitionCalls {
   }
 
   #flush(): Promise<void> {
-    return this.#context.buffers.flushPartition(this.#queue, this.#partition);
+    return this.#context.buffers.flushPartitions(this.#queue, (name) => name === this.#partition);
   }
 
   #change<Result>(feature: string, call: Call): Promise<Result> {

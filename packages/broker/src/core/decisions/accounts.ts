@@ -65,7 +65,9 @@ export function accountRefusal({ name, accountSeparator }: Queue, account: strin
   if (account === null) return null;
   const shortened = accountOf(account, accountSeparator);
   if (shortened !== account) {
-    return badRequest(`${account} contains the separator ${accountSeparator}: it belongs to the account ${shortened}`);
+    return badRequest(
+      `${account} contains the separator "${accountSeparator}", so it names a partition of the account ${shortened}`,
+    );
   }
   return nameRefusal(encoder.encode(name).length, encoder.encode(account).length, 'partition');
 }
