@@ -66,6 +66,7 @@ const soakOnly = [
   'tests/e2e/contract-on-shards',
   'tests/e2e/tenants-on-shards',
   'tests/hostile/connections-over-tls',
+  'tests/tier/cluster.',
 ];
 
 /** Start-up, the HTTP fast path, TLS and the SDK's transports: what depends most on the version of Node. */

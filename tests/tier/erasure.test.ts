@@ -9,7 +9,7 @@ import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { BrokerCluster } from '../cluster/broker-cluster.ts';
 import { withoutNats } from '../cluster/nats-servers.ts';
 import { BackgroundWork } from '../e2e/background-work.ts';
-import { BrokerProcess, soakTest } from '../e2e/broker-process.ts';
+import { BrokerProcess, sized, soakTest } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { assertHistory, pushRound } from './history.ts';
 
@@ -150,7 +150,7 @@ async function withBroker(t: TestContext, settings: { args: string[] }, bucket: 
 
 it('a cluster with a versioned bucket', { skip: withoutNats }, async (t) => {
   const { bucket, settings } = await openBucket(t);
-  const cluster = await BrokerCluster.start({ ...settings, nats: 3, brokers: 2, shards: 1 });
+  const cluster = await BrokerCluster.start({ ...settings, nats: sized(1, 3), brokers: 2, shards: 1 });
   t.after(() => cluster.dispose());
   await assertErased(cluster.brokers, [cluster.nats.folder], bucket);
 });
