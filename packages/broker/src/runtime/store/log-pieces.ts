@@ -37,6 +37,8 @@ const missesKept = 64;
 
 /** After a piece of which less than a part (1 / usefulShare) could be taken apart, so many blocks are read by themselves. */
 const usefulShare = 8;
+/** Also after overwriting one of whose blocks less than this part was used, as when accounts are served out of log order. */
+const usedShare = 64;
 const missesAlone = 256;
 
 /** The table has buckets of `ways` entries. An entry is a place in the ring, times 4, and these bits; −1 = none. */
@@ -167,7 +169,7 @@ export class LogPieces {
     try {
       if (this.#table === null) this.#begin();
       const at = number * pieceBytesMax;
-      this.#forget(at);
+      if (!this.#forget(at)) this.#readsFrom = this.#missCount + missesAlone;
       const length = piece.end - piece.start;
       await this.#log.readInto(piece.start, this.#bytes.subarray(at, at + length));
       const useful = this.#takeApart(at, at + length);
@@ -187,11 +189,18 @@ export class LogPieces {
     this.#found.view = this.#view;
   }
 
-  /** Removes the blocks of the piece at `from` in the ring from the table. */
-  #forget(from: number): void {
+  /** Removes the blocks of the piece at `from` in the ring from the table. False if few of them were used. */
+  #forget(from: number): boolean {
     const table = this.#table as Int32Array;
-    // One unsigned comparison is predictable, where a lower and an upper bound are not.
-    for (let i = 0; i < table.length; i++) if ((table[i] - from * 4) >>> 0 < pieceBytesMax * 4) table[i] = -1;
+    let [blocks, used] = [0, 0];
+    for (let i = 0; i < table.length; i++) {
+      // One unsigned comparison is predictable, where a lower and an upper bound are not.
+      if ((table[i] - from * 4) >>> 0 >= pieceBytesMax * 4) continue;
+      blocks++;
+      used += table[i] & isWhole;
+      table[i] = -1;
+    }
+    return used * usedShare >= blocks;
   }
 
   /** Puts the blocks in the ring from `from` to `to` into the table. Returns the length of all records that are there as a whole. */
