@@ -13,6 +13,7 @@ import { expiringBacklog } from './cases/expiring-backlog.ts';
 import { failover } from './cases/failover.ts';
 import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
+import { headline } from './cases/headline.ts';
 import { interference } from './cases/interference.ts';
 import { isolation } from './cases/isolation.ts';
 import { longHistory } from './cases/long-history.ts';
@@ -25,7 +26,7 @@ import { pendingTimers } from './cases/pending-timers.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { repeatedImport } from './cases/repeated-import.ts';
 import { scatteredPushes } from './cases/scattered-pushes.ts';
-import { sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
+import { distance, sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
 import { sdkOverhead } from './cases/sdk-overhead.ts';
 import { severalShards } from './cases/several-shards.ts';
 import { singlePushes } from './cases/single-pushes.ts';
@@ -88,6 +89,8 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...openDashboard, name: 'dashboard', summary: 'dashboard views with 1,000,000 partitions' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },
+  { ...headline, name: 'headline', summary: "Queen MQ's published workload on three replicas, at a fixed rate" },
+  { ...distance, name: 'distance', summary: 'pushes to a cluster with a round trip of 2 ms between its servers' },
   { ...failover, name: 'failover', summary: 'how long writes stop when a broker or NATS server of a cluster fails' },
   { ...streams, name: 'streams', summary: 'a windowed count; 1,000,000 keys with an open window' },
   { ...syncedBatches, name: 'batched-vs-redis', summary: 'server CPU for batches, beside Redis Streams and Kafka' },

@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
 import { BenchCluster } from '../support/bench-cluster.ts';
+import { DelayProxies } from '../support/delay-proxy.ts';
 import { hasRedis, RedisServer } from '../support/redis-server.ts';
 
 export interface Server {
@@ -30,15 +31,20 @@ export const redis: StartServer = async ({ folder }) => {
   return single(await RedisServer.start(folder));
 };
 
-export const cluster: StartServer = async (options) => {
-  const started = await BenchCluster.start(options, options.folder);
-  const { owner, followers, nats } = started;
-  return {
-    port: owner.port,
-    pids: [owner.pid, ...followers.map(({ pid }) => pid), ...nats.pids],
-    end: () => started.end(),
+/** @param roundTripMs added between brokers and NATS servers, and among those; null = they connect directly */
+export function clusterWith(roundTripMs: number | null, isBaseline = false): StartServer {
+  return async (options) => {
+    const proxies = roundTripMs === null ? undefined : new DelayProxies(roundTripMs);
+    const build = isBaseline ? { entry: resolve(options.baseline ?? '', 'bin/lanemq.js') } : {};
+    const started = await BenchCluster.start({ ...options, ...build }, options.folder, 1, proxies);
+    const { owner, followers, nats } = started;
+    return {
+      port: owner.port,
+      pids: [owner.pid, ...followers.map(({ pid }) => pid), ...nats.pids],
+      end: () => started.end().then(() => proxies?.end()),
+    };
   };
-};
+}
 
 /** Writes through the thread pool, or with `writeSync`. */
 export function floor(mode: 'pool' | 'sync'): StartServer {

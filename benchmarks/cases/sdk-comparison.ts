@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Round } from '../application/app.ts';
-import { baselineBroker, broker, cluster, floor, redis, type StartServer } from '../application/servers.ts';
+import { baselineBroker, broker, clusterWith, floor, redis, type StartServer } from '../application/servers.ts';
 import type { SystemName } from '../application/systems.ts';
 import { workloads } from '../application/workloads.ts';
 import type { BenchOptions } from '../options.ts';
@@ -120,8 +120,22 @@ export const sdkOnCluster: BenchCase = {
     const some = ['push, 100 in flight', ...lonePush, 'consume, empty handler'];
     const pairings = {
       LaneMQ: { ...laneMq, workloads: some },
-      cluster: { ...laneMq, server: cluster, workloads: some },
+      cluster: { ...laneMq, server: clusterWith(null), workloads: some },
+      ...(options.baseline !== null && { baseline: { ...laneMq, server: clusterWith(null, true), workloads: some } }),
     };
     return compare('sdk-cluster', pairings, options);
+  },
+};
+
+/** Both clusters connect through a proxy, so that only the delay differs. */
+export const distance: BenchCase = {
+  id: 'distance',
+  run(options) {
+    const pushes = { ...laneMq, workloads: ['push, 100 in flight', ...lonePush] };
+    const pairings = {
+      near: { ...pushes, server: clusterWith(0) },
+      '2 ms apart': { ...pushes, server: clusterWith(2) },
+    };
+    return compare('distance', pairings, options);
   },
 };

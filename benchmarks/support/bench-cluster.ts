@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type BrokerChild, brokerEntry, startBrokerChild } from '../../scripts/lib/broker-child.ts';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import type { BenchOptions } from '../options.ts';
+import type { DelayProxies } from './delay-proxy.ts';
 import { NatsServers } from './nats-servers.ts';
 
 const brokerCount = 3;
@@ -24,8 +25,13 @@ export class BenchCluster {
   readonly addMember: () => Promise<BrokerChild>;
 
   /** @param folder an empty folder for the data of all */
-  static async start(options: BenchOptions, folder: string, shards = 1): Promise<BenchCluster> {
-    const nats = await NatsServers.start(folder);
+  static async start(
+    options: BenchOptions & { readonly entry?: string },
+    folder: string,
+    shards = 1,
+    proxies?: DelayProxies,
+  ): Promise<BenchCluster> {
+    const nats = await NatsServers.start(folder, proxies);
     const cluster = nats.addresses.join(',');
     const size = shards === 1 ? [] : ['--shards', String(shards)];
     execFileSync(process.execPath, [brokerEntry, 'cluster', 'create', '--cluster', cluster, ...size]);
@@ -36,7 +42,13 @@ export class BenchCluster {
       mkdirSync(dataFolder, { recursive: true });
       const node = ['--node', `b${number}`, '--advertise', `http://127.0.0.1:${port}`];
       const args = ['--cluster', cluster, '--cluster-token-file', tokenFile, ...node, ...size, ...options.brokerArgs];
-      return startBrokerChild({ dataFolder, port, args, nodeArgs: options.nodeArgs });
+      return startBrokerChild({
+        dataFolder,
+        port,
+        args,
+        nodeArgs: options.nodeArgs,
+        entry: options.entry ?? brokerEntry,
+      });
     };
     const brokers: BrokerChild[] = [];
     for (const port of await freePorts(brokerCount)) brokers.push(await launch(brokers.length + 1, port));

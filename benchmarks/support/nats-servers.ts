@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
+import type { DelayProxies } from './delay-proxy.ts';
 
 const program = process.env['NATS_SERVER'] ?? 'nats-server';
 const names = ['n1', 'n2', 'n3'] as const;
@@ -16,14 +17,18 @@ export class NatsServers {
   readonly addresses: readonly string[];
   readonly #children: readonly ChildProcess[];
 
-  /** Resolves when all servers are healthy. */
-  static async start(folder: string): Promise<NatsServers> {
+  /** Resolves when all servers are healthy. With `proxies`, they and their clients connect through those. */
+  static async start(folder: string, proxies?: DelayProxies): Promise<NatsServers> {
     if (spawnSync(program, ['--version']).status !== 0)
       throw new Error(
         'no nats-server: run `go install github.com/nats-io/nats-server/v2@v2.15.3` and put it into the PATH, or its path into NATS_SERVER',
       );
     const ports = await freePorts(3 * names.length);
     const [routes, clients, monitors] = [ports.slice(0, 3), ports.slice(3, 6), ports.slice(6)];
+    const [dialledRoutes, dialledClients] = [[...routes], [...clients]];
+    for (const dialled of [dialledRoutes, dialledClients]) {
+      for (const [i, port] of dialled.entries()) dialled[i] = (await proxies?.before(port)) ?? port;
+    }
     const children = names.map((name, i) => {
       const file = join(folder, `${name}.conf`);
       const lines = [
@@ -31,7 +36,7 @@ export class NatsServers {
         `listen: "127.0.0.1:${clients[i]}"`,
         `http: "127.0.0.1:${monitors[i]}"`,
         `jetstream { store_dir: "${join(folder, name)}", sync_interval: always, max_file_store: 1TB }`,
-        `cluster { name: bench, listen: "127.0.0.1:${routes[i]}", routes: [${routes.map((port) => `"nats://127.0.0.1:${port}"`).join(', ')}] }`,
+        `cluster { name: bench, listen: "127.0.0.1:${routes[i]}", no_advertise: true, advertise: "127.0.0.1:${dialledRoutes[i]}", routes: [${dialledRoutes.map((port) => `"nats://127.0.0.1:${port}"`).join(', ')}] }`,
       ];
       mkdirSync(join(folder, name));
       writeFileSync(file, lines.join('\n'));
@@ -45,7 +50,7 @@ export class NatsServers {
     for (const check of ['?js-enabled-only=true', ''])
       for (const port of monitors) await healthy(`http://127.0.0.1:${port}/healthz${check}`);
     return new NatsServers(
-      clients.map((port) => `nats://127.0.0.1:${port}`),
+      dialledClients.map((port) => `nats://127.0.0.1:${port}`),
       children,
     );
   }
