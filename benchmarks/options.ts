@@ -48,7 +48,7 @@ options
   --connections N    instead of the case's own number of connections
   --partitions N     instead of the case's own number of partitions
   --messages N       instead of the case's own number of messages
-  --rate N           cases isolation, outbox and soak: messages per second
+  --rate N           cases isolation, outbox, soak and headline: messages per second
   --minutes N        length of the case soak, and of outbox's steady load (30)
   --scale N          case fairness: factor on all sizes and durations (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
