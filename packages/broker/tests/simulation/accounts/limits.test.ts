@@ -225,7 +225,7 @@ it('the separator can change on a queue in use, and live leases then count', asy
 it('bad names and settings are refused', async (t) => {
   const machine = await AccountsMachine.with(t);
   assert.match(await refusal(machine, 'GET', path('a', 'none')), /^404 /);
-  assert.match(await refusal(machine, 'DELETE', path('a:1')), /^400 .*belongs to the account a$/);
+  assert.match(await refusal(machine, 'DELETE', path('a:1')), /^400 .*names a partition of the account a$/);
   assert.match(await refusal(machine, 'DELETE', `${path('a')}?group=g`), /^400 /);
   for (const body of [
     { weight: 0 },

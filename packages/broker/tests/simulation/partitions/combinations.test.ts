@@ -299,7 +299,7 @@ for (const path of [lane('a'), 'resources/queues/q']) {
       ids(await drain('r')),
       keys.map((key) => `other-${key}`),
     );
-    assert.equal((await machine.deadLetters('r')).length, path === lane('a') ? 0 : 1);
+    assert.equal((await machine.deadLetters('r')).length, 0);
   });
 }
 
