@@ -150,7 +150,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that cancels the message behind the one that was meant': {
-    seeds: [15, 96, 115],
+    seeds: [96, 15, 115],
     plants: [
       replaced(
         DueTable.prototype,
@@ -167,7 +167,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   'whose disk says "synced" without syncing': { seeds: [453], hooks: { disk: lyingDisk } },
 
   'that answers before its log is durable': {
-    seeds: [7, 16],
+    seeds: [11, 7, 16],
     hooks: {
       store: ({ log }) => {
         Object.defineProperty(log, 'durableSequence', { get: () => log.nextSequence - 1 });
@@ -306,7 +306,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that now and then wakes nobody when a partition is ready': {
-    seeds: [5],
+    seeds: [2, 5],
     concerns: ({ features }) => features.longPolls,
     plants: [
       replaced(Waiters.prototype, 'rowReady', (original) => {
@@ -319,7 +319,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that forgets how many leases of a message were lost': {
-    seeds: [356, 178, 150, 19, 11],
+    seeds: [19, 356, 178, 150, 11],
     plants: [
       withCursors((_state, record) => {
         record.lostCount = 0;
@@ -329,7 +329,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that delivers together what was lost together': {
-    seeds: [7, 27, 44],
+    seeds: [27, 7, 44],
     plants: [
       withCursors((_state, record) => {
         record.aloneThrough = -1;

@@ -19,7 +19,7 @@ const bugs: Record<string, (mock: TestContext['mock']) => void> = {
 };
 
 /** Those known to show the bugs come first. */
-const bugSeeds = new Set([1, 10, ...Array.from({ length: 30 }, (_, i) => i + 1)]);
+const bugSeeds = new Set([13, 1, ...Array.from({ length: 30 }, (_, i) => i + 1)]);
 
 describe('filtered groups, reading queues and links in the simulation', () => {
   it('agree with the model through crashes, backfills, retention and compaction', async () => {

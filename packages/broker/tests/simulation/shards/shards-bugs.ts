@@ -74,7 +74,7 @@ function stored({ count }: Input<'push'>): PushOutcome {
 
 export const shardsBugs: Readonly<Record<string, ShardsBug>> = {
   'a shard that refuses its part of a push counts as one that has stored it': {
-    seeds: [1],
+    seeds: [3],
     world: shortWorld('failingOperations', { deletes: false, spreadsFirst: true }),
     plant: calling('push', async (argument, call) => {
       const outcome = await call();
