@@ -400,7 +400,8 @@ describe('large reads whose answers nobody reads', () => {
       context,
       { args },
       // Sixteen running requests, the answers of the others, and memory that kernel and collector have not yet freed.
-      { growthBytesMax: 640 * miB, peakBytesMax: 768 * miB },
+      // TLS keeps an encrypted copy of each unsent response.
+      { growthBytesMax: (isOverTls ? 2 : 1) * 640 * miB, peakBytesMax: (isOverTls ? 2 : 1) * 768 * miB },
       async (broker) => {
         const { client } = broker;
         const payload = 'x'.repeat(100_000);
@@ -523,7 +524,9 @@ describe('crowds', () => {
   it('idle connections cost little and are gone when they leave', async (context) => {
     // Nobody is to be idle for too long before the last has come.
     const args = ['--keep-alive-ms', '3600000'];
-    await underWatch(context, { args }, { growthBytesMax: 128 * miB }, async (broker) => {
+    // The allocator keeps what OpenSSL has freed, for the next connections.
+    const limits = isOverTls ? { growthBytesMax: 320 * miB, peakBytesMax: 320 * miB } : { growthBytesMax: 128 * miB };
+    await underWatch(context, { args }, limits, async (broker) => {
       const { port } = broker.client;
       const filesBefore = await broker.openFiles();
       const bytesBefore = await broker.residentBytes();

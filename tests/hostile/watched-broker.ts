@@ -55,7 +55,9 @@ export async function underWatch(
   limits: WatchLimits,
   attack: (broker: BrokerProcess) => Promise<void>,
 ): Promise<void> {
-  await serving({ ...settings, isPooled: !slow }, async (broker) => {
+  // Node 24 lets the young generation grow with the machine's memory, to four times that of Node 20 and 22.
+  const nodeArgs = [...(settings.nodeArgs ?? []), '--max-semi-space-size=16'];
+  await serving(slow ? { ...settings, nodeArgs } : { ...settings, isPooled: true }, async (broker) => {
     const good = new GoodClient(broker);
     for (let i = 0; i < warmUpRounds; i++) await good.round();
     const beforeBytes = await broker.residentBytes();
