@@ -1,15 +1,15 @@
-/** Events in order within an account, and in parallel across accounts. */
+/** Events in order within a wallet, and in parallel across wallets. */
 import { LaneClient } from 'lanemq/client';
 
 await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
-const events = client.queue<{ cents: number }>('account-events');
+const events = client.queue<{ cents: number }>('wallet-events');
 
-for (const account of ['alice', 'bob', 'carol']) {
+for (const wallet of ['alice', 'bob', 'carol']) {
   // One request to one partition is atomic and keeps its order.
-  await events.partition(account).pushMany([{ value: { cents: 500 } }, { value: { cents: -200 } }]);
+  await events.partition(wallet).pushMany([{ value: { cents: 500 } }, { value: { cents: -200 } }]);
 }
 
-// No lock is needed: only one handler at a time gets an account.
+// No lock is needed: only one handler at a time gets a wallet.
 const balances = new Map<string, number>();
 await events
   .group('balances')
@@ -20,4 +20,4 @@ await events
   .consume(({ partition, data }) => {
     balances.set(partition, (balances.get(partition) ?? 0) + data.cents);
   });
-for (const [account, cents] of [...balances].sort()) console.log(`${account}: ${cents}`);
+for (const [wallet, cents] of [...balances].sort()) console.log(`${wallet}: ${cents}`);

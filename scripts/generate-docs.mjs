@@ -1,6 +1,7 @@
 /**
  * Generates the OpenAPI document, the tables in docs/reference and the SDK's table of signatures from the code, and
- * copies each example into the code block that follows its marker, such as <!-- examples/replay.ts -->.
+ * copies each example into the code block that follows its marker, such as <!-- examples/replay.ts -->. It also
+ * writes the version into the install commands.
  *
  *   node scripts/generate-docs.mjs           writes the files
  *   node scripts/generate-docs.mjs --check   fails when a file differs from what would be written
@@ -52,7 +53,7 @@ ${table(['Code', 'Status', 'Retry?', 'Meaning'], rows)}
 - After \`outcome_unknown\` or \`internal\`, the request may have taken effect. Pushes with a \`transactionId\` and acks with a
   \`leaseId\` are idempotent; other writes may apply twice.
 - An oversized body gets 413 in plain text. Malformed HTTP gets 400, 408 or 431. Both close the connection.
-- A pop's 400 is \`{"success":false,"error":…,"messages":[]}\`, without a code.
+- A pop's 400 is \`{"success":false,"error":…,"messages":[]}\`, with a code only if the pop has a filter.
 - Errors about keys, locks and timers add \`reason\` and \`detail\`. For traces, \`name_too_long\` has status 400.
 - The Actionbase API has [its own error body](queue-v1.md#conventions). The SDK treats its 503 as \`outcome_unknown\`.
 `;
@@ -180,7 +181,7 @@ function accessPage() {
   const actionOf = ({ audit }) => (audit === 'reading' || audit === 'traffic' ? '' : `\`${audit}\``);
   const grantOf = ({ access, grant }) => grant?.text ?? (access === 'public' || access === 'identified' ? 'Any' : '');
   const rows = routes.map((route) => [
-    `\`${route.method} ${route.path}\``,
+    `\`${route.method} ${route.path.replace(/^\/api\/v1\//, '')}\``,
     `\`${route.access}\``,
     grantOf(route),
     actionOf(route),
@@ -194,8 +195,8 @@ With [authentication](../operations/authentication.md) on, each route requires o
 ${table(['Access', 'Meaning', ...roles.map((role) => `\`${role}\``)], levels)}
 
 A token may have several roles. Metrics are public unless \`--public-paths\` omits them. Below, the first matching route
-applies; \`*\` is a name and \`**\` a name that may contain slashes. Routes with an action are recorded in the
-[audit log](http/administration.md#audit-log).
+applies. Paths are relative to \`/api/v1\` unless they start with a slash; \`*\` is a name and \`**\` a name that may contain
+slashes. Routes with an action are recorded in the [audit log](http/administration.md#audit-log).
 
 A scoped token needs the [grant](../operations/authentication.md#grants) in the third column, and is refused where that is
 empty. *Filtered*: the route covers only what the token has the grant on. *By ID*: other IDs are treated as unknown.
@@ -204,30 +205,60 @@ ${table(['Route', 'Access', 'Grant', 'Action'], rows)}
 `;
 }
 
-function commandSection({ name, summary, details, operands, flags, optionsHelp }) {
-  const rows = [
-    ...operands.map((operand) => [`\`${operand.name}\``, operand.meaning]),
-    ...flags
-      .filter(({ flag }) => !sharedFlags.includes(flag))
-      .map((facts) => [`\`${flagText(facts)}\``, meaningText(facts)]),
-  ].filter(([, meaning]) => !/^(Queue|Lane \(partition\)) name\.$/.test(meaning));
-  const text =
-    `### ${name}\n\n\`lanemq ${name}${operandsText(operands)}\`\n\n${summary} ${details.replaceAll('\n', ' ')}`.trimEnd();
-  if (name === 'serve') return `${text} See [all options](options.md#broker-options).`;
-  if (optionsHelp !== undefined) return `${text}\n\n\`\`\`\n${withoutSharedFlags(optionsHelp())}\n\`\`\``;
-  return rows.length === 0 ? text : `${text}\n\n${table(['Argument', 'Meaning'], rows)}`;
-}
-
 /** Flags of all commands that call a broker. */
 const sharedFlags = ['--output', '--url', '--profile'];
 
+const flagRow = (facts) => [`\`${flagText(facts)}\``, meaningText(facts)];
+const ownFlags = ({ flags }) => flags.filter(({ flag }) => !sharedFlags.includes(flag));
+
+/** For each flag, the first row that four or more commands have alike. The page shows it once. */
+const commonRows = new Map();
+const allRows = commands
+  .flatMap(ownFlags)
+  .filter(({ required }) => !required)
+  .map(flagRow);
+for (const [flag, meaning] of allRows) {
+  const count = allRows.filter((row) => row[0] === flag && row[1] === meaning).length;
+  if (count >= 4 && !commonRows.has(flag)) commonRows.set(flag, meaning);
+}
+
+function isCommon(facts) {
+  const [flag, meaning] = flagRow(facts);
+  return commonRows.get(flag) === meaning;
+}
+
+/** Meanings of operands that add nothing to the usage line. */
+const obviousMeaning =
+  /^((Queue|Account|Lane \(partition\)) name|The (tenant|key|profile|namespace of the key)|(One queue|Lane \(partition\))\. Default: all)\.$/;
+
+function commandSection({ name, summary, details, operands, flags, optionsHelp }) {
+  const own = ownFlags({ flags });
+  const rows = [
+    ...operands.map((operand) => [`\`${operand.name}\``, operand.meaning]),
+    ...own.filter((facts) => !isCommon(facts)).map(flagRow),
+  ].filter(([, meaning]) => !obviousMeaning.test(meaning));
+  const common = own.filter(isCommon).map((facts) => ` [${flagText(facts)}]`);
+  const usage = `lanemq ${name}${operandsText(operands)}${common.join('')}`;
+  const text = `### ${name}\n\n\`${usage}\`\n\n${summary} ${details.replaceAll('\n', ' ')}`.trimEnd();
+  if (name === 'serve') return `${text} See [all options](options.md#broker-options).`;
+  if (optionsHelp !== undefined)
+    return `${text}\n\n\`\`\`\n${withServeFlagsJoined(withoutSharedFlags(optionsHelp()))}\n\`\`\``;
+  return rows.length === 0 ? text : `${text}\n\n${table(['Argument', 'Meaning'], rows)}`;
+}
+
 /** @type {(help: string) => string} */
 const withoutSharedFlags = (help) =>
-  help.replace(new RegExp(`^ +(-o, )?(${sharedFlags.join('|')}) .*\n`, 'gm'), '').trimEnd();
+  help.replace(new RegExp(`^ +(-o, )?(${sharedFlags.join('|')}) .*\n?`, 'gm'), '').trimEnd();
+
+/** @type {(help: string) => string} */
+const withServeFlagsJoined = (help) =>
+  help.replace(/(^ +--.* As for `lanemq serve`.*\n)+/m, (lines) => {
+    const flags = lines.match(/--[a-z-]+/g).join(', ');
+    return `  ${flags}: as for \`lanemq serve\`, also from its variables.\n`;
+  });
 
 function cliPage() {
   const shared = commands.find(({ name }) => name === 'status').flags.filter(({ flag }) => sharedFlags.includes(flag));
-  const rows = shared.map((facts) => [`\`${flagText(facts)}\``, facts.meaning]);
   return `${notice}
 
 # Command line
@@ -261,7 +292,7 @@ lanemq pop orders --group billing | tee message.json | my-handler && lanemq ack 
 Flags override \`LANEMQ_URL\` and \`LANEMQ_TOKEN\`, which override the current profile. There is no token flag, because other
 users can read command lines.
 
-${table(['Flag', 'Meaning'], rows)}
+${table(['Flag', 'Meaning'], shared.map(flagRow))}
 
 \`\`\`sh
 LANEMQ_TOKEN=… lanemq profile save prod --url https://queues.example.com --protected
@@ -272,6 +303,11 @@ Profiles are stored in \`$XDG_CONFIG_HOME/lanemq/config.json\`, readable only by
 commands need the queue's name (typed, or \`--yes=NAME\`) and \`bench\` is refused. A profile's token is sent only to its URL.
 
 ## Commands
+
+A lane is a partition. Unless a command says otherwise, omitting \`[queue]\` or \`[lane]\` means all. These flags apply where a command's
+usage line shows them:
+
+${table(['Flag', 'Meaning'], [...commonRows])}
 
 ${commands.map(commandSection).join('\n\n')}
 `;
@@ -296,11 +332,13 @@ function current(path) {
 }
 
 const manual = readdirSync(new URL('docs', root), { recursive: true }).map((name) => `docs/${name}`);
-for (const path of ['README.md', ...manual.filter((name) => name.endsWith('.md'))]) {
-  pages[path] ??= current(path).replace(
-    /^(<!-- (examples\/\S+) -->\n```ts\n).*?(?=^```)/gms,
-    (_, opening, example) => opening + readFileSync(new URL(example, root), 'utf8'),
-  );
+for (const path of ['README.md', 'packages/client/README.md', ...manual.filter((name) => name.endsWith('.md'))]) {
+  pages[path] ??= current(path)
+    .replace(
+      /^(<!-- (examples\/\S+) -->\n```ts\n).*?(?=^```)/gms,
+      (_, opening, example) => opening + readFileSync(new URL(example, root), 'utf8'),
+    )
+    .replace(/(?<=\.\/lanemq-(?:client-)?|newTag: )\d+\.\d+\.\d+/g, version);
 }
 
 const files = {

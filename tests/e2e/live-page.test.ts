@@ -1,8 +1,6 @@
-/** The example with progress bars and presence, in a real browser; its guide shows it as it is. */
-import assert from 'node:assert/strict';
+/** The example with progress bars and presence, in a real browser. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { type Browser, chromium, type Page } from 'playwright-core';
@@ -70,10 +68,4 @@ it('two people see each other, and the bars of both, also after the broker was k
     await relay.close();
     await broker.dispose();
   }
-});
-
-it('the guide shows the program as it is', () => {
-  const guide = readFileSync(join(repositoryRoot, 'docs/guides/ephemeral-queues.md'), 'utf8');
-  const program = readFileSync(join(repositoryRoot, 'examples/live-page.ts'), 'utf8');
-  assert.ok(guide.includes(`\`\`\`ts\n${program}\`\`\``));
 });

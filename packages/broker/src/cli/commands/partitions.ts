@@ -116,7 +116,7 @@ export const messageStatus = callCommand({
   details: 'Exits with 5 if the message is unknown. With --wait, exits with 1 unless it is completed.',
   operands: [queueOperand, requiredLane, idOperand],
   flags: [
-    { ...groupFlag, meaning: 'Consumer group. Default: the workers that name none.' },
+    { ...groupFlag, meaning: 'Consumer group. Default: the default group.' },
     { flag: '--wait', value: 'time', meaning: 'Wait this long for it to be completed, dead or cancelled.' },
   ],
   run: async (call) => {

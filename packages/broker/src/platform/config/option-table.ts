@@ -176,7 +176,7 @@ export const optionTable = {
     variable: 'LANEMQ_COMPAT',
     choices: ['off', 'queen'],
     default: 'off',
-    meaning: 'Follow Queen MQ for retryDelay, windowBuffer, repeated lock acquires and the queue status response.',
+    meaning: 'Follow Queen MQ where LaneMQ differs by default, as for retryDelay and windowBuffer.',
   },
   traceUrl: {
     kind: 'text',
@@ -616,7 +616,8 @@ export const optionTable = {
     default: 4 * giB,
     min: 0,
     max: 64 * 1024 * giB,
-    meaning: 'Amount of shared log to retain so that a returning broker can catch up; at most half the stream.',
+    meaning:
+      'Amount of shared log to retain so that a returning broker can catch up; at most half the stream, and for half of --erase-within-ms.',
   },
   memoryLimitBytes: {
     kind: 'bytes',
