@@ -1,6 +1,9 @@
 /**
  * Takes frames from one consumer of a stream. The session asks for a window of frames, and for the next window when all of them were taken, so that a
  * slow reader never has more than a window in memory. It ends when anything is wrong; whoever opened it then begins again with another consumer.
+ *
+ * While frames come in quick succession, the session polls instead of waiting for each: a wake-up costs the reader and the
+ * server more than a small frame does.
  */
 import { type Msg, type NatsConnection, nanos, type Subscription } from '@nats-io/transport-node';
 
@@ -13,10 +16,14 @@ export const sessionLimits = {
   /** Interval of signs of life while there is nothing to send, and the silence after which the consumer counts as lost. */
   heartbeatMs: 500,
   silentMs: 1750,
+  /** Pause between two polls. The session polls while it gets at least two frames in that time. */
+  pollMs: 25,
 } as const;
 
 /** Status of NATS. */
 const heartbeat = 100;
+/** A poll ends with one of these when nothing more is there. */
+const pollEnds: readonly number[] = [404, 408];
 
 export interface PullTarget {
   /** Subject on which the consumer takes requests for frames. */
@@ -30,7 +37,7 @@ export class ConsumerSession {
   /** Resolves when the consumer must not be used any more. */
   readonly ended: Promise<void>;
   readonly #connection: NatsConnection;
-  readonly #request: string;
+  readonly #requests: Readonly<Record<'wait' | 'poll', string>>;
   readonly #subject: string;
   /** Takes a frame; false = the place is wrong, and the session must end. */
   readonly #take: (place: number, frame: Uint8Array) => Promise<void> | boolean;
@@ -46,6 +53,13 @@ export class ConsumerSession {
   /** What is left of the window. */
   #bytes = 0;
   #heardMs = 0;
+  /** Frames since the rate was last judged, and when that was. */
+  #frames = 0;
+  #sinceMs = performance.now();
+  #isPolling = false;
+  /** The last poll has taken all that there was. */
+  #isDrained = false;
+  #pause: NodeJS.Timeout | undefined;
 
   constructor(
     connection: NatsConnection,
@@ -55,12 +69,15 @@ export class ConsumerSession {
     this.#connection = connection;
     this.#subject = subject;
     this.#inbox = inbox;
-    this.#request = JSON.stringify({
+    const window = {
       batch: Math.min(sessionLimits.windowFrames, batchMax || sessionLimits.windowFrames),
       max_bytes: sessionLimits.windowBytes,
-      expires: nanos(sessionLimits.windowMs),
-      idle_heartbeat: nanos(sessionLimits.heartbeatMs),
-    });
+    };
+    const waiting = { expires: nanos(sessionLimits.windowMs), idle_heartbeat: nanos(sessionLimits.heartbeatMs) };
+    this.#requests = {
+      wait: JSON.stringify({ ...window, ...waiting }),
+      poll: JSON.stringify({ ...window, no_wait: true }),
+    };
     this.#take = take;
     this.ended = new Promise((resolve) => {
       this.#resolve = resolve;
@@ -82,17 +99,31 @@ export class ConsumerSession {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     clearInterval(this.#watch);
+    clearTimeout(this.#pause);
     this.#subscription.unsubscribe();
     this.#arrived = [];
     this.#resolve();
   }
 
+  #beginNextWindow(): void {
+    const nowMs = performance.now();
+    const periods = (nowMs - this.#sinceMs) / sessionLimits.pollMs;
+    if (periods >= 1) {
+      this.#isPolling = this.#frames >= 2 * periods;
+      this.#frames = 0;
+      this.#sinceMs = nowMs;
+    }
+    this.#isUsedUp = false;
+    if (this.#isPolling && this.#isDrained) this.#pause = setTimeout(() => this.#ask(), sessionLimits.pollMs);
+    else this.#ask();
+  }
+
   #ask(): void {
     if (this.#connection.isClosed()) return;
-    this.#isUsedUp = false;
+    this.#isDrained = false;
     this.#bytes = sessionLimits.windowBytes;
     this.#heardMs = performance.now();
-    this.#connection.publish(this.#subject, this.#request, { reply: this.#inbox });
+    this.#connection.publish(this.#subject, this.#requests[this.#isPolling ? 'poll' : 'wait'], { reply: this.#inbox });
   }
 
   #arrive(message: Msg): void {
@@ -117,12 +148,13 @@ export class ConsumerSession {
     }
     this.#arrived = [];
     this.#isTaking = false;
-    if (this.#isUsedUp && !this.#hasEnded) this.#ask();
+    if (this.#isUsedUp && !this.#hasEnded) this.#beginNextWindow();
   }
 
   #takeMessage(message: Msg): Promise<void> | boolean {
     // Only frames have an address for acknowledgements.
     if (message.reply === '') return this.#takeStatus(message);
+    this.#frames++;
     this.#bytes -= (message as Msg & { size(): number }).size();
     // NATS tells the end of a window, unless not one byte of it is left.
     if (this.#bytes === 0) this.#isUsedUp = true;
@@ -132,7 +164,8 @@ export class ConsumerSession {
   #takeStatus({ headers }: Msg): boolean {
     if (headers?.code === heartbeat) return true;
     // What ends a window tells what is left of it. All else is trouble with the consumer.
-    this.#isUsedUp = headers?.has('Nats-Pending-Messages') === true;
+    this.#isDrained = this.#isPolling && pollEnds.includes(headers?.code ?? 0);
+    this.#isUsedUp = this.#isDrained || headers?.has('Nats-Pending-Messages') === true;
     return this.#isUsedUp;
   }
 }
