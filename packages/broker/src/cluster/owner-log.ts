@@ -33,6 +33,8 @@ export const ownerLimits = {
   framesInFlight: 4,
   /** Fewer bytes wait for the entries in flight, and then share a frame: each one costs every NATS server a sync. */
   pipelinedBytesMin: 256 * 1024,
+  /** From this round trip on, two small frames may be in flight: waiting for the first would double the latency of the second. */
+  distantUs: 3000,
   /** Time between two signs of life. */
   aliveMs: 500,
   /** Silence after which a follower may claim if this broker's address refuses connections. Its `readShare` outlasts `aliveMs`. */
@@ -87,6 +89,8 @@ export class OwnerLog implements Log {
   #phase: 'owning' | 'resolving' | 'ended' = 'owning';
   /** When the newest confirmed frame was sent, by `Clock.elapsedUs`. */
   #renewedUs: number;
+  /** The shortest time until a frame was stored, which leaves out queueing. It creeps up, to follow a log that has moved. */
+  #roundTripUs = Number.POSITIVE_INFINITY;
   #asksAgain = false;
   #cancelAlive: () => void = () => undefined;
   #cancelAway: () => void = () => undefined;
@@ -201,7 +205,9 @@ export class OwnerLog implements Log {
   #send(): void {
     while (this.#phase === 'owning' && this.#inFlight.size < ownerLimits.framesInFlight) {
       const { next } = this.#cutter;
-      if (this.#local.tail - next < (next === this.#confirmed.end ? 1 : ownerLimits.pipelinedBytesMin)) return;
+      const takesSmall =
+        next === this.#confirmed.end || (this.#inFlight.size < 2 && this.#roundTripUs >= ownerLimits.distantUs);
+      if (this.#local.tail - next < (takesSmall ? 1 : ownerLimits.pipelinedBytesMin)) return;
       const { kind, body, last } = this.#cutter.cut(this.#local.sealedRun(next));
       this.#append(kind, body, last);
     }
@@ -214,7 +220,9 @@ export class OwnerLog implements Log {
     inFlight.push(sent);
     this.#host.shared.append(this.#place++, frame).then(
       () => {
-        this.#counts.appends.observe((this.#host.clock.elapsedUs() - sent.sentUs) / 1e6);
+        const tookUs = this.#host.clock.elapsedUs() - sent.sentUs;
+        this.#counts.appends.observe(tookUs / 1e6);
+        this.#roundTripUs = Math.min(tookUs, this.#roundTripUs * 1.001 + 1);
         // Answers to frames of an earlier claim say nothing any more, and while an outcome is unknown only the log tells.
         if (inFlight !== this.#inFlight || this.#phase !== 'owning') return;
         sent.isStored = true;

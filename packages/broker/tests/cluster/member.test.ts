@@ -172,6 +172,31 @@ describe('members of a cluster', () => {
     for (const push of pushes) assert.equal(await cluster.run(push), 'done');
   });
 
+  it('two small frames are in flight when the log has been distant for a while', async () => {
+    const cluster = new Cluster(1);
+    const { scheduler } = cluster;
+    const leader = await cluster.ownerWithin(2000);
+    const { connection } = leader;
+    const append = connection.append.bind(connection);
+    let [inFlight, most] = [0, 0];
+    connection.append = async (after, frame) => {
+      const isCounted = Number(decodeFrame(frame, plain).kind !== frameKind.alive);
+      inFlight += isCounted;
+      most = Math.max(most, inFlight);
+      await append(after, frame);
+      await new Promise((resolve) => scheduler.after(20, resolve));
+      inFlight -= isCounted;
+    };
+    await scheduler.advance(1_000_000);
+    const pushes = [];
+    for (let i = 0; i < 50; i++) {
+      pushes.push(cluster.push(leader));
+      await scheduler.advance(1);
+    }
+    for (const push of pushes) assert.equal(await cluster.run(push), 'done');
+    assert.equal(most, 2);
+  });
+
   it('followers erase a deleted queue within the period, without requests, also one that was down', async () => {
     const periodMs = 200_000;
     const cluster = new Cluster(3, { housekeeping: { intervalMs: 1000, eraseWithinUs: periodMs * 1000 } });
