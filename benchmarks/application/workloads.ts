@@ -79,6 +79,7 @@ function paced(perSecond: number): Workload {
 
 export const workloads: Readonly<Record<string, Workload>> = {
   'push, 100 in flight': async (load) => () => push(load, concurrency),
+  'push, 1,000 in flight': async (load) => () => push(load, 1000),
   'push, one at a time': async (load) => () => push(load, 1),
   'consume, empty handler': backlog('consume'),
   'consume, 10 ms handler': backlog('consume', () => sleep(10)),

@@ -16,7 +16,7 @@ type Results = Record<string, number | null>;
 interface Pairing {
   readonly client: SystemName;
   readonly server: StartServer;
-  /** Default: all. */
+  /** Default: all but `deepPush`. */
   readonly workloads?: readonly string[];
 }
 
@@ -32,6 +32,8 @@ const warmUpSeconds = [1, 2];
 const roundSeconds = [5, 5, 5];
 
 const lonePush = ['push, one at a time'];
+/** Only for a distant cluster, whose round trip bounds the rate of 100 callers. */
+const deepPush = 'push, 1,000 in flight';
 const laneMq: Pairing = { client: 'LaneMQ', server: broker };
 
 async function start(system: string, pairing: Pairing, options: BenchOptions): Promise<Contender> {
@@ -73,7 +75,7 @@ async function compare(name: string, pairings: Record<string, Pairing>, options:
   const all = await Promise.all(names.map((system) => start(system, pairings[system], options)));
   const table: Record<string, number | string>[] = [];
   for (const workload of chosen(Object.keys(workloads), options.only)) {
-    const contenders = all.filter(({ pairing }) => pairing.workloads?.includes(workload) ?? true);
+    const contenders = all.filter(({ pairing }) => pairing.workloads?.includes(workload) ?? workload !== deepPush);
     const results = contenders.map((): Results[] => []);
     for (const seconds of [...warmUpSeconds, ...roundSeconds]) {
       for (const [i, contender] of contenders.entries()) {
@@ -131,7 +133,7 @@ export const sdkOnCluster: BenchCase = {
 export const distance: BenchCase = {
   id: 'distance',
   run(options) {
-    const pushes = { ...laneMq, workloads: ['push, 100 in flight', ...lonePush] };
+    const pushes = { ...laneMq, workloads: ['push, 100 in flight', deepPush, ...lonePush] };
     const pairings = {
       near: { ...pushes, server: clusterWith(0) },
       '2 ms apart': { ...pushes, server: clusterWith(2) },
