@@ -286,6 +286,25 @@ test('the SDK sends the first and the last of many reports, and a batch names it
   assert.match(logged.join(), /needs a message of the batch/);
 });
 
+test('the last report precedes an ack that the handler sends itself', async () => {
+  const acks = {
+    ack: (message) => client.ack(message),
+    dlq: (message) => client.ack(message, 'dlq'),
+    transaction: (message) => client.transaction().ack(message).commit(),
+  };
+  const jobs = Object.keys(acks).map((name) => `${name}/1`);
+  const queue = await newQueue(jobs);
+  await queue
+    .each()
+    .limit(jobs.length)
+    .consume(async (message, { progress }) => {
+      void progress(1);
+      void progress(100);
+      await acks[message.partition](message);
+    });
+  for (const job of jobs) assert.equal((await statusOf(queue, job)).progress, 100, job);
+});
+
 test('over the quota of keys, the ack succeeds without its result', async (t) => {
   const name = '5f0c9a52-7f0e-4c62-9a60-3d1c7a2f6b11';
   const tenant = connect({ headers: { 'x-queen-tenant': name } });

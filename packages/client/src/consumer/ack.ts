@@ -99,10 +99,14 @@ export async function ackMessages(
 
 /**
  * Resolves when consumers have sent what they had to settle in the same partitions. An ack with `failed` gives back all from the first
- * message on that is not settled yet: it must not overtake those that are. Undefined: there are none.
+ * message on that is not settled yet: it must not overtake those that are. Nor may an ack overtake a progress report.
+ * Undefined: there are none.
  */
 export function ownAcks(client: ClientContext, items: readonly AckItem[]): Promise<unknown> | undefined {
-  const pending = items.flatMap(({ leaseId, partitionId }) => client.leases.find(leaseId)?.ownAcks(partitionId) ?? []);
+  const pending = items.flatMap(({ leaseId, partitionId }) => {
+    const lease = client.leases.find(leaseId);
+    return lease?.flushProgress(partitionId).concat(lease.ownAcks(partitionId) ?? []) ?? [];
+  });
   return pending.length === 0 ? undefined : Promise.all(pending);
 }
 

@@ -68,6 +68,10 @@ class Handling implements HandlerContext {
     };
   }
 
+  get reporters(): ReadonlyMap<WireMessage, ProgressReporter> | null {
+    return this.#reporters;
+  }
+
   /** Resolves once the last progress reports are sent. Undefined: there were none. */
   finish(): Promise<unknown> | undefined {
     this.#isFinished = true;
@@ -209,6 +213,18 @@ export class Lease {
   finish(handling: Handling): Promise<unknown> | undefined {
     this.#handlings.delete(handling);
     return handling.finish();
+  }
+
+  /** Sends the progress that running handlers have reported in the partition. */
+  flushProgress(partitionId: string): Promise<void>[] {
+    const flushed: Promise<void>[] = [];
+    for (const { reporters } of this.#handlings) {
+      if (reporters === null) continue;
+      for (const [message, reporter] of reporters) {
+        if (message.partitionId === partitionId) flushed.push(reporter.flush());
+      }
+    }
+    return flushed;
   }
 
   /** Tells the running handlers that the client closes without them. */

@@ -39,11 +39,19 @@ export class ProgressReporter {
   }
 
   /** Sends the last report, which the broker would refuse after the ack. */
-  async close(): Promise<void> {
+  async flush(): Promise<void> {
+    await this.#sending;
+    if (this.#unsent !== null) {
+      clearTimeout(this.#timer);
+      void this.#sendNext();
+    }
+    await this.#sending;
+  }
+
+  close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    await this.#sending;
-    await this.#sendNext();
+    return this.flush();
   }
 
   #sendNext(): Promise<void> | undefined {
