@@ -27,6 +27,11 @@ export async function restoredTokens(
     throw new BackupError(`--tokens-from: ${tokensFrom} is not a data directory or backup with built-in tokens`);
   }
   ledger.merge(later?.entries().filter(({ kind }) => kind === 'revoked' || kind === 'revokedAll') ?? []);
+  const newer = later?.list().filter(({ id }) => ledger.find(id) === undefined) ?? [];
+  if (newer.length > 0) {
+    const names = newer.map(({ name }) => JSON.stringify(name)).join(', ');
+    warn(`the backup lacks ${counted(newer.length, 'built-in token')} of ${location}. Create new ones for: ${names}`);
+  }
   const unconfirmed = ledger.list().filter(({ id }) => later?.find(id) === undefined || later.isRevoked(id));
   if (unconfirmed.length === 0) return ledger.entries();
   const count = counted(unconfirmed.length, 'built-in token');

@@ -101,6 +101,7 @@ test('a restore keeps the tokens that a later ledger confirms, and others only o
   // Another broker at the old path confirms no token, and its own are not restored.
   await createToken(data, { role: 'admin', name: 'stranger', tenant: null, days: 1 });
   assert.deepEqual(await validAfter(), []);
+  assert.match(warnings[2], /lacks 1 built-in token of .*: "stranger"$/);
 
   const { source: _, ...older } = JSON.parse(await readFile(join(target, 'backup.json'), 'utf8'));
   await writeFile(join(target, 'backup.json'), JSON.stringify(older));
