@@ -198,6 +198,25 @@ describe('the outbox', { skip: withoutPostgres() }, () => {
     assert.match((await status()).refused[0].error, /^queue_full.*acme/);
   });
 
+  it("erases a full account's rows with the guide's statements, and relays its later ones", async () => {
+    const queue = client.queue('q.erased');
+    await queue.configure({ accountSeparator: ':', maxSizePerAccount: 1 });
+    for (const name of ['acme:0', 'acmes:0']) await queue.partition(name).push(0);
+    for (const name of ['acme:1', 'acmes:1']) await push(pool, 'q.erased', name, '"held"');
+    startRelay();
+    await until(async () => (await status()).heldMessages === 2, 'both rows are held');
+    await relay.stop();
+    await push(pool, 'q.erased', 'acme:2', '"new"');
+    await pool.query(codeBlocks('outbox', 'sql')[0].replaceAll('documents', 'q.erased'));
+    await queue.account('acme').delete();
+    await push(pool, 'q.erased', 'acme:1', '"later"');
+    startRelay();
+    await until(async () => (await status()).heldPartitions === 1, 'only the other account is held');
+    await backlogIs(1);
+    assert.deepEqual(await stored('q.erased', 'acme:1'), ['"later"']);
+    assert.equal((await status()).refused[0].partition, 'acmes:1');
+  });
+
   it("runs the guide's examples", async () => {
     const [withPg, withDrizzle, embedded] = codeBlocks('outbox', 'js');
     const AsyncFunction = (async () => {}).constructor;

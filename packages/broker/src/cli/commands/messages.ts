@@ -23,7 +23,7 @@ export const pop = callCommand({
   operands: [queueOperand, laneOperand],
   flags: [
     groupFlag,
-    { ...limitFlag, meaning: 'Maximum messages. Default 1.' },
+    { ...limitFlag, meaning: 'Maximum messages, all from one lane. Default 1.' },
     { flag: '--wait', value: 'time', meaning: 'Long-poll timeout, at most 60s. Default: no wait.' },
     { flag: '--lease', value: 'time', meaning: "Lease duration (visibility timeout). Default: the queue's." },
     { flag: '--from', value: 'place', meaning: 'Start position of a new group: all or new.' },
