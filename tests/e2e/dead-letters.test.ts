@@ -655,11 +655,13 @@ describe('dead letters', () => {
     assert.deepEqual([job.state, job.moved, job.failed, job.lastError], ['done', expected.length, 0, null]);
     const { total } = await broker.client.deadLetters({ queue, consumerGroup: 'g1' });
     assert.equal(total, count - expected.length);
-    const again = await broker.client.pop(`${queue}-again`, { batch: 10_000 });
-    assert.deepEqual(
-      again.map(({ data }) => data),
-      expected,
-    );
+    const again = [];
+    for (let popped = 0; popped < expected.length; popped += 10_000) {
+      const messages = await broker.client.pop(`${queue}-again`, { batch: 10_000 });
+      again.push(...messages.map(({ data }) => data));
+      await broker.client.ack(messages);
+    }
+    assert.deepEqual(again, expected);
     const rest = await ended((await redrive({ queue })).body.redrive.id);
     assert.deepEqual([rest.state, rest.moved], ['done', 2 * count - expected.length]);
     assert.deepEqual(await rowsOf(queue), []);

@@ -158,6 +158,7 @@ describe('what is alive', () => {
       const turns = (await metric(client, 'turns')) - turnsBefore;
       assert.deepEqual(await client.pop(queue, { group: 'g' }), []);
       assert.deepEqual(got.sort(), [...alive].sort());
-      assert.ok(turns < 50, `${turns} turns`);
+      // A new group looks at each partition once, at 20,000 per turn.
+      assert.ok(turns < 49 + partitions / 20_000, `${turns} turns`);
     }));
 });
