@@ -95,6 +95,22 @@ test('an address that fails is left alone, and asked again once it says that it 
   });
 });
 
+test('a frozen address is not tried again while another responds', async () => {
+  const frozen: Script = () => {};
+  let refusals = 4;
+  const electing: Script = (seen, response, number) => {
+    if (seen.path === '/health') answer(response, 200, { status: 'healthy', silentMembers: 1 });
+    else if (refusals-- > 0) answer(response, 503, { error: 'there is no leader', code: 'no_leader' });
+    else stored(seen, response, number);
+  };
+  const options = { loadBalancingStrategy: 'round-robin', logger: null } as const;
+  await withServers([frozen, electing], options, async (client, servers) => {
+    for (let i = 0; i < 2; i++) await client.queue('q').push(1);
+    const pushes = servers.map(({ seen }) => seen.filter(({ path }) => path.startsWith('/api/v1/push')).length);
+    assert.deepEqual(pushes, [1, 6]);
+  });
+});
+
 test('the log says what an address answered, or that it did not answer', async () => {
   const lost: Script = (_seen, response) => answer(response, 503, { error: 'the leader was lost', code: 'no_leader' });
   const silent: Script = (_seen, response) => response.destroy();

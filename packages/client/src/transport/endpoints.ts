@@ -10,6 +10,8 @@ export interface Endpoint {
   /** Without a slash at its end. */
   readonly url: string;
   isDown: boolean;
+  /** Down, with open connections: a request to it would hang until it is abandoned. */
+  isFrozen: boolean;
   /** When an address that is down is probed next, in milliseconds of `performance.now()`. */
   probeAtMs: number;
   /** True when the instance at this address was determined (address-check.ts). */
@@ -32,7 +34,7 @@ export class Endpoints {
 
   constructor(urls: readonly string[], settings: EndpointSettings) {
     this.#settings = settings;
-    this.#all = urls.map((url) => ({ url, isDown: false, probeAtMs: 0, isKnown: false }));
+    this.#all = urls.map((url) => ({ url, isDown: false, isFrozen: false, probeAtMs: 0, isKnown: false }));
     const usesRing = settings.strategy === 'affinity' && urls.length > 1;
     this.#ring = usesRing ? ringOf(this.#all, settings.hashRing) : [];
     // Spreads clients of this strategy over all addresses.
@@ -43,14 +45,15 @@ export class Endpoints {
     return this.#all.length;
   }
 
-  /** All addresses in the order of trying. Those that are down come last: they are better than none. */
+  /** All addresses in the order of trying. Those that are down come last, frozen ones after the others. */
   order(key: string): readonly Endpoint[] {
     if (this.#all.length === 1) return this.#all;
     const preferred = this.#preferred(key);
     const up = preferred.filter((endpoint) => !endpoint.isDown);
     if (up.length === preferred.length) return preferred;
     this.#probeDue();
-    return [...up, ...preferred.filter((endpoint) => endpoint.isDown)];
+    const down = preferred.filter((endpoint) => endpoint.isDown);
+    return [...up, ...down.sort((a, b) => Number(a.isFrozen) - Number(b.isFrozen))];
   }
 
   get all(): readonly Endpoint[] {
@@ -63,8 +66,14 @@ export class Endpoints {
     endpoint.probeAtMs = performance.now() + this.#settings.healthRetryAfterMillis;
   }
 
+  markFrozen(endpoint: Endpoint): void {
+    this.markDown(endpoint);
+    endpoint.isFrozen = true;
+  }
+
   markUp(endpoint: Endpoint): void {
     endpoint.isDown = false;
+    endpoint.isFrozen = false;
   }
 
   #preferred(key: string): readonly Endpoint[] {
@@ -104,7 +113,7 @@ export class Endpoints {
       if (!endpoint.isDown || nowMs < endpoint.probeAtMs) continue;
       endpoint.probeAtMs = nowMs + this.#settings.healthRetryAfterMillis;
       void this.#settings.probe(endpoint.url).then((isHealthy) => {
-        if (isHealthy) endpoint.isDown = false;
+        if (isHealthy) this.markUp(endpoint);
       });
     }
   }

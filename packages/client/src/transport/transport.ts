@@ -253,6 +253,8 @@ export class Transport {
         if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
         if (call.repeatable === false && error.outcomeUnknown) throw error;
         at += 1;
+        // A member that responds, as during an election, will be ready sooner than a frozen one.
+        while (error.status !== 0 && candidates[at]?.isFrozen) at += 1;
         if (enableFailover && isAnswerless && at < candidates.length) continue;
         // The time that a long poll was parked does not count against its retries.
         if (failedRounds === 0 && call.waiting === true && error.code !== 'deadline') startedAtMs = performance.now();
@@ -377,6 +379,7 @@ export class Transport {
     const watch = this.#watches.get(endpoint);
     watch?.add(stop, () => {
       isFrozen = true;
+      this.#endpoints.markFrozen(endpoint);
       if (isStreaming) {
         this.#markDown(endpoint, frozenError(call));
         call.onFrozen?.();
