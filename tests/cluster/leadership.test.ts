@@ -48,7 +48,10 @@ describe('leadership', { skip: withoutNats }, () => {
     await cluster.ready();
     await cluster.command('remove', name, '--url', leader.url);
     await eventually(async () => (await mayLead()) === false, 60_000, 'the follower learns of its removal');
-    await follower.restart();
+    await follower.stop();
+    const isListedAsGone = async () => /cannot reach/.test(await cluster.command('status', '--url', leader.url));
+    await eventually(isListedAsGone, 60_000, 'the status lists it as unreachable, and succeeds');
+    await follower.launch();
     // A healthy follower has received the leader's list of removed brokers.
     await cluster.ready();
     assert.equal(await mayLead(), true);

@@ -119,7 +119,8 @@ const showMembers = callCommand({
   name: 'status',
   topic: 'broker',
   summary: 'Show the cluster members and the leader.',
-  details: 'Works against any member. Exits with 1 if there is no leader or a member is unreachable.',
+  details:
+    'Works against any member. Exits with 1 if there is no leader, or a member is unreachable and was not removed.',
   run: async ({ client, printer }) => {
     const { clusterId, leaderId, members, shards, term } = await client.admin.getClusterMembers();
     if (clusterId === null) {
@@ -130,7 +131,8 @@ const showMembers = callCommand({
     const rows: readonly ShownMember[] = all.flatMap((each) =>
       shards === undefined ? each.members : each.members.map((member) => ({ shard: each.shard, ...member })),
     );
-    const missing = rows.filter(({ reachable, error }) => !reachable || error !== null);
+    const removed = members.filter(({ mayLead }) => !mayLead).map(({ nodeId }) => nodeId);
+    const missing = rows.filter((row) => (!row.reachable || row.error !== null) && !removed.includes(row.nodeId));
     if (printer.isForPeople) {
       for (const each of all) {
         const what = shards === undefined ? clusterId : `shard ${each.shard} of ${clusterId}`;
