@@ -162,6 +162,21 @@ export function groupCases(create: Create): void {
     );
   });
 
+  it("a group's first pop of one partition says where it stands in the others", async () => {
+    const tenant = await create();
+    await tenant.push('q', lanes, 1);
+    for (const [group, start] of [
+      ['all', 'subscriptionMode=all'],
+      ['timed', 'subscriptionFrom=2001-01-01T00:00:00Z'],
+    ]) {
+      await tenant.ok('GET', `pop/queue/q/partition/${lanes[0]}?consumerGroup=${group}&${start}`);
+      for (const lane of lanes.slice(1)) {
+        await tenant.ok('POST', `consumer-groups/${group}/queues/q/partitions/${lane}/give-up`, { offset: 0 });
+      }
+      assert.equal((await tenant.ok('GET', `dlq?queue=q&consumerGroup=${group}`)).total, lanes.length - 1);
+    }
+  });
+
   it('a pop of a partition that does not exist creates no group', async () => {
     const tenant = await create();
     await tenant.pop('q/partition/none');

@@ -64,6 +64,7 @@ export {
   decideTryNow,
   ensureSubscription,
   foreseeSeek,
+  type GroupStart,
   positionOf,
   type SeekTarget,
 } from './decisions/groups.ts';

@@ -2,6 +2,7 @@
 import {
   type AckItems,
   type AckOutcome,
+  type GroupStart,
   type PlacementInventory,
   type PushItems,
   type PushOutcome,
@@ -186,7 +187,7 @@ export const kernelCalls = {
     },
   },
   seek: { peer: once<SeekRequest, SeekOutcome>('seek') },
-  introduce: { peer: idempotent<GroupOnQueue, object>('introduce') },
+  introduce: { peer: idempotent<GroupOnQueue & { readonly start?: GroupStart }, object>('introduce') },
   registrations: { peer: read<string, readonly SubscriptionRecord[]>('registrations') },
   adopt: {
     peer: idempotent<{ readonly queue: string; readonly records: readonly SubscriptionRecord[] }, object>('adopt'),

@@ -8,7 +8,7 @@
  * An unavailable shard does not hold back the others. Its error is the answer only if they have no messages.
  */
 
-import type { Refusal } from '../core/mod.ts';
+import type { GroupStart, Refusal } from '../core/mod.ts';
 import type { GroupOnQueue } from '../engine/mod.ts';
 import { isRefused } from './called.ts';
 import type { Pending, Routing } from './router.ts';
@@ -209,6 +209,7 @@ export function registerGroup(
   tenant: SpreadTenant,
   { queue, group, partition, waits }: GroupOnQueue & { readonly partition: string; readonly waits: boolean },
   popped: number,
+  startOf: () => GroupStart,
 ): Promise<Refusal | null> | null {
   const { home, introduced, queues } = tenant;
   const key = `${queue}\n${group}`;
@@ -216,7 +217,7 @@ export function registerGroup(
   if (!width || introduced.has(key)) return null;
   const context = map.contextOf(tenant);
   const introduce = async (shard: number): Promise<object | null> => {
-    const call = router.call(shard, 'introduce', { queue, group }, context);
+    const call = router.call(shard, 'introduce', { queue, group, start: startOf() }, context);
     return router.isDown(shard) ? null : await call;
   };
   const register = async (): Promise<Refusal | null> => {

@@ -258,21 +258,32 @@ export function decideGiveBack(
 
 const noCursor: Readonly<CursorRecord> = new CursorRecord();
 
+export interface GroupStart {
+  readonly mode: Subscription['mode'];
+  /** Default: now. */
+  readonly sinceUs?: number;
+}
+
 /**
  * The group on the queue. A new group is added without a registration, so its first pop still chooses where it starts.
- * Until then the group starts with new messages, and queue mode with all messages.
+ * Until then the group starts at `start`, and queue mode with all messages.
  */
-export function ensureSubscription(context: DecisionContext, queue: Queue, group: string): Subscription {
+export function ensureSubscription(
+  context: DecisionContext,
+  queue: Queue,
+  group: string,
+  start: GroupStart = { mode: 'new' },
+): Subscription {
   const existing = queue.subscription(group);
   if (existing !== undefined) return existing;
   const { state, journal, nowUs } = context;
-  const isQueueMode = group === defaultGroup;
+  const mode = group === defaultGroup ? 'all' : start.mode;
   journal.subscription({
     number: state.nextSubscriptionNumber,
     queueNumber: queue.number,
     group,
-    mode: isQueueMode ? 'all' : 'new',
-    sinceUs: isQueueMode ? 0 : nowUs,
+    mode,
+    sinceUs: mode === 'all' ? 0 : (start.sinceUs ?? nowUs),
     conflation: false,
     registered: false,
     createdAtUs: nowUs,

@@ -15,6 +15,7 @@ import {
   ensureSubscription,
   findQueue,
   foreseeSeek,
+  type GroupStart,
   isVisible,
   type NeedsLoad,
   needsLoad,
@@ -55,12 +56,15 @@ export function decideAdoption(
   return refusal ?? {};
 }
 
-export function decideIntroduction({ context }: Session, { queue: name, group }: GroupOnQueue): object | Refusal {
+export function decideIntroduction(
+  { context }: Session,
+  { queue: name, group, start }: GroupOnQueue & { readonly start?: GroupStart },
+): object | Refusal {
   const queue = findQueue(context, name)?.forGroup(group);
   const refusal = groupNameRefusal(name, group);
   if (queue === undefined || refusal !== null) return refusal ?? {};
   const tooMany = tooManyRefusal(context.state.tenants, context.tenant, { groups: queue.subscription(group) ? 0 : 1 });
-  if (tooMany === null) ensureSubscription(context, queue, group);
+  if (tooMany === null) ensureSubscription(context, queue, group, start);
   return tooMany ?? {};
 }
 

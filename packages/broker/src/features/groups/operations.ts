@@ -3,7 +3,7 @@
 import { limits } from '@lanemq/protocol';
 import type { GroupFilter, SubscriptionRecord } from '../../core/mod.ts';
 import { decideReplaceFilter, findQueue } from '../../core/mod.ts';
-import type { GroupOnQueue, SeekOutcome, SeekRequest } from '../../engine/mod.ts';
+import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import { missingIn, sum } from '../../routing/merge/combine.ts';
 import { type Input, kernelCalls } from '../../routing/operations.ts';
 import { idempotent, type Operation, once } from '../operation.ts';
@@ -86,7 +86,7 @@ export const replaceFilter: Operation<GroupFilter, object> = {
 };
 
 /** Makes a group known to a queue, as the pop of a partition does: another shard has a part of the queue, and knows the group. */
-export const introduce: Operation<GroupOnQueue, object> = {
+export const introduce: Operation<Input<'introduce'>, object> = {
   peer: kernelCalls.introduce.peer,
   run: (session, place, reply) => session.decide(() => decideIntroduction(session, place), reply),
 };

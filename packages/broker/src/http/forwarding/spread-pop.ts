@@ -1,15 +1,16 @@
 /** The targets of pops, and the HTTP side of routing/pop.ts. */
 
 import { limits } from '@lanemq/protocol';
-import { defaultGroup, labelKey } from '../../core/mod.ts';
+import { defaultGroup, type GroupStart, labelKey } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
-import type { Way } from '../call.ts';
+import type { Call, Way } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
+import { readStart } from '../messages/pop-parameters.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
@@ -40,6 +41,12 @@ function readQuery(query: string): PopQuery | null {
   }
 }
 
+function startOf({ query, services }: Call): GroupStart {
+  const start = readStart(new QueryParameters(query), services.options.defaultSubscriptionMode, services.times);
+  if (typeof start.subscriptionFrom === 'number') return { mode: 'timestamp', sinceUs: start.subscriptionFrom };
+  return { mode: start.subscriptionFrom === 'now' ? 'new' : start.subscriptionMode };
+}
+
 export function poppedPartition(spread: SpreadRequest): Way {
   const { call, route, routing, tenant } = spread;
   const [queue] = call.names;
@@ -53,7 +60,9 @@ export function poppedPartition(spread: SpreadRequest): Way {
           .register()
           .then((refused) => refused?.response ?? null)
       : query &&
-        registerGroup(routing, tenant, { queue, partition, group: query.group, waits: query.waitMs > 0 }, shard);
+        registerGroup(routing, tenant, { queue, partition, group: query.group, waits: query.waitMs > 0 }, shard, () =>
+          startOf(call),
+        );
   if (registered === null) return shard;
   const to = spread.destination(shard);
   return () =>

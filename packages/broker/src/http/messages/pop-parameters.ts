@@ -47,6 +47,17 @@ function subscriptionFrom(text: string | null, times: Times): number | 'now' | n
   return us === undefined ? null : times.stampFrom(Math.max(us, 0));
 }
 
+export function readStart(
+  parameters: QueryParameters,
+  defaultMode: 'new' | 'all',
+  times: Times,
+): Pick<PopRequest, 'subscriptionMode' | 'subscriptionFrom'> {
+  return {
+    subscriptionMode: subscriptionMode(parameters.text('subscriptionMode'), defaultMode),
+    subscriptionFrom: subscriptionFrom(parameters.text('subscriptionFrom'), times),
+  };
+}
+
 /**
  * Reads the query of a pop. Throws BadParameter or FilterError for values that the contract refuses.
  *
@@ -90,10 +101,7 @@ export function readPopRequest(
     throw new BadParameter('where needs a queue and a consumerGroup');
   }
   const takesFrames = parameters.flag('frames');
-  const start = {
-    subscriptionMode: subscriptionMode(mode, defaultSubscriptionMode),
-    subscriptionFrom: subscriptionFrom(from, times),
-  };
+  const start = readStart(parameters, defaultSubscriptionMode, times);
   return {
     target: target ?? discoverTarget(parameters),
     group,
