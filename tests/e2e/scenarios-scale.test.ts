@@ -1,6 +1,6 @@
 /** Field scenarios L and M at a small size, and S-084: large payloads, counters, full queues, short-lived queues. */
 import assert from 'node:assert/strict';
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { chooseSeed, SeededRandom } from '../crash/seeded-random.ts';
@@ -78,7 +78,13 @@ describe('at the limits', () => {
         const rows = ['queues', 'partitions', 'cursors', 'subscriptions', 'leases', 'deadLetters'].map(
           (name) => metrics[name],
         );
-        return { files: await broker.openFiles(), metricLines: text.split('\n').length, rows };
+        const descriptors = `/proc/${broker.pid}/fd`;
+        const targets = await Promise.all(
+          (await readdir(descriptors)).map((name) => readlink(join(descriptors, name)).catch(() => '')),
+        );
+        // A long run adds segments to the log, and starts the background thread with its own event loop.
+        const files = targets.filter((target) => !/^(anon_inode|pipe):|\/segments\//.test(target)).length;
+        return { files, metricLines: text.split('\n').length, rows };
       };
       for (let i = 0; i < 20; i++) await cycle(i);
       const before = await facts();
