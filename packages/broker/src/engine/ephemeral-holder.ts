@@ -30,6 +30,24 @@ export interface EphemeralName {
   readonly queue: string;
 }
 
+export interface HeldEphemeral extends EphemeralName {
+  readonly tenant: string;
+  readonly isTombstone: boolean;
+}
+
+export interface EphemeralClearing extends EphemeralName {
+  readonly isDeleted: boolean;
+  /** A failed member may return with an older copy. */
+  readonly leavesTombstone?: boolean;
+}
+
+/** What one member has of a queue. */
+export interface EphemeralCopy {
+  readonly snapshot: EphemeralSnapshot | null;
+  /** The tombstone: incarnations before this timestamp were reset or deleted. 0 = there is none. */
+  readonly clearedUs: number;
+}
+
 /** What the log says about a queue. */
 export interface EphemeralDefinition {
   readonly number: number;
@@ -52,14 +70,14 @@ export interface EphemeralUse {
 export interface EphemeralHolder {
   /** Null = this member's state lacks the tenant, or is not open. */
   definition(name: { readonly tenant: string; readonly queue: string }): EphemeralDefinition | null;
-  /** The queues in memory; false = there are some, but the state is not open. */
-  held(_: null): (EphemeralName & { readonly tenant: string })[] | false;
+  /** The queues and tombstones in memory; false = there are some, but the state is not open. */
+  held(_: null): HeldEphemeral[] | false;
   /** Removes a queue. Its open pops, and requests still on their way, get `owner_moved`. */
-  give(name: EphemeralName): EphemeralSnapshot | null;
+  give(name: EphemeralName): EphemeralCopy | null;
   /** Serves the queue from now on. Of several copies the newest wins. Returns false if one was dropped for lack of memory. */
-  adopt(given: EphemeralName & { readonly snapshots: readonly EphemeralSnapshot[] }): boolean;
+  adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean;
   /** Resets or deletes the contents. Returns the number of dropped messages; null = the queue is not in memory. */
-  clear(name: EphemeralName & { readonly isDeleted: boolean }): number | null;
+  clear(clearing: EphemeralClearing): number | null;
   /** The tenant's queues in memory, and the bytes of all tenants. */
   rows(tenant: string): { readonly rows: EphemeralQueueRow[]; readonly bytes: number };
   /** Takes the use of the other members, and returns its own. Null = all queues belong to the leader. */

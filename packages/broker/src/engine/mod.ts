@@ -42,12 +42,15 @@ export type {
   SentPayloads,
 } from './ephemeral-engine.ts';
 export type {
+  EphemeralClearing,
+  EphemeralCopy,
   EphemeralDefinition,
   EphemeralGroupSnapshot,
   EphemeralHolder,
   EphemeralName,
   EphemeralSnapshot,
   EphemeralUse,
+  HeldEphemeral,
 } from './ephemeral-holder.ts';
 export { allMembersHave, awaitsMembers, type Feature, features, resultsNotUpgraded } from './features.ts';
 export { givenUpText } from './given-up-text.ts';

@@ -6,7 +6,13 @@
  * A claim lasts until the membership changes. It is also the only way for a queue to move: a member that holds a queue
  * of another one asks that member to claim it.
  */
-import type { EphemeralDefinition, EphemeralHolder, EphemeralName, EphemeralSnapshot } from '../engine/mod.ts';
+import type {
+  EphemeralCopy,
+  EphemeralDefinition,
+  EphemeralHolder,
+  EphemeralName,
+  HeldEphemeral,
+} from '../engine/mod.ts';
 import type { Members } from './members.ts';
 
 export interface QueuePlace {
@@ -34,7 +40,14 @@ export interface PlacementHost {
   warn(text: string): void;
 }
 
-export type Taken = 'refused' | { readonly snapshot: EphemeralSnapshot | null };
+export interface QueueChange extends QueuePlace {
+  readonly kind: 'configure' | 'reset' | 'delete';
+}
+
+/** `dropped` is null if the queue was not in memory. */
+export type Changed = 'refused' | { readonly dropped: number | null };
+
+export type Taken = 'refused' | { readonly copy: EphemeralCopy | null };
 
 /** Beyond this, all claims are forgotten. */
 const claimsMax = 200_000;
@@ -64,11 +77,6 @@ export class EphemeralPlacement {
 
   isClaimed(key: string): boolean {
     return this.#claims.has(key);
-  }
-
-  /** The next request claims the queue again, and so waits for its current declaration. */
-  endClaim(key: string): void {
-    this.#claims.delete(key);
   }
 
   endClaims(): void {
@@ -116,14 +124,27 @@ export class EphemeralPlacement {
     const asked = { ...place, to: this.#members.self.url };
     const answers = await Promise.all(this.#members.live.map((url) => this.#host.take(url, asked)));
     const given = answers.filter((answer) => answer !== null && answer !== 'refused');
-    const snapshots = given.flatMap(({ snapshot }) => snapshot ?? []);
-    const isAdopted = await this.#host.local(place.shard, 'adopt', { ...place, snapshots });
+    const copies = given.flatMap(({ copy }) => copy ?? []);
+    const isAdopted = await this.#host.local(place.shard, 'adopt', { ...place, copies });
     if (isAdopted === false) {
       this.#host.warn(
         `the ephemeral queue ${JSON.stringify(place.queue)} was dropped in a hand-over: --ephemeral-bytes is too low`,
       );
     }
     return isAdopted !== null && given.length === answers.length;
+  }
+
+  /** Applies a change that the leader has made. The next request claims the queue again, and so waits for its declaration. */
+  async change(change: QueueChange): Promise<Changed> {
+    const { kind, shard, queue } = change;
+    const key = keyOf(change);
+    // An earlier claim may be that of a deleted tenant with the same name.
+    this.#claims.delete(key);
+    const number = await this.claim(change);
+    if (number === null || !this.#claims.delete(key)) return 'refused';
+    if (kind === 'configure') return { dropped: null };
+    const clearing = { number, queue, isDeleted: kind === 'delete', leavesTombstone: this.#members.hasAbsent };
+    return { dropped: await this.#host.local(shard, 'clear', clearing) };
   }
 
   /** Another member claims the queue. */
@@ -140,9 +161,9 @@ export class EphemeralPlacement {
     this.#claims.delete(key);
     if (this.#given.size >= claimsMax) this.#given.clear();
     this.#given.set(key, new Set([place.to]));
-    const snapshot = await this.#host.local(place.shard, 'give', place);
-    if (snapshot === null && informed === undefined) this.#given.delete(key);
-    return { snapshot };
+    const copy = await this.#host.local(place.shard, 'give', place);
+    if (copy === null && informed === undefined) this.#given.delete(key);
+    return { copy };
   }
 
   /** Another member holds a queue of this one. The leader is not asked, so that a hand-over works without one. */
@@ -160,22 +181,24 @@ export class EphemeralPlacement {
   /** Offers each queue that belongs elsewhere to its owner. Resolves with true if there was none, and none is on its way here. */
   async sweep(): Promise<boolean> {
     let isClean = this.#claiming.size === 0;
+    const all: (HeldEphemeral & QueuePlace)[] = [];
     for (let shard = 0; shard < this.#host.shards; shard++) {
       const held = await this.#host.local(shard, 'held', null);
       if (held === false) isClean = false;
-      const places = (held || []).values();
-      const offerAll = async (): Promise<void> => {
-        for (const name of places) {
-          const place = { ...name, shard };
-          const owner = this.#members.ownerOf(keyOf(place));
-          if (owner === null && this.#members.hasStandby) isClean = false;
-          if (owner === null || owner.url === this.#members.self.url) continue;
-          isClean = false;
-          await this.#host.offer(owner.url, place);
-        }
-      };
-      await Promise.all(Array.from({ length: transfersMax }, offerAll));
+      for (const name of held || []) all.push({ ...name, shard });
     }
+    // A stopping member has little time, so messages go first.
+    const places = all.sort((a, b) => Number(a.isTombstone) - Number(b.isTombstone)).values();
+    const offerAll = async (): Promise<void> => {
+      for (const place of places) {
+        const owner = this.#members.ownerOf(keyOf(place));
+        if (owner === null && this.#members.hasStandby) isClean = false;
+        if (owner === null || owner.url === this.#members.self.url) continue;
+        isClean = false;
+        await this.#host.offer(owner.url, place);
+      }
+    };
+    await Promise.all(Array.from({ length: transfersMax }, offerAll));
     return isClean;
   }
 }

@@ -64,6 +64,11 @@ export class Members {
     return [...this.#peers.values()].some((peer) => stateOf(peer) === 'standby');
   }
 
+  /** A member has failed without handing over, and may return with its queues. */
+  get hasAbsent(): boolean {
+    return [...this.#peers.values()].some(({ hasFailed, last }) => hasFailed && last.state !== 'gone');
+  }
+
   hasFailed(url: string): boolean {
     return this.#peers.get(url)?.hasFailed === true;
   }

@@ -29,14 +29,14 @@ async function run(seed: number): Promise<void> {
     const held = new Map<string, number[]>();
     const holder = {
       definition: () => definition,
-      held: () => [...held.keys()].map((queue) => ({ tenant: 't', number: 1, queue })),
+      held: () => [...held.keys()].map((queue) => ({ tenant: 't', number: 1, queue, isTombstone: false })),
       give: ({ queue }) => {
         const messages = held.get(queue);
         held.delete(queue);
         return messages ? { messages } : null;
       },
-      adopt: ({ queue, snapshots }) => {
-        for (const { messages } of snapshots) held.set(queue, messages);
+      adopt: ({ queue, copies }) => {
+        for (const { messages } of copies) held.set(queue, messages);
         return true;
       },
     };

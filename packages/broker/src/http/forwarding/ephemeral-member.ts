@@ -7,9 +7,10 @@ import { membersPath } from '../../cluster/transport/peer/peer-headers.ts';
 import { allMembersHave, type EphemeralUse } from '../../engine/mod.ts';
 import { isRefused } from '../../routing/called.ts';
 import {
+  type Changed,
   EphemeralPlacement,
-  keyOf,
   type PlacementHost,
+  type QueueChange,
   type QueuePlace,
   type Taken,
 } from '../../routing/ephemeral-placement.ts';
@@ -31,13 +32,6 @@ const leaveMs = { queues: 10_000, announcement: 1000, retry: 20 } as const;
 
 /** What the tenants use on one member, by shard. */
 type Use = readonly (readonly EphemeralUse[])[];
-
-export interface QueueChange extends QueuePlace {
-  readonly kind: 'configure' | 'reset' | 'delete';
-}
-
-/** `dropped` is null if the queue was not in memory. */
-export type Changed = 'refused' | { readonly dropped: number | null };
 
 export interface HeldRows {
   readonly rows: readonly EphemeralQueueRow[];
@@ -80,10 +74,10 @@ export class EphemeralMember {
     },
     take: async (place: Parameters<EphemeralPlacement['take']>[0]): Promise<Taken> => {
       if (this.isHashing) return this.placement.take(place);
-      return this.#services.router.isOwner(place.shard) ? 'refused' : { snapshot: null };
+      return this.#services.router.isOwner(place.shard) ? 'refused' : { copy: null };
     },
     offer: (place: Parameters<EphemeralPlacement['offer']>[0]) => this.placement.offer(place),
-    change: (change: QueueChange): Promise<Changed> => this.#change(change),
+    change: (change: QueueChange): Promise<Changed> => this.placement.change(change),
     rows: async ({ shard, tenant }: Omit<QueuePlace, 'queue'>): Promise<HeldRows | null> =>
       this.#local(shard, 'rows', tenant),
   };
@@ -201,16 +195,6 @@ export class EphemeralMember {
     this.#ticksToSweep = 0;
     for (const [end, url] of [...this.#calling]) if (this.members.hasFailed(url)) end();
     for (const delivery of [...this.running]) delivery.ownerChanged();
-  }
-
-  async #change(change: QueueChange): Promise<Changed> {
-    const { kind, shard, queue } = change;
-    const key = keyOf(change);
-    const number = await this.placement.claim(change);
-    if (number === null || !this.placement.isClaimed(key)) return 'refused';
-    this.placement.endClaim(key);
-    if (kind === 'configure') return { dropped: null };
-    return { dropped: await this.#local(shard, 'clear', { number, queue, isDeleted: kind === 'delete' }) };
   }
 
   async serve({ name, argument }: ShardCall): Promise<unknown> {

@@ -20,16 +20,18 @@ import { type BrokerState, isListed, type Refusal, type Tenant, TenantNames } fr
 import type {
   Caller,
   EphemeralAckItem,
+  EphemeralClearing,
+  EphemeralCopy,
   EphemeralDefinition,
   EphemeralDelivered,
   EphemeralEngine,
   EphemeralFollowRequest,
   EphemeralName,
   EphemeralPopRequest,
-  EphemeralSnapshot,
   EphemeralUse,
   Follower,
   Following,
+  HeldEphemeral,
   Reply,
   SentPayloads,
 } from '../../engine/mod.ts';
@@ -40,6 +42,7 @@ import { Followers } from './followers.ts';
 import type { EphemeralGroup } from './group.ts';
 import { MessageMemory } from './message-memory.ts';
 import { type EphemeralSettings, optionsInForce } from './options.ts';
+import { Tombstones } from './tombstones.ts';
 import { WaitingPop, WaitingPops } from './waiting-pops.ts';
 
 /** The log with the declarations. It is another one after a failure of the disk. */
@@ -109,6 +112,7 @@ export class EphemeralQueues implements EphemeralEngine {
   readonly #pushed = new Map<number, number>();
   /** Queues that went to other members since the last two tidyings. A late request must not create them again. */
   #given = [new TenantNames<true>(), new TenantNames<true>()] as const;
+  readonly #tombstones = new Tombstones();
   readonly counters: EphemeralCounters = {
     ephemeralPushed: 0,
     ephemeralDelivered: 0,
@@ -707,22 +711,27 @@ export class EphemeralQueues implements EphemeralEngine {
     return { number, declaration: JSON.stringify(state?.ephemeralQueues.get(number, queue)?.options ?? null) };
   }
 
-  held(): (EphemeralName & { readonly tenant: string })[] | false {
+  held(): HeldEphemeral[] | false {
     const tenants = this.#host.state()?.tenants;
-    if (tenants === undefined) return this.#queues.size === 0 ? [] : false;
-    return [...this.#queues.values()]
-      .filter(({ tenant }) => tenants.isOpen(tenant))
-      .map(({ tenant, name }) => ({ tenant: tenants.of(tenant).name, number: tenant, queue: name }));
+    const live = [...this.#queues.values()].map(({ tenant, name }) => ({ number: tenant, queue: name }));
+    const cleared = this.#tombstones.names().filter(({ number, queue }) => !this.#queues.get(number, queue));
+    const names = [...live, ...cleared].map((name, i) => ({ ...name, isTombstone: i >= live.length }));
+    if (tenants === undefined) return names.length === 0 ? [] : false;
+    return names
+      .filter(({ number }) => tenants.isOpen(number))
+      .map((name) => ({ ...name, tenant: tenants.of(name.number).name }));
   }
 
-  give({ number, queue: name }: EphemeralName): EphemeralSnapshot | null {
+  give(given: EphemeralName): EphemeralCopy | null {
+    const { number, queue: name } = given;
     this.#given[0].set(number, name, true);
     this.#tidyLater();
     const queue = this.#queues.get(number, name);
-    if (queue === undefined) return null;
+    const clearedUs = this.#tombstones.take(given);
+    if (queue === undefined) return clearedUs === 0 ? null : { snapshot: null, clearedUs };
     const snapshot = queue.snapshot(this.#nowMs());
     this.#evict(queue);
-    return snapshot;
+    return { snapshot, clearedUs };
   }
 
   #evict(queue: EphemeralQueue): void {
@@ -731,14 +740,16 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#remove(queue);
   }
 
-  adopt(given: EphemeralName & { readonly snapshots: readonly EphemeralSnapshot[] }): boolean {
+  adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean {
     const { number, queue: name } = given;
     this.#elsewhere ??= new Map();
     for (const names of this.#given) names.delete(number, name);
-    for (const snapshot of given.snapshots) {
-      const stamp = Number.parseInt(snapshot.incarnation, 36);
+    const clearedUs = Math.max(this.#tombstones.take(given), ...given.copies.map((copy) => copy.clearedUs));
+    if (clearedUs > 0) this.#keepTombstone(given, clearedUs);
+    for (const snapshot of given.copies.flatMap((copy) => copy.snapshot ?? [])) {
+      const stamp = stampOf(snapshot);
       const own = this.#queues.get(number, name);
-      if (own !== undefined && Number.parseInt(own.incarnation, 36) >= stamp) continue;
+      if (stamp < clearedUs || (own !== undefined && stampOf(own) >= stamp)) continue;
       if (this.#bytes + snapshot.payloads.length > this.#settings.bytesMax * adoptedShare) return false;
       if (own !== undefined) this.#evict(own);
       this.#newestIncarnation = Math.max(this.#newestIncarnation, stamp);
@@ -752,7 +763,19 @@ export class EphemeralQueues implements EphemeralEngine {
     return true;
   }
 
-  clear({ number, queue: name, isDeleted }: EphemeralName & { readonly isDeleted: boolean }): number | null {
+  #keepTombstone(name: EphemeralName, clearedUs: number): void {
+    this.#tombstones.set(name, clearedUs);
+    this.#newestIncarnation = Math.max(this.#newestIncarnation, clearedUs);
+    const own = this.#queues.get(name.number, name.queue);
+    if (own !== undefined && stampOf(own) < clearedUs) this.#evict(own);
+    this.#tidyLater();
+  }
+
+  clear({ number, queue: name, isDeleted, leavesTombstone }: EphemeralClearing): number | null {
+    if (leavesTombstone) {
+      this.#tombstones.set({ number, queue: name }, Number.parseInt(this.#nextIncarnation(), 36));
+      this.#tidyLater();
+    }
     const queue = this.#queues.get(number, name);
     if (queue === undefined) return null;
     const { pending } = queue;
@@ -812,7 +835,8 @@ export class EphemeralQueues implements EphemeralEngine {
       this.#isTidying = false;
       this.#given = [new TenantNames(), this.#given[0]];
       if (this.#host.state() !== null) this.#tidy();
-      if (this.#queues.size > 0 || this.#given[1].size > 0) this.#tidyLater();
+      this.#tombstones.expire(this.#host.clock.nowUs());
+      if (this.#queues.size > 0 || this.#given[1].size > 0 || this.#tombstones.size > 0) this.#tidyLater();
     });
   }
 
@@ -881,6 +905,10 @@ export class EphemeralQueues implements EphemeralEngine {
 }
 
 const noOptions: EphemeralOptions = {};
+
+function stampOf({ incarnation }: { readonly incarnation: string }): number {
+  return Number.parseInt(incarnation, 36);
+}
 
 function refused(code: Refusal['code'], message: string, seconds?: number): Refusal {
   return { ok: false, code, message, ...(seconds === undefined ? {} : { retryAfterSeconds: seconds }) };
