@@ -241,6 +241,18 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     await cluster.mend();
   });
 
+  it('tells an ephemeral long poll at a stopping member that it has taken nothing', async () => {
+    const [broker] = await followers();
+    const path = '/api/v1/ephemeral/pop?queue=idle&wait=true&timeout=300000&autoAck=true';
+    const waiting = broker.client.request('GET', path);
+    const isParked = async () =>
+      (await Promise.all(clients.map((client) => client.metrics()))).some((all) => all['ephemeralParkedPops'] === 1);
+    await eventually(isParked, patienceMs, 'the pop waits');
+    await broker.restart();
+    assert.equal((await waiting).body.code, 'stopping');
+    await cluster.ready();
+  });
+
   it('declares, bounds, lists, resets and deletes an ephemeral queue at any broker', async () => {
     for (const round of [0, 1, 2, 3, 4, 5]) {
       const queue = `é/"${round}`;

@@ -21,6 +21,8 @@ export interface Receiver<Result> extends Pick<Sink<Result>, 'answered' | 'piece
 
 export interface Work<Transport, Result> {
   readonly isWrite: boolean;
+  /** A write that may wait for long, and that has no effect if it is cancelled meanwhile. */
+  readonly isLongPoll?: boolean | undefined;
   /** Fails rather than wait for an owner. */
   readonly failsFast?: boolean | undefined;
   /** The answer comes from the former owner, as that of a hand-over does. */
@@ -70,6 +72,7 @@ export class Delivery<Transport, Result> implements Dependent {
   #mayHaveApplied = false;
   /** Cancelled, or partly streamed: there is no further attempt. */
   #isLast = false;
+  #isStopping = false;
   #isDone = false;
 
   constructor(path: Path<Transport>, work: Work<Transport, Result>, receiver: Receiver<Result>) {
@@ -81,11 +84,14 @@ export class Delivery<Transport, Result> implements Dependent {
   start(): Cancel {
     this.#path.owner?.running.add(this);
     this.#send();
-    return () => {
-      this.#isLast = true;
-      if (this.#attempt === null) this.#refuse(cancelled);
-      else this.#attempt.cancel?.();
-    };
+    return () => this.#cancel(cancelled);
+  }
+
+  /** An attempt under way still reports its outcome: its response may cross the cancellation. */
+  #cancel(refusal: Refusal): void {
+    this.#isLast = true;
+    if (this.#attempt === null) this.#refuse(refusal);
+    else this.#attempt.cancel?.();
   }
 
   #send(): void {
@@ -154,6 +160,7 @@ export class Delivery<Transport, Result> implements Dependent {
     this.#mayHaveApplied ||= isUncertain;
     if (owner === null || this.#isLast) {
       if (isUncertain) this.#unknown(cause);
+      else if (this.#isStopping) this.#refuse(stopping);
       else this.#refuse(failure === 'unknown' ? { ok: false, code: 'retry', message: cause } : ownerMoved);
       return;
     }
@@ -191,10 +198,9 @@ export class Delivery<Transport, Result> implements Dependent {
 
   /** A write is answered soon, whereas a read may wait for long. */
   stop(): void {
-    if (this.#work.isWrite) return;
-    const attempt = this.#attempt;
-    this.#refuse(stopping);
-    attempt?.cancel?.();
+    if (this.#work.isWrite && !this.#work.isLongPoll) return;
+    this.#isStopping = true;
+    this.#cancel(stopping);
   }
 
   #refuse(refusal: Refusal): void {

@@ -123,6 +123,25 @@ describe('a delivery', () => {
     assert.deepEqual([sentTo, results], [['a'], ['retry']]);
   });
 
+  for (const [kind, work] of [
+    ['read', { isWrite: false }],
+    ['long poll that commits on delivery', { isLongPoll: true }],
+  ] as const) {
+    it(`passes on the response to a ${kind} that crosses the shutdown`, (t) => {
+      const { owner, sinks, results } = deliver(t, work);
+      owner.drain();
+      sinks[0].answered('ok');
+      assert.deepEqual(results, ['ok']);
+    });
+
+    it(`ends a ${kind} at the shutdown, once the owner has confirmed the cancellation`, (t) => {
+      const attempt = (_: string, sink: Sink<string>) => () => sink.failed('not executed', '');
+      const { owner, results } = deliver(t, { ...work, attempt });
+      owner.drain();
+      assert.deepEqual(results, ['stopping']);
+    });
+  }
+
   it('makes no attempt after a cancellation', async (t) => {
     const { sinks, cancel, pass, sentTo, results } = deliver(t);
     sinks[0].failed('not executed', '');

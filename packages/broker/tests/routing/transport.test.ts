@@ -148,6 +148,13 @@ function contract(transport: HttpTransport): void {
     assert.equal((await jsonOf(forward(pop))).messages[0].data, 'kept');
   });
 
+  it('ends a cancelled ephemeral pop as "not executed"', async () => {
+    const wait = forward(`/api/v1/ephemeral/pop?queue=${queue}&wait=true&timeout=60000&autoAck=true`);
+    await call('contents', queue);
+    wait.cancel();
+    assert.equal(await wait, 'not executed');
+  });
+
   it('still reports an answer that crosses its cancellation', async () => {
     const sent = forward('/api/v1/push', Buffer.from('{'));
     sent.cancel();

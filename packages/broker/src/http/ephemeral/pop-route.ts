@@ -2,7 +2,7 @@
 
 import { type EphemeralPopped, limits } from '@lanemq/protocol';
 import { writeEphemeralPop } from '../../answers/mod.ts';
-import { defaultGroup } from '../../core/mod.ts';
+import { defaultGroup, type Refusal } from '../../core/mod.ts';
 import type { EphemeralPopRequest } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
@@ -16,6 +16,9 @@ interface ReadPop {
   readonly request: EphemeralPopRequest;
   readonly warnings: readonly string[];
 }
+
+/** This code tells the forwarder that the pop has taken nothing. */
+const withdrawn: Refusal = { ok: false, code: 'owner_moved', message: 'the pop was cancelled: nothing was done' };
 
 /** What was read last: a consumer sends the same query again and again. */
 let last: ReadPop | null = null;
@@ -73,5 +76,10 @@ export function popEphemeral(call: Call): void {
     writeEphemeralPop(writer, request.queue, outcome);
     exchange.answerJson(200, exchange.services.takeAnswer());
   });
-  if (!exchange.answered) exchange.cancelWith(cancel);
+  if (exchange.answered) return;
+  exchange.cancelWith(cancel);
+  call.response.once('cancel', () => {
+    cancel();
+    exchange.refuse(withdrawn);
+  });
 }

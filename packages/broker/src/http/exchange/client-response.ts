@@ -21,6 +21,9 @@ export interface ClientResponse {
   uncork(): void;
   flushHeaders(): void;
   writeContinue(): void;
-  /** `close`: the answer is over, or the client has gone. `finish`: the client has taken the whole answer. */
-  once(event: 'close' | 'finish', listener: () => void): unknown;
+  /**
+   * `close`: the answer is over, or the client has gone. `finish`: the client has taken the whole answer. `cancel`: whoever
+   * forwarded the request withdraws it, and the listener must respond soon.
+   */
+  once(event: 'close' | 'finish' | 'cancel', listener: () => void): unknown;
 }

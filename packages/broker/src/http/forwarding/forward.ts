@@ -90,6 +90,11 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     return transport.forward(to, forwarded, sink);
   }
 
+  /** The owner of an ephemeral queue confirms that a cancelled pop has taken nothing. */
+  get isLongPoll(): boolean {
+    return this.#to.path !== undefined && this.#route.method === 'GET';
+  }
+
   get reaches(): readonly ShardOwner[] | undefined {
     return this.#to === coordinator ? this.#call.services.router.owners : undefined;
   }

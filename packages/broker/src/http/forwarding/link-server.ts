@@ -47,7 +47,7 @@ class Link {
   }
 
   #take({ kind, number, texts }: FrameHead, body: Uint8Array): void {
-    if (kind === frameKind.cancel) this.running.get(number)?.response.destroy();
+    if (kind === frameKind.cancel) this.running.get(number)?.response.cancel();
     if (kind !== frameKind.request) return;
     const [method, target, client, ...fields] = texts;
     const request = new WholeRequest(this.#socket, null, { method, target, fields }, body);

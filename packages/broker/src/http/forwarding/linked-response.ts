@@ -90,6 +90,11 @@ export class LinkedResponse extends EventEmitter implements ClientResponse {
     this.socket.whenTaken(() => this.emit('finish'));
   }
 
+  /** The sender withdraws the request. Without a listener that responds, its outcome stays unknown. */
+  cancel(): void {
+    if (this.#isSent || !this.emit('cancel')) this.destroy();
+  }
+
   /** The client has gone, or a fault left it without an answer. */
   destroy(): void {
     if (this.destroyed) return;

@@ -81,6 +81,6 @@ export class LocalTransport implements HttpTransport {
       else sink.answered(result);
     });
     runWhole(front ?? this.#backend, request, response);
-    return () => response.destroy();
+    return () => response.cancel();
   }
 }

@@ -70,6 +70,8 @@ class Relay extends BodyExchange {
       if (!this.answered) respond(this, response);
     };
     const cancel = new Forward(call, this.#route, this.#to, options).send({ answered: finish, refused: finish });
+    // The shard's thread may have delivered ephemeral messages already.
+    if (this.#to.path !== undefined) this.response.once('cancel', cancel);
     const abandon = (): void => {
       this.answered = true;
       cancel();
