@@ -25,6 +25,8 @@ import { callThread } from './thread-calls.ts';
 const tickMs = 500;
 /** A member that does not replicate for so long hands its queues over. */
 const stalledTicksMax = 20;
+/** Time in which a leader that wakes from a pause finds out that it was replaced. */
+const wakingTicks = 4;
 /** Queues also end up on the wrong member without a change of membership, by a request that was under way. */
 const sweepEveryTicks = 20;
 /** Longest time that a stopping broker spends on its queues, and on each announcement. */
@@ -58,6 +60,7 @@ export class EphemeralMember {
   #timer: NodeJS.Timeout | undefined;
   #tickedMs = 0;
   #stalledTicks = stalledTicksMax;
+  #ticksToWake = 0;
   #ticksToSweep = 0;
   #isSweeping = false;
   #isLeaving = false;
@@ -135,6 +138,7 @@ export class EphemeralMember {
     const { members } = this;
     this.noticePause();
     this.#stalledTicks++;
+    this.#ticksToWake--;
     this.#refresh();
     members.tick();
     if (!this.#isHashing) return;
@@ -166,14 +170,24 @@ export class EphemeralMember {
     if (!isClean) this.#ticksToSweep = 0;
   }
 
-  /** After a pause of this process, the others may have replaced its queues. */
+  /**
+   * After a pause of this process, the others may have replaced its queues. After a long one it joins like a new member,
+   * because a replaced leader can serve none until it has reopened its data directory.
+   */
   noticePause(): void {
     const nowMs = this.#services.time.nowMs();
-    if (nowMs - this.#tickedMs > 2 * tickMs) this.placement.endClaims();
+    const pauseMs = nowMs - this.#tickedMs;
     this.#tickedMs = nowMs;
+    if (pauseMs <= 2 * tickMs) return;
+    this.placement.endClaims();
+    if (pauseMs <= this.#cluster.options.leaseMs || this.members.state !== 'ready') return;
+    this.#stalledTicks = stalledTicksMax;
+    this.#ticksToWake = wakingTicks;
+    this.#refresh();
   }
 
   #isFit(): boolean {
+    if (this.#ticksToWake > 0) return false;
     const replicates = this.#cluster.owners.every(({ view }) => view.facts().replication === 'ok');
     const isReady = this.members.state === 'ready';
     if (replicates && (isReady || this.#services.health().report.state === 'healthy')) this.#stalledTicks = 0;
@@ -199,6 +213,7 @@ export class EphemeralMember {
 
   async serve({ name, argument }: ShardCall): Promise<unknown> {
     if (!Object.hasOwn(this.calls, name)) throw new Error(`unknown call ${JSON.stringify(name)}`);
+    this.noticePause();
     return this.calls[name as keyof Calls](argument as never);
   }
 

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { it, type TestContext } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { features } from '../../../src/engine/mod.ts';
+import { EphemeralMember } from '../../../src/http/forwarding/ephemeral-member.ts';
+import type { Heartbeat } from '../../../src/routing/members.ts';
+
+const leaseMs = 3000;
+const tickMs = 500;
+
+/** A ready member with one shard. Its only peer sends heartbeats, and responds to none. */
+async function startMember(t: TestContext) {
+  t.mock.timers.enable({ apis: ['setInterval'] });
+  const facts = { epoch: 1, replication: 'ok', features, knowsMembers: true };
+  const view = { self: { node: 'x', url: 'x' }, nodes: () => [facts], facts: () => facts };
+  const clock = { ms: 60_000 };
+  const services = {
+    time: { nowMs: () => clock.ms, after: () => undefined },
+    health: () => ({ report: { state: 'healthy' } }),
+    router: { transports: [{ call: (_context, _call, sink) => sink.answered({ result: [] }) }] },
+    options: { log: () => undefined },
+    tellSeldom: assert.fail,
+  };
+  const cluster = { options: { view, leaseMs }, owners: [{ shard: 0, view }] };
+  const member = new EphemeralMember(services as never, cluster as never, { send: () => undefined } as never);
+  const from = { node: 'y', url: 'y', run: 1, number: 1, state: 'ready' };
+  const announced = async (): Promise<string> =>
+    ((await member.serve({ name: 'heartbeat', argument: { from, use: null } })) as Heartbeat).state;
+  const tick = async (): Promise<string> => {
+    clock.ms += tickMs;
+    t.mock.timers.tick(tickMs);
+    await setImmediate();
+    return announced();
+  };
+  member.start();
+  assert.equal(await tick(), 'ready');
+  return { facts, clock, announced, tick };
+}
+
+it('takes no queues after a long pause until it replicates again', async (t) => {
+  const { facts, clock, announced, tick } = await startMember(t);
+  clock.ms += 2 * leaseMs;
+  // It has yet to find out that it is no longer the leader.
+  assert.deepEqual([await announced(), await tick()], ['standby', 'standby']);
+  facts.replication = 'stalled';
+  for (let i = 0; i < 10; i++) assert.equal(await tick(), 'standby');
+  facts.replication = 'ok';
+  assert.equal(await tick(), 'ready');
+});
+
+it('keeps its queues through a pause that is shorter than the lease', async (t) => {
+  const { clock, announced, tick } = await startMember(t);
+  clock.ms += leaseMs / 2;
+  assert.deepEqual([await announced(), await tick()], ['ready', 'ready']);
+});
