@@ -6,6 +6,7 @@
  * A claim lasts until the membership changes. It is also the only way for a queue to move: a member that holds a queue
  * of another one asks that member to claim it.
  */
+import { counted } from '@lanemq/protocol';
 import type {
   EphemeralCopy,
   EphemeralDefinition,
@@ -37,6 +38,7 @@ export interface PlacementHost {
   /** Calls `take` or `offer` of another member. Null = no answer. */
   take(url: string, place: Numbered & { readonly to: string }): Promise<Taken | null>;
   offer(url: string, place: Numbered): Promise<boolean | null>;
+  info(text: string): void;
   warn(text: string): void;
 }
 
@@ -69,6 +71,8 @@ export class EphemeralPlacement {
   readonly #given = new Map<string, Set<string>>();
   /** Rises whenever all claims end. */
   #round = 0;
+  /** Queues that were handed over since the last log line. */
+  #handedOver = 0;
 
   constructor(members: Members, host: PlacementHost) {
     this.#members = members;
@@ -163,6 +167,7 @@ export class EphemeralPlacement {
     this.#given.set(key, new Set([place.to]));
     const copy = await this.#host.local(place.shard, 'give', place);
     if (copy === null && informed === undefined) this.#given.delete(key);
+    if (copy?.snapshot) this.#handedOver++;
     return { copy };
   }
 
@@ -199,6 +204,10 @@ export class EphemeralPlacement {
       }
     };
     await Promise.all(Array.from({ length: transfersMax }, offerAll));
+    if (isClean && this.#handedOver > 0) {
+      this.#host.info(`handed ${counted(this.#handedOver, 'ephemeral queue')} over to other members`);
+      this.#handedOver = 0;
+    }
     return isClean;
   }
 }

@@ -26,13 +26,14 @@ export class Members {
   readonly self: ClusterNode;
   readonly #run: number;
   readonly #silentTicksMax: number;
-  readonly #changed: () => void;
+  readonly #changed: (failed?: ClusterNode) => void;
   readonly #peers = new Map<string, Peer>();
   #ready: readonly { readonly node: ClusterNode; readonly seed: number }[] = [];
   #state: MemberState = 'standby';
   #number = 0;
 
-  constructor(self: ClusterNode, run: number, silentTicksMax: number, changed: () => void) {
+  /** @param changed gets the member that has failed without handing over, if that is the change */
+  constructor(self: ClusterNode, run: number, silentTicksMax: number, changed: (failed?: ClusterNode) => void) {
     this.self = self;
     this.#run = run;
     this.#silentTicksMax = silentTicksMax;
@@ -104,7 +105,7 @@ export class Members {
     const peer = this.#peers.get(url);
     if (peer === undefined || peer.hasFailed) return;
     peer.hasFailed = true;
-    this.#update();
+    this.#update(peer.last.state === 'ready' || peer.last.state === 'leaving' ? peer.last : undefined);
   }
 
   /** @param listed the other members that the leader knows of */
@@ -127,12 +128,12 @@ export class Members {
     }
   }
 
-  #update(): void {
+  #update(failed?: ClusterNode): void {
     const others = [...this.#peers.values()].filter((peer) => stateOf(peer) === 'ready').map(({ last }) => last);
     this.#ready = [...others, ...(this.#state === 'ready' ? [this.self] : [])]
       .sort((a, b) => (a.url < b.url ? -1 : 1))
       .map((node) => ({ node, seed: hashOf(node.url) }));
-    this.#changed();
+    this.#changed(failed);
   }
 }
 

@@ -16,6 +16,7 @@ function startCluster() {
   const state = { tenants, switches: {}, ephemeralQueues: new TenantNames() };
   const time = { us: 1 };
   const clock = { nowUs: () => ++time.us, elapsedUs: () => 0 };
+  const logged: string[] = [];
   const timers: (() => void)[] = [];
   const scheduler = { after: (_, task) => timers.push(task) };
   const all = ['x', 'y', 'z'].map((url) => {
@@ -28,6 +29,7 @@ function startCluster() {
       definition: async (name) => queues.definition(name),
       take: (other, taken) => at(other).take(taken),
       offer: (other, offered) => at(other).offer(offered),
+      info: (text) => logged.push(text),
       warn: assert.fail,
     });
     return { url, queues, members, placement };
@@ -63,7 +65,7 @@ function startCluster() {
     time.us += seconds * 1_000_000;
     for (const task of timers.splice(0)) task();
   };
-  return { tenant, owner: ownerFor(all[0]), announce, push, depth, fail, pass };
+  return { logged, tenant, owner: ownerFor(all[0]), announce, push, depth, fail, pass };
 }
 
 for (const kind of ['reset', 'delete'] as const) {
@@ -99,6 +101,14 @@ it('hands a tombstone over when the substitute stops', async () => {
   assert.deepEqual(substitute.queues.held(), []);
   announce(owner, 'ready');
   assert.equal(await depth(owner), null);
+});
+
+it('logs one line for a hand-over', async () => {
+  const { logged, owner, announce, push } = startCluster();
+  await push(owner);
+  announce(owner, 'leaving');
+  for (let i = 0; i < 3; i++) await owner.placement.sweep();
+  assert.deepEqual(logged, ['handed 1 ephemeral queue over to other members']);
 });
 
 it('leaves a tombstone only while a member has failed, and for an hour', async () => {

@@ -48,6 +48,7 @@ async function run(seed: number): Promise<void> {
       definition: () => remote(() => definition),
       take: (url, place) => remote(() => at(url).take(place)),
       offer: (url, place) => remote(() => at(url).offer(place)),
+      info: () => undefined,
       warn: assert.fail,
     });
     members.list(nodes.filter((node) => node !== self));

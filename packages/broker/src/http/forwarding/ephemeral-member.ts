@@ -4,7 +4,7 @@ import type { EphemeralQueueRow } from '@lanemq/protocol';
 import { callType, decodeCall, encodeCall } from '../../cluster/transport/peer/call-encoding.ts';
 import type { PeerClient } from '../../cluster/transport/peer/peer-client.ts';
 import { membersPath } from '../../cluster/transport/peer/peer-headers.ts';
-import { allMembersHave, type EphemeralUse } from '../../engine/mod.ts';
+import { allMembersHave, type ClusterNode, type EphemeralUse } from '../../engine/mod.ts';
 import { isRefused } from '../../routing/called.ts';
 import {
   type Changed,
@@ -90,7 +90,7 @@ export class EphemeralMember {
     this.#services = services;
     this.#cluster = cluster;
     this.#client = client;
-    this.members = new Members(view.self, Math.random(), leaseMs / tickMs, () => this.#membersChanged());
+    this.members = new Members(view.self, Math.random(), leaseMs / tickMs, (failed) => this.#membersChanged(failed));
     this.placement = new EphemeralPlacement(this.members, {
       shards: cluster.owners.length,
       local: this.#local,
@@ -100,6 +100,7 @@ export class EphemeralMember {
       },
       take: (url, place) => this.ask(url, 'take', place),
       offer: (url, place) => this.ask(url, 'offer', place),
+      info: (text) => services.options.log({ level: 'info', text }),
       warn: (text) => services.tellSeldom('ephemeral hand-over', text),
     });
   }
@@ -204,7 +205,11 @@ export class EphemeralMember {
     if (answer !== null) this.members.hear(answer);
   }
 
-  #membersChanged(): void {
+  #membersChanged(failed?: ClusterNode): void {
+    if (failed !== undefined) {
+      const text = `${failed.node} is not responding: its ephemeral queues start empty if they are used before it returns`;
+      this.#services.options.log({ level: 'warn', text });
+    }
     this.placement.endClaims();
     this.#ticksToSweep = 0;
     for (const [end, url] of [...this.#calling]) if (this.members.hasFailed(url)) end();

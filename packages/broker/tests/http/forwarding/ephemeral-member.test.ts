@@ -14,11 +14,12 @@ async function startMember(t: TestContext) {
   const facts = { epoch: 1, replication: 'ok', features, knowsMembers: true };
   const view = { self: { node: 'x', url: 'x' }, nodes: () => [facts], facts: () => facts };
   const clock = { ms: 60_000 };
+  const logged: string[] = [];
   const services = {
     time: { nowMs: () => clock.ms, after: () => undefined },
     health: () => ({ report: { state: 'healthy' } }),
     router: { transports: [{ call: (_context, _call, sink) => sink.answered({ result: [] }) }] },
-    options: { log: () => undefined },
+    options: { log: ({ text }) => logged.push(text) },
     tellSeldom: assert.fail,
   };
   const cluster = { options: { view, leaseMs }, owners: [{ shard: 0, view }] };
@@ -34,7 +35,7 @@ async function startMember(t: TestContext) {
   };
   member.start();
   assert.equal(await tick(), 'ready');
-  return { facts, clock, announced, tick };
+  return { member, logged, facts, clock, announced, tick };
 }
 
 it('takes no queues after a long pause until it replicates again', async (t) => {
@@ -46,6 +47,15 @@ it('takes no queues after a long pause until it replicates again', async (t) => 
   for (let i = 0; i < 10; i++) assert.equal(await tick(), 'standby');
   facts.replication = 'ok';
   assert.equal(await tick(), 'ready');
+});
+
+it('logs the failure of a member, unless it has stopped cleanly', async (t) => {
+  const { member, logged } = await startMember(t);
+  member.members.hear({ node: 'z', url: 'z', run: 1, number: 1, state: 'gone' });
+  for (const url of ['y', 'y', 'z']) member.members.fail(url);
+  assert.deepEqual(logged, [
+    'y is not responding: its ephemeral queues start empty if they are used before it returns',
+  ]);
 });
 
 it('keeps its queues through a pause that is shorter than the lease', async (t) => {
