@@ -13,6 +13,7 @@ import {
 import { type FlagFacts, flagsHelp, type OperandFacts, operandsText, readFlags, usage } from './arguments.ts';
 import { callCommand } from './call.ts';
 import type { Command, Invocation } from './command.ts';
+import { memberConcerns } from './commands/status.ts';
 import { type ExitCode, exitCode, failureText } from './terminal.ts';
 import { Given, UsageError } from './values.ts';
 
@@ -122,7 +123,8 @@ const showMembers = callCommand({
   details:
     'Works against any member. Exits with 1 if there is no leader, or a member is unreachable and was not removed.',
   run: async ({ client, printer }) => {
-    const { clusterId, leaderId, members, shards, term } = await client.admin.getClusterMembers();
+    const cluster = await client.admin.getClusterMembers();
+    const { clusterId, leaderId, members, shards, term } = cluster;
     if (clusterId === null) {
       printer.result(members[0] ?? {}, 'this broker is standalone');
       return exitCode.done;
@@ -131,8 +133,6 @@ const showMembers = callCommand({
     const rows: readonly ShownMember[] = all.flatMap((each) =>
       shards === undefined ? each.members : each.members.map((member) => ({ shard: each.shard, ...member })),
     );
-    const removed = members.filter(({ mayLead }) => !mayLead).map(({ nodeId }) => nodeId);
-    const missing = rows.filter((row) => (!row.reachable || row.error !== null) && !removed.includes(row.nodeId));
     if (printer.isForPeople) {
       for (const each of all) {
         const what = shards === undefined ? clusterId : `shard ${each.shard} of ${clusterId}`;
@@ -152,7 +152,8 @@ const showMembers = callCommand({
       URL: (row) => row.httpAddr,
       PROBLEM: (row) => row.error ?? '',
     });
-    return all.some((each) => each.leaderId === null) || missing.length > 0 ? exitCode.failed : exitCode.done;
+    const isHealthy = all.every((each) => each.leaderId !== null) && memberConcerns(cluster).length === 0;
+    return isHealthy ? exitCode.done : exitCode.failed;
   },
 });
 

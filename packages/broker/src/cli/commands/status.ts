@@ -57,7 +57,7 @@ function ofTenant(row: TenantRow): Concern[] {
 }
 
 /** One alert per member, however many shards report it. A removed member is expected to stop. */
-function ofMembers({ clusterId, members, shards = [] }: ClusterMembers): Concern[] {
+export function memberConcerns({ clusterId, members, shards = [] }: ClusterMembers): Concern[] {
   if (clusterId === null) return [];
   const rows = [...members, ...shards.flatMap((shard) => shard.members)];
   const problems = new Map<string, string>();
@@ -129,7 +129,7 @@ export const status = callCommand({
     const concerns = [
       ...shardConcerns,
       ...tierConcerns,
-      ...(cluster === null ? [] : ofMembers(cluster)),
+      ...(cluster === null ? [] : memberConcerns(cluster)),
       ...queues.flatMap(ofQueue),
       ...groups.flatMap(ofGroup),
       ...tenantConcerns,
