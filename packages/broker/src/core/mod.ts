@@ -53,6 +53,7 @@ export {
   timerRetryUs,
 } from './decisions/fire-timers.ts';
 export { decideGiveUp } from './decisions/give-up.ts';
+export { type GroupStart, groupStart } from './decisions/group-start.ts';
 export {
   type AfterReplay,
   decideDeleteGroup,
@@ -64,7 +65,6 @@ export {
   decideTryNow,
   ensureSubscription,
   foreseeSeek,
-  type GroupStart,
   positionOf,
   type SeekTarget,
 } from './decisions/groups.ts';

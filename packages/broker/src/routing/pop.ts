@@ -216,8 +216,9 @@ export function registerGroup(
   const width = queues.get(queue);
   if (!width || introduced.has(key)) return null;
   const context = map.contextOf(tenant);
+  const start = startOf();
   const introduce = async (shard: number): Promise<object | null> => {
-    const call = router.call(shard, 'introduce', { queue, group, start: startOf() }, context);
+    const call = router.call(shard, 'introduce', { queue, group, start }, context);
     return router.isDown(shard) ? null : await call;
   };
   const register = async (): Promise<Refusal | null> => {

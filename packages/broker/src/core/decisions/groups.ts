@@ -2,11 +2,13 @@
  * Operators' changes to groups: seek, replay, delete. Each decision is about one partition or one subscription;
  * changes to many of them are made in slices (features/groups/group-changes.ts).
  */
+
 import { CursorRecord, type DeadLetterRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
-import { defaultGroup, type Queue, type Subscription } from '../state/queue.ts';
+import type { Queue, Subscription } from '../state/queue.ts';
 import { type DecisionContext, idLookup } from './decision.ts';
+import { type GroupStart, resolveStart } from './group-start.ts';
 import { forgetHead } from './retry-policy.ts';
 
 /** New position of a group in a partition. Positions outside of the partition are moved to its start or end. */
@@ -258,12 +260,6 @@ export function decideGiveBack(
 
 const noCursor: Readonly<CursorRecord> = new CursorRecord();
 
-export interface GroupStart {
-  readonly mode: Subscription['mode'];
-  /** Default: now. */
-  readonly sinceUs?: number;
-}
-
 /**
  * The group on the queue. A new group is added without a registration, so its first pop still chooses where it starts.
  * Until then the group starts at `start`, and queue mode with all messages.
@@ -277,13 +273,11 @@ export function ensureSubscription(
   const existing = queue.subscription(group);
   if (existing !== undefined) return existing;
   const { state, journal, nowUs } = context;
-  const mode = group === defaultGroup ? 'all' : start.mode;
   journal.subscription({
     number: state.nextSubscriptionNumber,
     queueNumber: queue.number,
     group,
-    mode,
-    sinceUs: mode === 'all' ? 0 : (start.sinceUs ?? nowUs),
+    ...resolveStart(group, start, nowUs),
     conflation: false,
     registered: false,
     createdAtUs: nowUs,

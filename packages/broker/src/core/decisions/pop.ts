@@ -5,6 +5,7 @@
  * to `loading` and returned in `missing`: no other pop gets the row until its block was read and the row given back.
  * Other claimed records are answered at once; only a pop that claimed nothing waits for the disk.
  */
+
 import { limits } from '@lanemq/protocol';
 import type { Conditions } from '../links/link-records.ts';
 import { ensureFilter } from '../links/routes.ts';
@@ -17,9 +18,10 @@ import { mayCrashWorker } from '../readiness/suspects.ts';
 import { CursorRecord, type SubscriptionMode } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
-import { defaultGroup, type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
+import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
 import { type BlockView, type DecisionContext, ensureQueue, findQueue, idLookup, nameRefusal } from './decision.ts';
 import { fileRecord, passGivenUp } from './give-up.ts';
+import { groupStart, resolveStart } from './group-start.ts';
 import type { DeliveredPiece, DeliveredRun, GivenUp, PopNotes, PopOutcome, Refusal } from './outcomes.ts';
 import { tooManyRefusal } from './quota.ts';
 import { isGone } from './retention.ts';
@@ -407,12 +409,7 @@ function subscribe(context: DecisionContext, queue: Queue, command: PopCommand, 
 }
 
 function requestedStart(command: PopCommand): { mode: SubscriptionMode; sinceUs: number } {
-  if (command.group === defaultGroup) return { mode: 'all', sinceUs: 0 };
-  if (typeof command.subscriptionFrom === 'number') return { mode: 'timestamp', sinceUs: command.subscriptionFrom };
-  if (command.subscriptionFrom === 'now' || command.subscriptionMode === 'new') {
-    return { mode: 'new', sinceUs: command.arrivedUs };
-  }
-  return { mode: 'all', sinceUs: 0 };
+  return resolveStart(command.group, groupStart(command), command.arrivedUs);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The targets of pops, and the HTTP side of routing/pop.ts. */
 
 import { limits } from '@lanemq/protocol';
-import { defaultGroup, type GroupStart, labelKey } from '../../core/mod.ts';
+import { defaultGroup, type GroupStart, groupStart, labelKey } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
@@ -42,9 +42,7 @@ function readQuery(query: string): PopQuery | null {
 }
 
 function startOf({ query, services }: Call): GroupStart {
-  const start = readStart(new QueryParameters(query), services.options.defaultSubscriptionMode, services.times);
-  if (typeof start.subscriptionFrom === 'number') return { mode: 'timestamp', sinceUs: start.subscriptionFrom };
-  return { mode: start.subscriptionFrom === 'now' ? 'new' : start.subscriptionMode };
+  return groupStart(readStart(new QueryParameters(query), services.options.defaultSubscriptionMode, services.times));
 }
 
 export function poppedPartition(spread: SpreadRequest): Way {
