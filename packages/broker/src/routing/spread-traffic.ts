@@ -120,8 +120,8 @@ export class SpreadTraffic implements Traffic {
     return async (items, refusal) => {
       if (!refusal.isStale) return refusal;
       const isNewer = await refreshMap(this.#routing, tenant, epoch, refusal.changingQueue);
-      // The map may have dropped the tenant, and then has another object for it.
-      return isNewer && tenant.epoch > epoch ? route(items) : { ...refusal, isStale: false };
+      // If the tenant was deleted meanwhile, the map has dropped this object and no longer updates it.
+      return isNewer && this.#map.find(tenant.number) === tenant ? route(items) : { ...refusal, isStale: false };
     };
   }
 

@@ -2,13 +2,21 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ErrorCode } from '@lanemq/protocol';
 import { scanPushBody } from '../../src/codec/mod.ts';
-import { newOutcome, type PushItems, type Refusal } from '../../src/core/mod.ts';
+import { newOutcome, type PushItems, type Refusal, stalePlacement } from '../../src/core/mod.ts';
 import { defaultCaller } from '../../src/engine/mod.ts';
 import type { Routing } from '../../src/routing/router.ts';
 import { ShardMap } from '../../src/routing/shard-map.ts';
 import { SpreadTraffic } from '../../src/routing/spread-traffic.ts';
 
 const home = { name: 'default', number: defaultCaller.tenant, home: 0 };
+
+function pushThrough(routing: object): Promise<Refusal | null> {
+  const items = Array.from({ length: 30 }, (_, i) => ({ queue: 'q', partition: `p${i}`, payload: i }));
+  const scanned = scanPushBody(Buffer.from(JSON.stringify({ items })));
+  assert.ok(scanned.ok);
+  const traffic = new SpreadTraffic(routing as Routing);
+  return new Promise((send) => traffic.push(scanned.items, { caller: defaultCaller, encode: () => undefined, send }));
+}
 
 /** Pushes to three shards, which refuse with these codes or store (null). */
 function push(codes: readonly (ErrorCode | null)[]): Promise<Refusal | null> {
@@ -17,11 +25,7 @@ function push(codes: readonly (ErrorCode | null)[]): Promise<Refusal | null> {
   const call = async (shard: number, _name: string, { count }: PushItems) => {
     return codes[shard] === null ? { ...newOutcome(count), count } : { ok: false, code: codes[shard], message: 'no' };
   };
-  const items = Array.from({ length: 30 }, (_, i) => ({ queue: 'q', partition: `p${i}`, payload: i }));
-  const scanned = scanPushBody(Buffer.from(JSON.stringify({ items })));
-  assert.ok(scanned.ok);
-  const traffic = new SpreadTraffic({ map, router: { call, isLocal: () => false } } as unknown as Routing);
-  return new Promise((send) => traffic.push(scanned.items, { caller: defaultCaller, encode: () => undefined, send }));
+  return pushThrough({ map, router: { call, isLocal: () => false } });
 }
 
 describe('a push to several shards', () => {
@@ -47,5 +51,24 @@ describe('a push to several shards', () => {
       const refusal = await push([other, 'outcome_unknown', other]);
       assert.deepEqual([refusal?.code, refusal?.partial], ['outcome_unknown', undefined]);
     }
+  });
+
+  it('is not routed by the queues of a tenant that was deleted and created again meanwhile', async () => {
+    const map = new ShardMap(3);
+    const placed = (epoch: number, queue: string) =>
+      ({ ...home, epoch, queues: [{ queue, width: 3, state: 'active' }] }) as const;
+    map.update(placed(1, 'old'));
+    const epochs: number[] = [];
+    const call = async (_shard: number, name: string, _input: unknown, context: { epoch: number }) => {
+      if (name === 'placements') {
+        map.update(placed(2, 'old'));
+        map.forget(home.number);
+        return placed(3, 'q');
+      }
+      epochs.push(context.epoch);
+      return context.epoch < 3 ? stalePlacement : { ok: false, code: 'other_shard', message: 'no' };
+    };
+    const refusal = await pushThrough({ map, router: { call, isLocal: () => false } });
+    assert.deepEqual([refusal?.code, epochs], ['retry', [1]]);
   });
 });

@@ -151,19 +151,22 @@ export class PartitionsWorld {
     const cursor = lane.of(consumer);
     const rate = consumer.queue === 'q' ? (lane.rate ?? this.#queueRate) : 0;
     const freeMs = rate === 0 ? 0 : cursor.deliveredMs + 1000 / rate;
-    const waitMs = Math.max(cursor.heldUntilMs, freeMs) - machine.scheduler.nowMs;
-    if (Math.abs(waitMs) < marginMs && Math.max(cursor.heldUntilMs, freeMs) > 0) return;
-    while (waitMs <= 0 && cursor.head?.cancelled) cursor.pass(cursor.head);
-    const { head } = cursor;
-    if (waitMs > 0 && head) this.counts[freeMs > cursor.heldUntilMs ? 'throttled' : 'held']++;
+    const untilMs = Math.max(cursor.heldUntilMs, freeMs);
+    const waitMs = untilMs - machine.scheduler.nowMs;
+    if (Math.abs(waitMs) < marginMs && untilMs > 0) return;
     this.events.push(`${machine.scheduler.nowMs} pop ${consumer.queue}/${consumer.group} ${name}, wait ${waitMs}`);
     const popped = await machine.pop(`${consumer.queue}/partition/${name}`, {
       consumerGroup: consumer.group,
       batch: '1',
     });
+    // The channel between two shards can stall, so the wait may end while the pop is under way.
+    const isFree = waitMs <= 0 || (popped.length > 0 && machine.scheduler.nowMs >= untilMs);
+    while (isFree && cursor.head?.cancelled) cursor.pass(cursor.head);
+    const { head } = cursor;
+    if (!isFree && head) this.counts[freeMs > cursor.heldUntilMs ? 'throttled' : 'held']++;
     assert.deepEqual(
       popped.map(({ transactionId, data }) => [transactionId, data.n]),
-      waitMs > 0 || !head ? [] : [[head.id, head.n]],
+      isFree && head ? [[head.id, head.n]] : [],
     );
     if (popped.length === 0 || !head) return;
     this.counts.delivered++;
