@@ -67,9 +67,10 @@ function depthOf(json: string): number {
   return deepest;
 }
 
-export function ackText<Item extends OutgoingAck>({ resultText, ...item }: Item): string {
-  const text = JSON.stringify(item);
-  return resultText === undefined ? text : `${text.slice(0, -1)},"result":${resultText}}`;
+export function ackText<Item extends OutgoingAck>(ack: Item): string {
+  if (ack.resultText === undefined) return JSON.stringify(ack);
+  const { resultText, ...item } = ack;
+  return `${JSON.stringify(item).slice(0, -1)},"result":${resultText}}`;
 }
 
 /** Logs the results of successful acks that the broker has not stored. `rows` has one per item. */
