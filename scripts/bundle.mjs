@@ -56,6 +56,14 @@ const restoreClasses = (code) =>
     text.replace(new RegExp(`\\b_${name}\\b`, 'g'), name),
   );
 
+/**
+ * esbuild leaves characters such as µ in comments. One of them makes V8 keep a whole file at two bytes per character, and
+ * parse it more slowly.
+ * @type {(code: string) => string}
+ */
+const toAscii = (code) =>
+  code.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
 for (const [name, entryPoints] of Object.entries(entries)) {
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));
   const outdir = join(dist, 'bundle');
@@ -82,7 +90,7 @@ for (const [name, entryPoints] of Object.entries(entries)) {
     const isMap = path.endsWith('.map');
     writeFileSync(
       path,
-      isMap ? lineMap(text, texts.get(path.slice(0, -4))) : await restoreConstants(restoreClasses(text)),
+      isMap ? lineMap(text, texts.get(path.slice(0, -4))) : toAscii(await restoreConstants(restoreClasses(text))),
     );
   }
 }

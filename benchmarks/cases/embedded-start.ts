@@ -7,7 +7,7 @@ import type { BenchCase } from './case.ts';
 
 type Results = Record<string, number>;
 
-const rounds = 9;
+const rounds = 31;
 const checkout = fileURLToPath(new URL('../../../', import.meta.url));
 
 /** The probe is given as a string, so that its imports resolve in the checkout that is measured. */
