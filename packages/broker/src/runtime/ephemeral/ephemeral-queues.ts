@@ -773,7 +773,7 @@ export class EphemeralQueues implements EphemeralEngine {
 
   clear({ number, queue: name, isDeleted, leavesTombstone }: EphemeralClearing): number | null {
     if (leavesTombstone) {
-      this.#tombstones.set({ number, queue: name }, Number.parseInt(this.#nextIncarnation(), 36));
+      this.#tombstones.set({ number, queue: name }, stampOf({ incarnation: this.#nextIncarnation() }));
       this.#tidyLater();
     }
     const queue = this.#queues.get(number, name);
