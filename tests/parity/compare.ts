@@ -1,5 +1,5 @@
 /** Sends the scenario to the released broker and to this build in lockstep, and lists how their responses differ. */
-import { passed } from '../e2e/clock.ts';
+import { passed, until } from '../e2e/clock.ts';
 import { routes } from '../fuzz/broker-modules.ts';
 import { type Step, scenario, type Variables } from '../fuzz/scenario.ts';
 import { type Correction, corrections } from './corrections.ts';
@@ -44,6 +44,12 @@ function routeOf({ line }: Step): string | undefined {
     .find((route) => new RegExp(`^${route.replace('**', '.+').replaceAll('*', '[^/?]+')}(\\?|$)`).test(line));
 }
 
+/** A redrive that still runs would race with the requests that follow, such as the one that cancels it. */
+async function redrivesEnded(port: number, start: Request): Promise<void> {
+  const list = { ...start, method: 'GET', body: undefined };
+  await until(async () => !(await send(port, list)).text.includes('"state":"running"'), 'the end of the redrives');
+}
+
 /** Resolves with one text per request that differs, per valid step that is refused, and per route without a step. */
 export async function compare({
   ports,
@@ -69,6 +75,9 @@ export async function compare({
     const isRead = method === 'GET' && !/\/pop(\/queue|\?)/.test(target);
     for (let retries = isRead ? (findings.length === 0 ? 200 : 2) : 0; ; retries--) {
       const responses = await Promise.all(ports.map((port, side) => send(port, requests[side])));
+      if (step.line === 'POST /api/v1/dlq/redrive' && responses.some(({ status }) => status < 300)) {
+        await Promise.all(ports.map((port, side) => redrivesEnded(port, requests[side])));
+      }
       const [was, now] = responses.map((response) => mask(target, response, ignoresOrder));
       const found = [...differences(was, now)].filter((text) => !accepted.some((pattern) => pattern?.test(text)));
       if (found.length === 0) return responses;
