@@ -1,6 +1,6 @@
 /** Plants markers, deletes their partition, and searches every file and object once the metric says that they are erased. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { inflateRawSync } from 'node:zlib';
@@ -32,26 +32,24 @@ function markersIn(bytes: Buffer): string[] {
   return parts.filter((part) => contents.some((content) => content.includes(`secret-${part}`)));
 }
 
-/** Files that disappear during the search are skipped. */
-function search(folders: readonly string[], bucket: S3Mock | null): string[] {
+/** Asynchronous, because the bucket responds from this process. Files that disappear during the search are skipped. */
+async function search(folders: readonly string[], bucket: S3Mock | null): Promise<string[]> {
   const found = (bucket?.versions.all ?? []).flatMap(({ key, bytes }) =>
     (bytes ? markersIn(bytes) : []).map((part) => `${part} ${key}`),
   );
-  const visit = (path: string): void => {
+  const visit = async (path: string): Promise<void> => {
     try {
-      for (const entry of readdirSync(path, { withFileTypes: true })) {
-        if (entry.isDirectory()) visit(join(path, entry.name));
-        else if (entry.isFile())
-          found.push(
-            ...markersIn(readFileSync(join(path, entry.name))).map((part) => `${part} ${join(path, entry.name)}`),
-          );
+      for (const entry of await readdir(path, { withFileTypes: true })) {
+        const child = join(path, entry.name);
+        if (entry.isDirectory()) await visit(child);
+        else if (entry.isFile()) found.push(...markersIn(await readFile(child)).map((part) => `${part} ${child}`));
       }
     } catch (error) {
       if (error.code !== 'ENOENT') throw error;
-      visit(join(path, '..'));
+      await visit(join(path, '..'));
     }
   };
-  for (const folder of folders) visit(folder);
+  for (const folder of folders) await visit(folder);
   return found;
 }
 
@@ -88,21 +86,21 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
     .put('profile', 'name', 'secret-key', { forever: true });
   await client.timers.schedule(customer, 'renewal', 'secret-timer', { delay: '30d' });
   await fill(0, 25);
-  if (bucket) await until(async () => search([], bucket).length >= 3, 'the origins are in the bucket');
+  if (bucket) await until(async () => (await search([], bucket)).length >= 3, 'the origins are in the bucket');
 
   // These links lie in other files than their origins.
   await late.readFrom(orders, { partitionBy: 'data.region', start: 'all' });
   const messages = await filtered.group('checks').subscriptionMode('all').batch(9).partitions(9).pop();
   for (const message of messages) await client.transaction().link(review.partition('all'), message).commit();
   await fill(25, 50);
-  if (bucket) await until(async () => search([], bucket).length >= 5, 'the links are in the bucket');
+  if (bucket) await until(async () => (await search([], bucket)).length >= 5, 'the links are in the bucket');
   await Promise.all([push('customer', 'secret', 1), push('other', 'public', 1)]);
-  assert.deepEqual(new Set(search(folders, bucket).map((line) => line.split(' ')[0])), new Set(parts));
+  assert.deepEqual(new Set((await search(folders, bucket)).map((line) => line.split(' ')[0])), new Set(parts));
   // NATS may have erased the earlier ones already.
   let marks = 2;
   const isMarked = async (folder: string): Promise<boolean> => {
     await push('customer', 'secret', marks++);
-    return search([folder], null).length > 0;
+    return (await search([folder], null)).length > 0;
   };
   for (const folder of folders) await until(() => isMarked(folder), `${folder} has markers`);
 
@@ -114,7 +112,7 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
     const ageSeconds = Math.max(...metrics.map(({ erasureAgeSeconds = 0 }) => erasureAgeSeconds));
     return ageSeconds > 0 && ageSeconds < sinceSeconds;
   }, 'the metric says erased');
-  assert.deepEqual(search(folders, bucket), []);
+  assert.deepEqual(await search(folders, bucket), []);
 
   await assertHistory(client, 'history', 50, 8000);
   for (const [queue, count] of [
@@ -163,7 +161,8 @@ soakTest('one broker with a versioned bucket', async (t) => {
 });
 
 soakTest('a cluster with three shards', { skip: withoutNats }, async (t) => {
-  const cluster = await BrokerCluster.start({ args: erasing, shards: 3 });
+  // Otherwise the shared log is trimmed before the third broker joins, and again during each copy that it makes.
+  const cluster = await BrokerCluster.start({ args: [...erasing, '--cluster-copies', '3'], shards: 3 });
   t.after(() => cluster.dispose());
   await assertErased(cluster.brokers, [cluster.nats.folder], null);
 });
