@@ -121,7 +121,7 @@ async function copyAll(
   copy: NodeDisk,
   log: (level: 'info' | 'warn', text: string) => void,
 ): Promise<CopyFacts> {
-  let status = '';
+  let status = 'opening its files';
   const timer = setInterval(() => log('info', `copying the data of ${peer.location}: ${status}`), tellMs);
   const watcher = {
     signal: new AbortController().signal,
