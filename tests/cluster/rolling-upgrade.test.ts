@@ -37,8 +37,20 @@ async function send(
   return text;
 }
 
+/** Releases before 0.4 have no such route. */
+async function sendTransactionBatch(client: BrokerProcess['client']): Promise<void> {
+  const transactions = ['a', 'b'].map((partition) => ({
+    operations: [{ type: 'push', items: [{ queue: 'batched', partition, payload: 1 }] }],
+  }));
+  const batch = await send(client, 'POST', '/api/v1/transaction/batch', { json: { transactions } });
+  assert.deepEqual(
+    JSON.parse(batch).responses.map(({ status }) => status),
+    [200, 200],
+  );
+}
+
 /** Uses what the load does not: a body too large for a frame, an event stream, and the calls about tenants. */
-async function usePeerProtocol({ client, operator, url }: BrokerProcess): Promise<void> {
+async function usePeerProtocol({ client, main, operator, url }: BrokerProcess): Promise<void> {
   const tenant = randomUUID();
   const json = { items: [{ queue: 'large', partition: tenant, payload: 'x'.repeat(300_000) }] };
   await send(client, 'POST', '/api/v1/push', { json });
@@ -54,14 +66,7 @@ async function usePeerProtocol({ client, operator, url }: BrokerProcess): Promis
   await eventually(streams, patienceMs, 'the message arrives as an event');
   await send(client, 'POST', '/api/v1/ephemeral/push', { json: { queue: tenant, messages: [{ payload: 'brief' }] } });
   assert.match(await send(client, 'GET', `/api/v1/ephemeral/pop?queue=${tenant}&autoAck=true`), /brief/);
-  const transactions = ['a', 'b'].map((partition) => ({
-    operations: [{ type: 'push', items: [{ queue: 'batched', partition, payload: 1 }] }],
-  }));
-  const batch = await send(client, 'POST', '/api/v1/transaction/batch', { json: { transactions } });
-  assert.deepEqual(
-    JSON.parse(batch).responses.map(({ status }) => status),
-    [200, 200],
-  );
+  if (main === brokerMain || main.includes(latestRelease)) await sendTransactionBatch(client);
   await send(client, 'POST', '/api/v1/push', { json, headers: { 'x-queen-tenant': tenant } });
   await send(operator, 'POST', '/api/v1/resources/quota', { json: { tenant, maxQueues: 77 } });
   assert.match(await send(operator, 'GET', '/api/v1/resources/tenants'), /"maxQueues":77/);
