@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { serving } from '../crash/serving.ts';
+import { BackgroundWork } from '../e2e/background-work.ts';
 import { freshName } from '../e2e/broker-client.ts';
 import { type BrokerProcess, type BrokerSettings, sized, slow } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
@@ -57,7 +58,9 @@ export async function underWatch(
 ): Promise<void> {
   // Node 24 lets the young generation grow with the machine's memory, to four times that of Node 20 and 22.
   const nodeArgs = [...(settings.nodeArgs ?? []), '--max-semi-space-size=16'];
-  await serving(slow ? { ...settings, nodeArgs } : { ...settings, isPooled: true }, async (broker) => {
+  // Packing takes memory of its own, and would begin within the measurement only on a slow machine.
+  using background = new BackgroundWork('packing');
+  await serving(slow ? { ...settings, nodeArgs, background } : { ...settings, isPooled: true }, async (broker) => {
     const good = new GoodClient(broker);
     for (let i = 0; i < warmUpRounds; i++) await good.round();
     const beforeBytes = await broker.residentBytes();
