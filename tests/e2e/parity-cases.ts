@@ -182,6 +182,20 @@ export function groupCases(create: Create): void {
     await tenant.pop('q/partition/none');
     assert.deepEqual(await tenant.ok('GET', 'consumer-groups'), []);
   });
+
+  it('a seek names a missing partition as the cause, also in a shard that has none', async () => {
+    const tenant = await create();
+    await tenant.push('q', ['only']);
+    await tenant.pop('q', 'where=data=2', 'filtered');
+    for (const group of ['a', 'filtered']) {
+      const seek = (lane: string) => tenant.send('POST', `consumer-groups/${group}/queues/q/partitions/${lane}/seek`);
+      for (const lane of lanes) {
+        const { status, body } = await seek(lane);
+        assert.deepEqual([status, body.error], [404, 'Partition not found'], `${group} in ${lane}`);
+      }
+      assert.equal((await seek('only')).status, 200);
+    }
+  });
 }
 
 export function replayCases(create: Create): void {

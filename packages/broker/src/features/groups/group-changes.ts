@@ -140,10 +140,10 @@ export class SeekOperation extends SlicedOperation<SeekOutcome> {
     // The links that are still to come would arrive after the new position.
     const dependsOnAll = until !== null || target.kind === 'end' || target.kind === 'time';
     if (queue?.backfill && dependsOnAll && dryRun !== true) return backfillRefusal(queue, 'retry');
-    // A filtered group without matches has nothing to move.
-    if (queue?.group === group && queue.slotCount === 0) return this.#outcome();
-    if (queue === undefined || queue.slotCount === 0) return { missing: 'queue', ...nothingMoved };
+    if (queue === undefined) return { missing: 'queue', ...nothingMoved };
     if (partition === null) {
+      // A filtered group without matches has nothing to move.
+      if (queue.slotCount === 0) return queue.group === group ? this.#outcome() : { missing: 'queue', ...nothingMoved };
       this.#lastPid = state.partitions.pid[queue.slots[queue.slotCount - 1]];
     } else {
       const slot = slotOfName(this.#session, queue, partition);
