@@ -16,6 +16,7 @@ describe('a queue spread over three brokers', { skip: withoutNats }, () => {
 
   before(async () => {
     cluster = await BrokerCluster.start({ shards: 3, args: ['--trust-tenant-header', 'true'] });
+    cluster.background.hold('packing');
   });
   after(() => cluster?.dispose());
 

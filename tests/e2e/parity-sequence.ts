@@ -1,6 +1,7 @@
 /**
  * Runs one generated sequence of operations against a plain and a spread queue, and compares each response and the
- * state after it. It avoids only the differences that docs/operations/scaling.md lists.
+ * state after it. It avoids only the differences that docs/operations/scaling.md lists. The brokers must not
+ * pack: a pop ends its batch at the first message that is not in memory.
  */
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../crash/seeded-random.ts';

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { chooseCount, chooseSeed } from '../crash/seeded-random.ts';
+import { BackgroundWork } from './background-work.ts';
 import { BrokerProcess } from './broker-process.ts';
 import { clock } from './manual-clock.ts';
 import { accepted, groupCases, limitCases, quotaCases, replayCases, tenantsOn } from './parity-cases.ts';
@@ -10,12 +11,16 @@ import { lanes } from './parity-tenant.ts';
 
 describe('a queue spread over three shards', () => {
   let broker: BrokerProcess;
+  const background = new BackgroundWork('packing');
   const create = tenantsOn(() => [broker]);
 
   before(async () => {
-    broker = await BrokerProcess.start({ clock, args: ['--trust-tenant-header', 'true', '--shards', '3'] });
+    broker = await BrokerProcess.start({ clock, background, args: ['--trust-tenant-header', 'true', '--shards', '3'] });
   });
-  after(() => broker.dispose());
+  after(async () => {
+    await broker.dispose();
+    background[Symbol.dispose]();
+  });
 
   quotaCases(create);
   limitCases(create);
