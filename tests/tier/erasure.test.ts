@@ -32,21 +32,21 @@ function markersIn(bytes: Buffer): string[] {
   return parts.filter((part) => contents.some((content) => content.includes(`secret-${part}`)));
 }
 
-/** Asynchronous, because the bucket responds from this process. Files that disappear during the search are skipped. */
+/** Asynchronous, because the bucket responds from this process. A directory is listed again when an entry disappears. */
 async function search(folders: readonly string[], bucket: S3Mock | null): Promise<string[]> {
   const found = (bucket?.versions.all ?? []).flatMap(({ key, bytes }) =>
     (bytes ? markersIn(bytes) : []).map((part) => `${part} ${key}`),
   );
   const visit = async (path: string): Promise<void> => {
-    try {
-      for (const entry of await readdir(path, { withFileTypes: true })) {
-        const child = join(path, entry.name);
+    for (const entry of await readdir(path, { withFileTypes: true })) {
+      const child = join(path, entry.name);
+      try {
         if (entry.isDirectory()) await visit(child);
         else if (entry.isFile()) found.push(...markersIn(await readFile(child)).map((part) => `${part} ${child}`));
+      } catch (error) {
+        if (error.code !== 'ENOENT') throw error;
+        return visit(path);
       }
-    } catch (error) {
-      if (error.code !== 'ENOENT') throw error;
-      await visit(join(path, '..'));
     }
   };
   for (const folder of folders) await visit(folder);
