@@ -28,6 +28,8 @@ export class Members {
   readonly #silentTicksMax: number;
   readonly #changed: (failed?: ClusterNode) => void;
   readonly #peers = new Map<string, Peer>();
+  /** Members that have answered a heartbeat of this run. */
+  readonly #answered = new Set<string>();
   #ready: readonly { readonly node: ClusterNode; readonly seed: number }[] = [];
   #state: MemberState = 'standby';
   #number = 0;
@@ -70,6 +72,11 @@ export class Members {
     return [...this.#peers.values()].some(({ hasFailed, last }) => hasFailed && last.state !== 'gone');
   }
 
+  /** Until then this member must take no queue: one that thinks it gone would not ask it, and would start an empty copy. */
+  get isKnownToAll(): boolean {
+    return this.live.every((url) => this.#answered.has(url));
+  }
+
   hasFailed(url: string): boolean {
     return this.#peers.get(url)?.hasFailed === true;
   }
@@ -98,6 +105,11 @@ export class Members {
     if (peer?.last.run === heartbeat.run && peer.last.number > heartbeat.number) return;
     this.#peers.set(heartbeat.url, { last: heartbeat, silentTicks: 0, hasFailed: false });
     if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run) this.#update();
+  }
+
+  hearAnswer(heartbeat: Heartbeat): void {
+    this.#answered.add(heartbeat.url);
+    this.hear(heartbeat);
   }
 
   /** The member refuses connections, or has been silent for too long. */

@@ -258,3 +258,17 @@ it('resets the queue of a tenant that was deleted and created again', async () =
   assert.deepEqual(await owner.placement.change({ ...onePlace, kind: 'reset' }), { dropped: 1 });
   assert.equal(owner.holder.rows('t').rows[0].depth, 0);
 });
+
+it('a member is known to all once every live member has answered it', () => {
+  const [self, x, y, z] = ['self', 'x', 'y', 'z'].map((url) => ({ node: url, url, isSilent: false }));
+  const members = new Members(self, 1, 10, () => undefined);
+  const beat = { run: 1, number: 1, state: 'ready' } as const;
+  members.list([x, y, z]);
+  members.hearAnswer({ ...x, ...beat });
+  members.fail(z.url);
+  // The answer to this heartbeat may not have reached its sender.
+  members.hear({ ...y, ...beat });
+  assert.equal(members.isKnownToAll, false);
+  members.hearAnswer({ ...y, ...beat });
+  assert.equal(members.isKnownToAll, true);
+});

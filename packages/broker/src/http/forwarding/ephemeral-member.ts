@@ -192,7 +192,7 @@ export class EphemeralMember {
     const replicates = this.#cluster.owners.every(({ view }) => view.facts().replication === 'ok');
     const isReady = this.members.state === 'ready';
     if (replicates && (isReady || this.#services.health().report.state === 'healthy')) this.#stalledTicks = 0;
-    return this.#stalledTicks < stalledTicksMax;
+    return this.#stalledTicks < stalledTicksMax && (isReady || this.members.isKnownToAll);
   }
 
   #share(others: Use | null): Promise<Use> {
@@ -202,7 +202,9 @@ export class EphemeralMember {
 
   async #sendHeartbeat(url: string, use: Use | null): Promise<void> {
     const answer = await this.ask(url, 'heartbeat', { from: this.members.heartbeat(), use });
-    if (answer !== null) this.members.hear(answer);
+    if (answer === null) return;
+    this.members.hearAnswer(answer);
+    if (this.members.state === 'standby') this.#refresh();
   }
 
   #membersChanged(failed?: ClusterNode): void {
@@ -285,7 +287,9 @@ export class EphemeralMember {
 
   async #announce(state: Heartbeat['state']): Promise<void> {
     this.members.state = state;
-    const told = Promise.all(this.members.live.map((url) => this.#sendHeartbeat(url, null)));
+    // A member that seems gone may just have restarted, and may be the only one to take the queues.
+    const urls = state === 'leaving' ? this.members.known : this.members.live;
+    const told = Promise.all(urls.map((url) => this.#sendHeartbeat(url, null)));
     await Promise.race([told, pause(this.#services.time, leaveMs.announcement)]);
   }
 
