@@ -32,6 +32,13 @@ function optionsOf(nats: NatsServers, credentialsFile: string | null = null) {
 }
 
 describe('the stream of a new cluster', { skip: withoutNats }, () => {
+  it('tells the first attempt to connect from a failure', async () => {
+    await withServer(NatsServers.start(1), async (nats) => {
+      const log = new JetStreamLog(optionsOf(nats));
+      await assert.rejects(log.ends(), { name: 'StillConnecting' }).finally(() => log.close());
+    });
+  });
+
   it('holds the first frame, and is made once', async () => {
     await withServer(NatsServers.start(1), async (nats) => {
       const options = { ...optionsOf(nats), replicas: 1, firstFrame };

@@ -5,6 +5,7 @@
  */
 import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream';
 import { createInbox, type NatsConnection } from '@nats-io/transport-node';
+import { StillConnecting } from '../../platform/ports/mod.ts';
 import { type ConnectOptions, connectServer } from './connect-server.ts';
 
 export const linkLimits = {
@@ -32,11 +33,13 @@ export interface LinkOptions extends ConnectOptions {
   log(level: 'info' | 'warn', text: string): void;
 }
 
+const firstAttempt = 'not connected yet';
+
 export class NatsLink {
   readonly #options: LinkOptions;
   #connection: NatsConnection | null = null;
   #isClosed = false;
-  #failure = 'not connected yet';
+  #failure = firstAttempt;
   /** Called when a connection is there, and when no server accepted one. */
   #waiting: (() => void)[] = [];
   /** Since when no request has shown a majority, by `performance.now()`; null = the last one has. */
@@ -59,8 +62,8 @@ export class NatsLink {
 
   /** The connection. Throws, with the reason, when there is none at the moment. */
   get connection(): NatsConnection {
-    if (this.#connection === null) throw new Error(`no connection to NATS: ${this.#failure}`);
-    return this.#connection;
+    if (this.#connection !== null) return this.#connection;
+    throw this.#failure === firstAttempt ? new StillConnecting(this.problem) : new Error(this.problem);
   }
 
   get apiPrefix(): string {

@@ -49,6 +49,11 @@ export class OwnerMoved extends Error {
   override readonly name = 'OwnerMoved';
 }
 
+/** The first attempt to reach the shared log is still under way. */
+export class StillConnecting extends Error {
+  override readonly name = 'StillConnecting';
+}
+
 /**
  * An append-only, durable sequence of entries that is also the message store.
  *

@@ -21,6 +21,7 @@ export {
   type LogAddress,
   OwnerMoved,
   type ResidentBytes,
+  StillConnecting,
   sortedAddressMin,
 } from './log.ts';
 export type { Memory } from './memory.ts';

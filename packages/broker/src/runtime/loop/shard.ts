@@ -47,7 +47,7 @@ import type {
   SentTransaction,
   TenantEngine,
 } from '../../engine/mod.ts';
-import { OwnerMoved } from '../../platform/ports/mod.ts';
+import { OwnerMoved, StillConnecting } from '../../platform/ports/mod.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
 import { type EphemeralHost, EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../ephemeral/options.ts';
@@ -275,7 +275,7 @@ export class Shard implements Engine {
     } catch (error) {
       const { message } = asError(error);
       // A broker that leaves its cluster opens nothing any more.
-      if (message !== this.#detail && !(error instanceof OwnerMoved))
+      if (message !== this.#detail && !(error instanceof OwnerMoved || error instanceof StillConnecting))
         this.#host.log('error', `the data directory cannot be opened yet: ${message}`);
       this.#detail = message;
       return;
