@@ -72,7 +72,7 @@ export class Members {
     return [...this.#peers.values()].some(({ hasFailed, last }) => hasFailed && last.state !== 'gone');
   }
 
-  /** Until then this member must take no queue: one that thinks it gone would not ask it, and would start an empty copy. */
+  /** Required before taking queues: a member that considers this one gone would claim them without asking it. */
   get isKnownToAll(): boolean {
     return this.live.every((url) => this.#answered.has(url));
   }

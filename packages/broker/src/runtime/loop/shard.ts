@@ -274,7 +274,7 @@ export class Shard implements Engine {
       store = await this.#host.reopen();
     } catch (error) {
       const { message } = asError(error);
-      // A broker that leaves its cluster opens nothing any more.
+      // Leaving the cluster and waiting for the first connection are not faults.
       if (message !== this.#detail && !(error instanceof OwnerMoved || error instanceof StillConnecting))
         this.#host.log('error', `the data directory cannot be opened yet: ${message}`);
       this.#detail = message;
