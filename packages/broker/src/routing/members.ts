@@ -28,7 +28,7 @@ export class Members {
   readonly #silentTicksMax: number;
   readonly #changed: (failed?: ClusterNode) => void;
   readonly #peers = new Map<string, Peer>();
-  /** Members that have answered a heartbeat of this run. */
+  /** Members that have answered a heartbeat since this one last became a standby. */
   readonly #answered = new Set<string>();
   #ready: readonly { readonly node: ClusterNode; readonly seed: number }[] = [];
   #state: MemberState = 'standby';
@@ -49,6 +49,7 @@ export class Members {
   set state(state: MemberState) {
     if (state === this.#state) return;
     this.#state = state;
+    if (state === 'standby') this.#answered.clear();
     this.#update();
   }
 
