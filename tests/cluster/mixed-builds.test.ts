@@ -17,11 +17,6 @@ const env = { ...brokerEnvironment, LANEMQ_SHARDS: '3', LANEMQ_PUBLIC_PATHS: '/a
 const alsoExpected: readonly Correction[] = [
   ...spreadCorrections,
   { reason: 'They describe the cluster', request: /^GET \S*\/(raft\/|health|metrics)/, accepts: /^\/body/ },
-  {
-    reason: 'A page is cut by time, and the clocks of shards in a cluster differ',
-    request: /partitions\/changed|partitionsLimit=|\/(audit|messages|consumer-groups\/\$group)\?/,
-    accepts: /^\/body\/(entries\/|messages\/|(queue\d\/)?partitions(\/|Next))/,
-  },
   { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
 ];
 

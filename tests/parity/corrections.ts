@@ -28,6 +28,11 @@ export const spreadCorrections: readonly Correction[] = [
     reason: 'Pops by labels rotate over the shards by themselves, so they lease another partition',
     request: /^GET \S+\/pop\?/,
   },
+  {
+    reason: 'A page is cut by time, and the clocks of shards differ in a cluster and in the release',
+    request: /partitions\/changed|partitionsLimit=|\/(audit|messages|consumer-groups\/\$group)\?/,
+    accepts: /^\/body\/(entries\/|messages\/|(queue\d\/)?partitions(\/|Next))/,
+  },
 ];
 
 export const corrections: readonly Correction[] = [

@@ -37,6 +37,8 @@ describe(`responses equal those of ${latestRelease}`, { concurrency: true }, () 
           ports: [released, current],
           variables: { ...variablesOf(round, isSpread), ...(isTenant && { tenant }) },
           variants,
+          // The release's shards have separate clocks, so it may list consecutive changes in either order.
+          ignoresOrder: isSpread,
           alsoExpected: isSpread ? spreadCorrections : [],
         });
         findings.push(...found.map((text) => `${isSpread ? 'spread' : 'plain'}: ${text}`));
