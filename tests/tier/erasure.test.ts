@@ -14,7 +14,9 @@ import { eventually, passed } from '../e2e/clock.ts';
 import { assertHistory, pushRound } from './history.ts';
 
 const parts = ['payload', 'id', 'header', 'key', 'timer'];
-const erasing = ['--segment-bytes', '64KiB', '--erase-within-ms', '8000'];
+/** Each shard pads its stream with 10 MB eight times per period, which the soak's larger clusters cannot store in 8 s. */
+const periodMs = sized(8000, 40_000);
+const erasing = ['--segment-bytes', '64KiB', '--erase-within-ms', `${periodMs}`];
 const until = (look: () => Promise<boolean>, what: string): Promise<void> =>
   eventually(async () => (await look()) || passed(200).then(() => false), 120_000, what);
 
@@ -133,7 +135,7 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
     );
   }
   for (const { output } of brokers) {
-    assert.equal(output.match(/--erase-within-ms 8000 cannot be met/g).length, 1);
+    assert.equal(output.match(new RegExp(`--erase-within-ms ${periodMs} cannot be met`, 'g')).length, 1);
     assert.doesNotMatch(output, /not been erased| error /);
   }
 }
