@@ -12,9 +12,11 @@ const paddingsPerPeriod = 8;
 const padding = { bytes: 9.5 * 1024 * 1024, streamShare: 0.3, frameBytes: 120 * 1024, pauseMs: 10 } as const;
 /** A fuller stream might not have room. */
 const fullShare = 0.6;
+/** A padding starts up to five seconds late and takes time to write, and each NATS server applies a trim by itself. */
+const marginMs = 10_000;
 
 export class LogErasure {
-  /** Longest time between two paddings, and so between the frames of one block; Infinity = erasure is off. */
+  /** Interval of the paddings, and so about the time between the frames of one block; Infinity = erasure is off. */
   readonly stepMs: number;
   readonly ages: FrameAges;
   #paddedMs = Number.NEGATIVE_INFINITY;
@@ -34,7 +36,8 @@ export class LogErasure {
 
   note({ first, last, firstMs }: SharedLogEnds): void {
     this.ages.note(performance.now(), last);
-    if (firstMs !== undefined && Number.isFinite(this.stepMs)) this.#oldestMs = firstMs - (first > 1 ? this.stepMs : 0);
+    if (firstMs === undefined || !Number.isFinite(this.stepMs)) return;
+    this.#oldestMs = firstMs - (first > 1 ? this.stepMs + marginMs : 0);
   }
 
   /** @param append adds a frame with a text that readers ignore; false = this broker does not lead */
