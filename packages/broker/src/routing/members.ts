@@ -28,7 +28,7 @@ export class Members {
   readonly #silentTicksMax: number;
   readonly #changed: (failed?: ClusterNode) => void;
   readonly #peers = new Map<string, Peer>();
-  /** Members that have answered a heartbeat since this one last became a standby. */
+  /** Members that have responded to a heartbeat since this one last became a standby. */
   readonly #answered = new Set<string>();
   #ready: readonly { readonly node: ClusterNode; readonly seed: number }[] = [];
   #state: MemberState = 'standby';
