@@ -12,6 +12,8 @@ export interface EphemeralSnapshot {
   /** Per message: sequence, index of its partition, bytes, age in ms, groups that wait for it, 1 if settled. */
   readonly messages: Float64Array;
   readonly payloads: Uint8Array;
+  /** Sequences of the messages that are kept only for followers, in eviction order. */
+  readonly spare: Float64Array;
   readonly groups: readonly EphemeralGroupSnapshot[];
 }
 

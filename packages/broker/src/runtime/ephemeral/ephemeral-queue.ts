@@ -348,6 +348,7 @@ export class EphemeralQueue {
       partitions,
       messages,
       payloads,
+      spare: Float64Array.from(this.#spare, ({ sequence }) => sequence),
       groups,
     };
   }
@@ -372,6 +373,11 @@ export class EphemeralQueue {
       this.#settled += settled;
       this.#add(message);
       messages.set(sequence, message);
+    }
+    for (const sequence of snapshot.spare) {
+      const message = messages.get(sequence) as EphemeralMessage;
+      this.#spare.remove(message);
+      this.#spare.add(message);
     }
     for (const given of snapshot.groups) {
       const group = new EphemeralGroup(given.name, nowMs);

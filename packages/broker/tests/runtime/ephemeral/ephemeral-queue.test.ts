@@ -34,6 +34,20 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('forget' as const), group: fc.nat(1) }),
 );
 
+/** The second message is acked, so it is evicted before the first, which a later group still gets. */
+const evictionAfterMove = [
+  { maxLength: 2, policy: 'reject', retryLimit: 1, ttlSeconds: 0 },
+  [
+    { do: 'push', in: 0, count: 1 },
+    { do: 'push', in: 1, count: 1 },
+    { do: 'follow', isFollowed: true },
+    { do: 'pop', group: 0, in: 1, batch: 1, isSettled: true },
+    { do: 'forget', group: 0 },
+    { do: 'move' },
+    { do: 'push', in: 0, count: 1 },
+  ],
+];
+
 /** Payloads that tell the place of their message in the queue. */
 function payloads(count: number, last: number) {
   const bytes = Uint8Array.from({ length: count }, (_, i) => last + 1 + i);
@@ -128,6 +142,6 @@ it('does what a queue does that keeps a note about every message for every group
         }
       },
     ),
-    { numRuns: 500 },
+    { numRuns: 500, examples: [evictionAfterMove] },
   );
 });
