@@ -14,6 +14,8 @@ const padding = { bytes: 9.5 * 1024 * 1024, streamShare: 0.3, frameBytes: 120 * 
 const fullShare = 0.6;
 /** A padding starts up to five seconds late and takes time to write, and each NATS server applies a trim by itself. */
 const marginMs = 10_000;
+/** Frames expire this much earlier, so that the age, which lags the trims, stays within a short period. */
+const lagMs = 30_000;
 
 export class LogErasure {
   /** Interval of the paddings, and so about the time between the frames of one block; Infinity = erasure is off. */
@@ -22,11 +24,16 @@ export class LogErasure {
   #paddedMs = Number.NEGATIVE_INFINITY;
   /** No block has an older frame. */
   #oldestMs: number | null = null;
+  /**
+   * The next value of `#oldestMs`. Nobody pads during an outage, so the first frames after it share a block with much older
+   * ones. An estimate therefore counts only once a later trim has passed the padding that a new leader starts with.
+   */
+  #pending: { readonly firstMs: number; readonly oldestMs: number } | null = null;
 
   constructor(periodMs: number) {
     this.stepMs = periodMs / paddingsPerPeriod || Number.POSITIVE_INFINITY;
-    // Half of the period, since a restart of all members starts the count anew.
-    this.ages = new FrameAges(periodMs / 2);
+    // At most half of the period, since a restart of all members starts the count anew.
+    this.ages = new FrameAges(Math.max(periodMs / 4, periodMs / 2 - lagMs));
   }
 
   /** NATS holds nothing that was written longer ago. */
@@ -37,7 +44,10 @@ export class LogErasure {
   note({ first, last, firstMs }: SharedLogEnds): void {
     this.ages.note(performance.now(), last);
     if (firstMs === undefined || !Number.isFinite(this.stepMs)) return;
-    this.#oldestMs = firstMs - (first > 1 ? this.stepMs + marginMs : 0);
+    if (this.#pending !== null && firstMs <= this.#pending.firstMs + marginMs) return;
+    const oldestMs = firstMs - (first > 1 ? this.stepMs + marginMs : 0);
+    this.#oldestMs = this.#pending?.oldestMs ?? oldestMs;
+    this.#pending = { firstMs, oldestMs };
   }
 
   /** @param append adds a frame with a text that readers ignore; false = this broker does not lead */
