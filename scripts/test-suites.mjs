@@ -93,7 +93,9 @@ export const soakParts = {
   crashes: ['tests/crash/', 'tests/connectors/'],
   clusters: ['tests/cluster/'],
   releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/'],
-  scale: ['tests/e2e/'],
+  churn: ['tests/e2e/scenarios-queue-churn', 'tests/e2e/scenarios-counters'],
+  scale: ['tests/e2e/scenarios-'],
+  api: ['tests/e2e/'],
   clients: ['tests/'],
   shards: [],
 };

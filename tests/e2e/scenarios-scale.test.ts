@@ -1,12 +1,11 @@
-/** Field scenarios L and M at a small size, and S-084: large payloads, counters, full queues, short-lived queues. */
+/** Field scenarios L and M at a small size, and S-084: large payloads, full queues, queue options. */
 import assert from 'node:assert/strict';
-import { readdir, readFile, readlink, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { chooseSeed, SeededRandom } from '../crash/seeded-random.ts';
-import { ackOf, freshName, type Message, type MessageCounts, type PopBody, popPath } from './broker-client.ts';
-import { BrokerProcess, sized } from './broker-process.ts';
-import { passed, until } from './clock.ts';
+import { freshName, type Message, type PopBody, popPath } from './broker-client.ts';
+import { BrokerProcess } from './broker-process.ts';
+import { until } from './clock.ts';
 import { endsAfter } from './long-polls.ts';
 import { clock } from './manual-clock.ts';
 
@@ -58,130 +57,6 @@ describe('at the limits', () => {
         (await client.pop(queue)).map((message) => message.data),
         ['small1', 'small2'],
       );
-    }));
-
-  // S-080
-  it('leaves nothing behind of queues that are created and deleted in a loop', () =>
-    withBroker([], async (broker) => {
-      const { client } = broker;
-      const cycle = async (number: number): Promise<void> => {
-        const queue = `loop-${number}`;
-        await client.configure(queue, { leaseTime: 10 });
-        await client.pushAll(queue, 'p', ['a', 'b']);
-        const messages = await client.pop(queue, { group: `g-${number}`, mode: 'all' });
-        await client.ackItems(`g-${number}`, [ackOf(messages[0]), ackOf(messages[1], 'dlq')]);
-        await client.deleteQueue(queue);
-      };
-      const facts = async () => {
-        const text = (await client.request('GET', '/metrics/prometheus')).bytes.toString();
-        const metrics = await client.metrics();
-        const rows = ['queues', 'partitions', 'cursors', 'subscriptions', 'leases', 'deadLetters'].map(
-          (name) => metrics[name],
-        );
-        const descriptors = `/proc/${broker.pid}/fd`;
-        const targets = await Promise.all(
-          (await readdir(descriptors)).map((name) => readlink(join(descriptors, name)).catch(() => '')),
-        );
-        // A long run adds segments to the log, and starts the background thread with its own event loop.
-        const files = targets.filter((target) => !/^(anon_inode|pipe):|\/segments\//.test(target)).length;
-        return { files, metricLines: text.split('\n').length, rows };
-      };
-      for (let i = 0; i < 20; i++) await cycle(i);
-      const before = await facts();
-      const count = sized(100, 100_000);
-      for (let i = 0; i < count; i++) await cycle(100 + i);
-      const after = await facts();
-      assert.deepEqual(await client.queues(), []);
-      assert.equal((await client.deadLetters({ limit: '1' })).total, 0);
-      assert.ok(after.files <= before.files + 4, `${before.files} open files before, ${after.files} after`);
-      assert.equal(after.metricLines, before.metricLines);
-      await until(async () => (await facts()).rows.every((count) => count === 0), 'every table is empty');
-    }));
-
-  // S-082
-  it('never counts below zero or more than there is, and counts exactly in the end and after a restart', () =>
-    withBroker([], async (broker) => {
-      const { client } = broker;
-      const seed = chooseSeed('LANEMQ_E2E_SEED');
-      const repeat = `repeat with LANEMQ_E2E_SEED=${seed}`;
-      const queue = freshName('q');
-      const group = { group: 'g', mode: 'all' };
-      await client.configure(queue, { retryLimit: 1, leaseTime: 1 });
-      let attempted = 0;
-      let running = true;
-      const check = (counts: MessageCounts): void => {
-        for (const [name, value] of Object.entries(counts)) {
-          if (value === null) continue;
-          assert.ok(Number.isInteger(value) && value >= 0 && value <= attempted, `${name} is ${value}; ${repeat}`);
-        }
-        assert.ok(counts.pending + counts.processing <= counts.total, repeat);
-      };
-      const watch = async (): Promise<void> => {
-        while (running) {
-          const row = await client.queueRow(queue);
-          if (row !== undefined) check(row.messages);
-          for (const partition of (await client.queueDetail(queue)).partitions) check(partition.stats);
-          await passed(20);
-        }
-      };
-      const act = async (worker: number): Promise<void> => {
-        const random = new SeededRandom(seed + worker);
-        for (let step = 0; step < sized(150, 20_000); step++) {
-          if (worker === 0) await clock.advance(50);
-          if (random.chance(40)) {
-            const size = random.between(1, 20);
-            attempted += size;
-            await client.push(
-              Array.from({ length: size }, () => ({ queue, partition: `p${random.integer(20)}`, payload: size })),
-            );
-            continue;
-          }
-          const messages = await client.pop(queue, {
-            ...group,
-            batch: random.between(1, 20),
-            partitions: random.between(1, 4),
-            ...(random.chance(20) ? { autoAck: true } : {}),
-          });
-          // Now and then a worker does not answer, and its lease ends.
-          if (messages.length === 0 || messages[0].leaseId === '' || random.chance(10)) continue;
-          const acked = random.chance(50) ? messages : messages.slice(0, random.between(1, messages.length));
-          await client.ackItems(
-            'g',
-            acked.map((message) =>
-              ackOf(message, random.chance(85) ? 'completed' : random.pick(['failed', 'dlq', 'retry'])),
-            ),
-          );
-        }
-      };
-      const acting = [0, 1, 2, 3].map(act);
-      const watching = watch();
-      await Promise.all(acting);
-      running = false;
-      await watching;
-      await clock.advance(1100);
-
-      for (;;) {
-        const messages = await client.pop(queue, { ...group, partitions: 64, batch: 1000 });
-        if (messages.length === 0) break;
-        await client.ack(messages);
-      }
-      const counts = async (): Promise<MessageCounts | undefined> => (await client.queueRow(queue))?.messages;
-      const atEnd = await counts();
-      const dead = (await client.deadLetters({ queue })).total;
-      assert.deepEqual(
-        [atEnd?.total, atEnd?.pending, atEnd?.processing, atEnd?.deadLetter],
-        [attempted, 0, 0, dead],
-        repeat,
-      );
-      const consumed = (await client.queueDetail(queue)).partitions.reduce(
-        (sum, partition) => sum + partition.stats.total - partition.stats.pending,
-        0,
-      );
-      assert.equal(consumed, attempted);
-      await broker.killAndRestart();
-      assert.deepEqual(await counts(), atEnd);
-      await broker.restart();
-      assert.deepEqual(await counts(), atEnd);
     }));
 
   // S-083
