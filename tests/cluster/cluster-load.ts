@@ -37,7 +37,7 @@ export class ClusterLoad {
       random,
       spread,
       isTiered: cluster.isTiered,
-      whenUp: () => passed(keyPauseMs),
+      whenUp: () => (this.client.isClosed ? Promise.reject(new Error('the load was abandoned')) : passed(keyPauseMs)),
       prefix: `${name}-`,
       payloadBytesMax: 3000,
       leaseSecondsMax: 2,
@@ -83,6 +83,7 @@ export class ClusterLoad {
 
   /** Ends the load without an audit. */
   abandon(): void {
+    this.client.isClosed = true;
     this.#stop.abort();
   }
 

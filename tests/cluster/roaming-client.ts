@@ -24,6 +24,8 @@ export class RoamingClient implements Requester {
   /** When each broker failed last. */
   readonly #failedMs = new Map<BrokerProcess, number>();
   #next = 0;
+  /** True ends all retries. */
+  isClosed = false;
   /** Answered writes. */
   writes = 0;
   /** Longest time without an answered write. */
@@ -46,7 +48,7 @@ export class RoamingClient implements Requester {
       if (typeof code !== 'string') return code;
       this.#failedMs.set(broker, performance.now());
       this.failures.set(code, (this.failures.get(code) ?? 0) + 1);
-      if (parts.signal?.aborted === true)
+      if (this.isClosed || parts.signal?.aborted === true)
         throw new Error(`${method} ${path}: no broker has answered, the last: ${code}`);
       if (!isUndone(code)) throw new Error(`${method} ${path}: the outcome is unknown: ${code}`);
       await passed(againMs);
