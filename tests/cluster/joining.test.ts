@@ -11,6 +11,13 @@ import { JetStreamLog } from './port.ts';
 
 const stream = 'lanemq-0';
 const messages = 40;
+const heldCopy = new URL('./held-copy-preload.js', import.meta.url);
+
+/** Place of the shared log from which a broker would read again after a crash. */
+async function placeOf({ dataFolder }: BrokerProcess): Promise<number> {
+  const note = JSON.parse(await readFile(join(dataFolder, 'cluster.json'), 'utf8')) as { mark: { place: number } };
+  return note.mark.place;
+}
 
 it('a broker that ran alone becomes the first of a cluster', { skip: withoutNats }, async () => {
   const alone = await BrokerProcess.start();
@@ -31,6 +38,37 @@ it('a broker that ran alone becomes the first of a cluster', { skip: withoutNats
     await cluster.dispose();
     await alone.removeFolder();
   }
+});
+
+it('the leader keeps the shared log while a member copies, and trims it afterwards', {
+  skip: withoutNats,
+}, async (t) => {
+  const alone = await BrokerProcess.start();
+  await alone.stop();
+  const cluster = await BrokerCluster.start({
+    brokers: 1,
+    shards: 1,
+    dataFolder: alone.dataFolder,
+    args: ['--erase-within-ms', '32000', '--cluster-copies', '1'],
+    env: { NODE_OPTIONS: `--import ${heldCopy}` },
+  });
+  t.after(() => cluster.dispose().finally(() => alone.removeFolder()));
+  const [leader] = cluster.brokers;
+  const fresh = await cluster.addBroker();
+  await eventually(async () => fresh.output.includes('the copy is held'), 60_000, 'the files are copied');
+  // Notes are 5 s apart. Frames expire after 8 s, and a silent member counts as away after 10 s.
+  for (let notes = 0; notes < 4; notes++) {
+    const place = await placeOf(leader);
+    await eventually(async () => (await placeOf(leader)) > place, 60_000, 'the leader has read on');
+  }
+  const held = await placeOf(leader);
+  fresh.notify('SIGUSR2');
+  await cluster.ready();
+  const servers = cluster.nats.addresses;
+  const log = new JetStreamLog({ servers, stream, credentialsFile: null, name: 'test', log: () => undefined });
+  const isTrimmed = async () => (await log.ends().catch(() => null))?.first > held;
+  await eventually(isTrimmed, 60_000, 'the log is trimmed').finally(() => log.close());
+  assert.equal(fresh.output.match(/copying the data directory/g).length, 1, fresh.output);
 });
 
 describe('a broker copies the data folder of another one', { skip: withoutNats }, () => {
@@ -60,12 +98,6 @@ describe('a broker copies the data folder of another one', { skip: withoutNats }
     } finally {
       await log.close();
     }
-  }
-
-  /** Place of the shared log from which a broker would read again after a crash. */
-  async function placeOf({ dataFolder }: BrokerProcess): Promise<number> {
-    const note = JSON.parse(await readFile(join(dataFolder, 'cluster.json'), 'utf8')) as { mark: { place: number } };
-    return note.mark.place;
   }
 
   async function assertHasAll(broker: (typeof cluster.brokers)[0]): Promise<void> {

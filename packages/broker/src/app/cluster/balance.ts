@@ -46,6 +46,7 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
       node.heardMs <= silentMs &&
       !removed.has(node.url) &&
       node.problem === '' &&
+      node.replication !== 'stalled' &&
       !node.isDiskFull &&
       (node.shards ?? 1) >= views.length &&
       applied - node.applied <= behindEntriesMax &&

@@ -22,7 +22,13 @@ export class ClusterNodes {
   }
 
   hear(facts: NodeFacts, heardMs = 0): void {
-    this.#heard.set(facts.url, { facts, atMs: performance.now() - heardMs });
+    const atMs = performance.now() - heardMs;
+    const last = this.#heard.get(facts.url);
+    if (facts.applied === 0 && last?.facts.erasureAgeSeconds !== undefined) {
+      // A data directory that is not open erases nothing, so its age keeps growing.
+      const erasureAgeSeconds = last.facts.erasureAgeSeconds + (atMs - last.atMs) / 1000;
+      this.#heard.set(facts.url, { facts: { ...facts, erasureAgeSeconds }, atMs });
+    } else this.#heard.set(facts.url, { facts, atMs });
   }
 
   /** All but the one with this URL, by name. */

@@ -26,13 +26,14 @@ import { version } from '../../platform/config/version.ts';
 import type { NodeDisk } from '../../platform/system/node-disk.ts';
 import { callerFor, erasureBoundUs, type Shard } from '../../runtime/mod.ts';
 import { reportSync } from '../../storage/backup/replica-sync.ts';
+import type { Membership } from '../../storage/folder/membership.ts';
 import { fingerprintOf } from '../key-check.ts';
 import { housekeepingOptions } from '../shards/shard-options.ts';
 import { ClusterNodes } from './cluster-nodes.ts';
 import { FolderLender } from './lent-folder.ts';
 import { LogErasure } from './log-erasure.ts';
 import { openPeers } from './open-peers.ts';
-import { copyFromCluster } from './peer-folder.ts';
+import { copyFromCluster, reportTo } from './peer-folder.ts';
 
 /** The same in all threads of the process. */
 const startedAt = performance.timeOrigin;
@@ -103,6 +104,8 @@ export class ClusterSide implements ClusterView {
   #logBytes: number | null = null;
   /** False since too few brokers are there to trim the shared log. */
   #isTrimmed = true;
+  /** Set from the start of a copy until it is open and the regular heartbeats take over. */
+  #reportCopy: (() => void) | null = null;
 
   constructor(config: BrokerConfig, parts: ClusterParts) {
     this.self = { node: nodeName(config), url: config.advertise.replace(/\/$/, '') };
@@ -130,16 +133,7 @@ export class ClusterSide implements ClusterView {
         housekeeping: housekeepingOptions(config),
         ...(config.tierUrl === '' ? {} : { replayBytesMax: config.segmentBytes }),
       },
-      copyFolder: (url, member) =>
-        copyFromCluster(url, {
-          disk: parts.dataDisk,
-          shard: parts.shard,
-          member,
-          peers: this.peers,
-          self: this.facts(),
-          signal: this.#leaving.signal,
-          log: parts.log,
-        }),
+      copyFolder: (url, member) => this.#copyFolder(url, member),
       refusesConnections,
       maySort: () => allMembersHave(this, 'sorted-packs'),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
@@ -148,6 +142,24 @@ export class ClusterSide implements ClusterView {
     this.member.onLocked = () => {
       this.#syncReport ??= reportSync(this.member, parts.shared, parts.disk, this.#leaving.signal);
     };
+  }
+
+  /** The leader keeps the shared log for members that report to it. Otherwise a slow copy would be outdated when it ends. */
+  async #copyFolder(url: string, member: string): Promise<Membership> {
+    const { dataDisk: disk, shard, shared, log } = this.#parts;
+    const order = { disk, shard, member, peers: this.peers, self: this.facts(), signal: this.#leaving.signal, log };
+    this.#reportCopy = () => {
+      // A full stream would stop all writes.
+      if ((this.#logBytes ?? 0) > (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2) return;
+      void reportTo(url, { ...order, self: this.facts() });
+    };
+    this.#reportCopy();
+    try {
+      return await copyFromCluster(url, order);
+    } catch (error) {
+      this.#reportCopy = null;
+      throw error;
+    }
   }
 
   /** Removes from the shared log what enough brokers have on disk. */
@@ -173,6 +185,8 @@ export class ClusterSide implements ClusterView {
 
   async #measure(rule: TrimRule): Promise<void> {
     const { isFollowing, refusal } = this.member;
+    if (this.owner !== null && this.member.store !== null) this.#reportCopy = null;
+    this.#reportCopy?.();
     // The shard logs why a folder cannot be opened.
     if (isFollowing && refusal !== '' && refusal !== this.#loggedRefusal) this.#parts.log('error', refusal);
     this.#loggedRefusal = refusal;

@@ -56,7 +56,7 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
       failures.push(failure);
     }
     if (url !== leaderUrl) continue;
-    const members = await withPeer(url, order, (peer) => peer.members(self)).catch(() => []);
+    const members = await reportTo(url, order);
     urls.push(...members.filter(isSource).map((node) => node.url));
   }
   // A directory that is still empty can be filled from the shared log instead.
@@ -67,6 +67,11 @@ export async function copyFromCluster(leaderUrl: string, order: CopyOrder): Prom
     await rm(join(disk.location, unfinishedCopy), { recursive: true, force: true });
   }
   throw new Error(failures.join('; '));
+}
+
+/** Sends one heartbeat. Resolves with the members that the leader knows, or with none if it does not respond. */
+export function reportTo(leaderUrl: string, order: CopyOrder): Promise<readonly KnownNode[]> {
+  return withPeer(leaderUrl, order, (peer) => peer.members(order.self)).catch(() => []);
 }
 
 async function withPeer<Result>(
