@@ -14,7 +14,7 @@ const padding = { bytes: 9.5 * 1024 * 1024, streamShare: 0.3, frameBytes: 120 * 
 const fullShare = 0.6;
 /** A padding starts up to five seconds late and takes time to write, and each NATS server applies a trim by itself. */
 const marginMs = 10_000;
-/** Frames expire this much earlier, so that the age, which lags the trims, stays within a short period. */
+/** Frames expire up to this much earlier, so that the age, which lags the trims, meets the shortest bound of two minutes. */
 const lagMs = 30_000;
 
 export class LogErasure {
@@ -33,7 +33,7 @@ export class LogErasure {
   constructor(periodMs: number) {
     this.stepMs = periodMs / paddingsPerPeriod || Number.POSITIVE_INFINITY;
     // At most half of the period, since a restart of all members starts the count anew.
-    this.ages = new FrameAges(Math.max(periodMs / 4, periodMs / 2 - lagMs));
+    this.ages = new FrameAges(Math.min(periodMs / 2, Math.max(lagMs, periodMs / 2 - lagMs)));
   }
 
   /** NATS holds nothing that was written longer ago. */
