@@ -49,14 +49,22 @@ it('the leader keeps the shared log while a member copies, and trims it afterwar
     brokers: 1,
     shards: 1,
     dataFolder: alone.dataFolder,
-    args: ['--erase-within-ms', '32000', '--cluster-copies', '1'],
+    args: ['--erase-within-ms', '24000'],
     env: { NODE_OPTIONS: `--import ${heldCopy}` },
   });
   t.after(() => cluster.dispose().finally(() => alone.removeFolder()));
   const [leader] = cluster.brokers;
-  const fresh = await cluster.addBroker();
-  await eventually(async () => fresh.output.includes('the copy is held'), 60_000, 'the files are copied');
-  // Notes are 5 s apart. Frames expire after 8 s, and a silent member counts as away after 10 s.
+  const addHeld = async (): Promise<BrokerProcess> => {
+    const broker = await cluster.addBroker();
+    await eventually(async () => broker.output.includes('the copy is held'), 60_000, 'the files are copied');
+    return broker;
+  };
+  const fresh = await addHeld();
+  const isListed = async () => (await leader.operator.request('GET', '/api/v1/raft/members')).bytes.includes(fresh.url);
+  await eventually(isListed, 60_000, 'the leader knows of the member');
+  // A trim needs a second copy.
+  (await addHeld()).notify('SIGUSR2');
+  // Notes are 5 s apart. Frames expire after 12 s, and a silent member counts as away after 10 s.
   for (let notes = 0; notes < 4; notes++) {
     const place = await placeOf(leader);
     await eventually(async () => (await placeOf(leader)) > place, 60_000, 'the leader has read on');

@@ -153,7 +153,6 @@ export class ClusterSide implements ClusterView {
       if ((this.#logBytes ?? 0) > (shared.bytesMax ?? Number.POSITIVE_INFINITY) / 2) return;
       void reportTo(url, { ...order, self: this.facts() });
     };
-    this.#reportCopy();
     try {
       return await copyFromCluster(url, order);
     } catch (error) {
