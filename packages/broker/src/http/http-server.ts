@@ -285,6 +285,9 @@ async function refuseUsedPort(port: number, host: string): Promise<void> {
   });
 }
 
+/** The kernel lowers this to its own limit. With Node's default of 511, it resets some clients of a crowd that reconnects. */
+const backlog = 65_535;
+
 /** Builds the server. No port is opened before `listen`. */
 export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServer {
   const services = buildServices(engine, options);
@@ -312,7 +315,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
       }
       const { host, ownShard, sharesPort } = options;
       if (sharesPort && ownShard === 0 && port !== 0) await refuseUsedPort(port, host);
-      await once(server.listen({ port, host, ...(sharesPort ? { reusePort: true } : {}) }), 'listening');
+      await once(server.listen({ port, host, backlog, ...(sharesPort ? { reusePort: true } : {}) }), 'listening');
       const log = rareLog(options);
       // Connections wait meanwhile.
       server.on('error', ({ message }) =>
