@@ -15,6 +15,20 @@ const dataOf = (messages: readonly Message[]): unknown[] => messages.map((messag
 const metric = async ({ client }: BrokerProcess, name: string): Promise<number> =>
   Number((await client.metrics())[name]);
 
+/** Parks `count` pops in steps, because the kernel may reset connections that overflow the listen backlog. */
+async function park<Result>(
+  broker: BrokerProcess,
+  count: number,
+  pop: (index: number) => Promise<Result>,
+): Promise<Promise<Result>[]> {
+  const pops: Promise<Result>[] = [];
+  while (pops.length < count) {
+    pops.push(pop(pops.length));
+    if (pops.length % 100 === 0 || pops.length === count) await untilParked(broker, pops.length);
+  }
+  return pops;
+}
+
 describe('waiting pops in the field', () => {
   let broker: BrokerProcess;
   before(async () => {
@@ -170,22 +184,17 @@ describe('races between pushes and waits', () => {
     const answeredBy: number[] = [];
     const stop = new AbortController();
     setMaxListeners(0, stop.signal);
-    const park = (count: number, from: number): Promise<void>[] =>
-      Array.from({ length: count }, async (_, i) => {
-        const messages = await broker.client
-          .pop(queue, { waitMs: 60_000, autoAck: true, signal: stop.signal })
-          .catch((error: unknown) => {
-            if (!stop.signal.aborted) throw error;
-            return null;
-          });
-        if (messages === null) return;
-        assert.equal(messages.length, 1, 'never an early empty answer');
-        answeredBy.push(from + i);
-      });
-    const waiters = park(half, 0);
-    await untilParked(broker, half);
-    waiters.push(...park(half, half));
-    await untilParked(broker, 2 * half);
+    const waiters = await park(broker, 2 * half, async (i) => {
+      const messages = await broker.client
+        .pop(queue, { waitMs: 60_000, autoAck: true, signal: stop.signal })
+        .catch((error: unknown) => {
+          if (!stop.signal.aborted) throw error;
+          return null;
+        });
+      if (messages === null) return;
+      assert.equal(messages.length, 1, 'never an early empty answer');
+      answeredBy.push(i);
+    });
 
     const count = sized(100, 1000);
     for (let i = 0; i < count; i++) {
@@ -207,8 +216,7 @@ describe('races between pushes and waits', () => {
     const count = 10;
     const turnsWith = async (waiting: number): Promise<number> => {
       const queue = freshName('q');
-      const pops = Array.from({ length: waiting }, () => broker.client.pop(queue, { waitMs: 60_000, autoAck: true }));
-      await untilParked(broker, waiting);
+      const pops = await park(broker, waiting, () => broker.client.pop(queue, { waitMs: 60_000, autoAck: true }));
       const before = await metric(broker, 'turns');
       for (let i = 0; i < count; i++) await broker.client.pushAll(queue, `p${i}`, [i]);
       await untilParked(broker, waiting - count);
@@ -236,12 +244,11 @@ describe('races between pushes and waits', () => {
     }
     const stop = new AbortController();
     setMaxListeners(0, stop.signal);
-    const waiters = Array.from({ length: sized(200, 10_000) }, (_, i) =>
+    const waiters = await park(broker, sized(200, 10_000), (i) =>
       broker.client
         .pop(queue, { group: `g${i % 20}`, mode: 'new', waitMs: 60_000, signal: stop.signal })
         .catch(() => null),
     );
-    await untilParked(broker, waiters.length);
     const [turnsBefore, entriesBefore] = [await metric(broker, 'turns'), await metric(broker, 'entries')];
     const idleSeconds = 30;
     for (let second = 0; second < idleSeconds; second++) await clock.advance(1000);

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { once, setMaxListeners } from 'node:events';
-import type { Socket } from 'node:net';
+import { readFile } from 'node:fs/promises';
+import { connect, type Socket } from 'node:net';
 import { describe, it } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { chooseSeed, SeededRandom } from '../crash/seeded-random.ts';
@@ -27,6 +28,17 @@ async function converse(port: number, bytes: string | Uint8Array): Promise<strin
   if (connection === null) return '';
   connection.write(bytes);
   return connection.untilClosed();
+}
+
+/** Opens connections that never read, one at a time, so that their handshakes are no part of the load under test. */
+async function pausedSockets(port: number, count: number): Promise<Socket[]> {
+  const sockets: Socket[] = [];
+  while (sockets.length < count) {
+    const socket = dial(port);
+    await connected(socket);
+    sockets.push(socket.on('error', () => undefined).pause());
+  }
+  return sockets;
 }
 
 describe('connections that send no HTTP', () => {
@@ -237,15 +249,9 @@ describe('clients that send ahead', () => {
       const push = postText('/api/v1/push', `{"items":[{"queue":"${freshName('flood')}","payload":1}]}`);
       for (const request of [healthRequest, push]) {
         const flood = Buffer.from(request.repeat(Math.ceil((256 * 1024) / request.length)));
+        const sockets = await pausedSockets(broker.client.port, sized(10, 50));
         const cpuBefore = await broker.cpuMs();
-        const sockets = Array.from({ length: sized(10, 50) }, () => {
-          const socket = dial(broker.client.port);
-          socket.on('error', () => undefined);
-          socket.pause();
-          socket.write(flood);
-          return socket;
-        });
-        await Promise.all(sockets.map(connected));
+        for (const socket of sockets) socket.write(flood);
         assert.equal((await broker.client.request('GET', '/health', { keepAlive: false })).status, 200);
         const cpuUsed = (await broker.cpuMs()) - cpuBefore;
         context.diagnostic(`a new connection was served after ${cpuUsed} ms of CPU`);
@@ -386,63 +392,70 @@ describe('large reads whose answers nobody reads', () => {
   const queue = freshName('large');
   const group = 'hoarders';
 
-  function unread(port: number, method: string, path: string, body: string): Socket {
-    const socket = dial(port);
-    socket.on('error', () => undefined);
-    socket.pause();
-    socket.write(`${method} ${path} HTTP/1.1\r\n${hostLines}Content-Length: ${body.length}\r\n\r\n${body}`);
-    return socket;
+  /** Sends the request on every connection at once, after the last handshake. */
+  async function unread(port: number, method: string, path: string, body: string): Promise<Socket[]> {
+    const sockets = await pausedSockets(port, connections);
+    for (const socket of sockets)
+      socket.write(`${method} ${path} HTTP/1.1\r\n${hostLines}Content-Length: ${body.length}\r\n\r\n${body}`);
+    return sockets;
   }
 
   it('many of each route cost bounded memory, and others are served', async (context) => {
     const args = ['--answer-bytes', '64MiB', '--slow-reader-seconds', '5'];
-    await underWatch(
-      context,
-      { args },
-      // Sixteen running requests, the answers of the others, and memory that kernel and collector have not yet freed.
-      // TLS keeps an encrypted copy of each unsent response.
-      { growthBytesMax: (isOverTls ? 2 : 1) * 640 * miB, peakBytesMax: (isOverTls ? 2 : 1) * 768 * miB },
-      async (broker) => {
-        const { client } = broker;
-        const payload = 'x'.repeat(100_000);
-        const partitions = ['p0', 'p1', 'p2', 'p3'];
-        for (const partition of partitions) {
-          for (let i = 0; i < sized(2, 10); i++)
-            await client.push(Array.from({ length: 15 }, () => ({ queue, partition, payload })));
-        }
-        const wide = `${queue}-wide`;
-        for (let first = 0; first < sized(5000, 20_000); first += 5000) {
-          await client.push(
-            Array.from({ length: 5000 }, (_, i) => ({
-              queue: wide,
-              partition: `${first + i}-${'y'.repeat(200)}`,
-              payload: 1,
-            })),
-          );
-        }
-        const path = `/api/v1/consumer-groups/${group}/queues/${wide}/seek`;
-        const seek = await client.request('POST', path, { json: { toBeginning: true } });
-        assert.equal(seek.status, 200);
-        const entries = partitions.map((partition) => ({ queue, partition, offset: 0, maxBytes: 8 * miB }));
-        const attacks: readonly [string, string, object | null][] = [
-          ['POST', '/api/v1/fetch', { entries, maxBytes: 32 * miB }],
-          ['POST', '/api/v1/partitions/changed', { entries: Array.from({ length: 20 }, () => ({ queue: wide })) }],
-          ['POST', '/api/v1/consumer-groups/positions', { consumerGroup: group }],
-          ['GET', `/api/v1/messages?queue=${queue}&limit=1000`, null],
-          ['GET', `/api/v1/resources/queues/${queue}/partitions/p1/peek?limit=1000`, null],
-          ['GET', `/api/v1/consumer-groups/${group}?limit=5000`, null],
-          ['GET', `/api/v1/resources/queues/${wide}?limit=1000`, null],
-        ];
-        for (const [method, path, body] of attacks) {
-          const text = body === null ? '' : JSON.stringify(body);
-          const sockets = Array.from({ length: connections }, () => unread(client.port, method, path, text));
-          await passed(sized(200, 1500));
-          for (const socket of sockets) socket.destroy();
-        }
-        await client.deleteQueue(queue);
-        await client.deleteQueue(wide);
-      },
-    );
+    // Sixteen running requests, the answers of the others, and memory that kernel and collector have not yet freed.
+    // TLS keeps an encrypted copy of each unsent response.
+    const copies = isOverTls ? 2 : 1;
+    const limits = { growthBytesMax: copies * 640 * miB, peakBytesMax: copies * 768 * miB, roundCpuMsMax: 0 };
+    await underWatch(context, { args }, limits, async (broker) => {
+      const { client } = broker;
+      const payload = 'x'.repeat(100_000);
+      const partitions = ['p0', 'p1', 'p2', 'p3'];
+      for (const partition of partitions) {
+        for (let i = 0; i < sized(2, 10); i++)
+          await client.push(Array.from({ length: 15 }, () => ({ queue, partition, payload })));
+      }
+      const wide = `${queue}-wide`;
+      for (let first = 0; first < sized(5000, 20_000); first += 5000) {
+        await client.push(
+          Array.from({ length: 5000 }, (_, i) => ({
+            queue: wide,
+            partition: `${first + i}-${'y'.repeat(200)}`,
+            payload: 1,
+          })),
+        );
+      }
+      const path = `/api/v1/consumer-groups/${group}/queues/${wide}/seek`;
+      const seek = await client.request('POST', path, { json: { toBeginning: true } });
+      assert.equal(seek.status, 200);
+      const entries = partitions.map((partition) => ({ queue, partition, offset: 0, maxBytes: 8 * miB }));
+      const attacks: readonly [string, string, object | null][] = [
+        ['POST', '/api/v1/fetch', { entries, maxBytes: 32 * miB }],
+        ['POST', '/api/v1/partitions/changed', { entries: Array.from({ length: 20 }, () => ({ queue: wide })) }],
+        ['POST', '/api/v1/consumer-groups/positions', { consumerGroup: group }],
+        ['GET', `/api/v1/messages?queue=${queue}&limit=1000`, null],
+        ['GET', `/api/v1/resources/queues/${queue}/partitions/p1/peek?limit=1000`, null],
+        ['GET', `/api/v1/consumer-groups/${group}?limit=5000`, null],
+        ['GET', `/api/v1/resources/queues/${wide}?limit=1000`, null],
+      ];
+      // The good client may wait for the sixteen reads that run together, whatever they cost on this machine.
+      for (const [method, path, json] of slow ? attacks : []) {
+        const cpuBefore = await broker.cpuMs();
+        for (let i = 0; i < 16; i++)
+          assert.equal((await client.request(method, path, json ? { json } : {})).status, 200);
+        limits.roundCpuMsMax = Math.max(limits.roundCpuMsMax, (await broker.cpuMs()) - cpuBefore);
+      }
+      if (slow) context.diagnostic(`sixteen of the costliest read took ${limits.roundCpuMsMax} ms of CPU`);
+      for (const [method, path, body] of attacks) {
+        const text = body === null ? '' : JSON.stringify(body);
+        const sockets = await unread(client.port, method, path, text);
+        await passed(sized(200, 1500));
+        // A disconnect does not end a read, which would take the place of the next route's.
+        await eventually(async () => (await metric(broker, 'workingRequests')) === 0, patienceMs, 'the reads end');
+        for (const socket of sockets) socket.destroy();
+      }
+      await client.deleteQueue(queue);
+      await client.deleteQueue(wide);
+    });
   });
 
   it('many polls of queue/v1 at once are given no more memory than answers may have', async () => {
@@ -458,7 +471,7 @@ describe('large reads whose answers nobody reads', () => {
         );
       }
       const path = `${lane}/partitions/0/poll?limit=1000`;
-      const sockets = Array.from({ length: connections }, () => unread(broker.client.port, 'GET', path, ''));
+      const sockets = await unread(broker.client.port, 'GET', path, '');
       await eventually(async () => (await metric(broker, 'unsentAnswerBytes')) > 16 * miB, patienceMs, 'answers wait');
       await passed(1000);
       const unsent = await metric(broker, 'unsentAnswerBytes');
@@ -478,6 +491,20 @@ const crowd = sized(100, 2000);
 const crowdStep = 50;
 
 describe('crowds', () => {
+  it('a thousand connections wait in the kernel while the broker accepts none', async () => {
+    const count = Math.min(1000, Number(await readFile('/proc/sys/net/core/somaxconn', 'utf8')));
+    await serving({}, async (broker) => {
+      await broker.freeze();
+      const sockets = Array.from({ length: count }, () => connect(broker.client.port, '127.0.0.1'));
+      try {
+        await eventually(async () => sockets.every((socket) => !socket.connecting), patienceMs, 'all are connected');
+      } finally {
+        for (const socket of sockets) socket.destroy();
+        broker.thaw();
+      }
+    });
+  });
+
   // S-028, small; S-006
   it('a crowd of parked pops: one push answers exactly one, the others stay; abandoned ones take nothing', async (context) => {
     await underWatch(context, {}, { growthBytesMax: 128 * miB }, async (broker) => {
