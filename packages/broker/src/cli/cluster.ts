@@ -117,7 +117,7 @@ async function create({ args, environment, terminal, tools }: Invocation): Promi
 type ShownMember = ClusterMemberRow & { readonly shard?: number };
 
 const showMembers = callCommand({
-  name: 'status',
+  name: 'cluster status',
   topic: 'broker',
   summary: 'Show the cluster members and the leader.',
   details:
@@ -158,7 +158,7 @@ const showMembers = callCommand({
 });
 
 const handOver = callCommand({
-  name: 'hand-over',
+  name: 'cluster hand-over',
   topic: 'broker',
   summary: 'Transfer leadership. Requests wait for a fraction of a second.',
   flags: [
@@ -183,7 +183,7 @@ const handOver = callCommand({
 });
 
 const remove = callCommand({
-  name: 'remove',
+  name: 'cluster remove',
   topic: 'broker',
   summary: 'Drain a broker before stopping it: it cannot lead until it restarts.',
   operands: [{ name: 'node', required: true, meaning: 'Name of the broker, as `lanemq cluster status` shows it.' }],
@@ -202,9 +202,9 @@ const subcommands: readonly Subcommand[] = [
     flags: createFlags,
     run: create,
   },
-  showMembers,
-  handOver,
-  remove,
+  { ...showMembers, name: 'status' },
+  { ...handOver, name: 'hand-over' },
+  { ...remove, name: 'remove' },
 ];
 
 export const clusterOperands: readonly OperandFacts[] = [
