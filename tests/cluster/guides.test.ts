@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { type BrokerProcess, brokerMain, repositoryRoot } from '../e2e/broker-process.ts';
+import { eventually } from '../e2e/clock.ts';
 import { operatorVariables } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
@@ -104,5 +105,44 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
     await runBlock('replace-a-node', 1);
     assert.notEqual(await cluster.owner(cluster.brokers.slice(0, 2)), cluster.brokers[2]);
     await cluster.brokers[2]?.launch();
+  });
+
+  it('restore all members from the backup of one', async () => {
+    const lanemq = (...args: string[]) => run(process.execPath, [brokerMain, ...args]);
+    const [first] = cluster.brokers;
+    const backup = join(folder, 'backup');
+    await cluster.ready();
+    await first.client.pushAll('restored', 'p', ['before']);
+    await lanemq('backup', '--data', first.dataFolder, '--to', backup);
+    await first.client.pushAll('restored', 'p', ['after']);
+    for (const broker of cluster.brokers) {
+      await broker.stop();
+      await rm(broker.dataFolder, { recursive: true });
+    }
+    const { stdout } = await lanemq('restore', '--from', backup, '--data', first.dataFolder);
+    assert.match(stdout, /For a cluster, .*cluster create --data/);
+
+    await first.launch();
+    const explains = async (): Promise<boolean> =>
+      /a restored backup.*cluster create --data/.test(String((await first.client.request('GET', '/health')).bytes));
+    await eventually(explains, 60_000, '/health says why the directory cannot join the old cluster');
+    await first.stop();
+
+    await cluster.nats.administer((api) => api.streams.delete('lanemq-0'));
+    const servers = cluster.nats.addresses.join();
+    await cluster.command('create', '--replicas', '1', '--cluster', servers, '--data', first.dataFolder);
+    await cluster.mend();
+    for (const [i, { client }] of cluster.brokers.entries()) {
+      const messages = await client.pop('restored', { group: `g${i}`, mode: 'all', batch: 10 });
+      assert.deepEqual(
+        messages.map(({ data }) => data),
+        ['before'],
+      );
+    }
+  });
+
+  it('name the whole command in an error', async () => {
+    for (const action of ['status', 'hand-over', 'remove'])
+      await assert.rejects(cluster.command(action, '--oops'), { stderr: new RegExp(`^lanemq cluster ${action}: `) });
   });
 });

@@ -341,7 +341,10 @@ export class ClusterMember {
       if (first <= known.mark.place + 1 && !this.#hasDiverged) return known;
     } else if (isWhole) {
       if ((await disk.list('segments')).length > 0)
-        throw new NoMember(`${disk.location} holds the data of a standalone broker`);
+        throw new NoMember(
+          `${disk.location} holds the data of a standalone broker or a restored backup: move it aside to join this ` +
+            'cluster, or start a new cluster from it with lanemq cluster create --data',
+        );
       const begun = first === 1 ? ((await this.#copyInstead(ends)) ?? (await this.#begin())) : null;
       if (begun !== null) return begun;
     }

@@ -258,7 +258,10 @@ describe('lanemq backup and lanemq restore', () => {
       },
     });
     assert.equal(restored.code, 0);
-    assert.match(restored.out, /^n holds the log up to entry 7, .*; all of it was checked\n.*lanemq serve --data n$/);
+    assert.match(
+      restored.out,
+      /^n holds the log up to entry 7, .*; all of it was checked\n.*lanemq serve --data n\nFor a cluster, .*$/,
+    );
   });
 
   it('end with 1 and what to do when the work cannot be done, and break it off on a signal', async () => {
