@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import type { PushItem } from '../e2e/broker-client.ts';
 import { BrokerProcess, brokerMain, sized } from '../e2e/broker-process.ts';
-import { eventually } from '../e2e/clock.ts';
+import { eventually, until } from '../e2e/clock.ts';
 import { type EntrySpan, filesOf, readLog, segmentFiles } from './log-reader.ts';
 import { chooseCount, chooseSeed, SeededRandom } from './seeded-random.ts';
 
@@ -350,12 +350,12 @@ async function readAll(broker: BrokerProcess, group: string, batch: number): Pro
  * damage only at delivery. It must then report the damage and stop that partition there: records before the damage are
  * served, records after it keep their offsets.
  */
-function assertServed(
+async function assertServed(
   sample: Sample,
   remains: Remains,
   served: ReadonlyMap<string, readonly string[]>,
-  output: string,
-): void {
+  broker: BrokerProcess,
+): Promise<void> {
   for (const partition of partitions) {
     const pushed = sample.payloads.get(partition) ?? [];
     const got = served.get(partition) ?? [];
@@ -364,7 +364,8 @@ function assertServed(
     let least = pushed.length;
     if (remains.proven && hole !== undefined && got.length < pushed.length) {
       least = hole;
-      assert.match(output, /is not served/, `${partition} stands still, and the broker says why`);
+      // The log arrives through a pipe, which may be read after the response.
+      await until(async () => /is not served/.test(broker.output), `the broker says why ${partition} stands still`);
     } else if (remains.damaged.length > 0 && !remains.proven) least = remains.provable.get(partition) ?? 0;
     assert.ok(got.length >= least, `${partition}: ${got.length} records served, ${least} are provable`);
   }
@@ -381,7 +382,7 @@ async function assertStart(sample: Sample, remains: Remains, folder: string, may
   }
   try {
     const served = await readAll(broker, 'first', batches[0]);
-    assertServed(sample, remains, served, broker.output);
+    await assertServed(sample, remains, served, broker);
     for (const partition of partitions) {
       const list = served.get(partition) ?? [];
       const standsStill = remains.proven && list.length < (sample.payloads.get(partition)?.length ?? 0);
