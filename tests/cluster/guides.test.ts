@@ -13,6 +13,7 @@ import { type BrokerProcess, brokerMain, repositoryRoot } from '../e2e/broker-pr
 import { eventually } from '../e2e/clock.ts';
 import { operatorVariables } from '../e2e/tested-shards.ts';
 import { BrokerCluster } from './broker-cluster.ts';
+import { lanemq } from './lanemq-command.ts';
 import { withoutNats } from './nats-servers.ts';
 
 const run = promisify(execFile);
@@ -108,19 +109,20 @@ describe('the guides on clusters', { skip: withoutNats }, () => {
   });
 
   it('restore all members from the backup of one', async () => {
-    const lanemq = (...args: string[]) => run(process.execPath, [brokerMain, ...args]);
     const [first] = cluster.brokers;
     const backup = join(folder, 'backup');
     await cluster.ready();
     await first.client.pushAll('restored', 'p', ['before']);
-    await lanemq('backup', '--data', first.dataFolder, '--to', backup);
+    const backedUp = await lanemq(['backup', '--data', first.dataFolder, '--to', backup]);
+    assert.equal(backedUp.code, 0, backedUp.output);
     await first.client.pushAll('restored', 'p', ['after']);
     for (const broker of cluster.brokers) {
       await broker.stop();
       await rm(broker.dataFolder, { recursive: true });
     }
-    const { stdout } = await lanemq('restore', '--from', backup, '--data', first.dataFolder);
-    assert.match(stdout, /For a cluster, .*cluster create --data/);
+    const restored = await lanemq(['restore', '--from', backup, '--data', first.dataFolder]);
+    assert.equal(restored.code, 0, restored.output);
+    assert.match(restored.output, /For a cluster, .*cluster create --data/);
 
     await first.launch();
     const explains = async (): Promise<boolean> =>
