@@ -128,6 +128,8 @@ export async function restore(
       terminal.out(`If the backup is older than --tier-keep-ms, check that they exist: lanemq verify ${data}`);
     }
     terminal.out(`Start a broker on it, adding the old broker's other flags: lanemq serve ${data}`);
-    terminal.out('For a cluster, first delete its streams and run lanemq cluster create --data on this directory');
+    terminal.out(
+      'For a cluster, to roll back all members: stop them, delete the streams, and run lanemq cluster create --data with this directory',
+    );
   });
 }

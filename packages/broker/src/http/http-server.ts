@@ -285,7 +285,7 @@ async function refuseUsedPort(port: number, host: string): Promise<void> {
   });
 }
 
-/** The kernel lowers this to its own limit. With Node's default of 511, it resets some clients of a crowd that reconnects. */
+/** The kernel lowers this to its own limit. With Node's default of 511, it resets connections when many clients connect at once. */
 const backlog = 65_535;
 
 /** Builds the server. No port is opened before `listen`. */
