@@ -37,5 +37,8 @@ it(`${latestRelease} follows this build's uploads, erasure and padding, and read
   await assertHistory(client, 'history', 80, 8000);
   await cluster.arrange([0], {});
   await assertHistory(client, 'history', 80, 8000);
-  for (const { output } of cluster.brokers) assert.doesNotMatch(output, / error |another copy/);
+  // Release 0.4 logs this error whenever it starts faster than it connects to NATS.
+  const atStart = ' error the data directory cannot be opened yet: no connection to NATS: not connected yet\n';
+  for (const output of [current.output, release.output.replace(atStart, '\n')])
+    assert.doesNotMatch(output, / error |another copy/);
 });
