@@ -13,7 +13,8 @@ export async function sendInBestForm(
   onJsonOnly: () => void,
 ): Promise<Answer> {
   try {
-    return await transport.send({ ...call, ...(binary ?? { bodyText: json() }) });
+    // On Node 20, a leading spread would give each call a hidden class of its own, which slows all code that reads it.
+    return await transport.send(Object.assign({}, call, binary ?? { bodyText: json() }));
   } catch (refusal) {
     if (binary === null || !(refusal instanceof LaneError) || !refusalsOfForm.has(refusal.status)) throw refusal;
     if (refusal.results.length > 0 || refusal.code === 'scope_denied') throw refusal;
