@@ -330,6 +330,33 @@ describe('on call, with the dashboard', { skip: withoutBrowser }, () => {
     });
   });
 
+  it('a shortcut works at once after a dialog has closed', async () => {
+    await stage.show('#/queues', async (page) => {
+      await page.getByRole('heading', { level: 1 }).waitFor();
+      await page.keyboard.press('?');
+      const focused = await page.getByRole('dialog', { name: 'Shortcuts' }).evaluate((dialog: HTMLDialogElement) => {
+        dialog.close();
+        document.activeElement.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true }));
+        return document.activeElement.id;
+      });
+      assert.equal(focused, 'search');
+    });
+  });
+
+  it('a dialog is open before the next key arrives', async () => {
+    await stage.show('#/queues', async (page) => {
+      await page.getByRole('heading', { level: 1 }).waitFor();
+      const isOpen = await page.evaluate(async () => {
+        document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '?', bubbles: true }));
+        await new Promise((resolve) =>
+          new MutationObserver(resolve).observe(document, { childList: true, subtree: true }),
+        );
+        return document.querySelector('dialog').open;
+      });
+      assert.equal(isOpen, true);
+    });
+  });
+
   it('a copied command shows the same in a terminal, whatever the names are', async () => {
     const lane = "-l'été 7/8 \\ $HOME \u001b[31m\u202e\r\n";
     await push('orders', lane, 1);

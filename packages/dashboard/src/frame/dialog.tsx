@@ -1,7 +1,7 @@
 /** Dialogs: forms, and questions before what cannot be undone. The browser keeps the focus inside and gives it back. */
 import { type ReadonlySignal, signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { useEffect, useId, useRef, useState } from 'preact/hooks';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { escapeControls } from '../parts/control-characters.ts';
 import { refusal } from './notices.tsx';
 
@@ -35,7 +35,7 @@ function OpenDialog({ title, body, button, typed, run }: Question) {
   const [text, setText] = useState('');
   const [isBusy, setBusy] = useState(false);
   const [failure, setFailure] = useState<string | null>(null);
-  useEffect(() => box.current?.showModal(), []);
+  useLayoutEffect(() => box.current?.showModal(), []);
   const close = (): void => box.current?.close();
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();

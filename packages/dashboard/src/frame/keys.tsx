@@ -48,7 +48,9 @@ function KeyList() {
 }
 
 function isTyping(target: EventTarget | null): boolean {
-  return target instanceof HTMLElement && target.closest('input, textarea, select, dialog') !== null;
+  if (!(target instanceof HTMLElement)) return false;
+  // A dialog that has just closed can keep the focus until the next frame.
+  return target.closest('dialog')?.open ?? target.closest('input, textarea, select') !== null;
 }
 
 /** Moves the focus to the next or previous row of the view. */
