@@ -312,8 +312,10 @@ describe('pops whose answers nobody reads', () => {
   it('many of 16 MB take no more memory than answers may have, and give it back', async (context) => {
     const args = ['--answer-bytes', '64MiB', '--tail-bytes', '16MiB', '--cold-bytes', '16MiB'];
     // The memory includes the threads for large bodies and for indexes, which are still running.
-    const limits = { growthBytesMax: 320 * miB, peakBytesMax: 448 * miB };
-    await underWatch(context, { args }, limits, async (broker) => {
+    const limits = { growthBytesMax: 160 * miB, peakBytesMax: 384 * miB };
+    // By default glibc keeps freed buffers of this size, and RSS would not show whether the broker has released them.
+    const env = { MALLOC_MMAP_THRESHOLD_: '131072' };
+    await underWatch(context, { args, env }, limits, async (broker) => {
       const { client } = broker;
       const queue = freshName('unread');
       const payload = 'x'.repeat(miB);
