@@ -590,7 +590,13 @@ describe('crowds', () => {
     await serving({ openFilesMax: 256, args: ['--segment-bytes', '64KiB'] }, async (broker) => {
       const { client } = broker;
       const queue = freshName('files');
-      await client.pushAll(queue, 'p', ['first']);
+      // An HTTP agent may open a second connection, which the full broker would reject.
+      const established = await RawConnection.open(client.port);
+      const push = async (payload: string): Promise<void> => {
+        established.write(postText('/api/v1/push', JSON.stringify({ items: [{ queue, partition: 'p', payload }] })));
+        assert.equal((await established.nextAnswer())?.status, 201);
+      };
+      await push('first');
       const sockets: Socket[] = [];
       for (let i = 0; i < 400; i++) {
         const socket = dial(client.port);
@@ -601,15 +607,15 @@ describe('crowds', () => {
       await eventually(isFull, patienceMs, 'the connection limit is reached');
       assert.doesNotMatch(broker.output, /could not be accepted|EMFILE/);
       // The open connection keeps working, although the broker has to open segments meanwhile.
-      for (let i = 0; i < 40; i++) {
-        const json = { items: [{ queue, partition: 'p', transactionId: `t${i}`, payload: 'x'.repeat(5000) }] };
-        assert.equal((await client.request('POST', '/api/v1/push', { json })).status, 201);
-      }
+      for (let i = 0; i < 40; i++) await push('x'.repeat(5000));
       for (const socket of sockets) socket.destroy();
       const isServed = async (): Promise<boolean> =>
         (await client.request('GET', '/health', { keepAlive: false }).catch(() => null))?.status === 200;
       await eventually(isServed, patienceMs, 'a new connection is served');
-      assert.equal((await client.queueRow(queue))?.messages.total, 41);
+      established.write(`GET /api/v1/resources/queues HTTP/1.1\r\n${hostLines}\r\n`);
+      const { queues } = JSON.parse((await established.nextAnswer()).body);
+      assert.equal(queues.find(({ name }) => name === queue).messages.total, 41);
+      established.destroy();
     });
   });
 });
