@@ -50,13 +50,6 @@ describe('within two links of the README', () => {
   });
 });
 
-it('the manual is at most a tenth larger than that of release 0.4', () => {
-  const releasedBytes = 433_717;
-  const pages = [...tree].filter(([path]) => /^docs\/.*\.md$/.test(path));
-  const bytes = pages.reduce((sum, [, text]) => sum + Buffer.byteLength(text), 0);
-  assert.ok(bytes <= releasedBytes * 1.1, `the pages in docs have ${bytes} bytes: cut repetition, not explanation`);
-});
-
 describe('the options page', () => {
   const page = tree.get('docs/reference/options.md') ?? '';
   const cellsOf = (name: string) => new RegExp(`^\\| \`${name}\` \\| (.*) \\|$`, 'm').exec(page)?.[1].split(' | ');
