@@ -14,6 +14,7 @@ for (const [name, shards] of [
   ['63253c20-shards', 3],
   ['1a8a4eaa-member', 1],
   ['dfd9ba6b-member', 1],
+  ['cf95fe0d-member', 1],
 ] as const) {
   (name.startsWith(latestRelease) ? test : soakTest)(
     `a new member serves the data of ${name} after a failover`,

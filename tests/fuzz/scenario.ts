@@ -135,14 +135,15 @@ const messages = [
   }),
   ...lease,
   step('POST lease/$lease/extend', { seconds: 600 }),
-  step(
-    'POST lease/$lease/progress',
-    { partitionId: '$pid', offset: '#offset', progress: { percent: 5 }, ttlSeconds: 60 },
-    { isUnreleased: true },
-  ),
-  step('POST ack', { ...ack, result: { url: 'é' }, resultTtlSeconds: 60 }, { isUnreleased: true }),
-  ...lease.map((each) => ({ ...each, isUnreleased: true })),
-  step(`GET ${queue}/partitions/p/messages/$id/status?group=$group&progressAfter=0`, undefined, { isUnreleased: true }),
+  step('POST lease/$lease/progress', {
+    partitionId: '$pid',
+    offset: '#offset',
+    progress: { percent: 5 },
+    ttlSeconds: 60,
+  }),
+  step('POST ack', { ...ack, result: { url: 'é' }, resultTtlSeconds: 60 }),
+  ...lease,
+  step(`GET ${queue}/partitions/p/messages/$id/status?group=$group&progressAfter=0`),
   step('POST ack/batch', {
     consumerGroup: '$group',
     acknowledgments: [{ ...ack, consumerGroup: undefined, status: 'failed', error: 'e' }],
@@ -474,7 +475,7 @@ const accounts = [
   step(`POST ${accountsPath}/acme/resume`),
   ...['dryRun=true', 'force=true'].map((query) => step(`DELETE ${accountsPath}/acme?${query}`)),
   step('DELETE resources/queues/$queue-accounts'),
-].map((each) => ({ ...each, isUnreleased: true }));
+];
 
 const administration = [
   step('POST stats/refresh'),

@@ -5,9 +5,9 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { checkout, run } from './sandbox.ts';
 
-export const latestRelease = 'dfd9ba6b';
+export const latestRelease = 'cf95fe0d';
 /** The latest first. */
-export const builtReleases = [latestRelease, '1a8a4eaa', '63253c20'];
+export const builtReleases = [latestRelease, 'dfd9ba6b', '1a8a4eaa', '63253c20'];
 
 const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lanemq-releases');
 

@@ -27,8 +27,8 @@ export interface Responses {
   readonly reads: readonly Recorded[];
   /** They change the data, so they can be sent once, in order. */
   readonly writes: readonly Recorded[];
-  /** Tokens that the release issued for the directory. */
-  readonly tokens?: { readonly valid: string; readonly revoked: string };
+  /** Tokens that the release issued for the directory. The scoped one may read the queues `accounts-*`. */
+  readonly tokens?: { readonly valid: string; readonly revoked: string; readonly scoped?: string };
 }
 
 export async function send(url: string, ...[request, body]: Probe) {

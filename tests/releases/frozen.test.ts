@@ -1,5 +1,11 @@
 /** A data directory of each release opens. */
 import { opensWhole } from './opens-whole.ts';
 
-for (const name of ['942754bc-compacted', '63253c20-compacted', '1a8a4eaa-compacted', 'dfd9ba6b-compacted'])
+for (const name of [
+  '942754bc-compacted',
+  '63253c20-compacted',
+  '1a8a4eaa-compacted',
+  'dfd9ba6b-compacted',
+  'cf95fe0d-compacted',
+])
   opensWhole(name, 1);

@@ -24,8 +24,14 @@ export function opensWhole(name: string, shards: number, declare = test): void {
     assert.notEqual(bucket?.bytesServed, 0);
     if (fixture.tokens === undefined) return;
     const { url } = await fixture.serve([...args, '--auth', 'tokens'], folder);
-    const statusWith = async (token: string): Promise<number> =>
-      (await fetch(`${url}/api/v1/resources/queues`, { headers: { authorization: `Bearer ${token}` } })).status;
+    const statusWith = async (token: string, queue = ''): Promise<number> =>
+      (await fetch(`${url}/api/v1/resources/queues${queue}`, { headers: { authorization: `Bearer ${token}` } })).status;
     assert.deepEqual([await statusWith(fixture.tokens.valid), await statusWith(fixture.tokens.revoked)], [200, 401]);
+    const { scoped } = fixture.tokens;
+    if (scoped === undefined) return;
+    assert.deepEqual(
+      [await statusWith(scoped, '/accounts-early'), await statusWith(scoped, '/orders-early')],
+      [200, 403],
+    );
   });
 }

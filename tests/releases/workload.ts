@@ -76,6 +76,32 @@ export class Workload {
     this.writes.push(...partitions.map((partition): Probe => [pop(queue, partition, 9)]));
   }
 
+  /** Accounts with settings, a pause and a deletion; a result, a progress report, and a cancelled message that a group had. */
+  async accountsAndResults(tag: string, options: object): Promise<void> {
+    const queue = `accounts-${tag}`;
+    const path = `${api}/resources/queues/${queue}`;
+    const partitions = ['acme:done', 'acme:running', 'acme:cancelled', 'paused:1', 'deleted:1'];
+    await this.#configure(queue, { accountSeparator: ':', maxSizePerAccount: 50, leaseTime: 3000, ...options });
+    await this.#push(partitions.map((partition) => ({ queue, partition, transactionId: 'job', payload: 1 })));
+    await this.#send(`${path}/accounts/acme/configure`, { weight: 3, priority: 1, maxLeasedPartitions: 5 });
+    await this.#send(`${path}/accounts/paused/pause`, { by: 'billing', reason: 'unpaid' });
+    await this.#send(`DELETE ${path}/accounts/deleted`);
+    const take = async (partition: string) => (await this.#send(pop(queue, partition, 1))).messages[0];
+    const [request, body] = ack(await take('acme:done'), 'completed');
+    await this.#send(request, { ...(body as object), result: { url: 'ü' }, resultTtlSeconds: 86_400 });
+    const { leaseId, partitionId, offset } = await take('acme:running');
+    const progress = { partitionId, offset, progress: { percent: 40 }, ttlSeconds: 86_400 };
+    await this.#send(`${api}/lease/${leaseId}/progress`, progress);
+    await this.#send(...ack(await take('acme:cancelled'), 'completed'));
+    await this.#send(`DELETE ${path}/partitions/acme:cancelled/messages/job`);
+    this.#probeQueue(queue, partitions);
+    this.reads.push(
+      ...['acme', 'paused'].map((account): Probe => [`${path}/accounts/${account}`]),
+      ...partitions.slice(0, 4).map((name): Probe => [`${path}/partitions/${name}/messages/job/status?group=billing`]),
+    );
+    this.writes.push(...partitions.map((partition): Probe => [pop(queue, partition, 9)]));
+  }
+
   /** Fills the disk until the oldest messages are uploaded, and deletes what filled it. */
   async ballast(isUploaded: () => boolean): Promise<void> {
     while (!isUploaded()) {

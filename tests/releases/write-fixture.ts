@@ -33,6 +33,7 @@ const [port] = await freePorts(1);
 const url = `http://127.0.0.1:${port}`;
 const isCompacted = ['compacted', 'shards', 'backoff', 'tiered', 'member'].includes(kind);
 const isSharded = ['shards', 'backoff'].includes(kind);
+const hasAccounts = !['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b'].includes(release);
 const bucket = kind === 'tiered' ? await S3Mock.start() : undefined;
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
@@ -85,6 +86,7 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
   const hasControls = !['942754bc', '63253c20', '1a8a4eaa'].includes(release);
   if (kind === 'backoff' || hasControls) await workload.backoffAndScopedKeys(tag, options);
   if (hasControls) await workload.partitionControls(tag, options);
+  if (hasAccounts) await workload.accountsAndResults(tag, options);
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);
@@ -94,9 +96,10 @@ if (kind === 'compacting') {
   await workload.garbage();
   while (!existsSync(join(data, 'snapshots'))) await setTimeout(50);
 }
-const issue = (name: string): string =>
-  `${run('token', 'create', '--data', data, '--role', 'read-only', '--name', name, '--days', '3650')}`.trim();
-const tokens = release === '942754bc' ? undefined : { valid: issue('valid'), revoked: issue('revoked') };
+const issue = (name: string, rights = ['--role', 'read-only']): string =>
+  `${run('token', 'create', '--data', data, ...rights, '--name', name, '--days', '3650')}`.trim();
+const scoped = hasAccounts ? { scoped: issue('scoped', ['--grant', 'read:accounts-*']) } : {};
+const tokens = release === '942754bc' ? undefined : { valid: issue('valid'), revoked: issue('revoked'), ...scoped };
 if (tokens) run('token', 'revoke', '--data', data, '--token', 'revoked');
 if (kind === 'shards') run('backup', '--data', data, '--to', join(parent, 'backup'));
 await end(kind === 'log' || kind === 'member' ? 'SIGTERM' : 'SIGKILL');
@@ -106,7 +109,7 @@ if (kind === 'shards') archives.set('backup', await packFolder(join(parent, 'bac
 const objects = [...(bucket?.objects ?? [])].map(([key, bytes]) => [key, bytes.toString('base64')]);
 end = await serve();
 const positions: Probe = ['/api/v1/consumer-groups/positions', { consumerGroup: 'billing' }];
-const reads = await record([...workload.reads, positions], /^(now|safeTime|segments)$/);
+const reads = await record([...workload.reads, positions], /^(now|safeTime|segments|workerSeconds)$/);
 const writes = [
   ...(await record(workload.writes, /^lease(Id|ExpiresAt)$/)),
   ...(await record(workload.newWrites, /^message_id$/)),

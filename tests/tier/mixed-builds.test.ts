@@ -37,8 +37,5 @@ it(`${latestRelease} follows this build's uploads, erasure and padding, and read
   await assertHistory(client, 'history', 80, 8000);
   await cluster.arrange([0], {});
   await assertHistory(client, 'history', 80, 8000);
-  // Release 0.4 logs this error whenever it starts faster than it connects to NATS.
-  const atStart = ' error the data directory cannot be opened yet: no connection to NATS: not connected yet\n';
-  for (const output of [current.output, release.output.replace(atStart, '\n')])
-    assert.doesNotMatch(output, / error |another copy/);
+  for (const { output } of [current, release]) assert.doesNotMatch(output, / error |another copy/);
 });
