@@ -4,8 +4,18 @@
  * The repository root is itself the package `lanemq`, because that is what npm installs from a git URL. Each package bundles
  * the workspace packages that it depends on, so that no install asks a registry for one of them.
  */
-import { execFileSync, execSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
+import { execFileSync, execSync, spawnSync } from 'node:child_process';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -51,6 +61,25 @@ function undoGlobalLink() {
   mkdirSync(installed);
 }
 
+/** The directories of the package that are in git, as opposed to built. */
+function sourceDirectories() {
+  const { files = [] } = JSON.parse(readFileSync('package.json', 'utf8'));
+  const paths = files.filter((entry) => !/^!|\bdist\b/.test(entry)).map((entry) => entry.replace(/^\//, ''));
+  return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isDirectory());
+}
+
+/** Keeps what git does not track out of the package, such as the tokens that running an example has written. */
+function ignoreUntracked(directory) {
+  const git = spawnSync('git', ['ls-files', '-z', '--others', '--directory'], { cwd: directory, encoding: 'utf8' });
+  // Outside a git checkout, only the exclusions in `files` apply.
+  if (git.status !== 0 || !existsSync(join(root, '.git'))) return;
+  const paths = git.stdout.split('\0').filter((path) => path !== '');
+  const patterns = paths.map(
+    (path) => `/${path.replace(/[^\w/.-]/gu, (mark) => (/[ -~]/.test(mark) ? `\\${mark}` : '*'))}\n`,
+  );
+  if (patterns.length > 0) writeFileSync(join(directory, '.npmignore'), patterns.join(''));
+}
+
 const scripts = {
   /** The only script that npm runs for a git dependency. It also runs for `npm ci` in a checkout, which needs no build. */
   prepare() {
@@ -60,12 +89,14 @@ const scripts = {
   },
   prepack() {
     build();
+    for (const directory of sourceDirectories()) ignoreUntracked(directory);
     for (const link of bundleLinks().filter((path) => !existsSync(path))) {
       mkdirSync(dirname(link), { recursive: true });
       symlinkSync(realpathSync(join(root, link)), link, 'junction');
     }
   },
   postpack() {
+    for (const directory of sourceDirectories()) rmSync(join(directory, '.npmignore'), { force: true });
     for (const link of bundleLinks()) unlinkSync(link);
   },
 };

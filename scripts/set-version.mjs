@@ -5,5 +5,10 @@ const { version, workspaces } = JSON.parse(readFileSync('package.json', 'utf8'))
 
 for (const folder of ['.', ...workspaces]) {
   const path = `${folder}/package.json`;
-  writeFileSync(path, readFileSync(path, 'utf8').replace(/(?<="(version|@lanemq\/\w+)": ")[^"]+/g, version));
+  const manifest = JSON.parse(readFileSync(path, 'utf8'));
+  manifest.version = version;
+  for (const dependencies of [manifest.dependencies ?? {}, manifest.devDependencies ?? {}]) {
+    for (const name of Object.keys(dependencies)) if (name.startsWith('@lanemq/')) dependencies[name] = version;
+  }
+  writeFileSync(path, `${JSON.stringify(manifest, null, 2)}\n`);
 }

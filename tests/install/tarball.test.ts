@@ -1,6 +1,8 @@
 /** Installs from tarballs that are packed in a fresh clone. Needs git and the npm registry. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { slow, soakTest } from '../e2e/broker-process.ts';
 import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
@@ -34,9 +36,22 @@ describe('installing from a tarball', () => {
   after(() => sandbox.remove());
 
   it('gives the command, the dashboard, the embedded broker and the client, also globally', async () => {
+    const untracked = [
+      'examples/saas/.env',
+      'examples/saas/node_modules/a/a.js',
+      'deploy/my [1] nöte.key',
+      'docs/new/a.md',
+    ];
+    for (const path of untracked) {
+      await mkdir(dirname(join(sandbox.source, path)), { recursive: true });
+      await writeFile(join(sandbox.source, path), 'secret');
+    }
     const [tarball] = await pack();
+    for (const path of untracked) await rm(join(sandbox.source, path));
     const project = await sandbox.project(tarball);
     await run(project, ['npm', 'ci']);
+    const isPacked = (path: string) => existsSync(join(project, 'node_modules/lanemq', path));
+    assert.deepEqual([...untracked, 'examples/saas/package.json'].filter(isPacked), ['examples/saas/package.json']);
     await checkCommand(project);
     checkContents(project);
     await checkClient(project, 'lanemq/client', "export { OutboxRelay } from 'lanemq/postgres';");

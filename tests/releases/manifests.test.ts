@@ -1,7 +1,11 @@
 /** The package `lanemq` can be packed from the repository root or from packages/broker. Both must give the same. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { it } from 'node:test';
+import { fileURLToPath } from 'node:url';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
@@ -29,5 +33,28 @@ it('every package, and every dependency between them, has the version of the roo
     const own = Object.entries(manifest.dependencies ?? {}).filter(([name]) => name.startsWith('@lanemq/'));
     for (const [name, found] of [[folder, manifest.version], ...own])
       assert.equal(found, version, `${folder}: ${name}`);
+  }
+});
+
+it('setting the version changes the versions of the packages, and nothing else', (t) => {
+  const copy = mkdtempSync(join(tmpdir(), 'lanemq-version-'));
+  t.after(() => rmSync(copy, { recursive: true }));
+  const { version, workspaces, scripts } = JSON.parse(read('package.json'));
+  assert.match(scripts.version, /^node scripts\/set-version/);
+  const folders: string[] = ['.', ...workspaces];
+  for (const folder of folders) {
+    mkdirSync(join(copy, folder), { recursive: true });
+    const text = read(`${folder}/package.json`);
+    writeFileSync(join(copy, folder, 'package.json'), folder === '.' ? text.replace(version, '9.8.7') : text);
+  }
+  execFileSync(process.execPath, [fileURLToPath(new URL('../../../scripts/set-version.mjs', import.meta.url))], {
+    cwd: copy,
+  });
+  for (const folder of folders) {
+    const own = new RegExp(`(?<=(^  "version"|"@lanemq/\\w+"): ")${version}`, 'gm');
+    assert.equal(
+      readFileSync(join(copy, folder, 'package.json'), 'utf8'),
+      read(`${folder}/package.json`).replace(own, '9.8.7'),
+    );
   }
 });
