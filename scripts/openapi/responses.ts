@@ -11,6 +11,7 @@ function errorStatuses({ row, fields }: Operation): number[] {
     ...[400, 401, 403, 413, 429, 500, 503],
     ...(row.target === 'node' ? [] : [404, 409, 507]),
     ...(row.takesBody ? [415] : []),
+    ...(row.method === 'GET' || row.access === 'read-only' || row.target === 'node' ? [] : [422]),
     ...((fields['errors']?.enum ?? []) as number[]),
   ];
 }

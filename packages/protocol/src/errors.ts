@@ -143,6 +143,17 @@ export const errorTable = {
     retriable: false,
     meaning: 'The object exists already, or its state does not allow the request.',
   },
+  request_expired: {
+    status: 409,
+    retriable: false,
+    meaning:
+      'The request has an idempotency key, and is too old or its response is no longer known. This copy was not applied; an earlier one may have been.',
+  },
+  idempotency_key_reused: {
+    status: 422,
+    retriable: false,
+    meaning: 'The idempotency key belongs to a request with another method, URL or body. Nothing was changed.',
+  },
   other_shard: {
     status: 409,
     retriable: false,

@@ -19,6 +19,14 @@ export const limits = {
   /** Bytes that the tenant takes of the name budget, also while tenancy is off. */
   tenantBytes: 36,
   transactionIdBytesMax: 65_535,
+  /** How long a shard remembers a request with an idempotency key. */
+  idempotencySeconds: 600,
+  /** How far the time in a session's idempotency key may be ahead of the broker's. */
+  idempotencyAheadSecondsMax: 48 * 3600,
+  /** Memory of a shard's client sessions. Beyond it, the least recently used ones are dropped early. */
+  idempotencyBytesMax: 32 * 1024 * 1024,
+  /** A larger response is not kept for a retry. */
+  idempotentResponseBytesMax: 4 * 1024 * 1024,
   /** Characters of a token. */
   tokenLengthMax: 32_768,
   /** Grants of one token, and their bytes together. Such a token fits the default limit on headers. */

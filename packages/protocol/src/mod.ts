@@ -138,6 +138,14 @@ export type {
   SeekResult,
 } from './groups.ts';
 export type { Health } from './health.ts';
+export {
+  type ClientSession,
+  idempotencyKeyHeader,
+  type RequestExpiredFacts,
+  replayedHeader,
+  SessionPool,
+  sessionKey,
+} from './idempotency.ts';
 export type {
   KvChanges,
   KvDeletion,

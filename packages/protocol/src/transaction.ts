@@ -178,12 +178,16 @@ export interface TransactionRolledBack extends Partial<Omit<KvPreconditionLost, 
 export interface TransactionBatchBody {
   /** At most 256, which name at most 1,024 keys together. */
   readonly transactions: readonly Partial<TransactionBody>[];
+  /** The `Idempotency-Key` of each transaction, in the same order. */
+  readonly idempotencyKeys?: readonly string[];
 }
 
 /** What `POST /api/v1/transaction` responds to one transaction of a batch. */
 export interface TransactionBatchItem {
   /** The HTTP status. */
   readonly status: number;
+  /** The error is recorded under the transaction's idempotency key, so no attempt has committed. */
+  readonly final?: true;
   /** The `Retry-After` header, if any. */
   readonly retryAfterSeconds?: number;
   readonly body: TransactionDone | TransactionRolledBack | ErrorBody;

@@ -30,6 +30,7 @@ import { sameBytes } from './json-text.ts';
 import { readKvWritten, writeKvWritten } from './kv-record.ts';
 import { someAreLinks, writeLinkBlock } from './link-block.ts';
 import { type ReadRecord, type RecordOutput, recordCodec, recordVersion, writeHeader } from './record-layout.ts';
+import { readRequest, writeRequest } from './request-record.ts';
 import { readTimer, writeTimer } from './timer-record.ts';
 
 /** Records without a handler are skipped. */
@@ -457,6 +458,10 @@ const { writers, readers } = recordCodec<typeof recordType, Omit<Journal, 'edges
   kvWritten: {
     write: writeKvWritten,
     read: (bytes, view, at, length, to) => to.kvWritten?.(readKvWritten(bytes, view, at, length)),
+  },
+  request: {
+    write: writeRequest,
+    read: (bytes, view, at, length, to) => to.request?.(readRequest(bytes, view, at, length)),
   },
   logStart: { write: writeLogStart, read: (_, view, at, _length, to) => to.logStart?.(readLogStart(view, at)) },
   timerScheduled: { write: writeTimer, read: readTimer },

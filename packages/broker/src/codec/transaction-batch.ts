@@ -9,12 +9,14 @@ export type SplitBatch =
       readonly ok: true;
       /** Views of the body. */
       readonly transactions: readonly Uint8Array[];
+      /** The idempotency key of each transaction; empty = there are none. */
+      readonly keys: readonly string[];
       /** Names of ignored fields, as JSON texts without their quotes; the first few. */
       readonly unread: readonly string[];
     }
   | { readonly ok: false; readonly message: string };
 
-export const transactionBatchFields: readonly string[] = ['transactions'];
+export const transactionBatchFields: readonly string[] = ['transactions', 'idempotencyKeys'];
 
 const batchNames = new PropertyNames(transactionBatchFields);
 const keyNames = new PropertyNames(['kv']);
@@ -22,17 +24,23 @@ const unreadMax = 5;
 /** Without a limit: a transaction that is nested too deeply must fail alone. */
 const scanner = new JsonScanner(Number.POSITIVE_INFINITY);
 
-/** Visits the members of the object at `at` that have the one name in `names`. Returns the position after the object. */
-function eachNamed(at: number, names: PropertyNames, read: (at: number) => number, unread?: string[]): number {
+/** Visits the members of the object at `at` that have one of `names`. Returns the position after the object. */
+function eachNamed(
+  at: number,
+  names: PropertyNames,
+  read: (at: number, name: number) => number,
+  unread?: string[],
+): number {
   let p = scanner.enter(at, ascii.braceClose);
   while (p >= 0) {
     const nameAt = scanner.openName(p);
-    const isNamed = names.find(scanner, nameAt) === 0;
+    const name = names.find(scanner, nameAt);
+    const isNamed = name >= 0;
     if (!isNamed && unread !== undefined && unread.length < unreadMax) {
       unread.push(textOf(scanner.bytes, nameAt, Math.min(names.after - 1, nameAt + 64)));
     }
     p = scanner.colon(names.after);
-    p = scanner.nextProperty(isNamed ? read(p) : scanner.value(p, 0));
+    p = scanner.nextProperty(isNamed ? read(p, name) : scanner.value(p, 0));
   }
   return -1 - p;
 }
@@ -42,12 +50,24 @@ function countKeys(operations: unknown): number {
   return operations.reduce((sum, operation) => sum + (Array.isArray(operation?.keys) ? operation.keys.length : 1), 0);
 }
 
+/** They are passed on as header values. */
+function areKeys(keys: unknown): keys is string[] {
+  return Array.isArray(keys) && keys.every((key) => typeof key === 'string' && /^[ -~]{1,1024}$/.test(key));
+}
+
 /** The caller has checked that the body is UTF-8. */
 export function splitTransactionBatch(body: Uint8Array): SplitBatch {
   const transactions: Uint8Array[] = [];
   const unread: string[] = [];
   let keys = 0;
   let hasList = false;
+  let idempotencyKeys: unknown = [];
+  const readMember = (at: number, name: number): number => {
+    if (name === 0) return readList(at);
+    const after = scanner.value(at, 0);
+    idempotencyKeys = JSON.parse(textOf(body, at, after));
+    return after;
+  };
   const readKeys = (at: number): number => {
     const after = scanner.value(at, 0);
     keys += countKeys(JSON.parse(textOf(body, at, after)));
@@ -71,7 +91,7 @@ export function splitTransactionBatch(body: Uint8Array): SplitBatch {
   scanner.open(body);
   try {
     const at = scanner.space(0);
-    scanner.finish(body[at] === ascii.braceOpen ? eachNamed(at, batchNames, readList, unread) : scanner.value(at, 0));
+    scanner.finish(body[at] === ascii.braceOpen ? eachNamed(at, batchNames, readMember, unread) : scanner.value(at, 0));
   } catch (error) {
     if (!(error instanceof JsonError)) throw error;
     return { ok: false, message: error.message };
@@ -82,5 +102,7 @@ export function splitTransactionBatch(body: Uint8Array): SplitBatch {
   // Each key can add its value to the response.
   if (keys > limits.kvKeysMax)
     return { ok: false, message: `its transactions name more than ${limits.kvKeysMax} keys` };
-  return { ok: true, transactions, unread };
+  if (!areKeys(idempotencyKeys) || ![0, transactions.length].includes(idempotencyKeys.length))
+    return { ok: false, message: '"idempotencyKeys" must have a string of printable ASCII for each transaction' };
+  return { ok: true, transactions, keys: idempotencyKeys, unread };
 }

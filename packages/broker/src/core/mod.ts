@@ -157,6 +157,19 @@ export { addPart, newOutcome, somePushed, type WholeOutcome } from './decisions/
 export { storageRefusal, tooManyRefusal } from './decisions/quota.ts';
 export { hasId, offsetOfStoredId, unlessOrphan } from './decisions/record-lookup.ts';
 export {
+  type AppliedRequest,
+  applied,
+  appliedRequests,
+  checkRequest,
+  decideAdoptedRequests,
+  dueExpiry,
+  type Moment,
+  pinsEntry,
+  type RequestId,
+  requestRecord,
+  responseGone,
+} from './decisions/requests.ts';
+export {
   completedRule,
   decideCleanup,
   decideTrim,
@@ -396,6 +409,13 @@ export type { MemoryGate } from './state/memory-gate.ts';
 export { forEachKeyIn, type KeyPrefix, scopedKeys, sdkStreamState, streamState } from './state/partition-keys.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
 export { QueueCounters } from './state/queue-counters.ts';
+export {
+  type RequestRecord,
+  type RequestResult,
+  RequestTable,
+  requestEntryBytes,
+  resultKinds,
+} from './state/request-table.ts';
 export { type PartitionScope, scopedNamespace, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
 export { shardOfPartition } from './state/spread-place.ts';
 export { remainsOf } from './state/state-remains.ts';

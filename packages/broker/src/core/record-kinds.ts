@@ -8,6 +8,7 @@ import type { EdgeJournal, EdgeRecordHandlers } from './edges/edge-records.ts';
 import type { BrokerIdentity } from './ids.ts';
 import { type JsonMethods, json } from './json-kinds.ts';
 import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from './links/link-records.ts';
+import type { RequestRecord, RequestsExpiredRecord } from './state/request-table.ts';
 import type {
   CutRecord,
   TierClaimedRecord,
@@ -460,6 +461,8 @@ export const recordType = {
   tierDeleted: json<TierDeletedRecord>(74),
   tierClaimed: json<TierClaimedRecord>(75),
   tierErased: json<TierErasedRecord>(76),
+  request: 90,
+  requestsExpired: json<RequestsExpiredRecord>(91),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */
@@ -478,6 +481,7 @@ interface RecordMethods extends JsonMethods<typeof recordType> {
   deadLetterRemoved(record: DeadLetterRemovedRecord): void;
   logStart(record: LogStartRecord): void;
   kvWritten(record: KvWrittenRecord): void;
+  request(record: RequestRecord): void;
 }
 
 /**

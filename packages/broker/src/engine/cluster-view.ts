@@ -20,6 +20,8 @@ export interface NodeFacts extends ClusterNode {
   readonly uptimeSeconds: number;
   /** Start time of its process, which tells one run from the next. Earlier releases do not send it. */
   readonly startedAt?: number;
+  /** Its clock, in milliseconds since 1970. Earlier releases do not send it. */
+  readonly timeMs?: number;
   /** Number of the newest claim that it knows: it rises whenever a broker takes over. */
   readonly epoch: number;
   /** Newest log entry in its state, and on its disk. */

@@ -36,6 +36,7 @@ import type { EphemeralEngine } from './ephemeral-engine.ts';
 import type { Measurements } from './measurements.ts';
 import type { Cancel, Runnable } from './operation.ts';
 import type { PlacementEngine } from './placement-engine.ts';
+import type { RequestNote } from './request-note.ts';
 import type { TenantEngine } from './tenant-engine.ts';
 
 /** The sender of a request. */
@@ -48,6 +49,8 @@ export interface Caller {
   readonly scope?: GrantScope;
   /** What the audit log is to say about the request; missing = it says nothing. */
   readonly audit?: AuditNote;
+  /** Missing unless the request has an idempotency key. */
+  readonly request?: RequestNote | undefined;
   /** The tenant's placement epoch by which the request was routed; missing = placements do not concern it. */
   readonly epoch?: number;
   /** Set by the shard once the request has passed the fence and begun to take effect, or to wait. It may then finish. */

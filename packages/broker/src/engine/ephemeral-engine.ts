@@ -10,7 +10,7 @@ import type {
   EphemeralQueueList,
   MissedEvent,
 } from '@lanemq/protocol';
-import type { Refusal } from '../core/mod.ts';
+import type { Refusal, RequestId } from '../core/mod.ts';
 import type { Caller, Reply } from './engine.ts';
 import type { EphemeralHolder } from './ephemeral-holder.ts';
 
@@ -103,6 +103,8 @@ export interface Following {
 }
 
 export interface EphemeralEngine extends EphemeralHolder {
+  /** Runs a change of the contents, unless this member has run it for the same idempotency key. Its outcome must be plain JSON. */
+  once<Outcome>(id: RequestId | undefined, tenant: number, change: () => Outcome | Refusal): Outcome | Refusal;
   /** Null = all messages are in the queue; after a refusal none is. */
   push(caller: Caller, queue: string, partition: string, payloads: SentPayloads): Refusal | null;
   /**

@@ -1,7 +1,8 @@
 /** A shard as the holder of ephemeral queues in a cluster. These values are part of the peer protocol. */
 import type { EphemeralDrops, EphemeralQueueRow } from '@lanemq/protocol';
 
-/** Times are relative to the moment of the snapshot, since members have different clocks. */
+/** Times are relative to the moment of the snapshot, since members have different clocks. */ import type { RequestId } from '../core/mod.ts';
+
 export interface EphemeralSnapshot {
   readonly incarnation: string;
   readonly last: number;
@@ -41,6 +42,7 @@ export interface EphemeralClearing extends EphemeralName {
   readonly isDeleted: boolean;
   /** A failed member may return with an older copy. */
   readonly leavesTombstone?: boolean;
+  readonly request?: RequestId | undefined;
 }
 
 /** What one member has of a queue. */

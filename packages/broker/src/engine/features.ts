@@ -38,6 +38,8 @@ export const features = [
   'forwarded-batches',
   // Holds ephemeral queues while it follows, and hands them over.
   'ephemeral-members',
+  // Honours idempotency keys, and reads the records `request` and `requestsExpired`.
+  'idempotency',
 ] as const;
 
 export type Feature = (typeof features)[number];

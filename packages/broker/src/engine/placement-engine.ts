@@ -1,5 +1,11 @@
 /** The placements of spread queues, see routing/coordinator.ts. */
-import type { PlacementInventory, PlacementRecord, QueuePlacement, TenantPlacements } from '../core/mod.ts';
+import type {
+  AppliedRequest,
+  PlacementInventory,
+  PlacementRecord,
+  QueuePlacement,
+  TenantPlacements,
+} from '../core/mod.ts';
 import type { Reply } from './engine.ts';
 
 /** A placement of shard 0, on its way to another shard. */
@@ -14,4 +20,7 @@ export interface PlacementEngine {
   fence(fence: Fence, reply: Reply<null>): void;
   of(tenant: string, reply: Reply<TenantPlacements>): void;
   inventory(reply: Reply<PlacementInventory>): void;
+  /** The caller's requests with idempotency keys, for a shard that may get their copies under a new placement. */
+  appliedRequests(reply: Reply<readonly AppliedRequest[]>): void;
+  adoptRequests(requests: readonly AppliedRequest[], reply: Reply<null>): void;
 }

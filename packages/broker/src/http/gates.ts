@@ -6,7 +6,7 @@
 import type { Times } from '../answers/mod.ts';
 import type { HttpTransport } from '../cluster/transport/forwarded.ts';
 import type { Presence } from '../cluster/transport/peer/presence.ts';
-import type { AckItems, PushItems, Refusal, TenantPlacements } from '../core/mod.ts';
+import type { AckItems, PushItems, Refusal, RequestId, TenantPlacements } from '../core/mod.ts';
 import type { Caller, ClusterNode, Feature, Siblings, SwitchChange } from '../engine/mod.ts';
 import type { Coordinator } from '../routing/coordinator.ts';
 import type { Path } from '../routing/delivery.ts';
@@ -73,7 +73,7 @@ export interface OtherShards {
   begin(): Promise<readonly string[]>;
   introduce(headers: readonly string[]): Promise<Introduction | Refusal | null>;
   noteRefused(shard: number, requests: RefusedRequests): Promise<boolean>;
-  switch(change: SwitchChange): Promise<Refusal | null>;
+  switch(change: SwitchChange, step?: RequestId): Promise<Refusal | null>;
   reports(kind?: 'report' | 'health'): Promise<NumberedReport[]>;
 }
 

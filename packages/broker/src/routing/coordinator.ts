@@ -23,13 +23,14 @@ import { partlyApplied } from './idempotence.ts';
 import type { Routing } from './router.ts';
 import { type TenantPlace, tenantChanging } from './shard-map.ts';
 import { pause } from './shard-time.ts';
+import type { Context } from './transport.ts';
 
 /** A client's request to configure or delete a queue. */
 export interface QueueChange<Response> {
   readonly tenant: TenantPlace;
   readonly queue: string;
   /** Applies the request to one shard. `width`: 0 = the queue is not spread. */
-  send(shard: number, epoch: number, width: number): Called<Response>;
+  send(shard: number, epoch: number, width: number, isRedone?: boolean): Called<Response>;
   /** The client has stopped waiting, so the change should not begin. */
   isAbandoned(): boolean;
 }
@@ -37,11 +38,15 @@ export interface QueueChange<Response> {
 export interface CoordinatorHost extends Pick<Routing, 'engine' | 'router' | 'map' | 'time'> {
   /** False while the tenant is being deleted. */
   isOpen(tenant: TenantPlace): boolean;
+  /** False while a member of the cluster does not know idempotency keys. */
+  honoursKeys(): boolean;
   /** Passes durable placements on to other threads. Resolves with true when every router has them, which a cluster never knows. */
   publish(placements: TenantPlacements): Promise<boolean>;
 }
 
 const retryMs = 500;
+/** As many as a shard records in one turn. */
+const requestsPerCall = 2000;
 
 /** The shards with a part of a queue, without the home shard. */
 function guestsOf({ home }: TenantPlace, width: number): number[] {
@@ -195,7 +200,8 @@ export class Coordinator {
     // Consumers may have started before the queue was configured. Their groups must be everywhere once it is spread.
     const records = orThrow(await router.call(home, 'registrations', queue, context));
     for (const shard of guestsOf(tenant, width)) {
-      orThrow(await change.send(shard, epoch, width));
+      // Settling has deleted the parts that an earlier attempt of this request created.
+      orThrow(await change.send(shard, epoch, width, true));
       if (records.length > 0) orThrow(await router.call(shard, 'adopt', { queue, records }, context));
     }
     return change.send(home, epoch, width);
@@ -227,9 +233,23 @@ export class Coordinator {
       const { shards, separator } = orThrow(await router.call(current.home, 'spreadOf', queue, context));
       const orphans = guestsOf(current, width).filter((shard) => shard >= shards);
       (await Promise.all(orphans.map((shard) => router.call(shard, 'deleteQueue', queue, context)))).forEach(orThrow);
+      // Late copies of earlier requests now go to other shards than those that have applied them.
+      for (const guest of guestsOf(current, width)) {
+        if (shards > 0) await this.#copyRequests(current.home, guest, context);
+        else await this.#copyRequests(guest, current.home, context);
+      }
       current = await this.#place(current, settled(queue, shards, separator));
     }
     return current;
+  }
+
+  async #copyRequests(from: number, to: number, context: Context): Promise<void> {
+    const { router } = this.#host;
+    if (!this.#host.honoursKeys()) return;
+    const requests = orThrow(await router.call(from, 'appliedRequests', null, context));
+    for (let at = 0; at < requests.length; at += requestsPerCall) {
+      orThrow(await router.call(to, 'adoptRequests', requests.slice(at, at + requestsPerCall), context));
+    }
   }
 
   /** Uses this broker's engine directly, so a deposed coordinator cannot write to the new owner. */

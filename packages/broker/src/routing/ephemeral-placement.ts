@@ -6,7 +6,9 @@
  * A claim lasts until the membership changes. It is also the only way for a queue to move: a member that holds a queue
  * of another one asks that member to claim it.
  */
+
 import { counted } from '@lanemq/protocol';
+import type { RequestId } from '../core/mod.ts';
 import type {
   EphemeralCopy,
   EphemeralDefinition,
@@ -43,6 +45,7 @@ export interface PlacementHost {
 }
 
 export interface QueueChange extends QueuePlace {
+  readonly request?: RequestId | undefined;
   readonly kind: 'configure' | 'reset' | 'delete';
 }
 
@@ -140,14 +143,14 @@ export class EphemeralPlacement {
 
   /** Applies a change that the leader has made. The next request claims the queue again, and so waits for its declaration. */
   async change(change: QueueChange): Promise<Changed> {
-    const { kind, shard, queue } = change;
+    const { kind, shard, queue, request } = change;
     const key = keyOf(change);
     // An earlier claim may be that of a deleted tenant with the same name.
     this.#claims.delete(key);
     const number = await this.claim(change);
     if (number === null || !this.#claims.delete(key)) return 'refused';
     if (kind === 'configure') return { dropped: null };
-    const clearing = { number, queue, isDeleted: kind === 'delete', leavesTombstone: this.#members.hasAbsent };
+    const clearing = { number, queue, request, isDeleted: kind === 'delete', leavesTombstone: this.#members.hasAbsent };
     return { dropped: await this.#host.local(shard, 'clear', clearing) };
   }
 

@@ -43,6 +43,7 @@ export function partlyApplied(refusal: Refusal, advice: string): Refusal {
   return {
     ...refusal,
     isStale: false,
+    isFinal: false,
     code: keepsCode ? code : 'outcome_unknown',
     message: `${message}; this holds for one shard of the broker (${code}), and another has done its part: ${advice}`,
   };

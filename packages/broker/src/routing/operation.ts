@@ -11,6 +11,7 @@ import {
   type Runnable,
 } from '../engine/mod.ts';
 import { copyAnswer, copyQuestion } from './plain-values.ts';
+import { stepReply } from './steps.ts';
 import type { CallResult, Cancel, Context, ShardCall, Sink } from './transport.ts';
 
 export interface OperationHost {
@@ -143,7 +144,7 @@ export function execute(
         else close()?.answered({ result: failure });
       },
     };
-    return serve(engine, input, reply, host);
+    return serve(engine, input, stepReply(reply, context.request), host);
   };
   let endWait: unknown;
   try {

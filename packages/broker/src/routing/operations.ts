@@ -2,6 +2,7 @@
 import {
   type AckItems,
   type AckOutcome,
+  type AppliedRequest,
   type GroupStart,
   type PlacementInventory,
   type PushItems,
@@ -133,6 +134,15 @@ export const operations = {
   ),
   fence: served(shardWide(idempotent('fence')), ({ placements }, fence: Fence, reply: Reply<null>) =>
     placements.fence(fence, reply),
+  ),
+  appliedRequests: served(
+    { ...read('appliedRequests'), withoutTenant: [] },
+    ({ placements }, _: null, reply: Reply<readonly AppliedRequest[]>) => placements.appliedRequests(reply),
+  ),
+  adoptRequests: served(
+    idempotent('adoptRequests'),
+    ({ placements }, requests: readonly AppliedRequest[], reply: Reply<null>) =>
+      placements.adoptRequests(requests, reply),
   ),
   listTenants: served(
     shardWide(read('listTenants')),

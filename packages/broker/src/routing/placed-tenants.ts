@@ -26,6 +26,8 @@ import type { Routing } from './router.ts';
 import type { ShardMap } from './shard-map.ts';
 import type { ShardTime } from './shard-time.ts';
 import { pause } from './shard-time.ts';
+import { stepOf, stepReply, withStep } from './steps.ts';
+import { noTenant } from './transport.ts';
 
 const notNow: Refusal = { ok: false, code: 'retry', message: 'a shard did not respond' };
 
@@ -146,12 +148,14 @@ export class PlacedTenants implements TenantEngine {
   }
 
   changeQuota(name: string, change: QuotaChange, reply: Reply<TenantView>): void {
+    const step = stepOf(reply.caller, 'changeQuota');
     answerLater(
       reply,
-      (own: Reply<TenantView>) => this.#whenFree(name, () => this.#own.changeQuota(name, change, own)),
+      (own: Reply<TenantView>) => this.#whenFree(name, () => this.#own.changeQuota(name, change, stepReply(own, step))),
       async (view) => {
         const { tenant, shard: home = 0 } = this.#own.callerOf(name) ?? defaultCaller;
-        const atHome = home === 0 ? view : await this.#router.call(home, 'changeQuota', { name, change });
+        const atHome =
+          home === 0 ? view : await this.#router.call(home, 'changeQuota', { name, change }, withStep(noTenant, step));
         if (isRefused(atHome) || this.#map.of(tenant) === undefined) return atHome;
         const refusal = await copyQuota(this.#router, name, this.#map.further);
         if (refusal === null) return (await asked<TenantView | null>((all) => this.show(name, all))) ?? atHome;

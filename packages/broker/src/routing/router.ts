@@ -110,8 +110,9 @@ export class Router<Transport extends ShardTransport = ShardTransport> {
     const work: Work<Transport, CallResult> = {
       isWrite: retry !== 'read',
       outlivesOwner,
-      isIdempotent: (withoutDedup) => retry === 'read' || retry(input, withoutDedup),
-      errorOf: ({ result }) => (isRefused(result) ? result.code : null),
+      isIdempotent: (withoutDedup) =>
+        retry === 'read' || context.request?.isStrict === true || retry(input, withoutDedup),
+      errorOf: ({ result }) => (isRefused(result) && !result.isFinal ? result.code : null),
       attempt: (transport, sink) => {
         keepsStamps = transport.kind === 'local';
         const argument = keepsStamps ? input : convertInput(input, (us) => times.of(us));

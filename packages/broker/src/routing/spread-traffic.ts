@@ -21,6 +21,7 @@ import { ackPortions, joinAckOutcomes, joinPushOutcomes, type Portion, pushPorti
 import { refreshMap } from './refresh-map.ts';
 import type { Routing } from './router.ts';
 import { changing, changingRefusal, type ShardMap, type SpreadTenant, tenantChanging } from './shard-map.ts';
+import { stepOf, withStep } from './steps.ts';
 import { scopedContext } from './transport.ts';
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -63,16 +64,24 @@ export class SpreadTraffic implements Traffic {
     this.#found = null;
     if (this.#isLocal(reply.caller, shards)) this.#engine.push(items, reply);
     else if (tenant === undefined) reply.send(tenantChanging);
-    else answer(reply, this.#push(tenant, items, shards));
+    else answer(reply, this.#push(tenant, reply.caller, 'push', items, shards));
   }
 
-  #push(tenant: SpreadTenant, items: PushItems, shards = shardsOfItems(items, tenant)): Called<PushOutcome> {
+  #push(
+    tenant: SpreadTenant,
+    caller: Caller,
+    step: string,
+    items: PushItems,
+    shards = shardsOfItems(items, tenant),
+  ): Called<PushOutcome> {
     const context = this.#map.contextOf(tenant);
-    const retry = this.#retrying(tenant, (part: PushItems) => this.#push(tenant, part));
-    if (isRefused(shards)) return retry(items, shards);
+    const retry = this.#retrying(tenant, (part: PushItems, partStep) => this.#push(tenant, caller, partStep, part));
+    if (isRefused(shards)) return retry(items, shards, step);
     return distribute(
+      step,
       pushPortions(items, shards, this.#router.isClustered),
-      (shard, { hashes: _, ...part }) => this.#router.call(shard, 'push', part, context),
+      (shard, { hashes: _, ...part }, partStep) =>
+        this.#router.call(shard, 'push', part, withStep(context, stepOf(caller, partStep))),
       retry,
       (parts) => joinPushOutcomes(items.count, parts),
     );
@@ -84,21 +93,24 @@ export class SpreadTraffic implements Traffic {
     if (this.#isLocal(reply.caller, shards)) this.#engine.ack(group, items, reply);
     // Which ids could be read depended on the map at the time.
     else if (tenant === undefined || tenant.epoch !== reply.caller.epoch) reply.send(tenantChanging);
-    else answer(reply, this.#ack(tenant, reply.caller, group, items, shards));
+    else answer(reply, this.#ack(tenant, reply.caller, 'ack', group, items, shards));
   }
 
   #ack(
     tenant: SpreadTenant,
     caller: Caller,
+    step: string,
     group: string,
     items: AckItems,
     shards = this.#shardsOfAcks(items, tenant),
   ): Called<AckOutcome> {
     const context = scopedContext(this.#map.contextOf(tenant), caller);
     return distribute(
+      step,
       ackPortions(items, shards),
-      (shard, part) => this.#router.call(shard, 'ack', { group, items: part }, context),
-      this.#retrying(tenant, (part: AckItems) => this.#ack(tenant, caller, group, part)),
+      (shard, part, partStep) =>
+        this.#router.call(shard, 'ack', { group, items: part }, withStep(context, stepOf(caller, partStep))),
+      this.#retrying(tenant, (part: AckItems, partStep) => this.#ack(tenant, caller, partStep, group, part)),
       (parts) => joinAckOutcomes(items.count, parts),
     );
   }
@@ -115,13 +127,16 @@ export class SpreadTraffic implements Traffic {
   }
 
   /** Routes a part again if the current map turns out to be stale. */
-  #retrying<Items, Outcome>(tenant: SpreadTenant, route: (items: Items) => Called<Outcome>): Retry<Items, Outcome> {
+  #retrying<Items, Outcome>(
+    tenant: SpreadTenant,
+    route: (items: Items, step: string) => Called<Outcome>,
+  ): Retry<Items, Outcome> {
     const { epoch } = tenant;
-    return async (items, refusal) => {
+    return async (items, refusal, step) => {
       if (!refusal.isStale) return refusal;
       const isNewer = await refreshMap(this.#routing, tenant, epoch, refusal.changingQueue);
       // If the tenant was deleted meanwhile, the map has dropped this object and no longer updates it.
-      return isNewer && this.#map.find(tenant.number) === tenant ? route(items) : { ...refusal, isStale: false };
+      return isNewer && this.#map.find(tenant.number) === tenant ? route(items, step) : { ...refusal, isStale: false };
     };
   }
 
@@ -132,18 +147,23 @@ export class SpreadTraffic implements Traffic {
   }
 }
 
-type Retry<Items, Outcome> = (items: Items, refusal: Refusal) => Called<Outcome>;
+type Retry<Items, Outcome> = (items: Items, refusal: Refusal, step: string) => Called<Outcome>;
 
+/** A part's step is named by its first item, because a part that is routed again may meet another one in its shard. */
 async function distribute<Items, Outcome extends PushOutcome | AckOutcome>(
+  step: string,
   portions: readonly Portion<Items>[],
-  call: (shard: number, items: Items) => Called<Outcome>,
+  call: (shard: number, items: Items, step: string) => Called<Outcome>,
   retry: Retry<Items, Outcome>,
   join: (parts: { readonly places: readonly number[]; readonly outcome: Outcome }[]) => Outcome,
 ): Called<Outcome> {
   const outcomes = await Promise.all(
-    portions.map(({ shard, items }) =>
-      call(shard, items).then((result) => (isRefused(result) ? retry(items, result) : result)),
-    ),
+    portions.map(({ shard, items, places }) => {
+      const partStep = places[0] === 0 ? step : `${step} ${places[0]}`;
+      return call(shard, items, partStep).then((result) =>
+        isRefused(result) ? retry(items, result, partStep) : result,
+      );
+    }),
   );
   if (outcomes.length === 1) return outcomes[0];
   const parts = portions.map(({ places }, i) => ({ places, outcome: outcomes[i] as Outcome }));

@@ -1,5 +1,5 @@
 /** The contract between the router and its transports. Requests and responses belong to a front end, and are opaque here. */
-import type { GrantList, GrantScope, Viewer } from '../core/mod.ts';
+import type { GrantList, GrantScope, RequestId, Viewer } from '../core/mod.ts';
 import type { AuditNote } from '../engine/mod.ts';
 
 export type Cancel = () => void;
@@ -13,6 +13,8 @@ export interface Context {
   /** Of a scoped token: see `GrantScope`. */
   readonly scope?: GrantList & Pick<GrantScope, 'action'>;
   readonly audit?: Pick<AuditNote, 'facts' | 'request' | 'isPart' | 'effects'>;
+  /** Of a write whose request has an idempotency key: see steps.ts. */
+  readonly request?: RequestId;
 }
 
 export const noTenant: Context = { tenant: '', epoch: 0 };

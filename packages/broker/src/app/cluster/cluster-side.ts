@@ -373,6 +373,7 @@ export class ClusterSide implements ClusterView {
       version,
       uptimeSeconds: Math.round(process.uptime()),
       startedAt,
+      timeMs: Date.now(),
       epoch,
       applied: store === null ? 0 : store.log.nextSequence - 1,
       synced: store?.log.storedSequence ?? 0,

@@ -14,6 +14,8 @@ export interface Refusal {
   readonly isStale?: boolean;
   /** With `isStale`: the queue whose creation or deletion must end first. */
   readonly changingQueue?: string;
+  /** It is recorded under the request's idempotency key, so no other attempt has had another outcome. */
+  readonly isFinal?: boolean;
 }
 
 export const itemStatus = { queued: 0, duplicate: 1, error: 2 } as const;

@@ -36,6 +36,9 @@ import { partitionElsewhere } from './spread.ts';
 
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
+/** Longer than the SDK retries by default. */
+const retriesUs = 60_000_000;
+
 /** Decides pushes. Its scratch memory grows to the largest push so far, within the limit on bodies. */
 export class PushDecider {
   // Per item
@@ -66,6 +69,8 @@ export class PushDecider {
   #hasAccountLimits = false;
   /** False: the messages may raise the lag of an account above its `maxSize`. */
   checksAccountSize = true;
+  /** After `plan`: a retry of the push would find all its items in the deduplication index. */
+  isDeduplicated = true;
   #links: PlannedLinks | null = null;
   #messageIds = new Uint8Array(0);
   readonly #messageKey = newMessageKey();
@@ -105,6 +110,7 @@ export class PushDecider {
     this.#hasReaders = false;
     this.#hasAccountLimits = false;
     this.#links = null;
+    this.isDeduplicated = true;
     if (count === 0) return outcome;
     const due = items.due ?? null;
     if (due !== null) {
@@ -316,6 +322,7 @@ export class PushDecider {
       const slot = this.#groupSlot[group];
       const pid = slot < 0 ? 0 : partitions.pid[slot];
       const windowUs = this.#groupQueue[group]?.dedupUs ?? 0;
+      if (!this.#outlastsRetries(this.#groupQueue[group])) this.isDeduplicated = false;
       // A duplicate is possible only when the partition was written inside the window.
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;
       const single = this.#groupCount[group] === 1;
@@ -340,13 +347,18 @@ export class PushDecider {
             if (known === idLookup.missing) complete = false;
             if (known !== idLookup.absent) continue;
           }
-        }
+        } else this.isDeduplicated = false;
         if (items.hasClientIds === true && !this.#checkClientId(context, items, item, slot, pid)) complete = false;
         fresh++;
       }
       this.#groupFresh[group] = fresh;
     }
     return complete;
+  }
+
+  /** A queue that does not exist yet gets the default window. */
+  #outlastsRetries(queue: Queue | undefined): boolean {
+    return queue === undefined || queue.dedupUs >= retriesUs;
   }
 
   /** Forgets the message id that a client gave to an item when it belongs to another message. False when ids must be loaded. */

@@ -68,6 +68,7 @@ import { KvTable, kvPlace } from './kv-table.ts';
 import { PartitionTable } from './partition-table.ts';
 import { PositionNotes } from './position-notes.ts';
 import { Queue, Subscription } from './queue.ts';
+import { type RequestRecord, type RequestsExpiredRecord, RequestTable } from './request-table.ts';
 import { RevisitTable } from './revisit-table.ts';
 import { isStreamState } from './stream-keys.ts';
 import { TenantNames } from './tenant-names.ts';
@@ -145,6 +146,7 @@ export class BrokerState implements RecordHandlers {
     this.tenants,
   );
   readonly traces = new Traces();
+  readonly requests = new RequestTable();
   readonly links: LinkState = new LinkState(this);
   readonly tier = new TierCatalogue();
   /** Records waiting for their due time, and cancelled records. */
@@ -917,6 +919,17 @@ export class BrokerState implements RecordHandlers {
     this.auditLog.add(record);
     this.#seen(record.stampUs);
     this.#mix(this.auditLog.bytes);
+  }
+
+  request(record: RequestRecord): void {
+    this.requests.add(record);
+    this.#seen(record.stampUs);
+    this.#mix(this.requests.evictableBytes);
+  }
+
+  requestsExpired(record: RequestsExpiredRecord): void {
+    this.requests.expire(record);
+    this.#mix(this.requests.count);
   }
 
   trace(record: TraceRecord): void {

@@ -34,6 +34,7 @@
  *   tier            JSON array of the rows of the tier catalogue
  *   cancellations   JSON array of the records of the kind messageCancelled that name groups, by (pid, offset)
  *   accounts        JSON array of records of the kind account, by queue and name
+ *   requests        JSON array of the entries of the request table
  */
 import { assert } from '../assert.ts';
 import { forgetHead } from '../decisions/retry-policy.ts';
@@ -65,6 +66,7 @@ import { BrokerState } from './broker-state.ts';
 import { claimBit, cursorBit } from './cursor-table.ts';
 import { kvPlace, namesOfPlace } from './kv-table.ts';
 import type { Queue } from './queue.ts';
+import type { RequestEntry, RequestHorizon } from './request-table.ts';
 import type { ClockSpan } from './timeline.ts';
 import { loadTimers, saveTimers } from './timer-snapshot.ts';
 
@@ -111,6 +113,8 @@ interface Meta {
   readonly hasLinks?: true;
   /** See `LinkState.formerHolders`. Earlier releases ignore it. */
   readonly formerHolders?: readonly number[];
+  /** Missing until a request has had an idempotency key. */
+  readonly requestHorizon?: RequestHorizon;
 }
 
 /** Yields the pieces of a state, which must not change meanwhile. A piece is valid until the next is requested. */
@@ -135,6 +139,7 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
     cursors: subscriptions.reduce((sum, { placedCursors }) => sum + placedCursors, 0),
     ...(state.links.isUsed ? { hasLinks: true } : {}),
     ...(formerHolders.length > 0 ? { formerHolders } : {}),
+    ...(state.requests.horizon === null ? {} : { requestHorizon: state.requests.horizon }),
     ...(state.tenants.lastEpoch > 0 ? { lastEpoch: state.tenants.lastEpoch } : {}),
   };
   yield { name: 'meta', bytes: textEncoder.encode(JSON.stringify(meta)) };
@@ -167,6 +172,7 @@ export function* saveState(state: BrokerState): Generator<StatePiece> {
   yield* jsonPieces('tier', state.tier.rows());
   yield* jsonPieces('cancellations', cancellationRows(state));
   yield* jsonPieces('accounts', queues.flatMap(accountRows));
+  yield* jsonPieces('requests', state.requests.all());
 }
 
 function accountRows({ accountOverrides }: Queue): AccountRecord[] {
@@ -475,6 +481,10 @@ export class StateLoader {
       case 'accounts':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as AccountRecord[]) this.state.account(row);
         break;
+      case 'requests':
+        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as RequestEntry[])
+          this.state.requests.restore(row);
+        break;
       case 'traces':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as TraceRecord[]) this.state.traces.restore(row);
         break;
@@ -502,6 +512,7 @@ export class StateLoader {
     for (const number of meta.formerHolders ?? []) this.state.links.formerHolders.add(number);
     const { state } = this;
     state.identity = meta.identity;
+    state.requests.horizon = meta.requestHorizon ?? null;
     state.createdAtUs = meta.createdAtUs;
     state.nextPid = meta.nextPid;
     state.tenants.nextNumber = meta.nextTenantNumber;

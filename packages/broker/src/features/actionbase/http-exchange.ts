@@ -45,6 +45,7 @@ export class HeldReply<Outcome> implements ReadReply<Outcome> {
     services.writer.reset();
     this.#write(services.writer, outcome);
     this.#answer = services.takeAnswer();
+    this.#exchange.keepResponse(200, this.#answer);
     this.#held.hold(this.#answer.length);
   }
 

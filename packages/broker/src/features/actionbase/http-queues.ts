@@ -98,7 +98,7 @@ export function deleteEdgeQueue(call: Call): void {
     { database, queue },
     {
       caller: exchange.caller,
-      encode: () => undefined,
+      encode: () => exchange.keepResponse(204, new Uint8Array(0)),
       send: (failure) => {
         if (failure === null) exchange.answerEmpty();
         else exchange.refuse(failure);
@@ -181,6 +181,7 @@ class EnqueueExchange extends EdgeWriteExchange implements Reply<EnqueueOutcome>
     writer.reset();
     writeEnqueued(writer, outcome);
     this.#answer = this.services.takeAnswer();
+    this.keepResponse(200, this.#answer);
   }
 
   send(failure: Refusal | null): void {

@@ -159,16 +159,17 @@ class InsertExchange extends EdgeWriteExchange {
   }
 
   #reply(): Reply<InsertOutcome> {
-    let text = '';
+    let body: Uint8Array = new Uint8Array(0);
     return {
       caller: this.caller,
       encode: ({ edges }) => {
-        text = insertedEdgesText(edges);
+        body = Buffer.from(insertedEdgesText(edges));
+        this.keepResponse(200, body);
       },
       send: (failure) => {
         this.releaseBody();
         if (failure !== null) this.refuse(failure);
-        else this.answerJson(200, Buffer.from(text));
+        else this.answerJson(200, body);
       },
     };
   }

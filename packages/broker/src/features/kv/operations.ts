@@ -27,6 +27,7 @@ const storageFull: Refusal = {
 export const runKeys: Operation<readonly KvOperation[], KvOutcome> = {
   run(session, operations, reply) {
     const { context, host } = session;
+    if (!storesKeys(operations) && operations.every(({ op }) => op !== 'delete')) reply.caller.request?.ignore();
     session.decide<KvOutcome>(() => {
       if (storesKeys(operations) && host.isDiskFull()) return storageFull;
       return scopeRefusal(session, operations) ?? decideKv(context, operations);

@@ -14,6 +14,7 @@ export const runLocks: Operation<
   LockOutcome
 > = {
   run(session, { operations, waitMs }, reply) {
+    if (operations.every(({ op }) => op === 'get')) reply.caller.request?.ignore();
     const call = new LockCall(session, operations, waitMs, reply);
     session.submit(call);
     return () => call.cancel();

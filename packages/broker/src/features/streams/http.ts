@@ -261,6 +261,7 @@ class CycleExchange extends BodyExchange implements Reply<CycleOutcome> {
       ? writtenAnswer(this, (writer) => writeCycleDone(writer, this.services.engine.identity, names, outcome))
       : jsonAnswer(200, outcome.wasDone ? cycleRepeatedJson(names) : cycleRefusedJson(outcome));
     this.#answer = body;
+    this.keepResponse(200, body);
     this.#cycle = null;
   }
 

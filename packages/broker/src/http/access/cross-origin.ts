@@ -5,7 +5,7 @@ import type { ClientResponse } from '../exchange/client-response.ts';
 
 /** Headers of answers that pages may read, besides those that browsers always show. */
 const exposedHeaders =
-  'Allow, ETag, LaneMQ-Account-Separator, LaneMQ-Pop, LaneMQ-Warning, Retry-After, WWW-Authenticate';
+  'Allow, ETag, Idempotency-Key, Idempotent-Replayed, LaneMQ-Account-Separator, LaneMQ-Pop, LaneMQ-Warning, Retry-After, WWW-Authenticate';
 
 /** Time for which a browser remembers the answer to a preflight. */
 const preflightSeconds = 600;

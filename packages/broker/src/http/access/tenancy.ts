@@ -13,6 +13,7 @@ import type { Call, Route } from '../call.ts';
 import type { ClientRequest } from '../exchange/client-request.ts';
 import { errorsBeforeRouting } from '../exchange/error-format.ts';
 import { Exchange, exchangeByPath } from '../exchange/exchange.ts';
+import { requestNoteOf } from '../exchange/idempotency-key.ts';
 import { scopedCaller } from './authorize.ts';
 import { refuseAccess } from './challenge.ts';
 import { mayUse } from './identity.ts';
@@ -91,11 +92,14 @@ export function runForTenant(call: Call, route: Route, known: Caller, name: stri
 /** Runs the handler at once, on behalf of `caller`. */
 function handle(call: Call, route: Route, known: Caller): void {
   const { audit } = route;
-  const caller = scopedCaller(call, known);
+  const request = requestNoteOf(call, route);
+  // On Node 20, a leading spread would give each of these objects a hidden class of its own.
+  const scoped = scopedCaller(call, known);
+  const caller = request === null ? scoped : Object.assign({}, scoped, { request });
   if (audit !== 'traffic' && audit !== 'reading') {
     route.handler({ ...call, caller: { ...caller, audit: noteOf(call, audit) } });
   } else if (caller === call.caller) route.handler(call);
-  else route.handler({ ...call, caller });
+  else route.handler(Object.assign({}, call, { caller }));
 }
 
 /** Name of the tenant in lower case; null = the header was not sent. */

@@ -46,7 +46,11 @@ class EphemeralPushExchange extends BodyExchange {
       return;
     }
     if (!this.authorize({ queue, partition })) return;
-    const refusal = this.services.engine.ephemeral.push(this.caller, queue, partition, { bytes: body, slices, count });
+    const { caller } = this;
+    const { ephemeral } = this.services.engine;
+    const refusal = ephemeral.once(caller.request?.id, caller.tenant, () =>
+      ephemeral.push(caller, queue, partition, { bytes: body, slices, count }),
+    );
     if (refusal === null) this.answerJson(201, Buffer.from(`{"pushed":${count}}`));
     else this.refuse(refusal);
   }

@@ -73,11 +73,11 @@ export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   // A misspelt status would complete the message.
   const unknown = unknownName((body.acks as object[]).flatMap(Object.keys), ['id', 'status', 'error']);
   if (unknown !== null) exchange.warnings = [...exchange.warnings, `the field ${unknown} is ignored`];
-  const outcomes = exchange.services.engine.ephemeral.ack(
-    exchange.caller,
-    body.queue,
-    body.group ?? defaultGroup,
-    acks.map(({ item }) => item),
+  const { caller } = exchange;
+  const { ephemeral } = exchange.services.engine;
+  const items = acks.map(({ item }) => item);
+  const outcomes = ephemeral.once(caller.request?.id, caller.tenant, () =>
+    ephemeral.ack(caller, body.queue, body.group ?? defaultGroup, items),
   );
   if ('ok' in outcomes) exchange.refuse(outcomes);
   else {

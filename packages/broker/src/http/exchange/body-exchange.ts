@@ -27,6 +27,7 @@ import { type BrokerRequest, dropBody } from './broker-request.ts';
 import { headerOf, overrunName } from './client-request.ts';
 import { Exchange } from './exchange.ts';
 import { freeMemory } from './free-memory.ts';
+import { requestIdOf } from './idempotency-key.ts';
 import { largeBodyBytes } from './large-bodies.ts';
 import { failUnexpectedly } from './unexpected-error.ts';
 import { unpackZstd } from './zstd.ts';
@@ -395,6 +396,8 @@ export abstract class BodyExchange extends Exchange implements BudgetedBody {
   /** Passes the whole, unpacked body on. */
   #pass(body: Uint8Array): void {
     if (this.call.routed !== undefined) this.#whole = body;
+    const note = this.caller.request;
+    if (note?.id.sequence === 0) note.id = requestIdOf(this.call, body) ?? note.id;
     if (this.isBinary(body)) this.received(body);
     else if (isUtf8(body)) this.#receivedText(body);
     else this.badBody('not UTF-8');

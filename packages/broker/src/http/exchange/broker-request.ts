@@ -29,6 +29,7 @@ export class BrokerRequest extends IncomingMessage implements ClientRequest {
   /** Bytes of the body that may still be read and dropped. */
   droppable = 0;
   forwardedFor: string | null = null;
+  idempotencyKey: string | null = null;
   readonly wholeBody = null;
 
   get incoming(): this {

@@ -34,6 +34,8 @@ export interface ClientRequest {
   readonly awaitsContinue: boolean;
   /** Address of the client that another broker of the cluster passes on a request for; null = it came from its sender. */
   forwardedFor: string | null;
+  /** Replaces the header `Idempotency-Key`; null = the header counts. */
+  idempotencyKey: string | null;
   /** Of a routed request: see `Caller.epoch`. */
   readonly epoch?: number;
   /** Network address of the client; null = it has gone. */

@@ -5,9 +5,9 @@
  * dropped here, so that no other code has to check. An answer to a closed connection is dropped too.
  */
 
-import { type ErrorBody, type ErrorCode, errorTable } from '@lanemq/protocol';
+import { type ErrorBody, type ErrorCode, errorTable, replayedHeader } from '@lanemq/protocol';
 import type { Refusal } from '../../core/mod.ts';
-import type { Caller, Cancel, Reply } from '../../engine/mod.ts';
+import type { Caller, Cancel, Reply, RequestNote } from '../../engine/mod.ts';
 import type { RoutedOperation } from '../../routing/merge/asked-shards.ts';
 import { scopeDenied } from '../access/identity.ts';
 import type { Call } from '../call.ts';
@@ -66,6 +66,8 @@ function textOfBytes(bytes: Uint8Array): string {
   const buffer = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return buffer.toString('latin1');
 }
+
+const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 const noWarnings: readonly string[] = [];
 
@@ -151,6 +153,12 @@ export class Exchange implements Supervised {
     return this;
   }
 
+  /** Called while the outcome is encoded: keeps the JSON response for a retry, if the request has an idempotency key. */
+  keepResponse(status: number, body: Uint8Array): void {
+    const note = this.caller.request;
+    if (note?.wantsResponse) note.response = { kind: 'response', status, body: textDecoder.decode(body) };
+  }
+
   /** Answers with JSON text. `body` belongs to the answer from then on: its memory is used again or freed when the client has it. */
   answerJson(status: number, body: Uint8Array): void {
     this.answerBytes(status, jsonType, body);
@@ -227,6 +235,7 @@ export class Exchange implements Supervised {
 
   refuse(refusal: Refusal): void {
     if (this.services.placement?.reroutes(this, refusal)) return;
+    if (refusal.isFinal && this.caller.request !== undefined) this.caller.request.state = 'final';
     if (this.request.forwardedFor !== null) this.services.markRefusal(this.request, this.response, refusal);
     this.failAs(refusal);
   }
@@ -294,6 +303,8 @@ export class Exchange implements Supervised {
     isOwn = true,
   ): void {
     const { services, response } = this;
+    const note = this.caller.request;
+    if (note !== undefined && !this.answered && this.#replays(note, status, headers)) return;
     const pieces = body === null ? [] : body instanceof Uint8Array ? [body] : body;
     const memory = isOwn ? pieces : [];
     if (this.answered) {
@@ -349,6 +360,22 @@ export class Exchange implements Supervised {
     response.once('finish', taken);
     // When the connection closes, the kernel drops the unsent rest.
     response.once('close', taken);
+  }
+
+  /** Marks a final response. True if the shard has a recorded one, which is sent instead. */
+  #replays(note: RequestNote, status: number, headers: string[]): boolean {
+    const { replay } = note;
+    const isFinal = (note.state === 'final' || note.response !== null) && status < 500 && status !== 429;
+    if (replay === null) {
+      if (isFinal && status >= 400) headers.push(replayedHeader, 'false');
+      return false;
+    }
+    note.replay = null;
+    note.ignore();
+    this.response.setHeader(replayedHeader, 'true');
+    if (replay.status === 204) this.answerEmpty();
+    else this.answerJson(replay.status, Buffer.from(replay.body));
+    return true;
   }
 
   /** The kernel has taken the whole answer, or the answer is lost. */

@@ -23,6 +23,7 @@ export function replyWith<Outcome>(exchange: Exchange, answer: (outcome: Outcome
     caller: exchange.caller,
     encode(outcome) {
       made = answer(outcome);
+      exchange.keepResponse(made.status, made.body);
     },
     send(failure) {
       if (failure !== null) exchange.refuse(failure);

@@ -94,6 +94,7 @@ export class WholeRequest implements ClientRequest {
   readonly clientConnection: Connection | null;
   exchange: Responder | null = null;
   forwardedFor: string | null = null;
+  idempotencyKey: string | null = null;
   readonly #socket: Pick<Socket, 'remoteAddress'>;
   #headers: Record<string, string> | null = null;
 

@@ -10,14 +10,25 @@ import { coordinator, Forward, type ForwardedRoute } from './forward.ts';
 
 const batchRoute: ForwardedRoute = { method: 'POST', path: '/api/v1/transaction/batch', access: 'read-write' };
 
-class BatchForward extends Forward {
+export class BatchForward extends Forward {
+  /** This broker has become the leader, and is to run the transactions itself. */
+  isOwn = false;
+  hasLostResponse = false;
+
   override attempt(transport: HttpTransport, sink: Sink<ForwardedResponse>): Cancel | Refusal {
-    return transport.kind === 'peer' ? super.attempt(transport, sink) : ownerMoved;
+    this.isOwn = transport.kind !== 'peer';
+    return this.isOwn ? ownerMoved : super.attempt(transport, sink);
+  }
+
+  /** It is asked only after an attempt with an unknown outcome. */
+  override isIdempotent(withoutDedup: ReadonlySet<string> | null): boolean {
+    this.hasLostResponse = true;
+    return super.isIdempotent(withoutDedup);
   }
 }
 
-/** Null = the transactions must be routed one by one. The same holds after the refusal `owner_moved`. */
-export function batchForward(call: Call, body: Uint8Array): Forward | null {
+/** Null = the transactions must be routed one by one. */
+export function batchForward(call: Call, body: Uint8Array): BatchForward | null {
   const { cluster, placement, router } = call.services;
   if (cluster === null || call.request.forwardedFor !== null) return null;
   const name = tenantWanted(call) ?? defaultTenantName;

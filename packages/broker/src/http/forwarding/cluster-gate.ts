@@ -34,6 +34,7 @@ import { FolderExchange } from './folder-exchange.ts';
 import { coordinator } from './forward.ts';
 import { SenderCheck } from './headers.ts';
 import { HeldRequests } from './held-requests.ts';
+import { KeyIssuer } from './key-issuer.ts';
 import { LinkServer, type RunLinked } from './link-server.ts';
 import { MemberExchange } from './member-exchange.ts';
 import { NodesExchange } from './nodes-exchange.ts';
@@ -54,6 +55,7 @@ export class ClusterGate implements Cluster {
   readonly ephemeral: EphemeralGate;
   readonly #member: EphemeralMember;
   readonly #held = new HeldRequests();
+  readonly #keys = new KeyIssuer(this);
   readonly #client: PeerClient;
   readonly #features = new Map<Feature, { readonly isCommon: boolean; readonly atMs: number }>();
   readonly #warn: (text: string) => void;
@@ -87,6 +89,8 @@ export class ClusterGate implements Cluster {
 
   /** False = the gate has taken over the request. */
   admits(visit: Visit, route: Route): boolean {
+    const mayForward = !this.owners[0].isSelf || this.owners.length > 1 || route.ephemeral !== undefined;
+    if (mayForward && visit.request.forwardedFor === null) this.#keys.protect(visit, route);
     if (route.target === 'node' || this.owners[0].isSelf) return true;
     const { services, request, response } = visit;
     const isHashed = route.ephemeral !== undefined && this.#member.isHashing;

@@ -18,6 +18,7 @@ import { BadParameter } from '../exchange/bad-input.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import { headerOf } from '../exchange/client-request.ts';
+import { requestIdOf } from '../exchange/idempotency-key.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { isObject, parseJson } from '../exchange/small-body.ts';
 import type { Cluster, Destination } from '../gates.ts';
@@ -168,14 +169,15 @@ class EphemeralRelay extends BodyExchange {
       here: this.#member.members.self.url,
       peer: ({ url }: { url: string }) => url,
     };
+    const request = requestIdOf(this.call) ?? undefined;
     const work: Work<string, Exclude<Changed, 'refused'>> = {
       isWrite: true,
-      isIdempotent: () => kind === 'configure',
+      isIdempotent: () => kind === 'configure' || request?.isStrict === true,
       errorOf: () => null,
       attempt: (url, sink) =>
         this.#member.call(
           url,
-          { name: 'change', argument: { ...place, kind } satisfies QueueChange },
+          { name: 'change', argument: { ...place, kind, request } satisfies QueueChange },
           {
             answered: (result) =>
               result === 'refused'

@@ -1,5 +1,6 @@
 /** Hands a client's request to the router. */
 
+import { replayedHeader } from '@lanemq/protocol';
 import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { resultsNotUpgraded } from '../../engine/mod.ts';
@@ -8,9 +9,11 @@ import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { type Cancel, noTenant, type Sink } from '../../routing/transport.ts';
 import type { Call, Route } from '../call.ts';
 import { smallBytes } from '../exchange/body-exchange.ts';
+import { keyTextOf } from '../exchange/idempotency-key.ts';
 import type { Destination } from '../gates.ts';
 import { forwardedHeaders } from './headers.ts';
 import { isIdempotent, isWrite } from './idempotent-requests.ts';
+import { isStrict } from './key-issuer.ts';
 import { wouldLoseResult } from './result-gate.ts';
 import { senderText } from './sender.ts';
 import { waitedFor } from './waited-for.ts';
@@ -31,6 +34,8 @@ export interface ForwardOptions {
   /** Added to the client's headers. */
   readonly headers?: readonly string[];
   readonly failsFast?: boolean;
+  /** Replaces the request's idempotency key. */
+  readonly key?: string;
 }
 
 export class Forward implements Work<HttpTransport, ForwardedResponse> {
@@ -41,6 +46,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
   readonly #to: Destination;
   readonly #options: ForwardOptions;
   readonly #query: string;
+  readonly #key: string;
   /** Null on a standalone broker, which never waits or retries. */
   readonly #sinceMs: number | null;
 
@@ -50,6 +56,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     this.#to = to;
     this.#options = options;
     this.#query = options.query ?? call.query;
+    this.#key = options.key ?? keyTextOf(call.request);
     this.#sinceMs = call.services.router.isClustered ? call.services.time.nowMs() : null;
     this.isWrite = isWrite(route, this.#query);
     this.failsFast = options.failsFast;
@@ -75,7 +82,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     const isUnchanged = query === '' || (sinceMs === null && query === this.#call.query);
     const isIdentified = to !== coordinator && transport.kind !== 'peer';
     const scope = isIdentified ? 'content' : sinceMs === null ? 'all' : 'credentials';
-    const headers = forwardedHeaders(request, scope, body.length, isRaw);
+    const headers = forwardedHeaders(request, scope, body.length, isRaw, this.#key);
     if (added !== undefined) headers.push(...added);
     const isLastUse = isRaw && sinceMs === null && transport.kind === 'thread';
     const forwarded = {
@@ -100,10 +107,12 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
   }
 
   isIdempotent(withoutDedup: ReadonlySet<string> | null): boolean {
+    // Pops ignore the key, and another owner of an ephemeral queue would not know it.
+    if (isStrict(this.#key) && this.#route.method !== 'GET' && this.#to.path === undefined) return true;
     return isIdempotent(this.#route, this.#query, this.#options.body ?? noBody, withoutDedup);
   }
 
-  errorOf({ status }: ForwardedResponse): string | null {
-    return status >= 400 ? `status ${status}` : null;
+  errorOf({ status, headers }: ForwardedResponse): string | null {
+    return status >= 400 && !headers.includes(replayedHeader) ? `status ${status}` : null;
   }
 }

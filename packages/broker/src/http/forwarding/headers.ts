@@ -1,6 +1,7 @@
 /** The headers of forwarded requests: which ones travel, and what they say about the sender. */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
+import { idempotencyKeyHeader } from '@lanemq/protocol';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import {
   clientName,
@@ -30,20 +31,22 @@ const scopes = {
   all: { has: (name: string) => !hopByHop.has(name) },
 };
 
-/** @param isRaw false = the body has been decompressed */
+/** @param isRaw false = the body has been decompressed @param key the idempotency key; '' = none */
 export function forwardedHeaders(
   { rawHeaders, isOverrun }: ClientRequest,
   scope: keyof typeof scopes,
   bodyBytes: number,
   isRaw: boolean,
+  key: string,
 ): string[] {
   const headers: string[] = [];
   for (let i = 0; i < rawHeaders.length; i += 2) {
     const name = rawHeaders[i].toLowerCase();
-    if (scopes[scope].has(name) && (isRaw || name !== 'content-encoding'))
+    if (scopes[scope].has(name) && name !== idempotencyKeyHeader && (isRaw || name !== 'content-encoding'))
       headers.push(rawHeaders[i], rawHeaders[i + 1]);
   }
   if (bodyBytes > 0) headers.push('Content-Length', String(bodyBytes));
+  if (key !== '') headers.push(idempotencyKeyHeader, key);
   if (isOverrun) headers.push(overrunName, '1');
   return headers;
 }

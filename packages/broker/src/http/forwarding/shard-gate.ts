@@ -1,5 +1,5 @@
 /** What a broker with several shards does beside the work of the first one, on the main thread. */
-import type { Refusal } from '../../core/mod.ts';
+import type { Refusal, RequestId } from '../../core/mod.ts';
 import type { HealthReport, Siblings, SwitchChange } from '../../engine/mod.ts';
 import { isRefused } from '../../routing/called.ts';
 import { Coordinator } from '../../routing/coordinator.ts';
@@ -8,6 +8,8 @@ import { PlacedTenants, type TenantDirectory } from '../../routing/placed-tenant
 import type { Routing } from '../../routing/router.ts';
 import { pause } from '../../routing/shard-time.ts';
 import { routedSiblings } from '../../routing/siblings.ts';
+import { stepOf, withStep } from '../../routing/steps.ts';
+import { noTenant } from '../../routing/transport.ts';
 import type { Introductions } from '../access/introductions.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { OtherShards } from '../gates.ts';
@@ -53,6 +55,7 @@ export class ShardGate implements OtherShards {
     this.coordinator = new Coordinator({
       ...routing,
       isOpen: ({ name, number }) => services.whyGone(name, number) === null,
+      honoursKeys: () => services.cluster?.allHave('idempotency') ?? true,
       publish: (placements) =>
         threads.publish(placements).then(
           () => directory === null,
@@ -92,9 +95,11 @@ export class ShardGate implements OtherShards {
   }
 
   /** Sets switches in all other shards. Resolves with a refusal when one of them has not done it. */
-  async switch(change: SwitchChange): Promise<Refusal | null> {
+  async switch(change: SwitchChange, step?: RequestId): Promise<Refusal | null> {
     const { map, router } = this.#routing;
-    const answers = await Promise.all(map.further.map((shard) => router.call(shard, 'switchFeatures', change)));
+    const answers = await Promise.all(
+      map.further.map((shard) => router.call(shard, 'switchFeatures', change, withStep(noTenant, step))),
+    );
     return answers.find(isRefused) ?? null;
   }
 
@@ -176,7 +181,7 @@ export function switchEverywhere(exchange: Exchange, change: SwitchChange, setHe
     setHere();
     return;
   }
-  shards.switch(change).then(
+  shards.switch(change, stepOf(exchange.caller, 'switchFeatures')).then(
     (refusal) => (refusal === null ? setHere() : exchange.refuse(refusal)),
     (error: Error) => exchange.fail('retry', error.message),
   );

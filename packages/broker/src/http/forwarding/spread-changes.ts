@@ -11,6 +11,7 @@ import { type Called, isRefused } from '../../routing/called.ts';
 import type { Coordinator, QueueChange } from '../../routing/coordinator.ts';
 import { scopedContext } from '../../routing/transport.ts';
 import { authorizeBody, scopeOf } from '../access/authorize.ts';
+import { fingerprintOf, keyTextOf, partKey } from '../exchange/idempotency-key.ts';
 import { isObject, type JsonObject, parseJson, SmallBodyExchange } from '../exchange/small-body.ts';
 import type { OtherShards } from '../gates.ts';
 import { asksForSpread, configureBody, forShards } from '../operators/configure-body.ts';
@@ -52,18 +53,22 @@ abstract class SpreadChange extends SmallBodyExchange {
     return (this.services.shards as OtherShards).coordinator;
   }
 
-  protected changeOf(queue: string, bodyFor: (width: number) => Uint8Array): QueueChange<ForwardedResponse> {
+  protected changeOf(
+    queue: string,
+    bodyFor: (width: number) => Uint8Array,
+    key = keyTextOf(this.request),
+  ): QueueChange<ForwardedResponse> {
     const { call, route, tenant } = this.spread;
     return {
       tenant,
       queue,
       isAbandoned: () => this.answered || this.response.destroyed,
-      send: (shard, epoch, width) => {
+      send: (shard, epoch, width, isRedone) => {
         const forward = new Forward(
           call,
           route,
           { ...this.spread.destination(shard), epoch },
-          { body: bodyFor(width) },
+          { body: bodyFor(width), key: key !== '' && isRedone ? `${key};redo` : key },
         );
         return new Promise<ShardAnswer>((resolve) => forward.send({ answered: resolve, refused: resolve })).then(
           orRefusal,
@@ -124,11 +129,18 @@ export class ConfigureEverywhere extends SpreadChange {
     const wanted = widthMax > 1 ? Math.min(spread, widthMax) : 0;
     // `true` would mean another width on a broker with more shards.
     const isExact = (width: number): boolean => !asksForSpread(sent) || (width === wanted && !this.services.cluster);
+    // The shards get bodies that depend on the width, so they cannot tell by them whether a key is reused.
+    const sentKey = keyTextOf(this.request);
+    const key = sentKey && `${sentKey};hash=${fingerprintOf(this.call, body)}`;
     let actual = 0;
-    const change = this.changeOf(queue, (width) => {
-      actual = width;
-      return isExact(width) ? body : withWidth(sent, width);
-    });
+    const change = this.changeOf(
+      queue,
+      (width) => {
+        actual = width;
+        return isExact(width) ? body : withWidth(sent, width);
+      },
+      key,
+    );
     const answer = await this.coordinator.configure(change, wanted);
     if (!isRefused(answer)) {
       // `asked` is 1 for `true`, which means all shards.
@@ -142,7 +154,7 @@ export class ConfigureEverywhere extends SpreadChange {
     if (answer.code !== 'conflict' || wanted === 0 || !this.services.cluster) return answer;
     // Clusters of release 0.2 ignored `spread`, and applications repeat their configure call at every start.
     const plain = await this.coordinator.configure(
-      this.changeOf(queue, () => withWidth(sent, undefined)),
+      this.changeOf(queue, () => withWidth(sent, undefined), key && partKey(key, 'plain')),
       0,
     );
     return isRefused(plain) ? plain : this.#warn(plain, `spread has no effect: ${answer.message}`);

@@ -86,11 +86,13 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
     if (items === null || this.answered) return;
     const { writer } = this.services;
     writer.reset();
+    const needsJson = items.results !== undefined || this.caller.request?.wantsResponse === true;
     if (this.#wantsCounts) writeAckCounts(writer, items, outcome);
-    else if (!items.results && prefers(this.call.request, binaryForms.acked) && writeAcked(writer, outcome))
+    else if (!needsJson && prefers(this.call.request, binaryForms.acked) && writeAcked(writer, outcome))
       this.#answerType = binaryForms.acked;
     else writeAckAnswer(writer, items, outcome);
     this.#answer = this.services.takeAnswer();
+    this.keepResponse(200, this.#answer);
     this.#items = null;
   }
 

@@ -54,6 +54,7 @@ class ExtendExchange extends SmallBodyExchange implements Reply<ExtendOutcome> {
 
   encode(outcome: ExtendOutcome): void {
     this.#answer = extendJson(this.#leaseId, outcome, this.services.times);
+    if (this.caller.request !== undefined) this.keepResponse(200, Buffer.from(JSON.stringify(this.#answer)));
   }
 
   send(failure: Refusal | null): void {

@@ -110,6 +110,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
     if (items === null || this.answered) return;
     if (this.#wantsCounts) {
       this.#answer = Buffer.from(JSON.stringify(pushCountsJson(outcome)));
+      this.keepResponse(201, this.#answer);
       return;
     }
     if (outcome.count > largePushItems) {
@@ -118,9 +119,11 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
     }
     const { anyIdentity, writer, times } = this.services;
     writer.reset();
-    if (this.#takesRuns && writePushRuns(writer, anyIdentity, outcome)) this.#answerType = binaryForms.pushed;
+    const takesRuns = this.#takesRuns && this.caller.request?.wantsResponse !== true;
+    if (takesRuns && writePushRuns(writer, anyIdentity, outcome)) this.#answerType = binaryForms.pushed;
     else writePushAnswer(writer, anyIdentity, times, items, outcome);
     this.#answer = this.services.takeAnswer();
+    this.keepResponse(201, this.#answer);
     this.#items = null;
   }
 

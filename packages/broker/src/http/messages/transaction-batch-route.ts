@@ -3,7 +3,7 @@
  * if it had come alone. A follower leaves that to the leader if it can, and runs only what the leader has not executed.
  */
 
-import { type ErrorCode, errorTable } from '@lanemq/protocol';
+import { type ErrorCode, errorTable, idempotencyKeyHeader, replayedHeader } from '@lanemq/protocol';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { refusalOf } from '../../cluster/transport/peer/peer-headers.ts';
 import { splitTransactionBatch, transactionBatchFields } from '../../codec/mod.ts';
@@ -11,10 +11,11 @@ import type { Cancel } from '../../routing/transport.ts';
 import type { Call } from '../call.ts';
 import { headerOf } from '../exchange/client-request.ts';
 import { errorBody, jsonType, retryAfter } from '../exchange/exchange.ts';
+import { keyTextOf, partKey } from '../exchange/idempotency-key.ts';
 import { SmallBodyExchange } from '../exchange/small-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { WholeRequest } from '../exchange/whole-request.ts';
-import { batchForward } from '../forwarding/batch-forward.ts';
+import { type BatchForward, batchForward } from '../forwarding/batch-forward.ts';
 import { forwardedHeaders, staleName } from '../forwarding/headers.ts';
 import { allTaken, LinkedResponse } from '../forwarding/linked-response.ts';
 import { runWhole } from '../router.ts';
@@ -22,6 +23,9 @@ import { runWhole } from '../router.ts';
 const responsesStart = '{"responses":[';
 /** In the response to another broker: the length of each item. An empty item was not executed. */
 const lengthsName = 'lanemq-response-lengths';
+
+/** An item that tells the outcome of all attempts. */
+const finalItem = /^\{"status":(200,|\d+,"final")/;
 
 export function transactBatch(call: Call): void {
   new BatchExchange(call).start();
@@ -42,7 +46,8 @@ function responseText(status: number, rawHeaders: readonly string[], pieces: rea
     body = textOfBytes(errorBody(code, body.trim()));
   }
   const seconds = Number(headerOf({ rawHeaders }, 'retry-after'));
-  return `{"status":${status},${seconds > 0 ? `"retryAfterSeconds":${seconds},` : ''}"body":${body}}`;
+  const final = rawHeaders.includes(replayedHeader) ? '"final":true,' : '';
+  return `{"status":${status},${final}${seconds > 0 ? `"retryAfterSeconds":${seconds},` : ''}"body":${body}}`;
 }
 
 /** Its transactions draw on the budgets of pushes, so the batch must not: it would hold the memory that they wait for. */
@@ -51,6 +56,8 @@ class BatchExchange extends SmallBodyExchange {
   readonly #texts: string[] = [];
   /** Null once the transaction has its response. */
   readonly #running: (LinkedResponse | null)[] = [];
+  #keys: readonly string[] = [];
+  #forward: BatchForward | null = null;
   #left = 0;
 
   protected override get keepsBody(): boolean {
@@ -69,7 +76,9 @@ class BatchExchange extends SmallBodyExchange {
     }
     this.#left = batch.transactions.length;
     const { transactions } = batch;
+    this.#keys = batch.keys;
     const forward = batchForward(this.call, body);
+    this.#forward = forward;
     if (this.request.forwardedFor === null) this.warnings = unreadWarnings(batch.unread, transactionBatchFields);
     let cancel: Cancel | undefined;
     // A transaction that waits for a leader must not run after its client has given up.
@@ -86,7 +95,7 @@ class BatchExchange extends SmallBodyExchange {
       refused: ({ code, message }) => {
         const headers = ['Retry-After', String(retryAfter(code, undefined))];
         const text = responseText(errorTable[code].status, headers, [errorBody(code, message)]);
-        if (code === 'owner_moved') this.#run([...transactions.entries()]);
+        if (code === 'owner_moved' || forward.isOwn) this.#run([...transactions.entries()]);
         else for (const index of transactions.keys()) this.#collect(index, text);
       },
     });
@@ -117,9 +126,12 @@ class BatchExchange extends SmallBodyExchange {
     }
     const { clientAddress, forwardedFor } = this.request;
     const socket = { remoteAddress: clientAddress ?? undefined };
-    const headers = forwardedHeaders(this.request, 'all', 0, false);
+    const headers = forwardedHeaders(this.request, 'all', 0, false, '');
+    const sharedKey = keyTextOf(this.request);
     for (const [index, transaction] of transactions) {
       const fields = [...headers, 'Content-Length', String(transaction.length)];
+      const key = this.#keys[index] || (sharedKey && partKey(sharedKey, String(index)));
+      if (key !== '') fields.push(idempotencyKeyHeader, key);
       const head = { method: 'POST', target: '/api/v1/transaction', fields };
       const response = new LinkedResponse(allTaken, (status, names, pieces) => {
         const isMoved = forwardedFor !== null && (refusalOf(names) !== null || names.includes(staleName));
@@ -141,7 +153,7 @@ class BatchExchange extends SmallBodyExchange {
 
   #collect(index: number, text: string): void {
     this.#running[index] = null;
-    this.#texts[index] = text;
+    this.#texts[index] = this.#forward?.hasLostResponse && !finalItem.test(text) ? responseText(0, [], []) : text;
     if (--this.#left > 0) return;
     this.releaseBody();
     if (this.request.forwardedFor !== null)

@@ -115,6 +115,7 @@ class TransactionExchange extends BodyExchange implements Reply<Committed | Roll
       writeCommitted(writer, engine.identity, times, stampUs, items, outcome, this.#wantsCounts);
       this.#answer = this.services.takeAnswer();
     } else this.#answer = Buffer.from(rolledBackText(engine.identity, stampUs, items, outcome));
+    this.keepResponse(200, this.#answer);
     this.#items = null;
   }
 

@@ -1,16 +1,17 @@
 /** /api/v1/raft/…: the brokers of a cluster, and who of them decides. */
 
 import { hostname } from 'node:os';
-import type { HandOverResult, RemovedNode } from '@lanemq/protocol';
+import { type HandOverResult, idempotencyKeyHeader, type RemovedNode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { clusterMembersJson, clusterStatusJson, type ShownCluster, tierJson } from '../../answers/mod.ts';
-import type { KnownNode, TierReport } from '../../engine/mod.ts';
+import { allMembersHave, awaitsMembers, type KnownNode, type TierReport } from '../../engine/mod.ts';
 import { isRefused, orThrow } from '../../routing/called.ts';
 import type { ShardOwner } from '../../routing/shard-owner.ts';
 import { isOperator } from '../access/tenancy.ts';
 import type { Call } from '../call.ts';
 import * as field from '../exchange/body-schema.ts';
 import { type Exchange, exchangeOf } from '../exchange/exchange.ts';
+import { keyTextOf } from '../exchange/idempotency-key.ts';
 import { withBody } from '../exchange/json-exchange.ts';
 import { withReports } from '../forwarding/shard-gate.ts';
 import type { Services } from '../services.ts';
@@ -66,7 +67,23 @@ export function listMembers(call: Call): void {
 
 /** GET /api/v1/raft/liveness: the process answers, whatever becomes of the cluster. */
 export function showLiveness(call: Call): void {
-  exchangeOf(call).answerValue(200, { alive: true });
+  const exchange = exchangeOf(call);
+  if (keyTextOf(call.request) === '') exchange.answerValue(200, { alive: true });
+  else answerKeyProbe(exchange);
+}
+
+const membersPollMs = 100;
+
+/** Tells a client whether its idempotency keys arrive and are honoured. In a cluster's first seconds, that takes a while. */
+function answerKeyProbe(exchange: Exchange): void {
+  const { response, services } = exchange;
+  const view = services.cluster?.options.view ?? null;
+  if (awaitsMembers(view) && !response.destroyed && !services.closing) {
+    services.time.after(membersPollMs, () => answerKeyProbe(exchange));
+    return;
+  }
+  if (allMembersHave(view, 'idempotency')) response.setHeader(idempotencyKeyHeader, 'honoured');
+  exchange.answerValue(200, { alive: true });
 }
 
 const alone = 'this broker is standalone, not in a cluster';

@@ -1,7 +1,7 @@
 /** Asks the shards that have parts of a tenant's queues, on behalf of one request. */
 
 import type { Times } from '../../answers/mod.ts';
-import type { Refusal } from '../../core/mod.ts';
+import type { Refusal, RequestId } from '../../core/mod.ts';
 import { AuditNote, type Caller, type Cancel, type Engine, type Reply, type Runnable } from '../../engine/mod.ts';
 import { isRefused, orThrow, Refused } from '../called.ts';
 import { isUncertain, partlyApplied } from '../idempotence.ts';
@@ -10,6 +10,7 @@ import { refreshMap } from '../refresh-map.ts';
 import type { Pending, Routing } from '../router.ts';
 import { changing, changingRefusal, type SpreadTenant, shardOfLane, shardsWithLanes } from '../shard-map.ts';
 import type { ShardTime } from '../shard-time.ts';
+import { stepOf, withStep } from '../steps.ts';
 import { scopedContext } from '../transport.ts';
 
 export { type Pending, Refused };
@@ -46,6 +47,8 @@ export class AskedShards {
   readonly #tenant: SpreadTenant;
   readonly #caller: Caller;
   readonly #audit: AuditNote | undefined;
+  /** How often each shard was asked for each write. */
+  readonly #writes = new Map<string, number>();
 
   constructor(routing: Routing, tenant: SpreadTenant, caller: Caller, times: Times) {
     this.#routing = routing;
@@ -131,17 +134,35 @@ export class AskedShards {
   }
 
   begin<In, Out>(shard: number, operation: Callable<In, Out>, argument: NoInfer<In>, audit?: AuditNote): Pending<Out> {
-    const { map, router } = this.#routing;
     const { peer } = operation;
     if (peer === undefined) throw new Error('an operation that other shards run needs a peer name');
-    const context = scopedContext(map.contextOf(this.#tenant), this.#caller);
+    return this.#begin(shard, peer, argument, audit, peer.retry === 'read' ? undefined : this.#nextStep(shard, peer));
+  }
+
+  /** A retry of the request makes the same writes in the same order, and so gives them the same names. */
+  #nextStep(shard: number, { name }: { readonly name: string }): RequestId | undefined {
+    const write = `${name} ${shard}`;
+    const count = this.#writes.get(write) ?? 0;
+    this.#writes.set(write, count + 1);
+    return stepOf(this.#caller, `${write} ${count}`);
+  }
+
+  #begin<In, Out>(
+    shard: number,
+    peer: Peer<In, Out, unknown>,
+    argument: In,
+    audit: AuditNote | undefined,
+    step: RequestId | undefined,
+  ): Pending<Out> {
+    const { map, router } = this.#routing;
+    const context = withStep(scopedContext(map.contextOf(this.#tenant), this.#caller), step);
     const note = audit && { facts: audit.facts, request: audit.request, isPart: audit.isPart, effects: audit.effects };
     const { answer, withdraw } = router.begin(shard, peer, argument, note ? { ...context, audit: note } : context);
     // A read is routed again whole. A write may be done in other shards, so only its refused part is repeated.
     const repeated = answer.then(async (result): Promise<Out> => {
       const isStale = this.#audit !== undefined && isRefused(result) && result.isStale;
       const mayRepeat = isStale && (await refreshMap(this.#routing, this.#tenant, context.epoch));
-      return mayRepeat ? this.begin(shard, operation, argument, audit).answer : orThrow(result);
+      return mayRepeat ? this.#begin(shard, peer, argument, audit, step).answer : orThrow(result);
     });
     return { answer: repeated, withdraw };
   }

@@ -21,7 +21,7 @@ import {
   somePushed,
   type WholeOutcome,
 } from '../../core/mod.ts';
-import { largePushItems, type Reply } from '../../engine/mod.ts';
+import { type Caller, largePushItems, type Reply } from '../../engine/mod.ts';
 import { isNeedsLoad, isRefusal } from '../loop/operations.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../loop/sliced-operation.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
@@ -61,7 +61,7 @@ export interface LargePushHost {
   /** A reason to refuse the push whatever its partitions are; null = none. */
   refuseWhole(items: PushItems): Refusal | null;
   /** Decides a part, whose items are hashed already. */
-  decidePart(items: PushItems): PushOutcome | Refusal | NeedsLoad;
+  decidePart(items: PushItems, caller: Caller): PushOutcome | Refusal | NeedsLoad;
 }
 
 export class LargePush extends SlicedOperation<PushOutcome> {
@@ -98,7 +98,7 @@ export class LargePush extends SlicedOperation<PushOutcome> {
     }
     const numbers = this.#numbers.subarray(this.#starts[this.#part], this.#starts[this.#part + 1]);
     if (numbers.length > 0) {
-      const outcome = this.#host.decidePart(somePushed(this.#items, numbers, this.#host.isEncrypting));
+      const outcome = this.#host.decidePart(somePushed(this.#items, numbers, this.#host.isEncrypting), this.caller);
       if (isNeedsLoad(outcome)) return outcome;
       if (isRefusal(outcome)) return this.refused(outcome);
       this.changed = true;

@@ -32,7 +32,7 @@ export class LockCall implements Operation {
   readonly #reply: Reply<LockOutcome>;
   readonly #wait: Wait<LockCall>;
   #results: readonly LockResult[] = [];
-  #refusal: Refusal | null = null;
+  refusal: Refusal | null = null;
   #clientIsGone = false;
 
   /** @param waitMs 0 unless the only operation is an acquire. */
@@ -89,7 +89,7 @@ export class LockCall implements Operation {
 
   #take(outcome: LockOutcome | Refusal): void {
     if (isRefusal(outcome)) {
-      this.#refusal = outcome;
+      this.refusal = outcome;
       return;
     }
     this.#results = outcome.results;
@@ -110,7 +110,7 @@ export class LockCall implements Operation {
   release(failure: Refusal | null): void {
     if (failure === null && this.#clientIsGone) this.#giveBack();
     else for (const { holder } of this.#grants()) this.#session.parkedLocks.unsentTokens.delete(holder.token);
-    this.#reply.send(failure ?? this.#refusal);
+    this.#reply.send(failure ?? this.refusal);
   }
 
   #grants() {
@@ -123,15 +123,15 @@ export class LockCall implements Operation {
     const grants = this.#grants();
     if (grants.length === 0) return;
     const decide = (): null => {
-      for (const { name, holder } of grants) {
-        if (!parkedLocks.unsentTokens.delete(holder.token)) continue;
+      const unsent = grants.filter(({ holder }) => parkedLocks.unsentTokens.delete(holder.token));
+      if (unsent.length === 0 || !this.#session.idempotency.undo(this.caller)) return null;
+      for (const { name, holder } of unsent) {
         decideLocks(context, [{ op: 'release', name, slot: holder.slot, token: holder.token }], () => false);
         parkedLocks.serve(lineOf(this.caller, name));
       }
       return null;
     };
-    this.#session.submit(
-      new SimpleOperation(decide, { caller: this.caller, encode: () => undefined, send: () => undefined }),
-    );
+    const caller = { ...this.caller, request: undefined };
+    this.#session.submit(new SimpleOperation(decide, { caller, encode: () => undefined, send: () => undefined }));
   }
 }

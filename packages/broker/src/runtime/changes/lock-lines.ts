@@ -58,7 +58,7 @@ export class LockLines extends ParkedRequests<LockCall> implements KeyListener {
     const { caller, line: name, owner } = wait.request;
     let line = this.#lines.get(name);
     if (line === undefined) {
-      line = new Line(caller);
+      line = new Line({ ...caller, request: undefined });
       this.#lines.set(name, line);
     }
     let place = line.byOwner.get(owner ?? wait);
@@ -108,6 +108,10 @@ export class LockLines extends ParkedRequests<LockCall> implements KeyListener {
     for (const { wait } of line.places) {
       if (wait === null) continue;
       const { request } = wait;
+      if (this.#session.idempotency.isSuperseded(request.caller)) {
+        wait.end();
+        continue;
+      }
       const freeUs = request.tryAgain();
       if (freeUs !== null) {
         this.lookAt(name, freeUs);

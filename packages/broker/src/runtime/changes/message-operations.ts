@@ -8,6 +8,7 @@ import {
   type Committed,
   decideExtend,
   type ExtendOutcome,
+  itemStatus,
   type NeedsLoad,
   nameRefusal,
   type PopOutcome,
@@ -17,11 +18,12 @@ import {
   type PushOutcome,
   type Refusal,
   type RolledBack,
+  responseGone,
   storesKeys,
   TransactionDecider,
   tooDistantRefusal,
 } from '../../core/mod.ts';
-import type { Caller, PopRequest, ReadReply, Reply, SentTransaction } from '../../engine/mod.ts';
+import type { Caller, PopRequest, ReadReply, Reply, RequestNote, SentTransaction } from '../../engine/mod.ts';
 import { TransactionLinks } from '../links/transaction-links.ts';
 import { requireFeature } from '../loop/feature-gate.ts';
 import { SimpleOperation } from '../loop/operations.ts';
@@ -91,6 +93,11 @@ export class MessageOperations implements LargePushHost {
       reply.send(tooFast);
       return;
     }
+    const note = reply.caller.request;
+    if (note !== undefined) {
+      note.isPush = true;
+      note.needsResponse = note.id.sequence === 0;
+    }
     if (isLargePush(items)) {
       this.#session.submit(new LargePush(this, items, reply));
       return;
@@ -99,7 +106,7 @@ export class MessageOperations implements LargePushHost {
     this.#session.submit(
       new SimpleOperation(() => {
         const ready = readyItems();
-        return 'ok' in ready ? ready : this.#decidePush(ready);
+        return 'ok' in ready ? ready : this.#decidePush(ready, note);
       }, reply),
     );
   }
@@ -133,15 +140,30 @@ export class MessageOperations implements LargePushHost {
     return items.due ? tooDistantRefusal(this.#session.context, items, items.due) : null;
   }
 
-  decidePart(items: PushItems): PushOutcome | Refusal | NeedsLoad {
+  decidePart(items: PushItems, { request: note, tenant }: Caller): PushOutcome | Refusal | NeedsLoad {
     const ready = this.isEncrypting ? this.#encrypted(items) : items;
-    return 'ok' in ready ? ready : this.#decidePush(ready);
+    const outcome = 'ok' in ready ? ready : this.#decidePush(ready, note);
+    // A retry would store this part again.
+    if (outcome.ok === true && note?.isRepeat === false && !this.#pushDecider.isDeduplicated) {
+      this.#session.idempotency.begin(note, tenant);
+    }
+    return outcome;
   }
 
-  #decidePush(items: PushItems): PushOutcome | Refusal | NeedsLoad {
+  /** A push that was applied before stores nothing. It has a response if all its messages are still known as duplicates. */
+  #repeatPush(items: PushItems, note: RequestNote): PushOutcome | Refusal | NeedsLoad {
+    const outcome = this.#pushDecider.plan(this.#session.context, items, null);
+    const isLost = outcome.ok === true && outcome.statuses.subarray(0, outcome.count).includes(itemStatus.queued);
+    return isLost ? responseGone(note.id) : outcome;
+  }
+
+  #decidePush(items: PushItems, note: RequestNote | undefined): PushOutcome | Refusal | NeedsLoad {
     const { access, context, tally, turns } = this.#session;
     turns.addWork(items.count * pushedItemWork);
-    const outcome = this.#pushDecider.decide(context, items, this.encryptedQueues);
+    const outcome = note?.isRepeat
+      ? this.#repeatPush(items, note)
+      : this.#pushDecider.decide(context, items, this.encryptedQueues);
+    if (note !== undefined && !this.#pushDecider.isDeduplicated) note.needsResponse = true;
     if (outcome.ok === true) tally.countPushed(outcome);
     // The ids fetched for this part are of no use to the next part of a large push.
     if (outcome.ok !== 'needs-load') access.end();
@@ -174,6 +196,10 @@ export class MessageOperations implements LargePushHost {
   ack(group: string, items: AckItems, reply: Reply<AckOutcome>): void {
     const { context, tally } = this.#session;
     const groupBytes = utf8Length(group);
+    const note = reply.caller.request;
+    // A seek or a deletion ends the lease, so a late copy of such an ack has no effect.
+    const isLeased = note !== undefined && !items.leaseStamps.subarray(0, items.count).includes(0);
+    if (isLeased && note.id.sequence > 0) note.ignore();
     this.#session.submit(
       new SimpleOperation(() => {
         const refused = items.results === undefined ? null : resultsRefusal(this.#session);

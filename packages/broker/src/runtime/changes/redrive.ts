@@ -108,7 +108,7 @@ class RedriveJob {
     this.id = id;
     this.request = request;
     this.#part = part;
-    this.caller = caller;
+    this.caller = { ...caller, request: undefined };
     this.#host = session.host;
     this.#session = session;
     this.#startedAtUs = session.context.nowUs;

@@ -16,7 +16,7 @@ import {
   type EphemeralQueueRow,
   limits,
 } from '@lanemq/protocol';
-import { type BrokerState, isListed, type Refusal, type Tenant, TenantNames } from '../../core/mod.ts';
+import { type BrokerState, isListed, type Refusal, type RequestId, type Tenant, TenantNames } from '../../core/mod.ts';
 import type {
   Caller,
   EphemeralAckItem,
@@ -42,6 +42,7 @@ import { Followers } from './followers.ts';
 import type { EphemeralGroup } from './group.ts';
 import { MessageMemory } from './message-memory.ts';
 import { type EphemeralSettings, optionsInForce } from './options.ts';
+import { RecentRequests } from './recent-requests.ts';
 import { Tombstones } from './tombstones.ts';
 import { WaitingPop, WaitingPops } from './waiting-pops.ts';
 
@@ -54,7 +55,7 @@ export interface DeclarationLog {
   note(reply: Reply<object>): void;
 }
 
-type State = Pick<BrokerState, 'ephemeralQueues' | 'switches' | 'tenants'>;
+type State = Pick<BrokerState, 'ephemeralQueues' | 'switches' | 'tenants' | 'timeline'>;
 
 export interface EphemeralHost {
   readonly clock: Clock;
@@ -113,6 +114,7 @@ export class EphemeralQueues implements EphemeralEngine {
   /** Queues that went to other members since the last two tidyings. A late request must not create them again. */
   #given = [new TenantNames<true>(), new TenantNames<true>()] as const;
   readonly #tombstones = new Tombstones();
+  readonly #requests = new RecentRequests();
   readonly counters: EphemeralCounters = {
     ephemeralPushed: 0,
     ephemeralDelivered: 0,
@@ -771,7 +773,24 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#tidyLater();
   }
 
-  clear({ number, queue: name, isDeleted, leavesTombstone }: EphemeralClearing): number | null {
+  once<Outcome>(id: RequestId | undefined, tenant: number, change: () => Outcome | Refusal): Outcome | Refusal {
+    if (id === undefined) return change();
+    const nowUs = this.#host.clock.nowUs();
+    const timeUs = this.#host.state()?.timeline.timeOf(nowUs) ?? nowUs;
+    return this.#requests.once(
+      id,
+      tenant,
+      { nowUs: this.#host.clock.elapsedUs(), timeMs: Math.floor(timeUs / 1000) },
+      change,
+    );
+  }
+
+  clear(clearing: EphemeralClearing): number | null {
+    const dropped = this.once(clearing.request, clearing.number, () => this.#clear(clearing));
+    return typeof dropped === 'number' ? dropped : null;
+  }
+
+  #clear({ number, queue: name, isDeleted, leavesTombstone }: EphemeralClearing): number | null {
     if (leavesTombstone) {
       this.#tombstones.set({ number, queue: name }, stampOf({ incarnation: this.#nextIncarnation() }));
       this.#tidyLater();

@@ -52,6 +52,7 @@ import { SnapshotKeeper } from '../upkeep/snapshot-keeper.ts';
 import { stateSize } from '../upkeep/state-size.ts';
 import { DraftJournal } from './draft-journal.ts';
 import type { GivenUpLog } from './given-up-log.ts';
+import { Idempotency } from './idempotency.ts';
 import { Loader } from './loader.ts';
 import { type Operation, SimpleOperation } from './operations.ts';
 import { type ShardHost, type ShardOptions, type TenancyOptions, tenancyDefaults } from './shard-host.ts';
@@ -107,6 +108,7 @@ export class Session {
   readonly keyWrites: KeyWrites;
 
   readonly turns: Turns;
+  readonly idempotency = new Idempotency(this);
   readonly loader: Loader;
   readonly snapshots: SnapshotKeeper;
   readonly housekeeping: Housekeeping;

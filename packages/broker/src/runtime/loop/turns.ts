@@ -16,6 +16,7 @@ import {
   tenantGone,
   unknownTenant,
 } from '../../core/mod.ts';
+import { defaultCaller, type RequestNote } from '../../engine/mod.ts';
 import { FairQueue } from '../../platform/base/fair-queue.ts';
 import { Fifo } from '../../platform/base/fifo.ts';
 import type { ClockFacts } from '../../platform/ports/mod.ts';
@@ -243,6 +244,7 @@ export class Turns {
     if (schedule.deadlines.nextUs <= nowUs) schedule.advance(nowUs, turnLimits.deadlines);
     else schedule.nowUs = nowUs;
     access.begin(operation.facts);
+    if (caller.request !== undefined && this.#intercepts(operation, caller.request)) return;
     const recordsBefore = journal.recordCount;
     const result = audit === undefined ? operation.decide() : decideNoted(this.#session, operation, audit);
     this.#context.tenant = nobody;
@@ -268,8 +270,27 @@ export class Turns {
     }
   }
 
+  /** True if the operation is not to be decided, because its idempotency key settles it. */
+  #intercepts(operation: Operation, note: RequestNote): boolean {
+    const { access, idempotency, loader } = this.#session;
+    const { facts } = operation;
+    const release = idempotency.intercept(operation, note);
+    if (release === null) return false;
+    this.#context.tenant = nobody;
+    this.#context.scope = undefined;
+    loader.decided(operation);
+    if (facts.awaited !== null) void facts.awaited.then(() => this.submit(operation));
+    else {
+      access.end(facts);
+      this.hold({ caller: defaultCaller, facts, decide: () => 'done', release }, false);
+    }
+    return true;
+  }
+
   /** Keeps the answer of an operation that was just decided until everything that it shows is durable. */
   hold(operation: Operation, hasWritten = true): void {
+    const { request } = operation.caller;
+    if (request !== undefined) this.#session.idempotency.finish(operation, request, hasWritten);
     const { log } = this.#session.store;
     const sequence = log.draftHasRecords ? log.nextSequence : log.nextSequence - 1;
     this.#held.push({ sequence, decidedUs: this.#session.host.clock.elapsedUs(), operation, hasWritten });

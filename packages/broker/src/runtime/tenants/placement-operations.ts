@@ -1,5 +1,8 @@
 /** Writes and reads placements, and applies their fence to requests. */
 import {
+  type AppliedRequest,
+  appliedRequests,
+  decideAdoptedRequests,
   ensureTenant,
   inventoryOf,
   nextPlacement,
@@ -72,6 +75,18 @@ export class PlacementOperations implements PlacementEngine {
       return tenant === undefined ? tenantGone : placementsOf(tenant);
     };
     this.#session.submit(new SimpleOperation(decide, reply));
+  }
+
+  appliedRequests(reply: Reply<readonly AppliedRequest[]>): void {
+    const { context, state } = this.#session;
+    this.#session.decide(() => appliedRequests(state.requests, context.tenant, context.nowUs), reply);
+  }
+
+  adoptRequests(requests: readonly AppliedRequest[], reply: Reply<null>): void {
+    this.#session.decide(() => {
+      decideAdoptedRequests(this.#session.context, requests);
+      return null;
+    }, reply);
   }
 
   inventory(reply: Reply<PlacementInventory>): void {

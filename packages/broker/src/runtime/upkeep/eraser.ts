@@ -91,7 +91,10 @@ export class Eraser {
       const isDue = Math.abs(ageUs) >= this.#withinUs / 2 || (deletions !== note.deletions && ageUs >= afterDeletionUs);
       if (!isDue) return;
       await this.#records?.eraseTraces();
-      this.#pass = { beganUs: nowUs, deletions, tail: store.log.tail, clean: new Map() };
+      // The snapshots keep the responses to recent requests, which may repeat what those have removed.
+      const { oldestResponseUs } = state.requests;
+      const beganUs = Math.min(nowUs, oldestResponseUs);
+      this.#pass = { beganUs, deletions, tail: store.log.tail, clean: new Map() };
     }
     const { beganUs, deletions, tail, clean } = this.#pass;
     const older = await this.#covered(tail);

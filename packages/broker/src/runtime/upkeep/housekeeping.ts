@@ -16,6 +16,7 @@ import {
   decideTraceErasure,
   decideTrim,
   decideTrimWhole,
+  dueExpiry,
   type ExpiryRule,
   expiryRule,
   isAbandoned,
@@ -150,7 +151,10 @@ export class Housekeeping {
     try {
       if (this.reclaimer.tiering !== null) await this.reclaimer.tiering.cut();
       while (this.#host.schedule.expiry.walk(steps.filed)) await this.#steps.pause();
-      await this.#decide(() => decideKvExpiry(this.#host.context));
+      await this.#decide(() => {
+        decideKvExpiry(this.#host.context);
+        this.#expireRequests();
+      });
       if (this.#state.links.isUsed) {
         await measureHolders(
           this.#state,
@@ -168,6 +172,13 @@ export class Housekeeping {
       }
     }
     this.#later(this.#options.intervalMs);
+  }
+
+  /** Responses may repeat data that was deleted since, so a short erasure period shortens their life. */
+  #expireRequests(): void {
+    const { journal, nowUs } = this.#host.context;
+    const expiry = dueExpiry(this.#state.requests, nowUs, this.#options.eraseWithinUs / 8 || undefined);
+    if (expiry !== null) journal.requestsExpired(expiry);
   }
 
   async #reclaim(): Promise<void> {

@@ -29,6 +29,6 @@ export function stateSize(store: Store): StateSize {
   return {
     tableBytes,
     indexBytes: store.stats()['sidecarBytes'] ?? 0,
-    heapItems: queues.size + subscriptions.size + kv.count + edges.tables.size,
+    heapItems: queues.size + subscriptions.size + kv.count + edges.tables.size + store.state.requests.count,
   };
 }

@@ -38,6 +38,8 @@ const tierFormat = 8;
 const cancellationsFormat = 9;
 /** Format 9 with queues that have accounts, and the section `accounts`. */
 const accountsFormat = 10;
+/** Format 10 with `requestHorizon` and the section `requests`. */
+const requestsFormat = 11;
 const laterFormats = [
   migratedFormat,
   extendedFormat,
@@ -46,10 +48,12 @@ const laterFormats = [
   tierFormat,
   cancellationsFormat,
   accountsFormat,
+  requestsFormat,
 ];
 
 function formatOf(state: BrokerState): number {
   const { identity, links, queueByNumber, tenants, tier } = state;
+  if (state.requests.horizon !== null) return requestsFormat;
   for (const { accountSeparator } of queueByNumber.values()) if (accountSeparator !== '') return accountsFormat;
   if (cancellationRows(state).length > 0) return cancellationsFormat;
   if (tier.isUsed) return tierFormat;

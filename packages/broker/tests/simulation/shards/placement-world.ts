@@ -194,7 +194,13 @@ export class PlacementWorld {
       else reply.send(deposed);
     };
     const engine = { placements: { of: asLeader('of'), place: asLeader('place') } } as unknown as Engine;
-    const host = { ...this.#routing(gate), engine, isOpen: () => true, publish: () => Promise.resolve(false) };
+    const host = {
+      ...this.#routing(gate),
+      engine,
+      isOpen: () => true,
+      honoursKeys: () => true,
+      publish: () => Promise.resolve(false),
+    };
     this.#leader = { coordinator: new Coordinator(host), gate };
   }
 

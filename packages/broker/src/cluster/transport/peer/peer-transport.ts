@@ -51,7 +51,7 @@ export class PeerTransport implements HttpTransport {
     const isPlain = plainCalls.has(name);
     const sentName = context.scope === undefined ? name : scopedCallPrefix + name;
     const body = isPlain
-      ? Buffer.from(JSON.stringify({ name, argument }))
+      ? Buffer.from(JSON.stringify({ name, argument, ...(context.request && { context }) }))
       : encodeCall({ name: sentName, argument, context });
     const headers = ['Content-Type', isPlain ? 'application/json' : callType, 'Content-Length', String(body.length)];
     const answered = ({ status, body: pieces }: ForwardedResponse): void => {

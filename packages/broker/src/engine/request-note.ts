@@ -1,0 +1,34 @@
+import type { RequestId, RequestResult } from '../core/mod.ts';
+
+/** One copy of a request with an idempotency key. Its sender makes the note, and the loop checks and records it. */
+export class RequestNote {
+  id: RequestId;
+  /** Set by the reply's `encode`. The loop records it in the entry that has the request's effect. */
+  response: Omit<RequestResult, 'step'> | null = null;
+  /** Set by the loop before it refuses a repetition: the sender gives this response instead of that refusal. */
+  replay: RequestResult | null = null;
+  /**
+   * `new`: each decision is checked. `begun`: this copy has recorded the key, but no response yet. `final`: the outcome
+   * is recorded. `ignored`: the key does not apply.
+   */
+  state: 'new' | 'begun' | 'final' | 'ignored' = 'new';
+  /** A push can respond to a repetition from its deduplication index, so the loop lets it run, with `isRepeat`. */
+  isPush = false;
+  isRepeat = false;
+  /** False while deduplication covers all that a push has stored. */
+  needsResponse = true;
+
+  constructor(id: RequestId) {
+    this.id = id;
+  }
+
+  /** For a request that turns out to change nothing, or that needs no key to be applied at most once. */
+  ignore(): void {
+    this.state = 'ignored';
+  }
+
+  /** True if `encode` should set `response`. */
+  get wantsResponse(): boolean {
+    return this.needsResponse && (this.state === 'new' || this.state === 'begun');
+  }
+}

@@ -1,0 +1,124 @@
+/** Checks the idempotency key of a request before each of its decisions, and records it in the entry of its effect. */
+import { errorTable } from '@lanemq/protocol';
+import {
+  applied,
+  checkRequest,
+  dueExpiry,
+  type Moment,
+  pinsEntry,
+  type Refusal,
+  type RequestResult,
+  requestEntryBytes,
+  requestRecord,
+  responseGone,
+} from '../../core/mod.ts';
+import type { Caller, RequestNote } from '../../engine/mod.ts';
+import { requireFeature } from './feature-gate.ts';
+import { isRefusal, type Operation } from './operations.ts';
+import type { Session } from './session.ts';
+
+type Result = Omit<RequestResult, 'step'>;
+
+const undone: Result = { ...applied, kind: 'undone' };
+
+const notUpgraded: Refusal = {
+  ok: false,
+  code: 'retry',
+  message: 'idempotency keys need every member of the cluster to be upgraded: nothing was done',
+};
+
+/** A refusal that a retry would get again. Others are not recorded, so the retry is decided anew. */
+function isFinal({ code, isStale }: Refusal): boolean {
+  return !errorTable[code].retriable && isStale !== true;
+}
+
+export class Idempotency {
+  readonly #session: Session;
+  /** Results that were given to a second copy of their request. */
+  readonly #replayed = new WeakSet<RequestResult>();
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  #moment(): Moment {
+    const { context, state } = this.#session;
+    return { nowUs: context.nowUs, timeMs: Math.floor(state.timeline.timeOf(context.nowUs) / 1000) };
+  }
+
+  #check(note: RequestNote, tenant: number): RequestResult | Refusal | null {
+    return checkRequest(this.#session.state.requests, note.id, tenant, this.#moment());
+  }
+
+  /** Null = the operation is to be decided. Otherwise the function releases it, once what was seen here is durable. */
+  intercept(operation: Operation, note: RequestNote): Operation['release'] | null {
+    const found = this.#admit(note, operation.caller.tenant);
+    if (found === null) return null;
+    if (isRefusal(found)) return (failure) => operation.release(failure ?? found);
+    if (found.kind === 'applied' && note.isPush) {
+      note.isRepeat = true;
+      return null;
+    }
+    this.#replayed.add(found);
+    return (failure) => {
+      if (failure === null && found.kind !== 'applied') note.state = 'final';
+      if (failure === null && found.kind === 'response') note.replay = found;
+      operation.release(failure ?? (found.kind === 'refusal' ? JSON.parse(found.body) : responseGone(note.id)));
+    };
+  }
+
+  #admit(note: RequestNote, tenant: number): RequestResult | Refusal | null {
+    if (note.state === 'final' || note.state === 'ignored') return null;
+    const { state, access } = this.#session;
+    if (state.requests.horizon === null && !requireFeature(this.#session, 'idempotency')) {
+      if (note.id.isStrict || access.facts.awaited !== null) return notUpgraded;
+      note.ignore();
+      return null;
+    }
+    const moment = this.#moment();
+    const found = checkRequest(state.requests, note.id, tenant, moment);
+    if (found !== null) return note.state === 'begun' && !isRefusal(found) && found.kind === 'applied' ? null : found;
+    const isGrowth = pinsEntry(state.requests, note.id, tenant, moment);
+    return isGrowth ? state.tenants.memory.admit(4 * requestEntryBytes, 0, note.id.sequence > 0) : null;
+  }
+
+  /** True for a waiting request that must not take effect any more, because another copy of it or a later request has. */
+  isSuperseded({ request, tenant }: Caller): boolean {
+    return request?.state === 'new' && this.#check(request, tenant) !== null;
+  }
+
+  /** Records an operation that has its response. A step that has only read is not recorded. */
+  finish({ caller, refusal = null }: Operation, note: RequestNote, hasWritten: boolean): void {
+    if (note.state === 'final' || note.state === 'ignored' || note.isRepeat) return;
+    if (refusal !== null && isFinal(refusal) && note.state === 'new') {
+      this.#record(note, caller.tenant, { kind: 'refusal', status: 0, body: JSON.stringify(refusal) });
+      note.state = 'final';
+    } else if (refusal === null && note.response !== null) {
+      this.#record(note, caller.tenant, note.response);
+      note.state = 'final';
+    } else if (refusal === null && (hasWritten || note.isPush)) this.begin(note, caller.tenant);
+  }
+
+  /** Records that the request has taken effect, so that no other copy of it does. */
+  begin(note: RequestNote, tenant: number): void {
+    if (note.state !== 'new') return;
+    this.#record(note, tenant, applied);
+    note.state = 'begun';
+  }
+
+  /** Lets a retry run a request again whose effect the caller now undoes. False: a retry already has its response. */
+  undo({ request, tenant }: Caller): boolean {
+    const found = request?.state === 'final' ? this.#check(request, tenant) : null;
+    if (request === undefined || found === null || isRefusal(found)) return true;
+    if (this.#replayed.has(found)) return false;
+    this.#record(request, tenant, undone);
+    return true;
+  }
+
+  #record(note: RequestNote, tenant: number, result: Result): void {
+    const { context, journal, state } = this.#session;
+    const expiry = dueExpiry(state.requests, context.nowUs);
+    if (expiry !== null) journal.write.requestsExpired(expiry);
+    journal.write.request(requestRecord(note.id, tenant, this.#moment(), result));
+  }
+}

@@ -1,0 +1,88 @@
+/** The request table never lets a request apply twice, whatever it has dropped, and its sessions take bounded memory. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { limits } from '@lanemq/protocol';
+import fc from 'fast-check';
+import {
+  checkRequest,
+  dueExpiry,
+  type Moment,
+  type RequestId,
+  RequestTable,
+  requestRecord,
+} from '../../src/core/mod.ts';
+
+const startMs = 1_800_000_000_000;
+const hourMs = 3_600_000;
+const plain = { fingerprint: 0, step: '', isStrict: true, isInternal: false, isRedone: false };
+
+/** Applies the request as a shard does. Returns whether it was new. */
+function offer(table: RequestTable, id: RequestId, moment: Moment, body = ''): boolean {
+  const expiry = dueExpiry(table, moment.nowUs);
+  if (expiry !== null) table.expire(expiry);
+  if (checkRequest(table, id, 0, moment) !== null) return false;
+  table.add(requestRecord(id, 0, moment, { kind: 'response', status: 200, body }));
+  return true;
+}
+
+it('applies no request twice, although clocks jump and memory runs out', () => {
+  const skew = fc.constantFrom(0, 0, 2000, -2000, hourMs, -hourMs, 30 * hourMs, 100 * hourMs);
+  const event = fc.record({
+    session: fc.nat(3),
+    copyOf: fc.option(fc.nat(), { freq: 2 }),
+    clientSkewMs: skew,
+    brokerSkewMs: fc.oneof({ arbitrary: fc.constant(0), weight: 5 }, skew),
+    elapsedMs: fc.constantFrom(1, 1, 1000, 400_000, hourMs, 30 * hourMs),
+    isLarge: fc.boolean(),
+    isLost: fc.boolean(),
+  });
+  const large = 'x'.repeat(limits.idempotentResponseBytesMax);
+  fc.assert(
+    fc.property(fc.array(event, { minLength: 60, maxLength: 200 }), (events) => {
+      const table = new RequestTable();
+      const sent: RequestId[] = [];
+      const applied = new Set<RequestId>();
+      let nowMs = startMs;
+      for (const { session, copyOf, clientSkewMs, brokerSkewMs, elapsedMs, isLarge, isLost } of events) {
+        nowMs += elapsedMs;
+        const isCopy = copyOf !== null && sent.length > 0;
+        // Large responses go to sessions of their own, so that they fill the table.
+        const key = isLarge ? `large-${sent.length}` : `session-${session}`;
+        if (!isCopy) sent.push({ ...plain, key, sequence: sent.length + 1, issuedMs: nowMs + clientSkewMs });
+        if (!isCopy && isLost) continue;
+        const id = sent[isCopy ? copyOf % sent.length : sent.length - 1];
+        if (!offer(table, id, { nowUs: nowMs * 1000, timeMs: nowMs + brokerSkewMs }, isLarge ? large : '{}')) continue;
+        assert.ok(!applied.has(id));
+        applied.add(id);
+      }
+    }),
+    { numRuns: 500 },
+  );
+});
+
+it('evicts the oldest sessions of a flood, refuses their copies, and keeps accepting new ones', () => {
+  const table = new RequestTable();
+  const idOf = (n: number): RequestId => ({ ...plain, key: `session-${n}`, sequence: 1, issuedMs: startMs + n });
+  const momentOf = (n: number): Moment => ({ nowUs: (startMs + n) * 1000, timeMs: startMs + n });
+  const count = 20_000;
+  const body = 'x'.repeat(4000);
+  for (let n = 0; n < count; n++) {
+    assert.ok(offer(table, idOf(n), momentOf(n), body));
+    assert.ok(table.evictableBytes < limits.idempotencyBytesMax + 2 * body.length);
+  }
+  assert.ok(table.count < count / 2);
+  assert.equal((checkRequest(table, idOf(0), 0, momentOf(count)) as { code?: string }).code, 'request_expired');
+  assert.equal((checkRequest(table, idOf(count - 1), 0, momentOf(count)) as { body?: string }).body, body);
+});
+
+it('keeps one entry for a session, and none once it has expired', () => {
+  const table = new RequestTable();
+  for (let sequence = 1; sequence <= 1000; sequence++) {
+    offer(table, { ...plain, key: 'session', sequence, issuedMs: startMs }, { nowUs: startMs * 1000, timeMs: startMs });
+  }
+  assert.equal(table.count, 1);
+  const expiry = dueExpiry(table, (startMs + hourMs) * 1000);
+  assert.ok(expiry !== null);
+  table.expire(expiry);
+  assert.deepEqual([table.count, table.evictableBytes, dueExpiry(table, (startMs + 2 * hourMs) * 1000)], [0, 0, null]);
+});
