@@ -18,7 +18,8 @@ Date.now = () => nowMs;
 performance.now = () => elapsedMs;
 const integer = 2 + (seed % 50);
 let sent: unknown[] = [];
-globalThis.fetch = async (address, { method, headers, body }) => {
+globalThis.fetch = async (address, { method, headers: { 'idempotency-key': key, ...headers }, body }) => {
+  if (method === 'GET' && key !== undefined) return Response.json({ alive: true });
   const text = typeof body === 'string' ? JSON.stringify(sorted(JSON.parse(body))) : body;
   const request = JSON.stringify([method, address.slice(url.length).split(/[?&]/).sort(), headers, text]);
   if (address.startsWith(`${url}/`))

@@ -3,11 +3,16 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { isKeyProbe } from './scripted-server.ts';
 
-/** A number is a status. `late` cuts the connection, and delivers the request after a later one. */
-export type Fault = 'none' | 'drop-request' | 'drop-response' | 'late' | number;
+/**
+ * A number is a status. `late` cuts the connection, and delivers the request after a later one; `hold` does so at
+ * `deliverHeld`. `copy` passes the request on, and holds a copy of it.
+ */
+export type Fault = 'none' | 'drop-request' | 'drop-response' | 'late' | 'hold' | 'copy' | number;
 
 export interface Proxied {
+  readonly method: string | undefined;
   readonly path: string;
   readonly bytes: number;
 }
@@ -15,8 +20,11 @@ export interface Proxied {
 export class FaultyProxy {
   readonly seen: Proxied[] = [];
   faultOf: (request: Proxied) => Fault | Promise<Fault> = () => 'none';
+  /** Drops the header `Idempotency-Key`, which has the same effect as a broker that ignores it. */
+  dropsKeys = false;
   url = '';
   readonly #late: (() => Promise<unknown>)[] = [];
+  readonly #held: (() => Promise<{ readonly head: IncomingMessage }>)[] = [];
   readonly #server = createServer({ keepAliveTimeout: 600_000 });
 
   static async start(target: string): Promise<FaultyProxy> {
@@ -31,22 +39,42 @@ export class FaultyProxy {
     return this.seen.filter((seen) => seen.path.includes(path)).length;
   }
 
+  /** Injects the fault into the next write, and no other. */
+  once(fault: Fault): void {
+    this.faultOf = ({ method }) => {
+      if (method === 'GET') return 'none';
+      this.faultOf = () => 'none';
+      return fault;
+    };
+  }
+
+  /** Resolves with the statuses of the responses. */
+  async deliverHeld(): Promise<(number | undefined)[]> {
+    const statuses: (number | undefined)[] = [];
+    for (const forward of this.#held.splice(0)) statuses.push((await forward()).head.statusCode);
+    return statuses;
+  }
+
   [Symbol.dispose](): void {
     this.#server.close().closeAllConnections();
   }
 
   async #serve(target: string, from: IncomingMessage, to: ServerResponse): Promise<void> {
-    const { url: path = '', method, headers } = from;
+    const { url: path = '', method } = from;
+    const headers = { ...from.headers };
+    if (this.dropsKeys) delete headers['idempotency-key'];
     const body = await buffer(from);
     const forward = async () => {
       const [response] = await once(request(target + path, { method, headers }).end(body), 'response');
       return { head: response as IncomingMessage, body: await buffer(response) };
     };
-    const seen = { path, bytes: body.length };
-    this.seen.push(seen);
-    const fault = await this.faultOf(seen);
+    const seen = { method, path, bytes: body.length };
+    const isProbe = isKeyProbe(from);
+    if (!isProbe) this.seen.push(seen);
+    const fault = isProbe ? 'none' : await this.faultOf(seen);
+    if (fault === 'hold' || fault === 'copy') this.#held.push(forward);
     if (typeof fault === 'number') to.writeHead(fault).end('refused by the proxy');
-    else if (fault === 'none') {
+    else if (fault === 'none' || fault === 'copy') {
       const response = await forward();
       await this.#late.shift()?.();
       to.writeHead(response.head.statusCode ?? 502, response.head.headers).end(response.body);

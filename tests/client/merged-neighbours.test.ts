@@ -84,6 +84,12 @@ test("a lone request runs in its caller's async context, and a shared one in no 
   const storage = new AsyncLocalStorage();
   const contexts: unknown[] = [];
   const note = () => contexts.push(storage.getStore());
+  // The first transaction of a client also sends a probe.
+  await client
+    .transaction()
+    .push(client.queue('q'), 1)
+    .commit()
+    .catch(() => undefined);
   subscribe('undici:request:create', note);
   t.after(() => unsubscribe('undici:request:create', note));
   const calls = {

@@ -115,8 +115,19 @@ test('the broker refuses a malformed batch whole, and passes on the warnings of 
   );
 });
 
-test('after a lost response, only transactions that are safe to repeat are sent again', async () => {
+test('after a lost response, each transaction of a batch is sent again and commits once', async () => {
   using proxy = await FaultyProxy.start(broker.url);
+  await using client = clientOf(proxy.url);
+  const name = freshName('merged');
+  proxy.once('drop-response');
+  const commits = [1, 2, 3].map(() => client.transaction().kv.incr(name, 'k', 1, forever).commit());
+  assert.deepEqual(await outcomes(commits), ['committed', 'committed', 'committed']);
+  assert.equal((await client.kv.get(name, 'k')).value, 3);
+});
+
+test('without idempotency keys, only transactions that are safe to repeat are sent again', async () => {
+  using proxy = await FaultyProxy.start(broker.url);
+  proxy.dropsKeys = true;
   await using client = clientOf(proxy.url);
   const name = freshName('merged');
   proxy.faultOf = () => (proxy.seen.length === 1 ? 'drop-response' : 'none');

@@ -26,6 +26,8 @@ export class ScriptedServer {
     return new Promise((resolve) => {
       let server: ScriptedServer | null = null;
       const http = createServer((request, response) => {
+        // It responds like a broker that ignores idempotency keys.
+        if (isKeyProbe(request)) return answer(response, 200, { alive: true });
         const chunks: Buffer[] = [];
         request.on('data', (chunk: Buffer) => chunks.push(chunk));
         request.on('end', () => {
@@ -62,6 +64,10 @@ export class ScriptedServer {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#close();
   }
+}
+
+export function isKeyProbe({ method, headers }: IncomingMessage): boolean {
+  return method === 'GET' && headers['idempotency-key'] !== undefined;
 }
 
 /** The body as JSON has it, also that of a push in its binary form. */

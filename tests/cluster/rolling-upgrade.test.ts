@@ -66,7 +66,8 @@ async function usePeerProtocol({ client, main, operator, url }: BrokerProcess): 
   await eventually(streams, patienceMs, 'the message arrives as an event');
   await send(client, 'POST', '/api/v1/ephemeral/push', { json: { queue: tenant, messages: [{ payload: 'brief' }] } });
   assert.match(await send(client, 'GET', `/api/v1/ephemeral/pop?queue=${tenant}&autoAck=true`), /brief/);
-  if (main === brokerMain || main.includes(latestRelease)) await sendTransactionBatch(client);
+  if (main === brokerMain || [latestRelease, 'dfd9ba6b'].some((release) => main.includes(release)))
+    await sendTransactionBatch(client);
   await send(client, 'POST', '/api/v1/push', { json, headers: { 'x-queen-tenant': tenant } });
   await send(operator, 'POST', '/api/v1/resources/quota', { json: { tenant, maxQueues: 77 } });
   assert.match(await send(operator, 'GET', '/api/v1/resources/tenants'), /"maxQueues":77/);
@@ -218,7 +219,36 @@ const handOvers = [
 test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders nothing`, {
   skip: withoutNats,
 }, async (t) => {
-  const { cluster, brokers, load, upgrade, handOver, lead } = await begin(t, latestRelease);
+  const { cluster, brokers, load, upgrade, lead } = await begin(t, latestRelease);
+  const headers = { 'idempotency-key': 'the-same' };
+  const honoursKeys = async ({ client }: BrokerProcess): Promise<boolean> =>
+    'idempotency-key' in (await client.request('GET', '/api/v1/raft/liveness', { headers })).headers;
+  const increment = async ({ client }: BrokerProcess): Promise<number> => {
+    const json = [{ op: 'incr', ns: 'upgrade', key: 'count', delta: 1, forever: true }];
+    return JSON.parse(await send(client, 'POST', '/api/v1/kv', { json, headers })).results[0].value;
+  };
+  await upgrade(brokers[0]);
+  let count = 0;
+  // The release can lead afterwards only if no key was recorded.
+  for (const [shard, to] of handOvers) {
+    await lead(shard, to);
+    assert.equal(await honoursKeys(brokers[0]), false);
+    assert.equal(await increment(brokers[0]), ++count);
+  }
+  for (const broker of brokers.slice(1)) await upgrade(broker);
+  await usePeerProtocol(brokers[2]);
+  await load.audit();
+  for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
+  for (const broker of brokers) assert.equal(await increment(broker), count + 1);
+  const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
+  t.after(() => ephemeral.abandon());
+  await brokers[0].restart();
+  await cluster.ready();
+  await ephemeral.audit();
+});
+
+soakTest('a rolling upgrade from dfd9ba6b holds back accounts and results', { skip: withoutNats }, async (t) => {
+  const { cluster, brokers, load, upgrade, handOver, lead } = await begin(t, 'dfd9ba6b');
   await upgrade(brokers[0]);
   const json = { queue: 'accounts', options: { accountSeparator: ':' } };
   const refusesAccounts = async (): Promise<boolean> => {
@@ -233,11 +263,6 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await load.audit();
-  const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
-  t.after(() => ephemeral.abandon());
-  await brokers[0].restart();
-  await cluster.ready();
-  await ephemeral.audit();
   await assertAccountsAndResultsSurviveFailover(cluster, json);
 });
 

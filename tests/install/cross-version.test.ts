@@ -154,6 +154,22 @@ for (const [name, sdkRoot, brokerRoot] of [
   });
 }
 
+test('release 0.5 opens the data until a request has had an idempotency key', async (t) => {
+  const broker = await BrokerProcess.start();
+  t.after(() => broker.dispose());
+  const current = broker.main;
+  const restartAs = (main: string) => {
+    broker.main = main;
+    return broker.restart();
+  };
+  const json = { items: [{ queue: 'q', payload: 1 }] };
+  await broker.client.request('POST', '/api/v1/push', { json });
+  await restartAs(mainOf(latest));
+  await restartAs(current);
+  await broker.client.request('POST', '/api/v1/push', { json, headers: { 'idempotency-key': 'first' } });
+  await assert.rejects(restartAs(mainOf(latest)), /newer release|version 11|format 11/);
+});
+
 test('release 0.4 opens the data until a queue has accounts', async (t) => {
   const broker = await BrokerProcess.start();
   t.after(() => broker.dispose());

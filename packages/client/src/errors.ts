@@ -93,8 +93,7 @@ export class LaneError extends Error {
   /** True: the same call may succeed later. The client has already repeated it as often as its options allow. */
   readonly retriable: boolean;
   /**
-   * True: the broker may have done what the call asked for, in the last try or in one before. Calls that are safe to repeat, such
-   * as pushes and acks, were repeated; all others were sent once.
+   * True: the broker may have done what the call asked for, in the last try or in one before. It has done so at most once.
    */
   readonly outcomeUnknown: boolean;
   /** Seconds the broker asked to wait before the next try; null when it did not. */

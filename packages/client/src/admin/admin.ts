@@ -181,7 +181,7 @@ export class Admin extends Inventory {
   /**
    * Gives the newest dead letter of a message back to the group that gave it up, and removes the dead letter. `{
    * toAllGroups: true }` pushes the message anew for every group of its queue, also for groups that had consumed it
-   * (`Queen`: the default). Sent once, never repeated.
+   * (`Queen`: the default).
    *
    * @throws LaneError with status 404 when the message has no dead letter, 409 when its group is gone or the push was
    * refused.

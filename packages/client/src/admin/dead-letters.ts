@@ -187,7 +187,7 @@ export class DeadLetterQueue<T = unknown> {
   /**
    * Gives a dead letter back to the group that gave it up and removes the dead letter, in one step. Another queue gets
    * the message pushed for every group there; another partition needs `toAllGroups: true`. For several dead letters use
-   * {@link redrive}, which keeps their order. Sent once: when the outcome is unknown, look whether the dead letter is
+   * {@link redrive}, which keeps their order. When the outcome is unknown, look whether the dead letter is
    * still there. `id` is the one of a row of `get()`.
    *
    * @throws LaneError with status 404 when there is no such dead letter in the builder's partition and group, 409 when its group is gone or the push was
@@ -250,7 +250,7 @@ export class DeadLetterQueue<T = unknown> {
 
   /**
    * Makes the broker replay many dead letters, each to the group that gave it up, oldest failure first. Resolves when
-   * the redrive has begun; `client.admin.getRedrive` tells its progress. Sent once.
+   * the redrive has begun; `client.admin.getRedrive` tells its progress.
    *
    * @throws LaneError `retry` when too many redrives run already, `bad_argument` after `limit()` or `offset()` unless
    * `max` is given.

@@ -92,7 +92,8 @@ export class AckSender {
     const [{ group, callerRepeats }] = acks;
     const items = withFittingErrors(acks.map(({ item }) => item));
     const offsets = acks.map(({ offset }) => offset);
-    const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats, ...options } as const;
+    const hasKey = items.some(({ leaseId }) => !leaseId);
+    const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats, hasKey, ...options } as const;
     const withResults = hasResults(items);
     const list = () => (withResults ? `[${items.map(ackText).join(',')}]` : JSON.stringify(items));
     const json = () => `{"acknowledgments":${list()},"consumerGroup":${JSON.stringify(group)}}`;

@@ -222,7 +222,7 @@ export async function extendLease(
 ): Promise<ExtendResult> {
   const path = `/api/v1/lease/${pathSegment(leaseId)}/extend`;
   const body: ExtendBody = { seconds };
-  return objectIn(await transport.send({ method: 'POST', path, body, ...how }));
+  return objectIn(await transport.send({ method: 'POST', path, body, hasKey: false, ...how }));
 }
 
 /** As {@link extendLease}, but never throws: a failure is in the outcome. */

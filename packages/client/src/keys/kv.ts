@@ -187,8 +187,8 @@ export const kvOperation = {
 
 /**
  * Keys with values, in namespaces; made by `client.kv`. A key has a version, greater with each write, and a time after which
- * it is gone. Reads and unconditional puts are sent again like pushes; other writes only while it is certain that nothing
- * was done: otherwise they throw an error whose `outcomeUnknown` is true. One client's calls on a key take effect in call
+ * it is gone. A call is retried after a lost response, and takes effect once.
+ * One client's calls on a key take effect in call
  * order, except that consecutive `incr` calls run in parallel.
  */
 export class KeyValue {

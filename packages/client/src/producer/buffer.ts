@@ -18,7 +18,7 @@ import { startTimer } from '../host.ts';
 import { errorText, type Log } from '../log.ts';
 import { type AsyncContext, currentContext, sharedContext } from '../transport/async-context.ts';
 import { isAboutContent } from '../transport/merger.ts';
-import { abortedError, closedError, pause } from '../transport/transport.ts';
+import { abortedError, closedError, isOutage, pause } from '../transport/transport.ts';
 import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
 
 /** Options of a buffer. Numbers of 0 or less count as not given. */
@@ -190,6 +190,8 @@ class MessageBuffer {
   #lastAdd: Promise<unknown> = Promise.resolve();
   #roomWaiter: (() => void) | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  /** A batch that may be stored. It is sent again as it was, so that it keeps its idempotency key. */
+  #unconfirmed: readonly OutgoingItem[] | null = null;
   #draining: Promise<void> | null = null;
   #sending: Promise<void> | null = null;
   /** Set while a callback runs: lets the buffer go on without waiting for it. */
@@ -343,9 +345,10 @@ class MessageBuffer {
 
   async #sendBatch(): Promise<void> {
     const { messageCount, retryDelayMillis } = this.#limits;
-    const batch = batchOf(this.#entries, this.#batchMax);
+    const batch = batchOf(this.#entries, this.#unconfirmed?.length ?? this.#batchMax);
+    const items = this.#unconfirmed ?? batch.map((entry) => entry.outgoing);
+    this.#unconfirmed = null;
     try {
-      const items = batch.map((entry) => entry.outgoing);
       const results = await this.#send(items, this.#end.signal);
       this.flushes += 1;
       this.#batchMax = Math.min(messageCount, this.#batchMax * 2);
@@ -356,6 +359,7 @@ class MessageBuffer {
       if (error instanceof LaneError && error.retriable) {
         // The batch may be larger than the backlog limit, and would then never fit.
         if (error.code === 'queue_full') this.#batchMax = Math.ceil(batch.length / 2);
+        if (error.outcomeUnknown && isOutage(error)) this.#unconfirmed = items;
         this.#sayItWaits(error);
         await pause(retryDelayMillis, this.#end.signal).catch(() => {});
       } else if (batch.length > 1 && isAboutContent(error)) {

@@ -54,7 +54,7 @@ export class Producer {
 
   /** Like `send`, for a buffer, which batches, orders and retries by itself. */
   sendBatch(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
-    return this.#traced(items, (sent) => this.#request(sent, { signal, callerRepeats: true }));
+    return this.#traced(items, (sent) => this.#request(sent, { signal, callerRepeats: true, identity: items }));
   }
 
   /** For a buffer, whose requests belong to no caller: gives each item the trace context of the current one. */
@@ -82,7 +82,7 @@ export class Producer {
 
   async #request(
     items: readonly OutgoingItem[],
-    options: RequestOptions & Pick<Call, 'callerRepeats'>,
+    options: RequestOptions & Pick<Call, 'callerRepeats' | 'identity'>,
   ): Promise<PushResult[]> {
     const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
     try {
@@ -106,13 +106,13 @@ export class Producer {
 
   #post(
     items: readonly OutgoingItem[],
-    { signal, retriesRefusal, callerRepeats }: RequestOptions & Pick<Call, 'callerRepeats'>,
+    { signal, retriesRefusal, callerRepeats, identity }: RequestOptions & Pick<Call, 'callerRepeats' | 'identity'>,
   ): Promise<Answer> {
     const affinityKey = `${items[0].item.queue}:${commonPartition(items) ?? '*'}:__QUEUE_MODE__`;
     const path = '/api/v1/push';
     const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
     const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
-    const call = { method: 'POST', path, affinityKey, signal, retriesRefusal, callerRepeats } as const;
+    const call = { method: 'POST', path, affinityKey, signal, retriesRefusal, callerRepeats, identity } as const;
     const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
     const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
     return sendInBestForm(this.#transport, call, binary, json, () => {

@@ -154,7 +154,7 @@ export class QueueV1<T = unknown> {
   }
 
   /**
-   * Creates the queue. Sent once.
+   * Creates the queue.
    *
    * @throws LaneError `conflict` when a queue or table has that name, `bad_request` when the namespace does not exist.
    *
@@ -235,7 +235,7 @@ export class QueueV1<T = unknown> {
   }
 
   /**
-   * Deletes the queue with its messages. Sent once. @throws LaneError `conflict` while it is enabled.
+   * Deletes the queue with its messages. @throws LaneError `conflict` while it is enabled.
    *
    * @example
    * const scratch = client.v1('shop').queue('scratch');
@@ -250,7 +250,7 @@ export class QueueV1<T = unknown> {
   }
 
   /**
-   * Removes all messages, and resolves with their number. Sent once.
+   * Removes all messages, and resolves with their number.
    *
    * @example
    * await client.v1('shop').queue('parcels').ensure();
@@ -285,8 +285,8 @@ export class QueueV1<T = unknown> {
    * each, in their order. Calls made on this object while a request is under way travel together in the next one, and
    * are stored in the order of the calls; each call is refused for its own messages only.
    *
-   * Repeated after a broken connection or a 5xx only when every message has a dedupId, or when nothing can have been
-   * stored. `error.outcomeUnknown` says whether the messages may have been stored.
+   * It is retried after a broken connection or a 5xx, and stores the messages once. If the retries run out,
+   * `error.outcomeUnknown` says whether the messages may have been stored.
    *
    * @throws LaneError `bad_argument` when a seq is not exact or a value is not JSON, `body_too_large` above 256 KiB of
    * a value or 4 MiB in all, `conflict` while the queue is disabled, `storage_full`, …

@@ -239,6 +239,7 @@ export class Ephemeral {
         bodyText: `${JSON.stringify(place).slice(0, -1)},"messages":[${messages}]}`,
         signal,
         callerRepeats,
+        identity: items,
         affinityKey: `${queue}:${partition || '*'}:__QUEUE_MODE__`,
       }),
     );

@@ -266,8 +266,8 @@ export class Timers {
   }
 
   /**
-   * Cancels a timer. One that said `cancelled: true` never fires. Not sent again after an unknown outcome: the error's
-   * `outcomeUnknown` is then true, and a second call tells whether there is still something to cancel.
+   * Cancels a timer. One that said `cancelled: true` never fires. After an error with
+   * `outcomeUnknown`, a second call tells whether there is still something to cancel.
    *
    * @example
    * const { cancelled } = await client.timers.cancel(client.queue('reminders'), 'order-9137');

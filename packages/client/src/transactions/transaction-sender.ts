@@ -58,7 +58,7 @@ export class TransactionSender {
   async #attempt(attempt: Attempt, size: number, acked: string[]): Promise<Answer> {
     const { call, hop } = attempt;
     if (performance.now() < (this.#unmergedUntilMs.get(hop.url) ?? 0)) return await hop.send(call);
-    const channel = hop.token === null ? hop.url : `${hop.url} ${hop.token}`;
+    const channel = `${hop.key === null} ${hop.url} ${hop.token ?? ''}`;
     const merged = { items: [attempt], size, keys: acked, signal: call.signal };
     const [{ answer, error }] = await this.#merger.send(channel, merged);
     if (error !== undefined) throw error;
@@ -70,8 +70,15 @@ export class TransactionSender {
     const [{ call, hop }] = attempts;
     try {
       if (attempts.length === 1) return [{ answer: await hop.send(call) }];
-      const bodyText = `{"transactions":[${attempts.map((each) => each.call.bodyText).join(',')}]}`;
-      const answer = await hop.send({ method: 'POST', path: '/api/v1/transaction/batch', bodyText, signal });
+      const keys = hop.key === null ? '' : `,"idempotencyKeys":${JSON.stringify(attempts.map((each) => each.hop.key))}`;
+      const bodyText = `{"transactions":[${attempts.map((each) => each.call.bodyText).join(',')}]${keys}}`;
+      const answer = await hop.send({
+        method: 'POST',
+        path: '/api/v1/transaction/batch',
+        bodyText,
+        signal,
+        hasKey: false,
+      });
       return outcomesOf(answer, attempts.length);
     } catch (error) {
       const status = attempts.length > 1 && error instanceof LaneError ? error.status : 0;
@@ -94,7 +101,7 @@ function outcomesOf(answer: Answer, count: number): Outcome[] {
     const status = Number(response?.status);
     if (!(status >= 400)) return { answer: { status: 200, body: response?.body, text: '', headers: answer.headers } };
     plain ??= JSON.parse(answer.text) as TransactionBatchResult;
-    const { body = null, retryAfterSeconds = null } = plain.responses[index];
-    return { error: refusalOf(status, JSON.stringify(body), retryAfterSeconds) };
+    const { body = null, retryAfterSeconds = null, final } = plain.responses[index];
+    return { error: refusalOf(status, JSON.stringify(body), retryAfterSeconds, final) };
   });
 }

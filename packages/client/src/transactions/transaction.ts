@@ -451,9 +451,7 @@ export class Transaction {
 
   /**
    * Sends the transaction. Resolves once all of it is durable. After a broken connection or a 5xx it is sent again, and done
-   * once: pushed messages have transactionIds, and a broker that finds everything done answers `duplicate`. A transaction without a
-   * push that counts or competes for keys is not sent again: the error's `outcomeUnknown` is true. `commit` may be called again
-   * after an error.
+   * once. `commit` may be called again after an error: a broker that then finds everything done answers `duplicate`.
    *
    * @throws TransactionError when nothing was done: `rejected_ack` when a lease is over, so that the message comes again;
    * `duplicate` when a message with the same transactionId was stored before (see `onDuplicate`); `kv_precondition` when a required

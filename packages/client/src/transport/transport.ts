@@ -3,17 +3,16 @@
  * once; when all have failed, a pause follows that doubles, a few times or for half a minute. After 429 the same
  * address is asked again when the time that the broker names has passed. Other 4xx are never repeated.
  *
- * A call may therefore reach the broker more than once. Pushes carry transactionIds, acks and leases are remembered by
- * the broker, reads and most changes are idempotent. Other calls are marked `repeatable: false`, and are repeated only
- * while it is certain that nothing was done.
+ * A call may therefore reach the broker more than once, and a copy may arrive long after the call has ended. Its
+ * idempotency key (request-keys.ts) makes the broker apply it once.
  */
 
 import type { ErrorBody, ErrorBodyV1, ErrorCode, Health, PushResult } from '@lanemq/protocol';
-import { counted } from '@lanemq/protocol';
+import { counted, idempotencyKeyHeader, type RequestExpiredFacts, replayedHeader } from '@lanemq/protocol';
 import type { ClientSettings } from '../client-options.ts';
 import type { Conventions } from '../conventions.ts';
 import { CLIENT_DEFAULTS } from '../defaults.ts';
-import { afterLostAnswer, LaneError, type LaneErrorCode } from '../errors.ts';
+import { afterLostAnswer, isLaneError, LaneError, type LaneErrorCode } from '../errors.ts';
 import { afterTurn, startTimer } from '../host.ts';
 import { errorText, type Log, networkReason, reasonText } from '../log.ts';
 import { warnOfUnknownOptions } from '../option-warnings.ts';
@@ -25,6 +24,7 @@ import { type FetchInit, hostFetch } from './host-fetch.ts';
 import { type LongPoll, LongPolls } from './long-poll.ts';
 import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
+import { RequestKey, RequestKeys } from './request-keys.ts';
 import { RequestStop } from './request-stop.ts';
 import { SilenceWatch } from './silence-watch.ts';
 import { jsonOf } from './snapshot.ts';
@@ -61,6 +61,8 @@ export interface Call {
   readonly attempts?: number;
   /** The caller repeats the call by itself, and hears of a failure after a few tries. */
   readonly callerRepeats?: boolean | undefined;
+  /** Stands for the call when the caller repeats it unchanged. After a lost response, it then keeps its idempotency key. */
+  readonly identity?: object | undefined;
   /** True for a long poll, which repeats 429 without limit. */
   readonly waiting?: boolean;
   readonly longPoll?: LongPoll;
@@ -76,8 +78,10 @@ export interface Call {
   readonly isStream?: boolean;
   /** Called when the stream is ended because its broker is frozen. */
   readonly onFrozen?: () => void;
-  /** False: a second execution would have a second effect. Default true. */
+  /** False: it is retried after a lost response only if the broker honours idempotency keys. Default true. */
   readonly repeatable?: boolean;
+  /** False: it needs no idempotency key, because it names a lease. By default, every call but a GET has one. */
+  readonly hasKey?: boolean;
   /** Makes each attempt in place of the transport, for example as a part of a shared request. */
   readonly attempt?: (hop: Hop) => Promise<Answer>;
 }
@@ -86,6 +90,8 @@ export interface Call {
 export interface Hop {
   readonly url: string;
   readonly token: string | null;
+  /** The call's idempotency key, if the broker is known to honour it. */
+  readonly key: string | null;
   /** Sends a request there, once. */
   send(call: Call): Promise<Answer>;
 }
@@ -106,7 +112,16 @@ export interface Answer {
 interface Tries {
   /** True: the answer to one of them was lost, and it may have been done. */
   hasLostAnswer: boolean;
+  readonly key: RequestKey | null;
 }
+
+/** What an error response says about the idempotency key of its request. */
+interface KeyFacts extends Partial<RequestExpiredFacts> {
+  /** The error is the recorded outcome of the call, whichever attempt it was given to. */
+  readonly isFinal: boolean;
+}
+
+const keyFacts = new WeakMap<object, KeyFacts>();
 
 const retryDelayMillisMax = 30_000;
 /**
@@ -115,6 +130,7 @@ const retryDelayMillisMax = 30_000;
 const patienceMillis = 30_000;
 const patientDelayMillisMax = 5000;
 const probeTimeoutMillis = 2000;
+const keyProbeTimeoutMillis = 5000;
 /** Shorter than the keep-alive timeout of any server. */
 const unpolledMillisMax = 250;
 const warningsMax = 100;
@@ -130,6 +146,9 @@ export class Transport {
   readonly #endpoints: Endpoints;
   readonly #token: BearerToken;
   readonly #longPolls = new LongPolls();
+  readonly #keys = new RequestKeys();
+  /** Calls that have failed after a lost response, by their `identity`. */
+  readonly #unfinished = new WeakMap<object, Tries>();
   readonly #fetch: Send;
   /**
    * Requests and pauses under way, each with its own controller: one signal for all would collect a listener for each.
@@ -198,17 +217,53 @@ export class Transport {
 
   /** Resolves with a 2xx answer; rejects with a {@link LaneError} once no further try is allowed. */
   async send(call: Call): Promise<Answer> {
-    const tries: Tries = { hasLostAnswer: false };
+    const body = bodyOf(call);
+    const tries = this.#triesOf(call);
+    const { key } = tries;
     try {
-      const answer = await this.#sendRepeatedly(call, bodyOf(call), tries);
-      return tries.hasLostAnswer ? { ...answer, isAfterLostAnswer: true } : answer;
+      const answer = await this.#sendRepeatedly(call, body, tries);
+      key?.end(false);
+      return tries.hasLostAnswer && !key?.isStrict ? { ...answer, isAfterLostAnswer: true } : answer;
     } catch (error) {
-      throw tries.hasLostAnswer && error instanceof LaneError ? afterLostAnswer(error) : error;
+      if (call.identity !== undefined && tries.hasLostAnswer && isOutage(error))
+        this.#unfinished.set(call.identity, tries);
+      else key?.end(tries.hasLostAnswer);
+      if (!tries.hasLostAnswer || !(error instanceof LaneError)) throw error;
+      throw key?.isStrict && keyFacts.get(error)?.isFinal ? error : afterLostAnswer(error);
     }
+  }
+
+  #triesOf({ identity, hasKey, method }: Call): Tries {
+    const unfinished = identity === undefined ? undefined : this.#unfinished.get(identity);
+    if (identity !== undefined) this.#unfinished.delete(identity);
+    return (
+      unfinished ?? { hasLostAnswer: false, key: (hasKey ?? method !== 'GET') ? new RequestKey(this.#keys) : null }
+    );
+  }
+
+  /** Whether the broker honours idempotency keys; null = no address has responded. Members of a cluster agree on it. */
+  async #probeKeys(endpoints: readonly Endpoint[], token: string | null): Promise<boolean | null> {
+    const others = new AbortController();
+    const probe: Call = {
+      method: 'GET',
+      path: '/api/v1/raft/liveness',
+      headers: { [idempotencyKeyHeader]: 'probe' },
+      timeoutMillis: Math.min(keyProbeTimeoutMillis, this.#settings.timeoutMillis),
+      signal: others.signal,
+    };
+    const ask = (endpoint: Endpoint): Promise<boolean> =>
+      this.#sendOnce(probe, undefined, endpoint, token, null).then(
+        ({ headers }) => headers.get(idempotencyKeyHeader) === 'honoured',
+        (error: LaneError) => (error.status === 0 || error.retriable ? Promise.reject(error) : false),
+      );
+    const areHonoured = await Promise.any(endpoints.map(ask)).catch(() => null);
+    others.abort();
+    return areHonoured;
   }
 
   async #sendRepeatedly(call: Call, body: FetchInit['body'], tries: Tries): Promise<Answer> {
     const { enableFailover } = this.#settings;
+    const { key } = tries;
     const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
     const isPatient = this.#isPatient && call.callerRepeats !== true;
     // null: as many tries as begin within `patienceMillis`.
@@ -224,8 +279,14 @@ export class Transport {
       try {
         const given = this.#token.current();
         token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
+        if (key !== null && !tries.hasLostAnswer) {
+          if ((call.repeatable === false || call.attempt !== undefined) && this.#keys.needsProbe) {
+            await this.#keys.probe(() => this.#probeKeys(enableFailover ? candidates : [endpoint], token), call.signal);
+          }
+          key.isStrict = this.#keys.areHonoured;
+        }
         const sentAtMs = performance.now();
-        const answer = await this.#attempt(call, body, endpoint, token);
+        const answer = await this.#attempt(call, body, endpoint, token, key);
         this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
@@ -235,11 +296,15 @@ export class Transport {
           isRenewed = true;
           continue;
         }
+        if (error instanceof LaneError && error.code === 'request_expired') {
+          if (key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer)) continue;
+          throw new LaneError({ code: 'outcome_unknown', status: 503, message: error.message, cause: error });
+        }
         if (error instanceof LaneError && error.outcomeUnknown) tries.hasLostAnswer = true;
         if (!(error instanceof LaneError) || !error.retriable || error.results.length > 0) throw error;
         if (error.status === 429) {
           refusals += 1;
-          if (refusals >= this.#refusalsMax(call) || call.retriesRefusal?.(error) === false) throw error;
+          if (refusals >= this.#refusalsMax(call) || !retriesRefusal(call, error, tries)) throw error;
           if (refusals % refusalsPerWord === 0) {
             const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
             this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
@@ -248,10 +313,10 @@ export class Transport {
           continue;
         }
         const lacksBucket = error.code === 'tier_unavailable';
-        if ((lacksBucket || error.code === 'memory_pressure') && call.retriesRefusal?.(error) === false) throw error;
+        if ((lacksBucket || error.code === 'memory_pressure') && !retriesRefusal(call, error, tries)) throw error;
         const isAnswerless = error.code !== 'no_token' && !lacksBucket;
         if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
-        if (call.repeatable === false && error.outcomeUnknown) throw error;
+        if (call.repeatable === false && error.outcomeUnknown && !key?.isStrict) throw error;
         at += 1;
         // A member that responds, as during an election, will be ready sooner than a frozen one.
         while (error.status !== 0 && candidates[at]?.isFrozen) at += 1;
@@ -273,15 +338,34 @@ export class Transport {
     }
   }
 
-  #attempt(call: Call, body: FetchInit['body'], endpoint: Endpoint, token: string | null): Promise<Answer> {
-    const send = (sent: Call) => this.#sendOnce(sent, sent === call ? body : bodyOf(sent), endpoint, token);
+  #attempt(
+    call: Call,
+    body: FetchInit['body'],
+    endpoint: Endpoint,
+    token: string | null,
+    key: RequestKey | null,
+  ): Promise<Answer> {
+    const send = (sent: Call) =>
+      this.#sendOnce(sent, sent === call ? body : bodyOf(sent), endpoint, token, sent.hasKey === false ? null : key);
+    // After an empty response, the rest of a shortened long poll is a new request.
+    const sendPart = (sent: Call) =>
+      send(sent).then((answer) => {
+        key?.advance();
+        return answer;
+      });
     const sendPolled = (sent: Call): Promise<Answer> => {
-      const go = () => (sent.longPoll === undefined ? send(sent) : this.#longPolls.send(sent, sent.longPoll, send));
+      const go = () =>
+        sent.longPoll === undefined
+          ? send(sent)
+          : this.#longPolls.send(sent, sent.longPoll, key === null ? send : sendPart);
       // While the event loop was blocked, the server may have closed an idle connection. A request that is written to
       // it has an unknown outcome.
       return performance.now() - this.#polledSinceMs > unpolledMillisMax ? socketsPolled().then(go) : go();
     };
-    return call.attempt?.({ url: endpoint.url, token, send: sendPolled }) ?? sendPolled(call);
+    return (
+      call.attempt?.({ url: endpoint.url, token, key: key?.isStrict ? key.text : null, send: sendPolled }) ??
+      sendPolled(call)
+    );
   }
 
   #markDown(endpoint: Endpoint, error: LaneError): void {
@@ -358,7 +442,13 @@ export class Transport {
     }
   }
 
-  async #sendOnce(call: Call, body: FetchInit['body'], endpoint: Endpoint, token: string | null): Promise<Answer> {
+  async #sendOnce(
+    call: Call,
+    body: FetchInit['body'],
+    endpoint: Endpoint,
+    token: string | null,
+    key: RequestKey | null,
+  ): Promise<Answer> {
     this.#throwIfEnded(call.signal);
     if (call.consumes && !this.#consumes) throw closedError();
     const timeoutMillis = call.timeoutMillis ?? this.#settings.timeoutMillis;
@@ -389,7 +479,7 @@ export class Transport {
     try {
       const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
       const url = endpoint.url + call.path;
-      const init = this.#requestOf(call, body, endpoint.url, token, stop);
+      const init = this.#requestOf(call, body, endpoint.url, token, key, stop);
       const sent = send(url, init);
       // After a blocked event loop, timers run before a response that has arrived is read.
       timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
@@ -443,9 +533,17 @@ export class Transport {
     return headers;
   }
 
-  #requestOf(call: Call, body: FetchInit['body'], url: string, token: string | null, stop: RequestStop): FetchInit {
+  #requestOf(
+    call: Call,
+    body: FetchInit['body'],
+    url: string,
+    token: string | null,
+    key: RequestKey | null,
+    stop: RequestStop,
+  ): FetchInit {
     const headers = this.#headersWith(url, token);
     if (call.headers !== undefined) Object.assign(headers, call.headers);
+    if (key !== null) headers[idempotencyKeyHeader] = key.text;
     if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
     if (body === undefined) return { method: call.method, headers, stop };
     if (typeof body === 'string') headers['content-type'] = 'application/json';
@@ -470,6 +568,21 @@ export class Transport {
     const init = { method: 'GET', headers: this.#headersWith(url, this.#token.held), stop };
     return follow(this.#fetch, url + path, init, await this.#fetch(url + path, init));
   }
+}
+
+/**
+ * A caller that takes a refusal sends its content again under another key. After a lost response, that is safe only for
+ * a push, whose messages the broker deduplicates.
+ */
+function retriesRefusal(call: Call, error: LaneError, { hasLostAnswer, key }: Tries): boolean {
+  if (hasLostAnswer && key !== null && call.path !== '/api/v1/push') return true;
+  return call.retriesRefusal?.(error) !== false;
+}
+
+/** True for a failure that says nothing about the request, so that the same one may be sent again. */
+export function isOutage(error: unknown): boolean {
+  if (!(error instanceof LaneError) || isLaneError(error.cause, 'request_expired')) return false;
+  return error.retriable && error.status !== 429 && error.results.length === 0;
 }
 
 function frozenError(call: Call): LaneError {
@@ -529,7 +642,7 @@ async function readAnswer(
     }
   }
   const text = status === 204 ? '' : await response.text();
-  if (!response.ok) throw refusalOf(status, text, retryAfterOf(response));
+  if (!response.ok) throw refusalOf(status, text, retryAfterOf(response), headers.get(replayedHeader) !== null);
   if (text === '') return { status, headers, body: null, text };
   const body = parsedOrUndefined(text, parse);
   if (body === undefined) {
@@ -540,8 +653,8 @@ async function readAnswer(
 }
 
 /** The broker's own code and text when the body has them; a body over the limit is answered in plain text. */
-export function refusalOf(status: number, text: string, retryAfterSeconds: number | null): LaneError {
-  const body = parsedOrUndefined(text) as Partial<ErrorBody & ErrorBodyV1> | null | undefined;
+export function refusalOf(status: number, text: string, retryAfterSeconds: number | null, isFinal = false): LaneError {
+  const body = parsedOrUndefined(text) as Partial<ErrorBody & ErrorBodyV1 & RequestExpiredFacts> | null | undefined;
   const isEdge = typeof body?.message === 'string' && body.status === status;
   // Refusals of keys have a word in `error`, and the text for people beside it.
   const said = isEdge ? body.message : (body?.['detail'] ?? body?.error);
@@ -552,7 +665,9 @@ export function refusalOf(status: number, text: string, retryAfterSeconds: numbe
   // A push that was stored in part: the producer resends only the rest.
   const listed: readonly PushResult[] = Array.isArray(body?.['results']) ? body['results'] : [];
   const results = listed.some((result) => ['queued', 'duplicate'].includes(result?.status)) ? listed : [];
-  return new LaneError({ code, message, status, results, retryAfterSeconds });
+  const error = new LaneError({ code, message, status, results, retryAfterSeconds });
+  keyFacts.set(error, code === 'request_expired' ? { ...body, isFinal: false } : { isFinal });
+  return error;
 }
 
 /**
