@@ -146,10 +146,10 @@ for (const [way, optionsOf] of Object.entries(ways)) {
     it('does not use a connection that was closed while the event loop was blocked', async (t) => {
       const server = await serverInThread(t);
       const { kv } = clientAt(t, server.url);
-      await kv.incr('ns', 'n', 1, { forever: true });
+      await kv.put('ns', 'n', 1, { forever: true });
       await new Promise((resolve) => setTimeout(resolve, 10));
       server.block('close', 300);
-      await kv.incr('ns', 'n', 1, { forever: true });
+      await kv.put('ns', 'n', 1, { forever: true });
       assert.equal(server.requests(), 2);
     });
 
@@ -157,7 +157,7 @@ for (const [way, optionsOf] of Object.entries(ways)) {
       const server = await serverInThread(t);
       const { kv } = clientAt(t, `${server.url}/slow`, { timeoutMillis: 60_000 });
       t.mock.timers.enable({ apis: ['setTimeout'] });
-      const call = kv.incr('ns', 'n', 1, { forever: true });
+      const call = kv.put('ns', 'n', 1, { forever: true });
       await once(server.worker, 'message');
       await new Promise(setImmediate);
       server.block('respond', 0);

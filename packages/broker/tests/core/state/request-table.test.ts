@@ -10,7 +10,7 @@ import {
   type RequestId,
   RequestTable,
   requestRecord,
-} from '../../src/core/mod.ts';
+} from '../../../src/core/mod.ts';
 
 const startMs = 1_800_000_000_000;
 const hourMs = 3_600_000;
