@@ -12,7 +12,12 @@ import {
 } from './tidy/document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './tidy/file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './tidy/import-rules.ts';
-import { noMachineIsMentioned, nothingIsLeftForLater, pureFoldersStayPure } from './tidy/source-rules.ts';
+import {
+  noMachineIsMentioned,
+  nothingIsLeftForLater,
+  pureFoldersStayPure,
+  timeoutSignalsAreKept,
+} from './tidy/source-rules.ts';
 import { findingText, type Rule, readTree } from './tidy/tree.ts';
 
 const rules: Readonly<Record<string, Rule>> = {
@@ -20,6 +25,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'imports go one way': importsGoOneWay,
   'imported packages are declared': importsAreDeclared,
   'pure folders ask nobody for time, chance, timers or output': pureFoldersStayPure,
+  'no timeout signal can be garbage-collected': timeoutSignalsAreKept,
   'nothing is left for later without a reason': nothingIsLeftForLater,
   'nothing mentions the machine it was written on': noMachineIsMentioned,
   'every source is reached from an entry point': noFileIsDead,

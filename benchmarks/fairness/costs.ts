@@ -49,14 +49,12 @@ class Side {
   /** Returns the number of messages handled, which is below `count` if `signal` aborted. */
   async consume(count: number, queue = this.queue, signal = new AbortController().signal): Promise<number> {
     const done = new AbortController();
+    signal.addEventListener('abort', () => done.abort());
     let handled = 0;
     const handle = (): void => {
       if (++handled === count) done.abort();
     };
-    await queue
-      .concurrency(slots)
-      .each()
-      .consume(handle, { signal: AbortSignal.any([done.signal, signal]) });
+    await queue.concurrency(slots).each().consume(handle, { signal: done.signal });
     return handled;
   }
 

@@ -70,8 +70,9 @@ export class RoamingClient implements Requester {
     path: string,
     parts: RequestParts,
   ): Promise<Answer<Body> | string> {
-    const limit = AbortSignal.timeout(answerMs);
-    const signal = parts.signal === undefined ? limit : AbortSignal.any([limit, parts.signal]);
+    const limit = new AbortController();
+    const timer = setTimeout(() => limit.abort(new DOMException('timed out', 'TimeoutError')), answerMs);
+    const signal = parts.signal === undefined ? limit.signal : AbortSignal.any([limit.signal, parts.signal]);
     const beganMs = performance.now();
     try {
       const answer = await client.request<Body>(method, path, { ...parts, signal });
@@ -82,6 +83,7 @@ export class RoamingClient implements Requester {
     } catch (error) {
       return (error as NodeJS.ErrnoException).code ?? String(error);
     } finally {
+      clearTimeout(timer);
       const ms = Math.round(performance.now() - beganMs);
       if (ms > this.slowest.ms) this.slowest = { ms, what: `${method} ${path.split('?', 1)[0]}` };
     }

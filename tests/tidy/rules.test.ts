@@ -12,7 +12,12 @@ import {
 } from './document-rules.ts';
 import { namesAreKebabCase, noFileIsDead, testsMirrorSources } from './file-rules.ts';
 import { importsAreDeclared, importsKeepToTheTable } from './import-rules.ts';
-import { noMachineIsMentioned, nothingIsLeftForLater, pureFoldersStayPure } from './source-rules.ts';
+import {
+  noMachineIsMentioned,
+  nothingIsLeftForLater,
+  pureFoldersStayPure,
+  timeoutSignalsAreKept,
+} from './source-rules.ts';
 import { importsOf, sourceText } from './source-text.ts';
 import type { Rule } from './tree.ts';
 
@@ -170,6 +175,13 @@ describe('the rules on texts', () => {
     assertOne(nothingIsLeftForLater, { 'docs/a.md': `a\n${later}: write this\n` }, /docs\/a\.md:2 .*without a reason/);
     assertOne(nothingIsLeftForLater, { 'a.ts': `// ${'FIX'}${'ME'} soon\n` }, /mend it/);
     assertNone(nothingIsLeftForLater, { 'a.ts': `// ${later}(needs the replicated log): forward it to the owner\n` });
+  });
+
+  it('catches a timeout signal that may be garbage-collected', () => {
+    const [any, timeout] = ['any', 'timeout'].map((name) => `AbortSignal.${name}`);
+    assertOne(timeoutSignalsAreKept, { 'docs/a.md': `${any}([a, ${timeout}(1)])` }, /may lose a timeout/);
+    assertOne(timeoutSignalsAreKept, { 'packages/client/src/a.ts': `${any}([a, b])` }, /use anySignal/);
+    assertNone(timeoutSignalsAreKept, { 'examples/a.ts': `${any}([a, b])` });
   });
 
   it('catches paths of one machine', () => {

@@ -3,6 +3,7 @@
  * the one before. A loop that ends otherwise than by its signal or limit returns the current message.
  */
 
+import { anySignal } from '../any-signal.ts';
 import type { ClientContext } from '../context.ts';
 import { type ConsumerJob, type MessageHandler, runConsumer } from './consumer.ts';
 import { GiveBack } from './delivery.ts';
@@ -64,7 +65,7 @@ class MessageStream<T> implements AsyncIterableIterator<HeldMessage<T>> {
     signal: AbortSignal | undefined,
   ) {
     this.#job = job;
-    this.#signal = signal === undefined ? this.#stop.signal : AbortSignal.any([signal, this.#stop.signal]);
+    this.#signal = signal === undefined ? this.#stop.signal : anySignal([signal, this.#stop.signal]);
   }
 
   [Symbol.asyncIterator](): this {
