@@ -45,7 +45,7 @@ it('pages run nothing from elsewhere, and files with hashed names are kept for g
   try {
     const page = await fetch(`${broker.url}/ui/`);
     const policy = page.headers.get('content-security-policy') ?? '';
-    assert.match(policy, /^default-src 'none'; script-src 'self';/);
+    assert.match(policy, /^default-src 'none'; script-src 'self' 'sha256-[\w+/]+=';/);
     assert.doesNotMatch(policy, /unsafe|http|\*/);
     assert.equal(page.headers.get('cache-control'), 'no-cache');
     const script = /src="([^"]+)"/.exec(await page.text())?.[1];

@@ -1,4 +1,5 @@
 /** Serves the dashboard at `/` and `/ui/`, from memory. Its files have hashed names, so browsers keep them for good. */
+import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { originForm } from '../exchange/request-target.ts';
 import { noSuchRoute } from '../router.ts';
@@ -24,16 +25,21 @@ const types: Readonly<Record<string, string>> = {
 };
 
 /** Nothing comes from elsewhere, nothing runs that is not in a file of the broker, and no page may frame this one. */
-const contentPolicy = [
-  "default-src 'none'",
-  ...['script', 'style', 'font', 'img', 'connect'].map((kind) => `${kind}-src 'self'`),
-  "base-uri 'none'",
-  "form-action 'none'",
-  "frame-ancestors 'none'",
-].join('; ');
+function contentPolicyOf(page: string): string {
+  const inlineScripts = [...page.matchAll(/<script>(.*?)<\/script>/gs)].map(
+    ([, code]) => `'sha256-${createHash('sha256').update(code).digest('base64')}'`,
+  );
+  return [
+    "default-src 'none'",
+    ["script-src 'self'", ...inlineScripts].join(' '),
+    ...['style', 'font', 'img', 'connect'].map((kind) => `${kind}-src 'self'`),
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+  ].join('; ');
+}
 
 const headers: Readonly<Record<string, string>> = {
-  'Content-Security-Policy': contentPolicy,
   'Cross-Origin-Opener-Policy': 'same-origin',
   'Cross-Origin-Resource-Policy': 'same-origin',
   // The broker recognises requests of its own pages by it where browsers say nothing else.
@@ -52,11 +58,12 @@ function send(response: ServerResponse, status: number, head: Record<string, str
   response.writeHead(status, { ...head, 'Content-Length': Buffer.byteLength(body) }).end(body);
 }
 
-function sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile): void {
+function sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile, contentPolicy: string): void {
   const coding = file.brotli !== null && accepts(request, 'br') ? 'br' : accepts(request, 'gzip') ? 'gzip' : null;
   const packed = coding === 'br' ? file.brotli : coding === 'gzip' ? file.gzip : null;
   if (packed !== null && coding !== null) response.setHeader('Content-Encoding', coding);
   const head = {
+    'Content-Security-Policy': contentPolicy,
     ...headers,
     'Cache-Control': file.name === entryName ? 'no-cache' : 'public, max-age=31536000, immutable',
     'Content-Type': types[file.name.slice(file.name.lastIndexOf('.') + 1)] ?? 'application/octet-stream',
@@ -67,9 +74,11 @@ function sendFile(request: IncomingMessage, response: ServerResponse, file: Page
 /** Serves every path outside the API. */
 export class Pages {
   readonly #files = new Map<string, PageFile>();
+  #contentPolicy = contentPolicyOf('');
 
   add(files: readonly PageFile[]): void {
     for (const file of files) {
+      if (file.name === entryName) this.#contentPolicy = contentPolicyOf(new TextDecoder().decode(file.bytes));
       for (const folder of ['/', '/ui/']) {
         this.#files.set(file.name === entryName ? folder : `${folder}assets/${file.name}`, file);
       }
@@ -80,7 +89,7 @@ export class Pages {
     const [path] = originForm(request.url ?? '').split('?', 1);
     const isRead = request.method === 'GET' || request.method === 'HEAD';
     const file = this.#files.get(path);
-    if (isRead && file !== undefined) sendFile(request, response, file);
+    if (isRead && file !== undefined) sendFile(request, response, file, this.#contentPolicy);
     // Relative, because a proxy may serve the broker below a path that the broker does not know.
     else if (isRead && path === '/ui' && this.#files.size > 0) send(response, 308, { Location: 'ui/' }, '');
     else send(response, 404, { 'Cache-Control': 'no-store', 'Content-Type': 'application/json' }, noSuchRoute(path));
