@@ -79,6 +79,9 @@ export class S3Mock {
   readonly denied = new Set<string>();
   /** The KMS key that each PUT must name; '' = none. */
   kmsKey = '';
+  ignoresKms = false;
+  /** The ARN that a response gives for the key. */
+  kmsKeyArn = 'arn:aws:kms:us-east-1:123456789012:key/1234abcd-12ab-34cd-56ef-1234567890ab';
   region = 'us-east-1';
   credentials = { accessKeyId: 'MOCKACCESSKEY0000001', secretAccessKey: 'k3Jx9/Qw7Lp2+Zr5Vb8Nm1', sessionToken: '' };
   /** How far the server's clock is ahead. */
@@ -232,8 +235,15 @@ export class S3Mock {
     if (this.kmsKey !== '' && (encryption !== 'aws:kms' || kmsKey !== this.kmsKey)) return accessDenied;
     this.versions.put(key, bytes);
     // The ETag of an object that KMS encrypts is not its MD5.
-    const encrypted = { etag: `"${'0'.repeat(32)}"`, 'x-amz-server-side-encryption': 'aws:kms' };
-    return { status: 200, headers: encryption === undefined ? { etag: `"${md5.toString('hex')}"` } : encrypted };
+    const encrypted = {
+      etag: `"${'0'.repeat(32)}"`,
+      'x-amz-server-side-encryption': 'aws:kms',
+      'x-amz-server-side-encryption-aws-kms-key-id': this.kmsKeyArn,
+    };
+    return {
+      status: 200,
+      headers: encryption === undefined || this.ignoresKms ? { etag: `"${md5.toString('hex')}"` } : encrypted,
+    };
   }
 
   #get(key: string, range: string | undefined, isCorrupt: boolean): S3Reply {

@@ -39,7 +39,12 @@ export const importTable: Readonly<Record<string, Part>> = {
   cluster: { parts: ['base', 'ports', 'core', 'codec', 'runtime', 'storage', 'log', 'folder'], ...pure },
   nats: { parts: ['ports'], packages: ['@nats-io/transport-node', '@nats-io/jetstream'], host: true },
   system: { parts: ['ports'], packages: ['croner'], host: true },
-  s3: { parts: ['ports', 'config'], packages: ['@aws-sdk/credential-providers', 'aws4', 'undici'], host: true },
+  proxy: { parts: ['config'], packages: [], host: true },
+  s3: {
+    parts: ['ports', 'config', 'proxy'],
+    packages: ['@aws-sdk/credential-providers', 'aws4', 'undici'],
+    host: true,
+  },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },
   features: {
     parts: ['protocol', 'base', 'ports', 'core', 'codec', 'engine', 'answers', 'routing', 'runtime'],
@@ -113,7 +118,11 @@ export const importTable: Readonly<Record<string, Part>> = {
     host: true,
   },
   // The outbox relay and HTTP delivery are applications of the SDK.
-  connectors: { parts: ['protocol', 'client'], packages: ['pg', 'standardwebhooks', 'undici'], host: true },
+  connectors: {
+    parts: ['protocol', 'client'],
+    packages: ['pg', 'pgpass/lib/helper.js', 'standardwebhooks'],
+    host: true,
+  },
   // codec and storage: the offline commands print record types by name, and the report about a log.
   cli: {
     parts: [
@@ -127,6 +136,7 @@ export const importTable: Readonly<Record<string, Part>> = {
       'migration',
       'backup',
       'connectors',
+      'proxy',
     ],
     packages: ['undici'],
     host: true,
@@ -172,7 +182,7 @@ export const pureParts: readonly string[] = [
 
 /** Directories below the top level that are parts of their own. */
 const nestedParts =
-  'platform/system/s3|platform/\\w+|storage/(?:log|folder|backup|migration)|cluster/(?:nats|transport)|http/tokens|runtime/ephemeral';
+  'platform/system/(?:s3|proxy)|platform/\\w+|storage/(?:log|folder|backup|migration)|cluster/(?:nats|transport)|http/tokens|runtime/ephemeral';
 const brokerFile = new RegExp(`^packages/broker/src/(${nestedParts}|[^/]+)/`);
 /** Directories that are compiled with another part. */
 const partOfFolder: Readonly<Record<string, string>> = {

@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
-import { connect } from 'node:net';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
+import { ProxyMock } from '../../scripts/lib/proxy-mock.ts';
 import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { lanemq } from '../cluster/lanemq-command.ts';
 import { BackgroundWork } from '../e2e/background-work.ts';
@@ -31,22 +30,15 @@ it('uploads, replays and lists through HTTPS_PROXY with the credentials of a rol
   const sts = createTlsServer(tls, (_, response) => response.end(`<Response>${result}</Response>`)).unref();
   await once(sts.listen(0, '127.0.0.1'), 'listening');
 
-  const tunnels = new Set<string>();
-  const proxy = createServer().unref();
-  proxy.on('connect', ({ url, headers }, client) => {
-    const [host, port] = url.split(':');
-    tunnels.add(`${host} ${atob(headers['proxy-authorization'].split(' ')[1])}`);
-    const target = connect(Number(port), '127.0.0.1', () => client.write('HTTP/1.1 200 OK\r\n\r\n'));
-    for (const socket of [client, target]) socket.on('error', () => client.destroy());
-    client.pipe(target).pipe(client);
-  });
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const proxy = await ProxyMock.start(t);
 
   writeFileSync(join(authority.folder, 'token'), 'jwt');
   const env = {
     NODE_EXTRA_CA_CERTS: authority.path,
-    https_proxy: `user:hidden@127.0.0.1:${proxy.address().port}`,
+    https_proxy: `user:hidden@${proxy.host}`,
     no_proxy: 'other.localhost',
+    HOME: authority.folder,
+    AWS_PROFILE: '',
     AWS_ACCESS_KEY_ID: '',
     AWS_EC2_METADATA_DISABLED: 'true',
     AWS_ENDPOINT_URL_STS: `https://sts.localhost:${sts.address().port}`,
@@ -63,10 +55,34 @@ it('uploads, replays and lists through HTTPS_PROXY with the credentials of a rol
   for (let round = 0; round < 40; round++) await pushRound(client, 'orders', round, 8000);
   await until(() => passed(100).then(async () => (await client.admin.metrics())['tierObjects'] > 1), 'an upload');
   await assertHistory(client, 'orders', 40, 8000);
+  const tunnels = new Set(proxy.seen.map((line) => line.replace(/^CONNECT |:\d+/g, '')));
   assert.deepEqual([...tunnels].sort(), ['bucket.localhost user:hidden', 'sts.localhost user:hidden']);
   assert.doesNotMatch(broker.output, / error |hidden/);
 
   bucket.versions.put(`prefix/${'f'.repeat(16)}/0/owner`, Buffer.alloc(16));
   const { output } = await lanemq(['orphans', '--data', broker.dataFolder, ...url, '--dry-run'], env);
   assert.match(output, /would delete 0 objects.*\nkept 1 object of the history f{16}/);
+});
+
+it('reports a store that ignores --tier-kms-key, and gives it no messages', async (t) => {
+  const bucket = await S3Mock.start();
+  t.after(() => bucket.down());
+  bucket.ignoresKms = true;
+  const args = ['--tier-url', bucket.url, '--tier-kms-key', 'alias/lanemq', '--tier-local-bytes', '1MiB'];
+  using background = new BackgroundWork();
+  const settings = {
+    background,
+    env: bucket.environment,
+    args: [...args, '--segment-bytes', '64KiB', '--shards', '1'],
+  };
+  const broker = await BrokerProcess.prepare(settings);
+  t.after(() => broker.dispose());
+  await broker.launch();
+  await using client = new LaneClient({ url: broker.url, handleSignals: false });
+  for (let round = 0; round < 40; round++) await pushRound(client, 'orders', round, 8000);
+  await until(async () => /error uploads .*ignores --tier-kms-key/.test(broker.output), 'it is logged');
+  assert.deepEqual(
+    [...bucket.objects.values()].filter(({ length }) => length > 100),
+    [],
+  );
 });

@@ -1,31 +1,46 @@
-/** The connections to one origin: direct, or through the proxy in `HTTPS_PROXY`. */
-import { Agent, type Dispatcher, ProxyAgent } from 'undici';
+/** The connections to one origin: direct, or through the proxy that the environment names. */
+import { Agent, type Dispatcher } from 'undici';
 import type { Environment } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
+import { type ProxyRoute, proxyRoute } from '../proxy/proxy-route.ts';
 
-/** As in curl, an entry of `NO_PROXY` also matches its subdomains. */
-function proxyOf({ protocol, hostname, port }: URL, environment: Environment): string | null {
-  const variable = (name: string): string => (environment[name.toLowerCase()] || environment[name] || '').trim();
-  const proxy = variable('HTTPS_PROXY');
-  const isExempt = variable('NO_PROXY')
-    .toLowerCase()
-    .split(/[\s,]+/)
-    .map((entry) => entry.replace(/^\*?\./, ''))
-    .some(
-      (entry) =>
-        entry === '*' || [hostname, `${hostname}:${port || 443}`].some((host) => `.${host}`.endsWith(`.${entry}`)),
-    );
-  if (protocol !== 'https:' || proxy === '' || isExempt) return null;
-  const url = proxy.includes('://') ? proxy : `http://${proxy}`;
-  // The value may contain a password.
-  if (/^https?:/i.test(url) && URL.canParse(url)) return url;
-  throw new ObjectStoreError('refused', 'HTTPS_PROXY must be a URL that starts with http:// or https://');
+/** The `ProxyAgent` of undici reconnects without end if a proxy closes, and waits for minutes if it is silent. */
+class RoutedAgent extends Agent {
+  readonly #route: ProxyRoute;
+
+  constructor(route: ProxyRoute, connectMs: number, options: Agent.Options) {
+    super({
+      ...options,
+      connect: (_, done) => {
+        route.connect(connectMs).then(
+          (socket) => done(null, socket),
+          (error: Error) => done(error, null),
+        );
+      },
+    });
+    this.#route = route;
+  }
+
+  override dispatch(request: Agent.DispatchOptions, handler: Dispatcher.DispatchHandlers): boolean {
+    const { pathPrefix, headers } = this.#route;
+    const all = { ...(request.headers as Record<string, string>), ...headers };
+    return super.dispatch({ ...request, path: pathPrefix + request.path, headers: all }, handler);
+  }
 }
 
-/** Without `keepsAlive`, each request gets a new connection. Callers have their own timers. */
-export function dispatcherFor(origin: string, environment: Environment, keepsAlive: boolean): Dispatcher {
+/** Without `keepsAlive`, each request gets a new connection. Callers have their own timers for requests. */
+export function dispatcherFor(
+  origin: string,
+  environment: Environment,
+  keepsAlive: boolean,
+  connectMs: number,
+): Dispatcher {
   // S3 closes a connection after about 20 idle seconds.
   const options = { headersTimeout: 0, bodyTimeout: 0, keepAliveTimeout: 15_000, pipelining: keepsAlive ? 1 : 0 };
-  const uri = proxyOf(new URL(origin), environment);
-  return uri === null ? new Agent(options) : new ProxyAgent({ ...options, uri });
+  try {
+    const route = proxyRoute(new URL(origin), environment);
+    return route === null ? new Agent(options) : new RoutedAgent(route, connectMs, options);
+  } catch (error) {
+    throw new ObjectStoreError('refused', (error as Error).message);
+  }
 }

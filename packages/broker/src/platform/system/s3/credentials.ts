@@ -1,8 +1,8 @@
 /** Credentials from the `AWS_*` variables, a shared credentials file or a role. No message contains a value. */
-import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { decodeText, type Environment, oneLine } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
+import { kindOf, profileOf, settingsOf } from './profile-files.ts';
 import { RoleCredentials, roles } from './role-credentials.ts';
 
 export interface Credentials {
@@ -33,20 +33,6 @@ function readSettings(names: readonly string[], lookUp: (name: string) => string
     return value;
   });
   return { accessKeyId, secretAccessKey, sessionToken };
-}
-
-/** Settings before the first section belong to the default profile. */
-function settingsOf(text: string, profile: string): Map<string, string> {
-  const settings = new Map<string, string>();
-  let section = 'default';
-  for (const raw of text.split(/\r\n?|\n/)) {
-    const line = raw.replace(/(?:^|\s)[#;].*/s, '').trim();
-    const heading = /^\[\s*(?:profile\s+)?(.*?)\s*\]$/.exec(line);
-    const setting = /^(\w+)\s*=\s*(["']?)(.*)\2$/.exec(line);
-    if (heading !== null) section = heading[1];
-    else if (setting !== null && section === profile) settings.set(setting[1].toLowerCase(), setting[3]);
-  }
-  return settings;
 }
 
 /** @throws Error */
@@ -123,43 +109,43 @@ function fromVariables(environment: Environment): CredentialSource {
   return { current, reread: current };
 }
 
-/** False if the profile names a role, a process or single sign-on. A file that is not there yet may still get keys. */
-function isProfileOfKeys(path: string, profile: string, hasConfig: boolean): boolean {
-  let text = '';
-  try {
-    text = decodeText(readFileSync(path));
-  } catch {
-    return !hasConfig;
-  }
-  const settings = settingsOf(text, profile);
-  if (settings.has(settingNames[0])) return true;
-  return !hasConfig && !settings.has('role_arn') && !settings.has('credential_process');
-}
-
-/** The first source that the environment names, in the order of the AWS SDKs. Nothing is probed. */
+/**
+ * The sources that the environment names, in the order of the AWS SDKs. Nothing is probed.
+ *
+ * @param stallMs silence after which a connection to a credential service is given up
+ */
 export function credentialSource(
   file: string | null,
   environment: Environment,
   rereadMs: number,
   log: StoreLog,
   region = 'us-east-1',
+  stallMs = 5000,
 ): CredentialSource {
   const variable = (name: string): string => environment[name]?.trim() ?? '';
   const isSet = (...names: string[]): boolean => names.some((name) => variable(name) !== '');
-  if (file === null && isSet('AWS_ACCESS_KEY_ID')) return fromVariables(environment);
-  const path = file ?? variable('AWS_SHARED_CREDENTIALS_FILE');
-  const profile = variable('AWS_PROFILE') || 'default';
-  if (path !== '' && isProfileOfKeys(path, profile, isSet('AWS_CONFIG_FILE'))) {
-    return new CredentialsFile(path, profile, rereadMs, log);
-  }
-  const role = [
-    isSet('AWS_PROFILE', 'AWS_SHARED_CREDENTIALS_FILE') && roles.profile,
+  const profile = profileOf(file, environment);
+  const isRoleOfKeys = isSet('AWS_PROFILE') && kindOf(profile) === 'role from variables';
+  if (file === null && isSet('AWS_ACCESS_KEY_ID') && !isRoleOfKeys) return fromVariables(environment);
+  const service = [
     isSet('AWS_WEB_IDENTITY_TOKEN_FILE') && roles.webIdentity,
     isSet('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI', 'AWS_CONTAINER_CREDENTIALS_FULL_URI') && roles.container,
     variable('AWS_EC2_METADATA_DISABLED').toLowerCase() === 'false' && roles.instance,
-    isSet('AWS_CONFIG_FILE') && roles.profile,
   ].find((each) => each !== false);
-  return role === undefined
-    ? fromVariables(environment)
-    : new RoleCredentials(role, environment, region, rereadMs, log);
+  const settings = { environment, profile, region, pauseMs: rereadMs, stallMs, log };
+  const keys = new CredentialsFile(profile.credentialsPath, profile.name, rereadMs, log);
+  const ofProfile = new RoleCredentials(roles.profile, settings);
+  const namesProfile = file !== null || isSet('AWS_PROFILE', 'AWS_SHARED_CREDENTIALS_FILE');
+  let chosen: CredentialSource = namesProfile ? keys : fromVariables(environment);
+  if (service !== undefined) chosen = new RoleCredentials(service, settings);
+  let chosenAtMs = Number.NEGATIVE_INFINITY;
+  // The files may appear or change later. While they name nothing, as when they are half written, the choice stays.
+  const choose = (maxAgeMs: number): CredentialSource => {
+    if (performance.now() - chosenAtMs < maxAgeMs) return chosen;
+    chosenAtMs = performance.now();
+    const kind = kindOf(profile);
+    if (kind !== 'none') chosen = kind === 'keys' ? keys : ofProfile;
+    return chosen;
+  };
+  return { current: () => choose(rereadMs).current(), reread: () => choose(0).reread() };
 }

@@ -14,7 +14,7 @@ export interface S3Response {
 export type BodySink = (chunk: Buffer) => boolean;
 
 export interface Exchange {
-  readonly method: 'GET' | 'PUT' | 'DELETE';
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly origin: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;

@@ -123,6 +123,7 @@ export function failureOfResponse(response: S3Response, attempt: Attempt): Failu
   if (attempt.method !== 'PUT' && status === 404 && /^NoSuch(?:Key|Version)$/.test(code))
     return { fault: 'missing', text };
   if (attempt.method === 'GET' && status === 416 && code === 'InvalidRange') return { fault: 'missing', text };
+  if (status === 407) return { fault: 'unavailable', text: `${text}; check the credentials in http_proxy` };
   if (code === 'NoSuchBucket') return { fault: 'refused', text: `${text}; create the bucket, or correct the URL` };
   if (code === '' && (status === 404 || status === 416)) return foreignResponse(response);
   return (status <= 400 ? misdirection(response, attempt, text) : null) ?? refusal(response, attempt, text);
@@ -135,8 +136,9 @@ export function failureOfConnection(error: unknown): Failure {
   if (/CERT|^UNABLE_TO_(?:VERIFY|GET_ISSUER)/.test(code)) {
     return { fault: 'refused', text: `${text}; check the host, or name a private CA in NODE_EXTRA_CA_CERTS` };
   }
-  if (message.startsWith('Proxy response')) return { fault: 'unavailable', text: `${text}; check HTTPS_PROXY` };
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG') {
+    if (text.startsWith('through the proxy'))
+      return { fault: 'refused', text: `${text}; check the scheme of both URLs` };
     return { fault: 'refused', text: 'the server does not use TLS on this port; check the scheme and port of the URL' };
   }
   return { fault: 'unavailable', text };

@@ -59,3 +59,10 @@ export async function listObjects(
       : { 'continuation-token': elementText(xml, 'NextContinuationToken') };
   }
 }
+
+export function queryText(query: Query): string {
+  const encode = (text: string): string =>
+    encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
+  const pairs = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`);
+  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
+}

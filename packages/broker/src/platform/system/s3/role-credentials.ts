@@ -2,65 +2,72 @@
 import type * as sdk from '@aws-sdk/credential-providers';
 import { type Environment, oneLine } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
-import { dispatcherFor } from './connections.ts';
 import type { CredentialSource, Credentials, StoreLog } from './credentials.ts';
+import type { Profile } from './profile-files.ts';
+import { requestHandlerOf } from './sdk-requests.ts';
 
 type Provider = ReturnType<typeof sdk.fromIni>;
-type ClientConfig = NonNullable<NonNullable<Parameters<typeof sdk.fromTokenFile>[0]>['clientConfig']>;
+type Init = NonNullable<Parameters<typeof sdk.fromIni>[0]>;
 
 export interface Role {
   readonly name: string;
-  provider(providers: typeof sdk, clientConfig: ClientConfig): Provider;
+  provider(providers: typeof sdk, init: Init): Provider;
 }
 
-/** What the SDK passes to its HTTP handler. */
-interface SdkRequest {
-  readonly protocol: string;
-  readonly hostname: string;
-  readonly port?: number;
-  readonly path: string;
-  readonly method: 'POST';
-  readonly headers: Record<string, string>;
-  readonly body?: string;
+export interface RoleSettings {
+  readonly environment: Environment;
+  readonly profile: Profile;
+  /** For STS, unless the profile names one. */
+  readonly region: string;
+  /** Least time between two renewals. */
+  readonly pauseMs: number;
+  readonly stallMs: number;
+  readonly log: StoreLog;
 }
 
 export const roles = {
-  profile: { name: 'the profile', provider: (aws, clientConfig) => aws.fromIni({ clientConfig, ignoreCache: true }) },
-  webIdentity: { name: 'web identity', provider: (aws, clientConfig) => aws.fromTokenFile({ clientConfig }) },
+  profile: { name: 'the profile', provider: (aws, init) => aws.fromIni(init) },
+  webIdentity: { name: 'web identity', provider: (aws, init) => aws.fromTokenFile(init) },
   container: { name: 'the container', provider: (aws) => aws.fromHttp({}) },
   instance: { name: 'the instance role', provider: (aws) => aws.fromInstanceMetadata({ maxRetries: 2 }) },
 } as const satisfies Record<string, Role>;
 
 /** Credentials are renewed this long before they expire, and this often if they do not. */
 const renewMs = 5 * 60_000;
-const requestMs = 10_000;
+/** A whole renewal may take this many times `stallMs`. The SDK would wait for a `credential_process` without end. */
+const renewalStalls = 6;
 
-/** Sends the SDK's requests to STS. Its own handler ignores `HTTPS_PROXY` and has no timeout. */
-function clientConfigOf(environment: Environment, region: string): ClientConfig {
-  const handle = async ({ protocol, hostname, port, path, method, headers, body }: SdkRequest): Promise<object> => {
-    const origin = `${protocol}//${hostname}${port === undefined ? '' : `:${port}`}`;
-    const request = { origin, path, method, headers, body: body ?? null, signal: AbortSignal.timeout(requestMs) };
-    return { response: await dispatcherFor(origin, environment, false).request(request) };
+function initOf({ environment, profile, region, stallMs }: RoleSettings): Init {
+  const requestHandler = requestHandlerOf(environment, stallMs);
+  return {
+    profile: profile.name,
+    ...(profile.credentialsPath !== '' && { filepath: profile.credentialsPath }),
+    ...(profile.configPath !== '' && { configFilepath: profile.configPath }),
+    ignoreCache: true,
+    // A region in `clientConfig` would override those of the profile. A profile's web identity sees only the parent's.
+    clientConfig: { requestHandler },
+    parentClientConfig: { requestHandler, region },
   };
-  return { region, requestHandler: { handle } };
+}
+
+function within<Result>(limitMs: number, work: Promise<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error(`timed out after ${limitMs} ms`)), limitMs).unref();
+    work.finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
 }
 
 export class RoleCredentials implements CredentialSource {
   readonly #role: Role;
-  readonly #clientConfig: ClientConfig;
-  readonly #pauseMs: number;
-  readonly #log: StoreLog;
+  readonly #settings: RoleSettings;
   #last: { readonly credentials: Credentials; readonly expiresMs: number; readonly renewAtMs: number } | null = null;
   #renewal: Promise<Credentials> | null = null;
   #renewedMs = 0;
   #lastProblem = '';
 
-  /** @param pauseMs least time between two renewals */
-  constructor(role: Role, environment: Environment, region: string, pauseMs: number, log: StoreLog) {
+  constructor(role: Role, settings: RoleSettings) {
     this.#role = role;
-    this.#clientConfig = clientConfigOf(environment, region);
-    this.#pauseMs = pauseMs;
-    this.#log = log;
+    this.#settings = settings;
   }
 
   /** Requests do not wait for a renewal while the last credentials are valid. */
@@ -72,7 +79,7 @@ export class RoleCredentials implements CredentialSource {
   }
 
   reread(): Promise<Credentials> {
-    if (this.#renewal === null || Date.now() - this.#renewedMs >= this.#pauseMs) {
+    if (this.#renewal === null || Date.now() - this.#renewedMs >= this.#settings.pauseMs) {
       this.#renewedMs = Number.POSITIVE_INFINITY;
       this.#renewal = this.#renew().finally(() => {
         this.#renewedMs = Date.now();
@@ -86,7 +93,8 @@ export class RoleCredentials implements CredentialSource {
       const providers = await import('@aws-sdk/credential-providers').catch(() => {
         throw new Error('install the package @aws-sdk/credential-providers beside lanemq, and restart');
       });
-      const found = await this.#role.provider(providers, this.#clientConfig)();
+      const provider = this.#role.provider(providers, initOf(this.#settings));
+      const found = await within(renewalStalls * this.#settings.stallMs, provider());
       const { accessKeyId, secretAccessKey, sessionToken = '', expiration } = found;
       const credentials = { accessKeyId, secretAccessKey, sessionToken };
       const expiresMs = expiration?.getTime() ?? Number.POSITIVE_INFINITY;
@@ -97,7 +105,7 @@ export class RoleCredentials implements CredentialSource {
     } catch (error) {
       const problem = oneLine(`cannot get S3 credentials from ${this.#role.name}: ${(error as Error).message}`);
       if (this.#last === null || Date.now() >= this.#last.expiresMs) throw new ObjectStoreError('refused', problem);
-      if (problem !== this.#lastProblem) this.#log('warn', `${problem}; the previous credentials stay in use`);
+      if (problem !== this.#lastProblem) this.#settings.log('warn', `${problem}; the previous credentials stay in use`);
       this.#lastProblem = problem;
       return this.#last.credentials;
     }

@@ -76,10 +76,17 @@ export class S3Client {
   constructor(url: TierUrl, { credentialsFile, environment, limits, log }: S3Options) {
     this.#url = url;
     this.limits = { ...defaultLimits, ...limits };
-    this.#pooled = dispatcherFor(url.origin, environment, true);
-    this.#fresh = dispatcherFor(url.origin, environment, false);
+    this.#pooled = dispatcherFor(url.origin, environment, true, this.limits.stallMs);
+    this.#fresh = dispatcherFor(url.origin, environment, false, this.limits.stallMs);
     this.#signer = new Signer(url, environment, log);
-    this.credentials = credentialSource(credentialsFile, environment, this.limits.rereadMs, log, this.#signer.region);
+    this.credentials = credentialSource(
+      credentialsFile,
+      environment,
+      this.limits.rereadMs,
+      log,
+      this.#signer.region,
+      this.limits.stallMs,
+    );
     setMaxListeners(0, this.#closing.signal);
   }
 

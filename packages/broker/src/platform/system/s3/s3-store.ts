@@ -3,21 +3,14 @@ import { parseTierUrl, type TierUrl } from '../../config/mod.ts';
 import { type ListableStore, type ListedObject, ObjectStoreError, type ReadableFile } from '../../ports/mod.ts';
 import { Download } from './download.ts';
 import { foreignResponse, isWebPage } from './failures.ts';
-import { type ListedVersion, listObjects, type Query } from './listing.ts';
+import { type ListedVersion, listObjects, type Query, queryText } from './listing.ts';
 import { type Call, S3Client, type S3Options } from './s3-client.ts';
-import { checkUpload, chunksOf, md5Of, SourceError } from './upload.ts';
+import { checkEncryption, checkUpload, chunksOf, md5Of, SourceError } from './upload.ts';
 
 const mebibyte = 1024 * 1024;
 const keyPattern = /^(?:[\w-][\w.-]*\/)*[\w-][\w.-]*$/;
 /** A GET is slow when it is silent for this many times the usual duration. */
 const slowFactor = 4;
-
-function queryText(query: Query): string {
-  const encode = (text: string): string =>
-    encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
-  const pairs = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`);
-  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
-}
 
 class S3Store implements ListableStore {
   readonly location: string;
@@ -62,7 +55,7 @@ class S3Store implements ListableStore {
         ...(size > 0 && { body: () => chunksOf(file, size) }),
         stallMs: () => 3 * limits.stallMs + (1000 * size) / (16 * mebibyte),
         deadline: Number.POSITIVE_INFINITY,
-        check: (response) => checkUpload(response, md5),
+        check: (response) => checkUpload(response, md5) ?? checkEncryption(response, kmsKey),
       });
     });
   }

@@ -49,3 +49,15 @@ export function checkUpload(response: S3Response, md5: Buffer): Failure | null {
   if (stored === undefined || encryption !== undefined || stored === md5.toString('hex')) return null;
   return { fault: 'unavailable', text: 'the ETag of the stored object is not the MD5 of the file' };
 }
+
+/** A store without KMS may ignore the request for it. The response names a key by its ARN, so an alias cannot be compared. */
+export function checkEncryption({ headers }: S3Response, kmsKey: string): Failure | null {
+  if (kmsKey === '') return null;
+  if (!headers['x-amz-server-side-encryption']?.startsWith('aws:kms')) {
+    return { fault: 'refused', text: 'the store ignores --tier-kms-key: it did not confirm encryption with KMS' };
+  }
+  const used = headers['x-amz-server-side-encryption-aws-kms-key-id'];
+  const [wantedId, usedId] = [kmsKey, used].map((key) => /(?:^|:key\/)([\da-f-]{36}|mrk-\w+)$/.exec(key ?? '')?.[1]);
+  if (wantedId === undefined || usedId === undefined || wantedId === usedId) return null;
+  return { fault: 'refused', text: `the store ignores --tier-kms-key: it used the key ${used}` };
+}
