@@ -1,7 +1,7 @@
 /** A real PostgreSQL, and PgBouncer in transaction mode, on loopback. Tests kill, freeze and restart them. */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -17,12 +17,23 @@ const account = process.getuid?.() === 0 ? { uid: nobody, gid: nobody } : {};
 export const databasePassword = 'dummy-password';
 
 /** Debian keeps the server's programs outside the PATH. */
-function locate(program: string): string | undefined {
+function locateAll(program: string): string[] {
   const debian = '/usr/lib/postgresql';
   const versions = existsSync(debian) ? readdirSync(debian).map((version) => join(debian, version, 'bin')) : [];
   const folders = [...(process.env['PATH'] ?? '').split(':'), ...versions];
-  return folders.map((folder) => join(folder, program)).find((path) => existsSync(path));
+  return folders.map((folder) => join(folder, program)).filter((path) => existsSync(path));
 }
+
+const locate = (program: string): string | undefined => locateAll(program)[0];
+
+/** It has the most connection parameters. */
+export function newestPsql(): string {
+  const versionOf = (path: string): number => Number(/\d+/.exec(execFileSync(path, ['--version']).toString()));
+  return locateAll('psql').sort((a, b) => versionOf(b) - versionOf(a))[0];
+}
+
+/** Such as `pg_dump`, of the server's version. */
+export const postgresProgram = (name: string): string => join(dirname(realpathSync(locate('postgres') ?? '')), name);
 
 /** Reason to skip tests that need the servers; false = they can run. */
 export function withoutPostgres(programs: readonly string[] = ['postgres', 'pgbouncer']): string | false {
@@ -63,13 +74,24 @@ export class Postgres {
   #server: ChildProcess | null = null;
   #output = '';
 
-  /** The role `app` is no superuser, and owns the database `app`. @param settings such as `fsync=off` */
-  static async start(settings: readonly string[] = []): Promise<Postgres> {
+  /**
+   * The role `app` is no superuser, and owns the database `app`.
+   *
+   * @param settings such as `fsync=off`
+   * @param files to put in the data directory, by name
+   */
+  static async start(
+    settings: readonly string[] = [],
+    files: Readonly<Record<string, string | Buffer>> = {},
+  ): Promise<Postgres> {
     const folder = await mkdtemp(join(tmpdir(), 'lanemq-postgres-'));
     if ('uid' in account) await chown(folder, nobody, nobody);
-    const initdb = join(dirname(locate('postgres') ?? ''), 'initdb');
     const args = ['-D', 'data', '-U', 'admin', '-A', 'trust', '-E', 'UTF8', '--locale', 'C', '--no-sync'];
-    await promisify(execFile)(initdb, args, { ...account, cwd: folder });
+    await promisify(execFile)(postgresProgram('initdb'), args, { ...account, cwd: folder });
+    for (const [name, content] of Object.entries(files)) {
+      await writeFile(join(folder, 'data', name), content, { mode: 0o600 });
+      if ('uid' in account) await chown(join(folder, 'data', name), nobody, nobody);
+    }
     const server = new Postgres(folder, (await freePorts(1))[0], settings);
     await server.launch();
     await server.asAdmin('create role app login');
@@ -80,7 +102,11 @@ export class Postgres {
   private constructor(folder: string, port: number, settings: readonly string[]) {
     this.#folder = folder;
     this.#port = port;
-    this.#settings = [...settings, `port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories='];
+    this.#settings = [`port=${port}`, 'listen_addresses=127.0.0.1', `unix_socket_directories=${folder}`, ...settings];
+  }
+
+  get socketDirectory(): string {
+    return this.#folder;
   }
 
   url(database = 'app', user = 'app', port = this.#port): string {
@@ -92,8 +118,8 @@ export class Postgres {
   }
 
   /** Resolves with its URL. */
-  async createDatabase(name: string): Promise<string> {
-    await this.asAdmin(`create database ${name} owner app`);
+  async createDatabase(name: string, encoding = 'UTF8'): Promise<string> {
+    await this.asAdmin(`create database ${name} owner app encoding '${encoding}' template template0`);
     return this.url(name);
   }
 

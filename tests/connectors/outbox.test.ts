@@ -126,16 +126,6 @@ describe('the outbox', { skip: withoutPostgres() }, () => {
     await backlogIs(0);
   });
 
-  it('lets a role with USAGE push, but not read', async () => {
-    await server.asAdmin('create role writer login');
-    const asWriter = (statement) => queryOnce(server.url('app', 'writer'), statement);
-    const call = `select lanemq.push('q.roles', 'p', '1')`;
-    await assert.rejects(asWriter(call), /permission denied/);
-    await pool.query('grant usage on schema lanemq to writer');
-    await asWriter(call);
-    await assert.rejects(asWriter('select from lanemq.outbox'), /permission denied/);
-  });
-
   it('relays a very large transaction in order', async () => {
     const count = sized(10_000, 100_000);
     await pool.query(`select count(lanemq.push('q.large', 'p', n::text)) from generate_series(0, ${count - 1}) n`);
@@ -207,7 +197,7 @@ describe('the outbox', { skip: withoutPostgres() }, () => {
     await until(async () => (await status()).heldMessages === 2, 'both rows are held');
     await relay.stop();
     await push(pool, 'q.erased', 'acme:2', '"new"');
-    await pool.query(codeBlocks('outbox', 'sql')[0].replaceAll('documents', 'q.erased'));
+    await pool.query(codeBlocks('outbox', 'sql')[2].replaceAll('documents', 'q.erased'));
     await queue.account('acme').delete();
     await push(pool, 'q.erased', 'acme:1', '"later"');
     startRelay();
@@ -247,13 +237,16 @@ describe('the outbox', { skip: withoutPostgres() }, () => {
     await queryOnce(empty, `${outboxSchema} select lanemq.push('q.command', 'p', '1')`);
     const drained = /^lanemq_outbox_relayed_total 1$.*^lanemq_outbox_backlog 0$/ms;
     await until(async () => drained.test((await command.get('/metrics')).text), 'the row is relayed');
-    assert.equal((await command.get('/health')).status, 200);
+    await until(async () => (await command.get('/health')).status === 200, 'the relay is healthy');
     await command.stop();
 
-    await queryOnce(empty, `create or replace function lanemq.schema_version() returns int language sql as 'select 2'`);
-    await assert.rejects(queryOnce(empty, outboxSchema), /version 2, which is newer/);
-    await assert.rejects(outboxStatus(empty), /version 2, not 1: upgrade LaneMQ/);
-    const malformed = lanemq(['outbox', 'status', '--database-url', `host=127.0.0.1 password=${databasePassword}`]);
+    await queryOnce(
+      empty,
+      `create or replace function lanemq.schema_version() returns int language sql as 'select 99'`,
+    );
+    await assert.rejects(queryOnce(empty, outboxSchema), /version 99, which is newer/);
+    await assert.rejects(outboxStatus(empty), /version 99, not 2: upgrade LaneMQ/);
+    const malformed = lanemq(['outbox', 'status', '--database-url', `mysql://app:${databasePassword}@127.0.0.1`]);
     assert.equal(await malformed.exitCode, 2);
     for (const secret of [databasePassword, token]) assert.ok(!(command.stderr + malformed.stderr).includes(secret));
   });

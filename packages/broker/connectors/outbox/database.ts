@@ -2,69 +2,122 @@
  * Connections to the application's database. Each transaction is a single simple query, which the server runs to its end
  * without the client. So a frozen relay blocks no write, and nothing depends on a session, as PgBouncer requires.
  */
-import type { Pool } from 'pg';
+import type { Socket } from 'node:net';
+import type { Client, ClientConfig } from 'pg';
+import { connect } from './connection/connect.ts';
+import { type Parameters, parseConnectionString, withDefaults } from './connection/parameters.ts';
+import { tlsWarning } from './connection/tls.ts';
 import { schemaVersion } from './schema.ts';
 
 /** Quotes a value as an SQL literal, since a simple query has no parameters. Arrays and objects become JSON. */
 export type Quote = (value: string | object) => string;
 
 const timeoutMs = 20_000;
+const connectionsMax = 3;
 
 /** Statistics of a queue table are always stale, so the planner is told to use the indexes. */
 const settings = `set transaction isolation level read committed; set local statement_timeout = ${timeoutMs - 1000};
   set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off;`;
 
+const clientConfig: ClientConfig = {
+  fallback_application_name: 'lanemq-outbox',
+  query_timeout: timeoutMs,
+  // The application may have changed pg's global parsers.
+  types: { getTypeParser: () => (text: string) => text },
+};
+
 /** SQLSTATEs of a missing schema, table and function. */
 const missingCodes: readonly unknown[] = ['3F000', '42P01', '42883'];
 
+/** The tables in which row security may hide rows from this role: for some command, its policies are not simply `true`. */
+const filteredTables = `select string_agg(distinct 'lanemq.' || relname, ', ')
+  from pg_catalog.pg_class c, unnest('{r,w,d}'::"char"[]) command
+  where c.oid = any (array['lanemq.outbox', 'lanemq.held', 'lanemq.held_partitions', 'lanemq.relay_lease']::regclass[])
+    and row_security_active(c.oid) and (
+      select bool_or(polpermissive and is_open) and bool_and(polpermissive or is_open)
+      from pg_catalog.pg_policy, lateral (select coalesce(pg_get_expr(polqual, polrelid) = 'true', not polpermissive) as is_open) q
+      where polrelid = c.oid and polcmd in (command, '*')
+        and exists (select from unnest(polroles) r where case when r = 0 then true else pg_has_role(r, 'usage') end)
+    ) is not true`;
+
+/** Does not wait for the server, which may be frozen. */
+function disconnect(client: Client): void {
+  client.end().catch(() => {});
+  (client.connection.stream as Socket).unref();
+}
+
 export class Database {
-  readonly #connection: Promise<{ readonly pool: Pool; readonly quote: Quote }>;
+  readonly #given: Parameters;
+  readonly #idle = new Set<Client>();
+  /** Transactions that wait for one of the running ones to end. */
+  readonly #waiting: (() => void)[] = [];
+  #running = 0;
+  #isClosed = false;
 
   /** @throws TypeError for a malformed URL, without quoting it. */
   constructor(url: string | undefined) {
-    const connectionString = url ?? (process.env['DATABASE_URL'] || undefined);
-    // pg would take any other text, password included, for the name of a database.
-    if (connectionString !== undefined && !/^(postgres(ql)?:\/\/|socket:|\/)/.test(connectionString)) {
-      throw new TypeError('the database URL must have the form postgres://user:password@host:5432/database');
-    }
-    this.#connection = import('pg').then(({ default: pg }) => {
-      const pool = new pg.Pool({
-        connectionString,
-        max: 3,
-        fallback_application_name: 'lanemq-outbox',
-        connectionTimeoutMillis: timeoutMs,
-        query_timeout: timeoutMs,
-        // The application may have changed pg's global parsers.
-        types: { getTypeParser: () => (text: string) => text },
-      });
-      // The pool replaces an idle connection that broke.
-      pool.on('error', () => {});
-      const quote: Quote = (value) => pg.escapeLiteral(typeof value === 'string' ? value : JSON.stringify(value));
-      return { pool, quote };
-    });
+    this.#given = parseConnectionString(url ?? process.env['DATABASE_URL'] ?? '');
+  }
+
+  get tlsWarning(): string | null {
+    return tlsWarning(withDefaults(this.#given));
   }
 
   /** Runs statements as one transaction, and resolves with the rows of the last. Values are strings or null. */
   async run<Row>(statements: (quote: Quote) => string): Promise<Row[]> {
-    const { pool, quote } = await this.#connection;
-    const results = (await pool.query(settings + statements(quote))) as unknown as { readonly rows: Row[] }[];
-    return results[results.length - 1].rows;
+    if (this.#running < connectionsMax) this.#running++;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    let client: Client | undefined;
+    try {
+      client = await this.#take();
+      const { escapeLiteral } = client;
+      const quote: Quote = (value) => escapeLiteral(typeof value === 'string' ? value : JSON.stringify(value));
+      const results = (await client.query(settings + statements(quote))) as unknown as { readonly rows: Row[] }[];
+      if (this.#isClosed) disconnect(client);
+      else this.#idle.add(client);
+      return results[results.length - 1].rows;
+    } catch (error) {
+      // The server may have become a standby, or be out of reach.
+      if (client !== undefined) disconnect(client);
+      throw error;
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#running--;
+      else next();
+    }
   }
 
-  /** Rejects unless the schema is installed, in the version that this code reads. */
+  /** Rejects unless the schema is installed, in a version that this code reads, and all its rows are visible. */
   async checkSchema(): Promise<void> {
-    const advice = 'apply the output of `lanemq outbox schema`';
-    const [{ version }] = await this.run<{ version: string }>(() => 'select lanemq.schema_version() as version').catch(
-      (error: NodeJS.ErrnoException) => {
-        throw missingCodes.includes(error.code) ? new Error(`the outbox is not installed: ${advice}`) : error;
-      },
-    );
-    if (Number(version) === schemaVersion) return;
-    const remedy = Number(version) > schemaVersion ? 'upgrade LaneMQ' : advice;
-    throw new Error(`the outbox has schema version ${version}, not ${schemaVersion}: ${remedy}`);
+    const [{ version, filtered }] = await this.run<{ version: string; filtered: string | null }>(
+      () => `select lanemq.schema_version() as version, (${filteredTables}) as filtered`,
+    ).catch((error: NodeJS.ErrnoException) => {
+      if (!missingCodes.includes(error.code)) throw error;
+      throw new Error('the outbox is not installed: apply the output of `lanemq outbox schema`');
+    });
+    if (Number(version) > schemaVersion) {
+      throw new Error(`the outbox has schema version ${version}, not ${schemaVersion}: upgrade LaneMQ`);
+    }
+    if (filtered === null) return;
+    throw new Error(`row security hides rows of ${filtered}: give this role BYPASSRLS, or a policy with USING (true)`);
   }
 
-  async close(): Promise<void> {
-    await (await this.#connection).pool.end();
+  close(): void {
+    this.#isClosed = true;
+    for (const client of this.#idle) disconnect(client);
+  }
+
+  /** The connection that has been idle longest, so that none stays unused until a firewall forgets it. */
+  async #take(): Promise<Client> {
+    if (this.#isClosed) throw new Error('the relay is stopped');
+    for (const client of this.#idle) {
+      this.#idle.delete(client);
+      return client;
+    }
+    const client = await connect(withDefaults(this.#given), clientConfig);
+    return client.on('error', () => {
+      this.#idle.delete(client);
+      client.connection.stream.destroy();
+    });
   }
 }

@@ -1,28 +1,17 @@
-/** The stored format of the outbox. A change needs a new version, and SQL here that upgrades every earlier one. */
-import { limits } from '@lanemq/protocol';
+/**
+ * The stored format of the outbox. A change needs a new version, and SQL here that upgrades every earlier one.
+ *
+ * The script is one statement, so it is atomic in any tool. It has nothing that a driver takes for a placeholder: no
+ * percent sign, question mark, brace, or name after a colon.
+ */
+import { pushFunctions } from './push-functions.ts';
 
-export const schemaVersion = 1;
+export const schemaVersion = 2;
 
-const nameBytesMax = limits.nameBudgetBytes - limits.tenantBytes;
-/** The rest of a request is left for names, key and headers. */
-const payloadBytesMax = limits.bodyBytesMax - 1024 * 1024;
+/** The bytes of "lanemq" as a number. */
+const advisoryLockKey = 0x6c616e656d71;
 
-const overload = (type: string): string => `create or replace function lanemq.push(
-  queue text, partition text, payload ${type}, transaction_id text default null, headers jsonb default null
-) returns text language sql as $$ select lanemq.push($1, $2, $3::text, $4, $5) $$;`;
-
-/** Idempotent SQL that installs or upgrades the schema `lanemq`. It needs no superuser and no extension. */
-export const outboxSchema: string = `-- The LaneMQ outbox, schema version ${schemaVersion}. It is safe to run this again.
-create schema if not exists lanemq;
-
-do $$ begin
-  if to_regprocedure('lanemq.schema_version()') is null then return; end if;
-  if lanemq.schema_version() > ${schemaVersion} then
-    raise exception 'the schema lanemq has version %, which is newer than this script', lanemq.schema_version();
-  end if;
-end $$;
-
-create sequence if not exists lanemq.outbox_id;
+const tablesOfVersion1 = `create sequence if not exists lanemq.outbox_id;
 
 -- Messages to relay. Payloads are text, because jsonb would rewrite them. Truncation by vacuum would block writers.
 create table if not exists lanemq.outbox (
@@ -54,64 +43,104 @@ create table if not exists lanemq.relay_lease (
   singleton boolean primary key default true check (singleton),
   owner text not null,
   expires_at timestamptz not null
-);
+);`;
 
--- Renumbers a message during COMMIT, while its transaction holds all its locks, so that ID order is commit order.
+const lockTables = `-- Pushes queue up behind a request for this lock. So unless lock_timeout is set, the request is withdrawn and repeated
+-- for as long as another transaction uses the outbox.
+for attempt in 1..2147483647 loop
+  begin
+    if own_lock_timeout = '0' then perform set_config('lock_timeout', least(100 * attempt, 2000)::text, true); end if;
+    lock table lanemq.outbox, lanemq.held in access exclusive mode;
+    exit;
+  exception when lock_not_available or deadlock_detected then
+    if own_lock_timeout <> '0' then raise; end if;
+    raise notice 'waiting for open transactions that use the outbox';
+    perform pg_sleep(least(0.2 * attempt, 5));
+  end;
+end loop;
+perform set_config('lock_timeout', own_lock_timeout, true);`;
+
+const columnsOfVersion2 = `-- The column "rank" stays null. It makes the query of a 0.5 relay fail, which would send delayed messages at once.
+alter table lanemq.outbox add if not exists due_at timestamptz, add if not exists rank boolean,
+  alter created_at set default statement_timestamp();
+alter table lanemq.held add if not exists due_at timestamptz, add if not exists rank boolean;`;
+
+const trigger = `-- Renumbers a message during COMMIT, while its transaction holds all its locks, so that ID order is commit order.
 -- A lookup by ctid takes no predicate lock, and so makes no serializable transaction fail.
 create or replace function lanemq.number_at_commit() returns trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp set enable_seqscan = off as $$
 begin
-  update lanemq.outbox set id = nextval('lanemq.outbox_id') where ctid = new.ctid;
-  return null;
-end $$;
-
-do $$ begin
-  if not exists (select from pg_trigger where tgrelid = 'lanemq.outbox'::regclass and tgname = 'number_at_commit') then
-    create constraint trigger number_at_commit after insert on lanemq.outbox
-      deferrable initially deferred for each row execute function lanemq.number_at_commit();
+  if tg_relid = 'lanemq.outbox'::regclass then
+    update lanemq.outbox set id = nextval('lanemq.outbox_id'), created_at = clock_timestamp() where ctid = new.ctid;
   end if;
+  return null;
 end $$;
 revoke all on function lanemq.number_at_commit() from public;
 
--- Returns the deduplication key. A caller needs only USAGE on the schema.
-create or replace function lanemq.push(
-  queue text, partition text, payload text, transaction_id text default null, headers jsonb default null
-) returns text language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+-- A row that is restored from a dump has its own created_at, and keeps its ID.
+if installed > 0 then drop trigger if exists number_at_commit on lanemq.outbox; end if;
+create constraint trigger number_at_commit after insert on lanemq.outbox deferrable initially deferred
+  for each row when (new.created_at = statement_timestamp()) execute function lanemq.number_at_commit();`;
+
+const findPublishers = `-- Version 1 let PUBLIC execute lanemq.push, and so every role with USAGE on the schema. Of those, the roles that were
+-- granted it keep their right, and those that may write to all tables. Roles that may read all tables lose it.
+if installed = 1 then
+  with executors as (
+    select grantee from pg_proc, aclexplode(coalesce(proacl, acldefault('f', proowner)))
+    where oid = to_regprocedure('lanemq.push(text, text, text, text, jsonb)')
+  ), users as (
+    select grantee from pg_namespace, aclexplode(coalesce(nspacl, acldefault('n', nspowner)))
+    where nspname = 'lanemq' and privilege_type = 'USAGE'
+    union select to_regrole('pg_write_all_data')
+  )
+  select string_agg(case grantee when 0 then 'public' else grantee::regrole::text end, ', ') into publishers from (
+    select grantee from executors where grantee <> 0
+    union select grantee from users where exists (select from executors where grantee = 0)
+  ) allowed;
+end if;`;
+
+const setPrivileges = `-- The functions run as the owner of the tables, also if an administrator applies this script.
+for push in select oid from pg_proc where pronamespace = 'lanemq'::regnamespace and proname = 'push' loop
+  execute concat('alter function ', push, ' owner to ',
+    (select relowner::regrole from pg_class where oid = 'lanemq.outbox'::regclass));
+  execute concat('revoke all on function ', push, ' from public');
+  if publishers is not null then execute concat('grant execute on function ', push, ' to ', publishers); end if;
+end loop;
+if publishers is not null then raise notice using message = 'these roles may call lanemq.push: ' || publishers; end if;`;
+
+/** Idempotent SQL that installs or upgrades the schema `lanemq`. It needs no superuser and no extension. */
+export const outboxSchema: string = `-- The LaneMQ outbox, schema version ${schemaVersion}. It is safe to run this again, also concurrently.
+do $lanemq$
 declare
-  dedup_key text := coalesce(nullif(transaction_id, ''), gen_random_uuid()::text);
-  fault text := case
-    when coalesce(queue, '') = '' then 'queue is null or empty'
-    when coalesce(partition, '') = '' then 'partition is null or empty'
-    when octet_length(convert_to(queue || partition, 'UTF8')) > ${nameBytesMax}
-      then 'queue and partition together exceed ${nameBytesMax} bytes'
-    when payload is null then 'payload is null'
-    when octet_length(payload) > ${payloadBytesMax} then 'payload exceeds ${payloadBytesMax} bytes'
-    when octet_length(dedup_key) > ${limits.transactionIdBytesMax} then 'transaction_id exceeds ${limits.transactionIdBytesMax} bytes'
-    when json_typeof(payload::json) is null then 'payload is not JSON'
-  end;
+  installed integer := 0;
+  own_lock_timeout text := current_setting('lock_timeout');
+  publishers text;
+  push regprocedure;
 begin
-  if fault is null and headers <> 'null' then
-    if jsonb_typeof(headers) <> 'object' then
-      fault := 'headers must be an object';
-    else
-      -- jsonb prints a space after each colon and comma, which is not sent.
-      select case
-        when bool_or(jsonb_typeof(value) <> 'string') then 'header values must be strings'
-        when octet_length(headers::text) - (2 * count(*) - 1) > ${limits.headersBytesMax} then 'headers exceed ${limits.headersBytesMax} bytes'
-      end into fault from jsonb_each(headers);
-    end if;
-  end if;
-  if fault is not null then
-    raise invalid_parameter_value using message = 'lanemq.push: ' || fault;
-  end if;
-  insert into lanemq.outbox (queue, partition, transaction_id, headers, payload)
-    values (queue, partition, dedup_key, nullif(headers, 'null')::text, payload);
-  return dedup_key;
-end $$;
 
-${overload('json')}
+perform pg_advisory_xact_lock(${advisoryLockKey});
+-- Locking a table makes this session notice what another one has installed meanwhile.
+perform from pg_catalog.pg_depend limit 1;
+if to_regprocedure('lanemq.schema_version()') is not null then
+  execute 'select lanemq.schema_version()' into installed;
+end if;
+if installed > ${schemaVersion} then
+  raise exception using message = concat('the schema lanemq has version ', installed, ', which is newer than this script');
+end if;
+if installed = ${schemaVersion} then return; end if;
 
-${overload('jsonb')}
+if installed = 0 then
+
+-- CREATE SCHEMA IF NOT EXISTS would need the right to create one.
+if to_regnamespace('lanemq') is null then create schema lanemq; end if;
+
+${tablesOfVersion1}
+
+end if;
+
+${[lockTables, columnsOfVersion2, trigger, findPublishers, pushFunctions, setPrivileges].join('\n\n')}
 
 create or replace function lanemq.schema_version() returns integer language sql as $$ select ${schemaVersion} $$;
+
+end $lanemq$;
 `;

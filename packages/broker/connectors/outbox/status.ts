@@ -30,24 +30,29 @@ export async function readStatus(database: Database): Promise<OutboxStatus> {
   await database.checkSchema();
   const [{ status }] = await database.run<{ status: string }>(
     () => `set local enable_seqscan = on;
+      with held as (
+        select queue, partition, min(id)::text as id, count(*) as messages, min(created_at) as oldest
+        from lanemq.held group by queue, partition
+      )
       select json_build_object(
         'backlog', fresh.messages + held.messages,
         'oldestSeconds', greatest(0, round(extract(epoch from now() - least(fresh.oldest, held.oldest))::numeric, 3)),
         'heldMessages', held.messages,
-        'heldPartitions', (select count(*) from lanemq.held_partitions),
+        'heldPartitions', held.partitions,
         'relay', (select owner from lanemq.relay_lease where expires_at > now()),
         'refused', (
           select coalesce(json_agg(r), '[]') from (
-            select queue, partition, id, messages, attempts, error
-            from (select * from lanemq.held_partitions order by attempts desc, queue, partition limit 100) p, lateral (
-              select min(id)::text as id, count(*) as messages from lanemq.held h
-              where (h.queue, h.partition) = (p.queue, p.partition)
-            ) h where messages > 0 order by attempts desc, queue, partition
+            select queue, partition, id, messages, coalesce(attempts, 0) as attempts, error
+            from held h left join lateral (
+              select attempts, error from lanemq.held_partitions p
+              where (p.queue, p.partition) = (h.queue, h.partition) limit 1
+            ) p on true
+            order by 5 desc, queue, partition limit 100
           ) r
         )
       ) as status
       from (select count(*) as messages, min(created_at) as oldest from lanemq.outbox) fresh,
-        (select count(*) as messages, min(created_at) as oldest from lanemq.held) held`,
+        (select count(*) as partitions, coalesce(sum(messages), 0) as messages, min(oldest) as oldest from held) held`,
   );
   return JSON.parse(status) as OutboxStatus;
 }
@@ -58,6 +63,6 @@ export async function outboxStatus(databaseUrl?: string): Promise<OutboxStatus> 
   try {
     return await readStatus(database);
   } finally {
-    await database.close();
+    database.close();
   }
 }

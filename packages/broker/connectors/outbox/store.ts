@@ -2,7 +2,10 @@
  * The relay's queries. There is no cursor: a read starts at the lowest ID, and relayed rows are deleted, so a transaction
  * that commits late is not skipped.
  *
- * A partition is in `held_partitions` whenever it has rows in `held`, and those precede its rows in `outbox`.
+ * A partition's rows in `held` precede those in `outbox`, and `held_partitions` schedules their retries. No query waits for
+ * a row that another transaction has locked: that row and the later ones of its partition stay where they are.
+ *
+ * The queries work on every version of the schema, and while it is upgraded.
  */
 import type { Database, Quote } from './database.ts';
 
@@ -10,10 +13,17 @@ export interface Row {
   readonly id: string;
   readonly queue: string;
   readonly partition: string;
-  readonly transaction_id: string;
+  /** Seconds since 1970. */
+  readonly created: string;
+  /** Milliseconds since 1970; null without a delay. */
+  readonly due_ms: string | null;
+  /** All three are null if one has no UTF-8 form. */
+  readonly transaction_id: string | null;
   readonly headers: string | null;
-  readonly payload: string;
+  readonly payload: string | null;
 }
+
+type Flag = 't' | 'f';
 
 /** Rows that must wait: those of a partition from its first refused one on. */
 export interface Refusal {
@@ -35,23 +45,49 @@ export interface Batch {
 
 const batchRowsMax = 2000;
 /** Keeps a push below the 1 MiB body limit that is common in proxies. A larger row comes alone. */
-const batchBytesMax = 768 * 1024;
+export const batchBytesMax = 768 * 1024;
 const retriedPartitionsMax = 500;
 
-const columns = 'id, queue, partition, transaction_id, headers, payload';
+const texts = ['transaction_id', 'headers', 'payload'];
+/** Version 1 has no column `due_at`. In a lateral subquery, the name then refers to this one. */
+const noDueTime = '(select null::timestamptz as due_at) version_1';
+/** SQLSTATEs of text that cannot be converted to UTF-8. */
+const encodingCodes: readonly unknown[] = ['22021', '22P05'];
 /** `octet_length` does not load a TOASTed value. 64 bytes stand for the field names. */
 const rowBytes = `octet_length(queue) + octet_length(partition) + octet_length(transaction_id)
   + coalesce(octet_length(headers), 0) + octet_length(payload) + 64`;
-const withinBudget = `(rank = 1 or bytes <= ${batchBytesMax})`;
+const withinBudget = `(place = 1 or bytes <= ${batchBytesMax})`;
 
 /** Serializes changes of the held partitions, also between a relay and its replacement. */
 const lock = 'select from lanemq.relay_lease for update;';
 
+/** False if another transaction has locked, updated or deleted the row `r`. Only a row with an `xmax` can be such a one. */
+const isFree = (table: string): string => `(r.xmax = '0' or ${tryLock(table)})`;
+const tryLock = (table: string): string =>
+  `(select true from lanemq.${table} same where same.id = r.id for update skip locked) is not null`;
+
+const partitionKey = `concat(length(queue), ' ', queue, partition)`;
+/** Scans the whole table, once. A join in place of the JSON object could get a quadratic plan. */
+const precedesLockedRows = `coalesce(id < ((
+    select jsonb_object_agg(key, id) from (
+      select ${partitionKey} as key, min(id) as id from lanemq.outbox r where not ${isFree('outbox')} group by 1
+    ) locked
+  ) ->> ${partitionKey})::bigint, true)`;
+
 /** After a failover or restore, an ID alone may name another message. */
 function matching(quote: Quote, rows: readonly Row[]): string {
-  const ids = quote(`{${rows.map(({ id }) => id).join()}}`);
-  const keys = quote(`{${rows.map(({ transaction_id: key }) => `"${key.replace(/["\\]/g, '\\$&')}"`).join()}}`);
-  return `id = any (${ids}::bigint[]) and transaction_id = any (${keys}::text[])`;
+  const array = (field: 'id' | 'created'): string => quote(`{${rows.map((row) => row[field]).join()}}`);
+  return `id = any (${array('id')}::bigint[]) and extract(epoch from created_at) = any (${array('created')}::numeric[])`;
+}
+
+/** A row that stays because it is locked is sent again later, and the broker deduplicates it. */
+function deletion(quote: Quote, table: string, rows: readonly Row[]): string {
+  return `delete from lanemq.${table} r where ${matching(quote, rows)} and ${isFree(table)};`;
+}
+
+/** The database's encoding may lack a character, unless the row's names have it. */
+function storable(error: string, { queue, partition }: Row): string {
+  return error.replace(/[^ -~]/gu, (character) => ((queue + partition).includes(character) ? character : '?'));
 }
 
 /** The partitions of rows, each once. They are looked up one by one, since the plan of a join depends on statistics. */
@@ -63,10 +99,21 @@ function partitionsOf(quote: Quote, rows: readonly (Pick<Row, 'queue' | 'partiti
 
 /** Backs off from a quarter of a second to 30 s. */
 function recordRefusals(quote: Quote, refused: readonly Refusal[]): string {
-  const rows = refused.flatMap(({ rows, error }) => rows.map((row) => ({ ...row, error })));
+  const rows = refused.flatMap(({ rows, error }) => rows.map((row) => ({ ...row, error: storable(error, row) })));
   return `insert into lanemq.held_partitions as p (queue, partition, error) select * from ${partitionsOf(quote, rows)}
     on conflict (queue, partition) do update set error = excluded.error, attempts = p.attempts + 1,
       retry_at = now() + least(30, 0.25 * 2 ^ least(p.attempts, 7)) * interval '1 second';`;
+}
+
+const keyOf = ({ queue, partition }: Row): string => `${queue}\0${partition}`;
+
+/** Leaves out each partition's rows from its first locked one on. */
+function beforeLockedRows<Read extends Row & { readonly is_free: Flag | null }>(rows: readonly Read[]): Read[] {
+  const stopped = new Set<string>();
+  return rows.filter((row) => {
+    if (row.is_free !== 't') stopped.add(keyOf(row));
+    return stopped.size === 0 || !stopped.has(keyOf(row));
+  });
 }
 
 export class Store {
@@ -94,18 +141,27 @@ export class Store {
   }
 
   async readNew(): Promise<Batch> {
-    const rows = await this.#database.run<Row & { is_held: 't' | null; has_next: 't' | 'f' }>(
-      () => `select ${columns}, has_next,
-          (select true from lanemq.held_partitions p where (p.queue, p.partition) = (m.queue, m.partition)) as is_held
-        from (
-          select *, row_number() over w as rank, sum(${rowBytes}) over w as bytes, lead(id) over w is not null as has_next
-          from lanemq.outbox window w as (order by id rows unbounded preceding) order by id limit ${batchRowsMax}
-        ) m where ${withinBudget} order by id`,
-    );
+    const read = (condition: string) =>
+      this.#read<{ is_free: Flag; is_held: Flag; has_next: Flag }>(
+        `is_free, has_next, (
+          select true from lanemq.held h where (h.queue, h.partition) = (m.queue, m.partition)
+          order by h.queue, h.partition, h.id limit 1
+        ) is not null as is_held`,
+        `select m.* from ${noDueTime}, lateral (
+          select id, queue, partition, created_at, due_at, ${texts}, ${isFree('outbox')} as is_free,
+            row_number() over w as place, sum(${rowBytes}) over w as bytes, lead(id) over w is not null as has_next
+          from lanemq.outbox r where ${condition}
+          window w as (order by id rows unbounded preceding) order by id limit ${batchRowsMax}
+        ) m where ${withinBudget}`,
+      );
+    let all = await read('true');
+    // Rows that have to wait must not fill the batch.
+    if (all.at(-1)?.has_next === 't' && all.some((row) => row.is_free === 'f')) all = await read(precedesLockedRows);
+    const rows = beforeLockedRows(all);
     return {
-      rows: rows.filter((row) => row.is_held === null),
-      blocked: rows.filter((row) => row.is_held !== null),
-      hasMore: rows.at(-1)?.has_next === 't',
+      rows: rows.filter((row) => row.is_held === 'f'),
+      blocked: rows.filter((row) => row.is_held === 't'),
+      hasMore: rows.length > 0 && all.at(-1)?.has_next === 't',
     };
   }
 
@@ -114,11 +170,16 @@ export class Store {
     const held = [...blocked, ...refused.flatMap(({ rows }) => rows)];
     if (sent.length + held.length === 0) return;
     await this.#database.run((quote) => {
-      const deletion = `delete from lanemq.outbox where ${matching(quote, sent)};`;
       // If a crash undoes the deletion, the broker deduplicates the rows.
-      if (held.length === 0) return `set local synchronous_commit = off; ${deletion}`;
-      return `${lock} ${deletion}
-        with moved as (delete from lanemq.outbox where ${matching(quote, held)} returning *),
+      if (held.length === 0) return `set local synchronous_commit = off; ${deletion(quote, 'outbox', sent)}`;
+      return `${lock} ${deletion(quote, 'outbox', sent)}
+        with candidates as materialized (
+            select id, bool_and(${tryLock('outbox')}) over (partition by queue, partition order by id) as may_move
+            from lanemq.outbox r where ${matching(quote, held)}
+          ),
+          moved as (
+            delete from lanemq.outbox where id = any (array(select id from candidates where may_move)) returning *
+          ),
           kept as (insert into lanemq.held select * from moved)
         insert into lanemq.held_partitions (queue, partition) select distinct queue, partition from moved
           on conflict do nothing;
@@ -126,34 +187,55 @@ export class Store {
     });
   }
 
-  /** The first rows of the partitions that are due for a retry. An operator may have emptied some of those. */
-  async readHeld(): Promise<{ readonly rows: readonly Row[]; readonly emptied: readonly Row[] }> {
-    const rows = await this.#database.run<Row>(
-      () => `with due as (
+  /** Schedules the partitions in `held` that lack an entry, as after an operator has corrected a name. */
+  async scheduleHeld(): Promise<void> {
+    await this.#database.run(
+      () => `with recursive names as (
+          (select queue, partition from lanemq.held order by queue, partition limit 1)
+          union all select next.* from names, lateral (
+            select queue, partition from lanemq.held h where (h.queue, h.partition) > (names.queue, names.partition)
+            order by queue, partition limit 1
+          ) next
+        )
+        insert into lanemq.held_partitions (queue, partition) select * from names where (
+          select true from lanemq.held_partitions p where (p.queue, p.partition) = (names.queue, names.partition)
+        ) is null on conflict do nothing`,
+    );
+  }
+
+  /** The first rows of the partitions that are due for a retry. `idle`: one for each that is empty, or locked at its start. */
+  async readHeld(): Promise<{ readonly rows: readonly Row[]; readonly idle: readonly Row[] }> {
+    const all = await this.#read<{ is_free: Flag | null }>(
+      'is_free',
+      `with due as (
           select queue, partition, retry_at from lanemq.held_partitions where retry_at <= now()
           order by retry_at limit ${retriedPartitionsMax}
         )
-        select ${columns} from (
-          select *, row_number() over w as rank, coalesce(sum(${rowBytes}) over w, 0) as bytes
-          from due left join lateral (
-            select id, transaction_id, headers, payload from lanemq.held h
-            where (h.queue, h.partition) = (due.queue, due.partition)
-            order by h.queue, h.partition, h.id limit ${batchRowsMax} / (select count(*) from due)
+        select * from (
+          select due.*, h.*, row_number() over w as place, coalesce(sum(${rowBytes}) over w, 0) as bytes
+          from due cross join ${noDueTime} left join lateral (
+            select id, created_at, due_at, ${texts}, ${isFree('held')} as is_free from lanemq.held r
+            where (r.queue, r.partition) = (due.queue, due.partition)
+            order by r.queue, r.partition, r.id limit ${batchRowsMax} / (select count(*) from due)
           ) h on true
           window w as (order by retry_at, queue, partition, id rows unbounded preceding)
-        ) m where ${withinBudget} order by id`,
+        ) m where ${withinBudget}`,
     );
-    return { rows: rows.filter(({ id }) => id !== null), emptied: rows.filter(({ id }) => id === null) };
+    const rows = beforeLockedRows(all);
+    const busy = new Set(rows.map(keyOf));
+    return { rows, idle: all.filter((row) => !busy.has(keyOf(row))) };
   }
 
   /** Deletes the sent rows, and releases the partitions that have none left. */
-  async finishHeld({ sent, refused }: Outcome, emptied: readonly Row[]): Promise<void> {
-    if (sent.length + refused.length + emptied.length === 0) return;
+  async finishHeld({ sent, refused }: Outcome, idle: readonly Row[]): Promise<void> {
+    if (sent.length + refused.length + idle.length === 0) return;
     await this.#database.run((quote) => {
-      const advanced = partitionsOf(quote, [...sent, ...emptied]);
-      return `${lock} delete from lanemq.held where ${matching(quote, sent)};
-        insert into lanemq.held_partitions (queue, partition) select queue, partition from ${advanced}
+      const advanced = partitionsOf(quote, [...sent, ...idle]);
+      return `${lock} ${deletion(quote, 'held', sent)}
+        insert into lanemq.held_partitions (queue, partition) select queue, partition from ${partitionsOf(quote, sent)}
           on conflict (queue, partition) do update set error = null, attempts = 0, retry_at = now();
+        insert into lanemq.held_partitions (queue, partition) select queue, partition from ${partitionsOf(quote, idle)}
+          on conflict (queue, partition) do update set retry_at = now() + interval '1 second';
         delete from lanemq.held_partitions where ctid = any (array(
           select (select ctid from lanemq.held_partitions p where (p.queue, p.partition) = (given.queue, given.partition))
           from ${advanced} where (
@@ -162,5 +244,31 @@ export class Store {
         ));
         ${recordRefusals(quote, refused)}`;
     });
+  }
+
+  /** The rows of a query in the order of their IDs, with further columns. */
+  async #read<Further>(further: string, query: string): Promise<(Row & Further)[]> {
+    const select = (columns: readonly string[]): string => `select id, queue, partition, ${columns}, ${further},
+        extract(epoch from created_at) as created, ceil(1000 * extract(epoch from due_at)) as due_ms
+      from (${query}) m order by id`;
+    try {
+      return await this.#database.run(() => select(texts));
+    } catch (error) {
+      if (!encodingCodes.includes((error as NodeJS.ErrnoException).code)) throw error;
+    }
+    // The server does not say which row it could not convert.
+    const ifValid = (column: string): string =>
+      `case when id <> all (current_setting('lanemq.invalid_ids')::bigint[]) then ${column} end as ${column}`;
+    return await this.#database.run(
+      () => `do $$ declare message record; ids bigint[] := '{}'; begin
+          for message in ${query} loop
+            begin
+              perform convert_to(concat_ws(' ', ${texts.map((column) => `message.${column}`)}), 'UTF8');
+            exception when character_not_in_repertoire or untranslatable_character then ids := ids || message.id;
+            end;
+          end loop;
+          perform set_config('lanemq.invalid_ids', ids::text, true);
+        end $$; ${select(texts.map(ifValid))}`,
+    );
   }
 }
