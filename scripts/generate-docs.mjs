@@ -290,7 +290,8 @@ lanemq pop orders --group billing | tee message.json | my-handler && lanemq ack 
 ## Connecting
 
 Flags override \`LANEMQ_URL\` and \`LANEMQ_TOKEN\`, which override the current profile. There is no token flag, because other
-users can read command lines.
+users can read command lines. In place of \`LANEMQ_TOKEN\`, \`LANEMQ_TOKEN_FILE\` can name a file with the token, which is read again
+when the broker refuses it.
 
 ${table(['Flag', 'Meaning'], shared.map(flagRow))}
 

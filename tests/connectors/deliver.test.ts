@@ -2,16 +2,19 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { ProxyMock } from '../../scripts/lib/proxy-mock.ts';
 import { pythonForGuides } from '../conformance/python-client.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
+import { TestAuthority } from '../e2e/certificates.ts';
 import { until } from '../e2e/clock.ts';
 import { codeBlocks, killPrograms, lanemq, Program } from './command.ts';
 
@@ -139,6 +142,108 @@ describe('delivery', () => {
     await until(async () => counts.test((await command.get('/metrics')).text), 'the deferred messages are acked');
     await command.stop();
     assert.deepEqual(['seconds', 'date', 'later', 'endless', 'redirected'].map(from), [2, 2, 1, 1, 1]);
+  });
+
+  it('takes interim responses, and stores no part of a body as a result', async () => {
+    const json = { 'content-type': 'application/json' };
+    const cut = (response, headers) => response.writeHead(200, headers).write('12', () => response.destroy());
+    const responses = {
+      continued: (response) => {
+        response.writeContinue();
+        response.writeEarlyHints({ link: '</a>; rel=preload' });
+        response.writeHead(200, json).end('1');
+      },
+      marked: (response) => response.writeHead(200, json).end('\ufeff2'),
+      short: (response) => cut(response, { ...json, 'content-length': 5 }),
+      chunked: (response) => cut(response, json),
+      latin1: (response) => response.writeHead(200, json).end(Buffer.from('"é"', 'latin1')),
+    };
+    const queue = client.queue('q.partial');
+    await queue.pushMany(Object.keys(responses).map((partition) => ({ partition, value: 1, transactionId: 't' })));
+    respond = (response, { headers }) => responses[headers['lanemq-partition']](response);
+    const command = deliver(queue.name, '--keep-results');
+    for (const name of Object.keys(responses)) {
+      const { state, result } = await queue.partition(name).status('t', { wait: true });
+      assert.deepEqual([name, state, result], [name, 'completed', { continued: 1, marked: 2 }[name]]);
+    }
+    await command.stop();
+    assert.deepEqual(
+      requests.map(({ headers }) => headers['accept-encoding']),
+      Array(5).fill('identity'),
+    );
+    assert.match(command.stderr, /not stored: the response broke off/);
+  });
+
+  it('keeps the partition of a request that outlasts --grace leased until its timeout', async () => {
+    const queue = client.queue('q-grace');
+    await queue.configure({ leaseTime: 30 });
+    await queue.partition('slow').push(1, { transactionId: 't' });
+    respond = () => {};
+    const command = deliver(queue.name, '--timeout', '1h', '--grace', '100ms');
+    await received(1);
+    await command.stop();
+    const [{ kind, until: end }] = (await client.admin.why(queue.name, 'slow')).groups[0].reasons;
+    assert.equal(kind, 'leased');
+    assert.ok(Date.parse(end) > Date.now() + 1_800_000, end);
+  });
+
+  it('signs with a secret that is added to the file', async () => {
+    const path = join(folder, 'rotated');
+    await writeFile(path, secrets[0]);
+    [requests, respond] = [[], (response) => response.end()];
+    lanemq(['deliver', 'q-secret', '--to', `http://${origin}`, '--secret-file', path], env());
+    const signatures = async () => {
+      const count = requests.length;
+      await client.queue('q-secret').push(1);
+      await received(count + 1);
+      return requests.at(-1).headers['webhook-signature'].split(' ').length;
+    };
+    assert.equal(await signatures(), 1);
+    await writeFile(path, secrets.join('\n'));
+    await until(async () => (await signatures()) === 2, 'both secrets sign');
+  });
+
+  it('goes through the proxy of the environment, and nacks when that fails', async (t) => {
+    const authority = new TestAuthority();
+    const issued = authority.issue('endpoint');
+    const tls = { cert: await readFile(issued.cert), key: await readFile(issued.key) };
+    const secure = createTlsServer(tls, server.listeners('request')[0]);
+    await once(secure.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => secure.close().closeAllConnections());
+    const [proxy, secureProxy] = [await ProxyMock.start(t), await ProxyMock.start(t, tls)];
+    const target = `localhost:${secure.address().port}`;
+    const queue = client.queue('q-proxy');
+    await queue.configure({ retryLimit: 0 });
+    respond = (response) => response.end();
+    const run = async (to, variables, partition = 'p') => {
+      requests = [];
+      const command = lanemq(['deliver', queue.name, '--to', to], {
+        ...env(),
+        NODE_EXTRA_CA_CERTS: authority.path,
+        ...variables,
+      });
+      let state = '';
+      for (const value of [1, 2]) {
+        const { message_id: id } = await queue.partition(partition).push(value);
+        ({ state } = await queue.partition(partition).status(id, { wait: true }));
+      }
+      await command.stop();
+      assert.doesNotMatch(command.stderr, /hidden/);
+      assert.ok(requests.every(({ headers }) => !('proxy-authorization' in headers)));
+      return state;
+    };
+    assert.equal(await run(`https://${target}/fn`, { HTTPS_PROXY: `user:hidden@${proxy.host}` }), 'completed');
+    assert.deepEqual([proxy.seen.splice(0), requests[0].headers.host], [[`CONNECT ${target} user:hidden`], target]);
+    assert.equal(await run(`http://${origin}/fn?a`, { http_proxy: `http://user:hidden@${proxy.host}` }), 'completed');
+    assert.deepEqual(proxy.seen.splice(0), Array(2).fill(`POST http://${origin}/fn?a user:hidden`));
+    assert.equal(await run(`https://${target}`, { ALL_PROXY: `https://${secureProxy.host}` }), 'completed');
+    assert.deepEqual(secureProxy.seen, [`CONNECT ${target} `]);
+    assert.equal(await run(`https://${target}`, { HTTPS_PROXY: proxy.host, NO_PROXY: 'localhost' }), 'completed');
+    assert.deepEqual(proxy.seen, []);
+    [proxy.fault, proxy.connections] = ['close', 0];
+    await run(`https://${target}`, { HTTPS_PROXY: proxy.host }, 'closed');
+    assert.match((await deadLetters(queue.name, 2)).closed, /through the proxy in HTTPS_PROXY/);
+    assert.equal(proxy.connections, 2);
   });
 
   it('nacks after the timeout', async () => {

@@ -1,8 +1,20 @@
-/** The request for a message. Its connections are its own, so the broker's client certificate is never presented here. */
+/**
+ * The request for a message. Its connections are its own, so the broker's client certificate is never presented here. It
+ * uses `node:http`, because undici takes a 100 Continue that it has not asked for as an error.
+ */
+import http, { type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
+import https from 'node:https';
+import type { Socket } from 'node:net';
 import { unescape as percentDecode } from 'node:querystring';
 import type { Message } from '@lanemq/client';
-import { Pool } from 'undici';
 import type { Signer } from './signer.ts';
+
+/** The way through a proxy. */
+export interface Route {
+  connect(timeoutMs: number): Promise<Socket>;
+  readonly pathPrefix: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
 
 export interface EndpointOptions {
   readonly url: string;
@@ -10,62 +22,94 @@ export interface EndpointOptions {
   readonly signer: Signer | null;
   /** For a whole request, from connecting to the end of the response. */
   readonly timeoutMs: number;
+  /** Null: connect directly. */
+  readonly routeTo: (url: URL) => Route | null;
 }
 
 export interface EndpointResponse {
   readonly status: number;
-  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** The first 64 KiB and one byte if there is more, or what arrived before the body broke off. */
+  readonly headers: IncomingHttpHeaders;
+  /** The first 64 KiB, or what arrived before the body broke off. */
   readonly body: Buffer;
+  /** Why the body is only a part; null if it is whole. */
+  readonly truncation: string | null;
 }
 
 const responseBytesMax = 64 * 1024;
+/** Below the 5 s after which many servers close an idle connection. */
+const idleMs = 4000;
+const connectMsMax = 10_000;
 const traceparentPattern = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/;
 
 export class Endpoint {
-  readonly #options: EndpointOptions;
-  readonly #pool: Pool;
-  readonly #path: string;
+  readonly timeoutMs: number;
+  readonly #signer: Signer | null;
+  readonly #url: URL;
+  readonly #route: Route | null;
+  readonly #agent: http.Agent;
   readonly #authorization: string | undefined;
 
   /** @throws TypeError for a malformed URL, without quoting it. */
-  constructor(options: EndpointOptions) {
-    if (!/^https?:\/\//i.test(options.url) || !URL.canParse(options.url)) {
+  constructor({ url, signer, timeoutMs, routeTo }: EndpointOptions) {
+    if (!/^https?:\/\//i.test(url) || !URL.canParse(url)) {
       throw new TypeError('the endpoint must be an http:// or https:// URL');
     }
-    const { origin, pathname, search, username, password } = new URL(options.url);
+    this.timeoutMs = timeoutMs;
+    this.#signer = signer;
+    this.#url = new URL(url);
+    const { protocol, username, password } = this.#url;
     const credentials = Buffer.from(percentDecode(`${username}:${password}`)).toString('base64');
-    this.#options = options;
-    this.#pool = new Pool(origin, { headersTimeout: 0, bodyTimeout: 0, connect: { timeout: options.timeoutMs } });
-    this.#path = pathname + search;
     this.#authorization = username + password === '' ? undefined : `Basic ${credentials}`;
+    const route = routeTo(this.#url);
+    this.#route = route;
+    this.#agent = new (protocol === 'https:' ? https : http).Agent({ keepAlive: true, timeout: idleMs });
+    if (route === null) return;
+    const createConnection = (_: unknown, done: (error: Error | null, socket?: Socket) => void): void => {
+      route.connect(Math.min(connectMsMax, timeoutMs)).then((socket) => done(null, socket), done);
+    };
+    Object.assign(this.#agent, { createConnection });
   }
 
-  /** Rejects if no status arrives. Follows no redirect. */
+  /** Rejects if no final status arrives. Follows no redirect. */
   async post(message: Message, signal: AbortSignal): Promise<EndpointResponse> {
-    const { timeoutMs } = this.#options;
+    const { origin, pathname, search } = this.#url;
     const body = Buffer.from(message.payloadText as string);
-    const request = new AbortController();
-    const abort = (): void => request.abort(signal.reason);
-    const timer = setTimeout(() => request.abort(new Error(`timed out after ${timeoutMs} ms`)), timeoutMs);
-    signal.addEventListener('abort', abort);
+    const headers = Object.entries({ ...this.#headers(message, body), ...this.#route?.headers });
+    // The agent decides about TLS.
+    const request = http.request(origin, {
+      agent: this.#agent,
+      method: 'POST',
+      path: (this.#route?.pathPrefix ?? '') + pathname + search,
+      headers: Object.fromEntries(headers.filter(([, value]) => value !== undefined)),
+    });
+    let fail = (_: Error): void => {};
+    const responded = new Promise<IncomingMessage>((resolve, reject) => {
+      fail = reject;
+      request.on('response', resolve).on('error', reject);
+      request.on('close', () => reject(new Error('the connection was closed')));
+    });
+    const abort = (reason: Error): void => {
+      fail(reason);
+      request.destroy(reason);
+    };
+    // When the client closes, the request goes on: to fail would release its partition.
+    const onSignal = (): void => {
+      if (signal.reason.code === 'lease_lost') abort(signal.reason);
+    };
+    const timer = setTimeout(() => abort(new Error(`timed out after ${this.timeoutMs} ms`)), this.timeoutMs);
+    signal.addEventListener('abort', onSignal);
     try {
-      const response = await this.#pool.request({
-        method: 'POST',
-        path: this.#path,
-        headers: this.#headers(message, body),
-        body,
-        signal: request.signal,
-      });
-      return { status: response.statusCode, headers: response.headers, body: await readStart(response.body) };
+      request.end(body);
+      const response = await responded;
+      return { status: response.statusCode ?? 0, headers: response.headers, ...(await readStart(response)) };
     } finally {
       clearTimeout(timer);
-      signal.removeEventListener('abort', abort);
+      signal.removeEventListener('abort', onSignal);
     }
   }
 
-  close(): Promise<void> {
-    return this.#pool.destroy();
+  close(): void {
+    this.#agent.destroy();
   }
 
   #headers(message: Message, body: Buffer): Record<string, string | undefined> {
@@ -73,6 +117,8 @@ export class Endpoint {
     const traceparent = message.headers?.['traceparent'] ?? '';
     return {
       'content-type': 'application/json',
+      // Without it, a server may choose any compression.
+      'accept-encoding': 'identity',
       'user-agent': 'lanemq-deliver',
       authorization: this.#authorization,
       'LaneMQ-Queue': encodeURIComponent(message.queue),
@@ -81,22 +127,25 @@ export class Endpoint {
       traceparent: traceparentPattern.test(traceparent) ? traceparent : undefined,
       'webhook-id': message.id,
       'webhook-timestamp': String(Math.floor(now.getTime() / 1000)),
-      'webhook-signature': this.#options.signer?.(message.id, now, body),
+      'webhook-signature': this.#signer?.(message.id, now, body),
     };
   }
 }
 
-async function readStart(body: AsyncIterable<Buffer>): Promise<Buffer> {
+async function readStart(response: AsyncIterable<Buffer>): Promise<Pick<EndpointResponse, 'body' | 'truncation'>> {
   const chunks: Buffer[] = [];
   let bytes = 0;
+  let truncation: string | null = null;
   try {
-    for await (const chunk of body) {
+    for await (const chunk of response) {
       chunks.push(chunk);
       bytes += chunk.length;
-      if (bytes > responseBytesMax) break;
+      if (bytes <= responseBytesMax) continue;
+      truncation = `it has more than ${responseBytesMax} bytes`;
+      break;
     }
   } catch {
-    // The status has decided the outcome.
+    truncation = 'the response broke off';
   }
-  return Buffer.concat(chunks, Math.min(bytes, responseBytesMax + 1));
+  return { body: Buffer.concat(chunks, Math.min(bytes, responseBytesMax)), truncation };
 }

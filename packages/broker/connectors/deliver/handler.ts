@@ -1,7 +1,8 @@
 /** A consumer's handler that posts each message to an endpoint, and turns the response into an ack. */
+import { isUtf8 } from 'node:buffer';
 import { type HandlerContext, type LaneClient, type Message, RetryLater } from '@lanemq/client';
 import { errorText } from '../error-text.ts';
-import type { Endpoint } from './endpoint.ts';
+import type { Endpoint, EndpointResponse } from './endpoint.ts';
 
 export type DeliveryCounts = Record<'acked' | 'deferred' | 'dead_lettered' | 'nacked', number>;
 
@@ -10,8 +11,26 @@ const errorBytesMax = 500;
 /** A deferral uses no retry, so without a pause it would spin. */
 const deferralMsMin = 1000;
 
+/** The JSON text of a response. A part of a body can be valid JSON too. */
+function resultOf(
+  { headers, body, truncation }: EndpointResponse,
+  onDropped: (cause: string) => void,
+): string | undefined {
+  if (!jsonType.test(String(headers['content-type']))) return undefined;
+  const fault = truncation ?? (isUtf8(body) ? null : 'it is not UTF-8');
+  // The decoder drops a byte order mark.
+  if (fault === null) return new TextDecoder().decode(body) || undefined;
+  onDropped(fault);
+  return undefined;
+}
+
 /** The handler resolves with the JSON text of a response that acks the message, for `keepResults({ asText: true })`. */
-export function deliveryHandler(client: LaneClient, endpoint: Endpoint, counts: DeliveryCounts) {
+export function deliveryHandler(
+  client: LaneClient,
+  endpoint: Endpoint,
+  counts: DeliveryCounts,
+  onDroppedResult: (message: Message, cause: string) => void,
+) {
   return async (message: Message, { signal }: HandlerContext): Promise<string | undefined> => {
     const response = await endpoint.post(message, signal).catch((cause: unknown) => {
       counts.nacked++;
@@ -21,7 +40,7 @@ export function deliveryHandler(client: LaneClient, endpoint: Endpoint, counts: 
     const isDeadLetter = String(headers['lanemq-dead-letter']).toLowerCase() === 'true';
     if (status >= 200 && status < 300 && !isDeadLetter) {
       counts.acked++;
-      return body.length > 0 && jsonType.test(String(headers['content-type'])) ? body.toString() : undefined;
+      return resultOf(response, (cause) => onDroppedResult(message, cause));
     }
     const error = `HTTP ${status}${body.length === 0 ? '' : `: ${body.toString('utf8', 0, errorBytesMax)}`}`;
     if (isDeadLetter) {

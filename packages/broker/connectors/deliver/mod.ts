@@ -1,4 +1,5 @@
 /** What `lanemq deliver` loads. */
+export { checkBroker } from '../broker-check.ts';
+export { Delivery } from './delivery.ts';
 export { Endpoint } from './endpoint.ts';
-export { type DeliveryCounts, deliveryHandler } from './handler.ts';
 export { signerOf } from './signer.ts';

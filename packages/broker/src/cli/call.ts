@@ -1,7 +1,7 @@
 /** Commands that call a broker: they share flags, the choice of the broker, the printer and the exit codes. */
 
 import { LaneError, type Logger } from '@lanemq/client';
-import { EncodingError, oneLine } from '../platform/config/mod.ts';
+import { EncodingError, type Environment, oneLine } from '../platform/config/mod.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import { readFlags, usage } from './arguments.ts';
 import { clientTlsAdvice, useClientTls } from './client-tls.ts';
@@ -20,6 +20,7 @@ export interface Call {
   readonly given: Given;
   readonly printer: Printer;
   readonly terminal: Terminal;
+  readonly environment: Environment;
 }
 
 /** A line of the table for a command that calls a broker. Without a result, `run` has done its work. */
@@ -97,14 +98,16 @@ export function callCommand({ operands = [], flags = [], details = '', run, ...f
         const printer = new Printer(terminal, readFormat(given, terminal));
         const target = await targetOf(environment, given.text('--url'), given.text('--profile'));
         url = target.url;
-        await useClientTls(environment);
+        await useClientTls(environment, terminal.err);
         const client = clientOf(target, undefined, warningsTo(terminal));
-        return (await run({ client, target, given, printer, terminal })) ?? exitCode.done;
+        return (await run({ client, target, given, printer, terminal, environment })) ?? exitCode.done;
       } catch (error) {
         if (error instanceof UsageError || error instanceof EncodingError)
           return usage(facts.name, [error.message], terminal);
         if (!(error instanceof LaneError)) throw error;
-        const advice = adviceOn(error, environment['LANEMQ_TOKEN']) + clientTlsAdvice(error, url, environment);
+        const advice =
+          adviceOn(error, environment['LANEMQ_TOKEN'] || environment['LANEMQ_TOKEN_FILE']) +
+          clientTlsAdvice(error, url, environment);
         terminal.err(`lanemq ${facts.name}: ${plainText(error.message)}${advice}`);
         return exitCodeOf(error);
       }

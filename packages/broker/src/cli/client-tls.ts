@@ -1,28 +1,37 @@
 /** The CA and the client certificate with which the CLI calls a broker. */
-import { readFile } from 'node:fs/promises';
 import type { LaneError } from '@lanemq/client';
 import type { Environment } from '../platform/config/mod.ts';
+import { rotatingFiles } from './rotating-file.ts';
 import { UsageError } from './values.ts';
 
-async function readPem(environment: Environment, variable: string): Promise<string | undefined> {
-  const path = environment[variable];
-  if (!path) return undefined;
-  const text = await readFile(path, 'utf8').catch(({ code }: NodeJS.ErrnoException) => {
-    throw new UsageError(`${variable} must name a file that can be read (${code})`);
-  });
-  if (!text.includes('-----BEGIN')) throw new UsageError(`${variable} must name a PEM file`);
-  return text;
-}
+const variables = ['LANEMQ_CLIENT_CA', 'LANEMQ_CLIENT_CERT', 'LANEMQ_CLIENT_KEY'];
 
-/** Applies the variables, if any is set, to all requests of the process. */
-export async function useClientTls(environment: Environment): Promise<void> {
-  const variables = ['LANEMQ_CLIENT_CA', 'LANEMQ_CLIENT_CERT', 'LANEMQ_CLIENT_KEY'];
-  const [ca, cert, key] = await Promise.all(variables.map((name) => readPem(environment, name)));
-  if ((cert === undefined) !== (key === undefined))
-    throw new UsageError('LANEMQ_CLIENT_CERT and LANEMQ_CLIENT_KEY must be set together');
-  if (ca === undefined && cert === undefined) return;
-  const { Agent, setGlobalDispatcher } = await import('undici');
-  setGlobalDispatcher(new Agent({ connect: { ca, cert, key } }));
+/** Applies the variables, if any is set, to all requests of the process. Each new connection uses the current files. */
+export async function useClientTls(environment: Environment, warn?: (text: string) => void): Promise<void> {
+  const names = variables.filter((name) => environment[name]);
+  if (names.length === 0) return;
+  const [{ Agent, buildConnector, setGlobalDispatcher }, tls] = await Promise.all([
+    import('undici'),
+    import('node:tls'),
+  ]);
+  const files = Object.fromEntries(names.map((name) => [name, environment[name] as string]));
+  const connector = rotatingFiles(
+    files,
+    (texts) => {
+      const other = names.find((name) => !texts[name]?.includes('-----BEGIN'));
+      if (other !== undefined) throw new UsageError(`${other} must name a PEM file`);
+      const [ca, cert, key] = variables.map((name) => texts[name]);
+      if ((cert === undefined) !== (key === undefined))
+        throw new UsageError('LANEMQ_CLIENT_CERT and LANEMQ_CLIENT_KEY must be set together');
+      try {
+        return buildConnector({ secureContext: tls.createSecureContext({ ca, cert, key }) });
+      } catch (error) {
+        throw new UsageError(`LANEMQ_CLIENT_CERT and LANEMQ_CLIENT_KEY cannot be used: ${(error as Error).message}`);
+      }
+    },
+    warn,
+  );
+  setGlobalDispatcher(new Agent({ connect: (options, done) => connector()(options, done) }));
 }
 
 /** With TLS 1.3, a broker that rejects a client certificate may just close the connection after the handshake. */

@@ -7,6 +7,7 @@ import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { decodeText, type Environment, optionTable, redactCredentials } from '../platform/config/mod.ts';
+import { rotatingFiles } from './rotating-file.ts';
 import { UsageError } from './values.ts';
 
 export interface Profile {
@@ -24,7 +25,9 @@ export interface ProfileFile {
 }
 
 /** The broker that a command calls. */
-export interface Target extends Profile {
+export interface Target extends Omit<Profile, 'token'> {
+  /** A function if the token is in a file, which may be replaced. */
+  readonly token: string | (() => string) | null;
   /** Name of its profile; null: it has none. */
   readonly profile: string | null;
 }
@@ -85,8 +88,8 @@ export async function writeProfiles(environment: Environment, file: ProfileFile)
 }
 
 /**
- * The broker to call. A token of a profile goes to the addresses of that profile only; LANEMQ_TOKEN goes to whatever address is
- * in force, unless a flag names a profile that has a token.
+ * The broker to call. A token of a profile goes to the addresses of that profile only; LANEMQ_TOKEN, or else that of
+ * LANEMQ_TOKEN_FILE, goes to whatever address is in force, unless a flag names a profile that has a token.
  *
  * @throws UsageError when there is no profile of the name.
  */
@@ -96,7 +99,7 @@ export async function targetOf(
   profileFlag: string | undefined,
 ): Promise<Target> {
   const { profiles, current } = await readProfiles(environment);
-  const { LANEMQ_URL, LANEMQ_TOKEN, LANEMQ_PROFILE } = environment;
+  const { LANEMQ_URL, LANEMQ_TOKEN, LANEMQ_TOKEN_FILE, LANEMQ_PROFILE } = environment;
   const isNamed = profileFlag !== undefined;
   const name = profileFlag ?? (LANEMQ_PROFILE || current);
   const profile = name === null ? undefined : profiles[name];
@@ -112,17 +115,26 @@ export async function targetOf(
     );
   }
   const isProfiles = profile !== undefined && addresses.every((each) => addressesOf(profile.url).includes(each));
-  const token = isProfiles && isNamed ? (profile.token ?? LANEMQ_TOKEN) : LANEMQ_TOKEN || (isProfiles && profile.token);
+  const ofEnvironment = () => LANEMQ_TOKEN || (LANEMQ_TOKEN_FILE && tokenInFile(LANEMQ_TOKEN_FILE));
+  const token =
+    isProfiles && isNamed ? (profile.token ?? ofEnvironment()) : ofEnvironment() || (isProfiles && profile.token);
   return {
     url,
     // Also removes the byte order mark that `$(cat token.txt)` keeps.
-    token: (token || '').trim() || null,
+    token: typeof token === 'function' ? token : (token || '').trim() || null,
     profile: isProfiles ? name : null,
     // Also when the address was given directly: it is the same broker.
     protected: Object.values(profiles).some(
       (each) => each.protected && addressesOf(each.url).some((one) => addresses.includes(one)),
     ),
   };
+}
+
+function tokenInFile(path: string): () => string {
+  return rotatingFiles({ LANEMQ_TOKEN_FILE: path }, ({ LANEMQ_TOKEN_FILE: text = '' }) => {
+    if (/^[!-~]+$/.test(text.trim())) return text.trim();
+    throw new UsageError('LANEMQ_TOKEN_FILE must name a file with one token');
+  });
 }
 
 /** The addresses of one broker or cluster, which have commas between them. */

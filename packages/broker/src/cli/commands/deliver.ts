@@ -1,24 +1,16 @@
 /** `lanemq deliver`: makes an HTTP endpoint a worker. */
 
-import { readFile } from 'node:fs/promises';
 import { LaneClient, type LaneError } from '@lanemq/client';
-import type { DeliveryCounts } from '../../../connectors/deliver/mod.ts';
-import { decodeText } from '../../platform/config/mod.ts';
 import { type Call, callCommand, clientOf, groupFlag, queueOperand } from '../call.ts';
+import { rotatingFiles } from '../rotating-file.ts';
 import { runService, serviceFlags } from '../service.ts';
 import { type Given, UsageError } from '../values.ts';
 
 const timeoutMsMax = 24 * 3600 * 1000;
 const healthTimeoutMs = 2000;
-
-async function readSecrets(path: string | undefined): Promise<string | null> {
-  if (path === undefined) return null;
-  // The path is not quoted, in case it is the secret itself.
-  const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
-    throw new UsageError(`--secret-file must name a file that can be read (${code})`);
-  });
-  return decodeText(bytes);
-}
+const secretRereadMs = 1000;
+/** For the acks of the last requests. */
+const closeTimeoutMillis = 2000;
 
 function consumerOf(client: LaneClient, given: Given) {
   const [group, from, where] = [given.text('--group'), given.text('--from'), given.text('--where')];
@@ -36,29 +28,54 @@ function consumerOf(client: LaneClient, given: Given) {
 }
 
 async function run(call: Call): Promise<undefined> {
-  const { given, target, terminal } = call;
+  const { given, target, terminal, environment } = call;
   const timeoutMs = given.duration('--timeout') ?? 30_000;
   if (timeoutMs < 1 || timeoutMs > timeoutMsMax) throw new UsageError('--timeout must be from 1ms to 24h');
-  const secrets = await readSecrets(given.text('--secret-file'));
-  const { deliveryHandler, Endpoint, signerOf } = await import('../../../connectors/deliver/mod.ts');
+  const graceMs = given.duration('--grace') ?? timeoutMs;
+  if (graceMs > timeoutMsMax) throw new UsageError('--grace must be at most 24h');
+  const secretFile = given.text('--secret-file');
+  const { checkBroker, Delivery, Endpoint, signerOf } = await import('../../../connectors/deliver/mod.ts');
+  const { proxyRoute } = await import('../../platform/system/proxy/proxy-route.ts');
   return runService(call, () => {
-    const signer = secrets === null ? null : signerOf(secrets);
-    const endpoint = new Endpoint({ url: given.required('--to'), signer, timeoutMs });
-    const client = new LaneClient({ url: target.url, bearerToken: target.token, handleSignals: false });
+    const warn = terminal.err;
+    const signer =
+      secretFile === undefined
+        ? null
+        : rotatingFiles(
+            { '--secret-file': secretFile },
+            (texts) => signerOf(texts['--secret-file'] ?? ''),
+            warn,
+            secretRereadMs,
+          );
+    const endpoint = new Endpoint({
+      url: given.required('--to'),
+      signer: signer && ((...signed) => signer()(...signed)),
+      timeoutMs,
+      routeTo: (url) => proxyRoute(url, environment),
+    });
+    const client = new LaneClient({
+      url: target.url,
+      bearerToken: target.token,
+      handleSignals: false,
+      closeTimeoutMillis,
+    });
     const probe = clientOf(target, healthTimeoutMs);
     const consumer = consumerOf(client, given);
-    const counts: DeliveryCounts = { acked: 0, deferred: 0, dead_lettered: 0, nacked: 0 };
-    if (signer === null) terminal.err('warning: requests are not signed; add --secret-file');
-    const outcomes = () => Object.fromEntries(Object.entries(counts).map(([name, n]) => [`outcome="${name}"`, n]));
+    if (signer === null) warn('warning: requests are not signed; add --secret-file');
+    const hasRotatingToken = typeof target.token === 'function';
+    const keepsResults = given.has('--keep-results');
+    const delivery = new Delivery({ client, consumer, endpoint, hasRotatingToken, keepsResults, warn });
+    const outcomes = () =>
+      Object.fromEntries(Object.entries(delivery.counts).map(([name, n]) => [`outcome="${name}"`, n]));
     return {
-      ended: consumer.consume(deliveryHandler(client, endpoint, counts)),
+      ended: delivery.ended,
       error: () =>
-        probe.admin.health().then(
+        checkBroker(probe).then(
           () => null,
           ({ message }: LaneError) => `broker: ${message}`,
         ),
       metrics: async () => [['lanemq_deliver_requests_total', 'Requests to the endpoint, by outcome.', outcomes()]],
-      stop: () => client.close().finally(() => endpoint.close()),
+      stop: () => delivery.stop(graceMs),
     };
   });
 }
@@ -79,6 +96,7 @@ export const deliver = callCommand({
     { flag: '--where', value: 'filter', meaning: 'Filter of the group, such as "data.total > 100".' },
     { flag: '--concurrency', value: 'count', meaning: 'Requests in flight, one per lane. Default 10.' },
     { flag: '--timeout', value: 'time', meaning: 'Time limit of a request. Default 30s.' },
+    { flag: '--grace', value: 'time', meaning: 'How long SIGTERM waits for running requests. Default: --timeout.' },
     { flag: '--keep-results', meaning: "Store the JSON body of a 2xx response as the message's result." },
     { flag: '--result-ttl', value: 'time', meaning: 'How long results are kept. Default 1h.' },
     ...serviceFlags,

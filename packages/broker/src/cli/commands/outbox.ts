@@ -85,7 +85,7 @@ export const outbox = callCommand({
     'run as many as you like. status shows the backlog, and refused rows with their errors.',
   operands: [{ name: 'action', required: true, meaning: 'schema, relay or status.' }],
   flags: [
-    { flag: '--database-url', value: 'url', meaning: 'Default: DATABASE_URL, then the PG* variables.' },
+    { flag: '--database-url', value: 'url', meaning: 'As for psql. Default: DATABASE_URL, then the PG* variables.' },
     { flag: '--poll-interval', value: 'time', meaning: 'Pause after a poll that left no backlog. Default 25ms.' },
     ...serviceFlags,
   ],

@@ -144,6 +144,7 @@ export const secretVariables: readonly string[] = optionRows
 const callerVariables: readonly string[] = [
   'LANEMQ_URL',
   'LANEMQ_TOKEN',
+  'LANEMQ_TOKEN_FILE',
   'LANEMQ_PROFILE',
   'LANEMQ_CLIENT_CA',
   'LANEMQ_CLIENT_CERT',
