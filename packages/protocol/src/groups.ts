@@ -50,6 +50,8 @@ export interface GroupRow extends Registration {
   readonly replayPending: number;
   /** False: partitions in which the group has no position yet may hold more. */
   readonly lagIsExact: boolean;
+  /** Present if the group has lag and no members, but a worker would get nothing now: its messages are delayed or paused, for example. */
+  readonly lagIsHeld?: true;
   /** Age in seconds of the oldest unacked message. */
   readonly maxTimeLag: number;
   /** Null if no partition is failing. */

@@ -125,6 +125,8 @@ export interface InLineReason extends ReasonFacts {
   readonly lanesBefore: number;
   /** A queue of higher priority that filled the group's last pop by namespace or task. */
   readonly outrankedBy?: string;
+  /** Other accounts have ready partitions: they are served first, or take turns with the partition's account. */
+  readonly otherAccounts?: 'higher_priority' | 'same_priority';
   /** True: its leases expired repeatedly, so the message waits for a worker that has no other such message. */
   readonly suspect?: true;
 }

@@ -95,7 +95,7 @@ export {
   readKvChanges,
   watchedPlace,
 } from './decisions/kv-watch.ts';
-export { decideExtend } from './decisions/lease.ts';
+export { decideExtend, handBack } from './decisions/lease.ts';
 export {
   decideLocks,
   type LockAcquireOperation,
@@ -144,14 +144,8 @@ export {
   stalePlacement,
   type TenantPlacements,
 } from './decisions/placements.ts';
-export {
-  decidePop,
-  handBack,
-  type MissingRow,
-  type PopCommand,
-  type PopDecision,
-  type PopTarget,
-} from './decisions/pop.ts';
+export { decidePop } from './decisions/pop.ts';
+export type { MissingRow, PopCommand, PopDecision, PopTarget } from './decisions/pop-command.ts';
 export { PushDecider } from './decisions/push.ts';
 export { addPart, newOutcome, somePushed, type WholeOutcome } from './decisions/push-parts.ts';
 export { storageRefusal, tooManyRefusal } from './decisions/quota.ts';
@@ -357,14 +351,26 @@ export {
   newMessageKey,
 } from './message-key.ts';
 export type { Worker } from './readiness/claim-notes.ts';
-export { Deadlines } from './readiness/deadlines.ts';
+export { demandOf, firstInLine } from './readiness/demand.ts';
 export { Expiry } from './readiness/expiry.ts';
-export { hasLimits, rateAllowance } from './readiness/group-limits.ts';
+export { type DamagedRecords, Head } from './readiness/head.ts';
+export { Heap } from './readiness/heap.ts';
+export {
+  accountHolds,
+  delayedUntilUs,
+  type EndedBy,
+  groupHolds,
+  type HoldKind,
+  hasLimits,
+  holds,
+  kindsIn,
+  partitionHolds,
+  popHolds,
+} from './readiness/holds.ts';
 export { type Labels, labelKey, labelKeysOf, queuesWith } from './readiness/labels.ts';
-export { ownRate, partitionRate, smallestBurst, throttledUntilUs } from './readiness/partition-rate.ts';
+export { ownRate, partitionRate, rateAllowance, smallestBurst, throttledUntilUs } from './readiness/rates.ts';
 export {
   type BlockPlaces,
-  type DamagedRecords,
   type LaneWatcher,
   type ReadyListener,
   Schedule,
@@ -404,7 +410,7 @@ export type { LetterPlace, LetterSelection } from './state/dead-letters.ts';
 export { GroupCounters } from './state/group-counters.ts';
 export type { KvHistory } from './state/kv-history.ts';
 export { kvPlace, namesOfPlace } from './state/kv-table.ts';
-export { type LimitGate, type SharedLimit, totalDepth } from './state/limit-gate.ts';
+export { type LeaseGate, type LimitGate, type SharedLimit, singleShard, totalDepth } from './state/limit-gate.ts';
 export type { MemoryGate } from './state/memory-gate.ts';
 export { forEachKeyIn, type KeyPrefix, scopedKeys, sdkStreamState, streamState } from './state/partition-keys.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';

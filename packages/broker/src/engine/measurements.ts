@@ -16,11 +16,11 @@ export interface GroupMeasures {
   readonly pending: number;
   /** Workers that wait for messages or hold a lease. */
   readonly workers: number;
-  /** How long the partition that the next pop gets has been ready; 0 = none is. */
+  /** How long the oldest ready partition has waited for a worker; 0 = none is. */
   readonly waitSeconds: number;
-  /** Partitions by state. `ready` is an upper bound. */
+  /** Partitions by state. `ready` are those that more workers would get. */
   readonly ready: number;
-  /** Ready, but held back by a limit or the pause of their account. */
+  /** Held back only by a limit or a pause of their account, group or queue. */
   readonly limited: number;
   readonly leased: number;
   readonly retrying: number;

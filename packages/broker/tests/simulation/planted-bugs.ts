@@ -19,7 +19,7 @@ import {
   TenantNames,
   TransactionDecider,
 } from '../../src/core/mod.ts';
-import { Deadlines } from '../../src/core/readiness/deadlines.ts';
+import { Heap } from '../../src/core/readiness/heap.ts';
 import { DueTable } from '../../src/core/state/due-table.ts';
 import { KvHistory } from '../../src/core/state/kv-history.ts';
 import { KvTable } from '../../src/core/state/kv-table.ts';
@@ -243,10 +243,10 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     concerns: awaitsExpiries,
     plants: [
       replaced(
-        Deadlines.prototype,
+        Heap.prototype,
         'set',
         (original) =>
-          function (this: Deadlines, row: number, atUs: number): void {
+          function (this: Heap, row: number, atUs: number): void {
             original.call(this, row, atUs - 1);
           },
       ),

@@ -29,6 +29,8 @@ interface Facts {
   /** Used share of the disk, from 0 to 1. */
   readonly diskShare: number;
   readonly tierAlerts: readonly string[];
+  /** What the broker reports about itself; '' = nothing. */
+  readonly detail: string;
 }
 
 /** A group that fails on many lanes is one thing to look at. */
@@ -48,7 +50,7 @@ function failures(groups: readonly GroupRow[]): Need[] {
   );
 }
 
-/** Lanes that stand still, except those that {@link failures} counts. */
+/** Lanes that stand still, except those that {@link failures} and {@link unattended} count. */
 function stuckLanes({ rankings, groups }: Facts): Need[] {
   const failing = new Set(
     groups.filter((row) => row.failing !== null).map(({ name, queueName }) => JSON.stringify([queueName, name])),
@@ -57,6 +59,7 @@ function stuckLanes({ rankings, groups }: Facts): Need[] {
   for (const { queue, lanes } of rankings) {
     for (const { partition, standing } of lanes) {
       if (standing?.verdict !== 'stuck' || standing.reasons[0]?.kind.endsWith('paused')) continue;
+      if (standing.reasons.length === 1 && standing.reasons[0].kind === 'no_worker') continue;
       if (failing.has(JSON.stringify([queue, standing.group])) && hasFailed(standing)) continue;
       needs.push({
         link: laneLink(queue, partition, standing.group),
@@ -76,7 +79,7 @@ function hasFailed({ reasons: [first] }: LaneStanding): boolean {
 
 function unattended(groups: readonly GroupRow[]): Need[] {
   return groups
-    .filter(({ members, totalLag, paused, queuePaused }) => members === 0 && totalLag > 0 && !paused && !queuePaused)
+    .filter(({ members, totalLag, lagIsHeld }) => members === 0 && totalLag > 0 && !lagIsHeld)
     .map(({ name, queueName, totalLag, maxTimeLag }) => ({
       link: groupLink(name, queueName),
       state: 'unattended',
@@ -153,9 +156,16 @@ function tier({ tierAlerts }: Facts): Need[] {
   ];
 }
 
+/** A full disk and tiered storage have alerts of their own. */
+function broker({ detail }: Facts): Need[] {
+  if (detail === '' || /^(shard \d+: )?(the disk is full|tiered storage)/.test(detail)) return [];
+  return [{ link: linkTo(['broker']), state: 'dead', name: 'Broker', text: detail, since: null }];
+}
+
 export function needsOf(facts: Facts): Need[] {
   const { groups } = facts;
   return [
+    ...broker(facts),
     ...disk(facts),
     ...tier(facts),
     ...failures(groups),

@@ -38,6 +38,7 @@ export function NowView() {
         lagging: lagging.value.value ?? [],
         newestDead: newestDead.value.value ?? [],
         diskShare: Number(metrics.value.value?.figures['diskUsedRatio'] ?? 0),
+        detail: health.value.value?.detail ?? '',
         tierAlerts: tier?.alerts ?? [],
       })
     : undefined;

@@ -1,7 +1,7 @@
 /** Is everything all right, and what may I do here? */
 
 import { type GroupRow, LaneError, type QueueRow } from '@lanemq/client';
-import type { ClusterMembers, TenantRow, TierStatus, WhoAmI } from '@lanemq/protocol';
+import type { ClusterMembers, Health, TenantRow, TierStatus, WhoAmI } from '@lanemq/protocol';
 import { redactCredentials, sizeText } from '../../platform/config/mod.ts';
 import { type Call, callCommand } from '../call.ts';
 import { count, groupText, lengthText } from '../printer.ts';
@@ -16,14 +16,38 @@ interface Concern {
   readonly command: string;
 }
 
-function ofGroup({ name, queueName, members, totalLag, maxTimeLag, failing, paused, pausedAt }: GroupRow): Concern[] {
+export function ofGroup({
+  name,
+  queueName,
+  members,
+  totalLag,
+  lagIsHeld,
+  maxTimeLag,
+  failing,
+  paused,
+  pausedAt,
+}: GroupRow): Concern[] {
   const command = `lanemq lanes ${escapeWord(queueName)} --group ${escapeWord(name)}`;
   const place = `${groupText(name) === name ? 'group' : 'the'} ${groupText(name)} on ${queueName}`;
   if (paused) return [{ concern: `${place} is paused since ${pausedAt}`, command }];
   const failures = failing === null ? [] : [{ concern: failing.text, command }];
-  if (totalLag === 0 || members > 0) return failures;
+  if (totalLag === 0 || members > 0 || lagIsHeld) return failures;
   const lag = `${count(totalLag, 'message')}, the oldest ${lengthText(maxTimeLag)} old`;
   return [...failures, { concern: `no active consumers in ${place}: ${lag}`, command }];
+}
+
+/** Whatever the shards that take writes report about themselves, such as a full disk, corrupt data or memory pressure. */
+function ofHealth({ status, detail = '', failingShards = [] }: Health): Concern[] {
+  if (status !== 'healthy' && status !== 'partial') return [];
+  // Failing shards and tiered storage have alerts of their own.
+  const isNew = (text: string): boolean =>
+    text !== '' &&
+    !text.includes('lanemq status') &&
+    !failingShards.some(({ shard }) => text.startsWith(`shard ${shard}:`));
+  return detail
+    .split(/; (?=shard \d+:)/)
+    .filter(isNew)
+    .map((concern) => ({ concern, command: 'lanemq status --output json' }));
 }
 
 function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
@@ -111,12 +135,11 @@ export const status = callCommand({
   run: async ({ client: { admin }, target, printer }) => {
     // A scoped token sees its queues, and nothing of the cluster.
     const isScoped = (await admin.whoAmI().catch(() => null))?.grants !== undefined;
-    const [health, overview, { queues }, groups, metrics, tenantConcerns, cluster] = await Promise.all([
+    const [health, overview, { queues }, groups, tenantConcerns, cluster] = await Promise.all([
       admin.health(),
       admin.getOverview(),
       admin.listQueues({ limit: 1000 }),
       admin.listConsumerGroups(),
-      isScoped ? null : admin.metrics(),
       isScoped ? [] : ofTenants(admin),
       isScoped ? null : admin.getClusterMembers(),
     ]);
@@ -127,6 +150,7 @@ export const status = callCommand({
     const tier = cluster?.tier;
     const tierConcerns = (tier?.alerts ?? []).map((concern) => ({ concern, command: 'lanemq status --output json' }));
     const concerns = [
+      ...ofHealth(health),
       ...shardConcerns,
       ...tierConcerns,
       ...(cluster === null ? [] : memberConcerns(cluster)),
@@ -134,9 +158,6 @@ export const status = callCommand({
       ...groups.flatMap(ofGroup),
       ...tenantConcerns,
     ];
-    if (metrics?.['diskFull'] === 1) {
-      concerns.unshift({ concern: 'the disk is over its watermark: pushes are refused', command: 'df -h' });
-    }
     const behind = withReaders(queues, groups).reduce((sum, row) => sum + (row.behind ?? 0), 0);
     const state = `lanemq ${health.lanemq} at ${redactCredentials(target.url)} is ${health.status}`;
     const figures = `${count(overview.queues, 'queue')}, ${count(overview.partitions, 'lane')}, ${count(behind, 'message')} pending`;

@@ -3,20 +3,20 @@
  * that is paused, full or throttled leaves the heap of FairShares and its cursors stay as they are, so blocked
  * partitions cost a pop nothing. Every method that takes an account needs `reach` first.
  */
-import type { Block } from '@lanemq/protocol';
-import { Deadlines } from '../readiness/deadlines.ts';
-import { adoptedRate, allowanceOf, allowedFromUs, refundUs } from '../readiness/group-limits.ts';
-import { grownFloat64, grownInt32 } from '../state/columns.ts';
+import { assert } from '../assert.ts';
+import { Heap } from '../readiness/heap.ts';
+import { accountHoldList } from '../readiness/holds.ts';
+import { allowance, allowedFromUs, changeRate, refund, spend } from '../readiness/rate-limiter.ts';
+import { grownFloat64, grownInt32, grownUint32 } from '../state/columns.ts';
 import { type Subscription, usPerSecond } from '../state/queue.ts';
 import { AccountSweep } from './account-sweep.ts';
 import type { AccountTable } from './account-table.ts';
 import { FairShares } from './fair-shares.ts';
 import { type ReadyLinks, ReadyLists } from './ready-lists.ts';
 
-export type AccountBlock = Extract<Block, `account_${string}`>;
-
 /** Lease time that a message costs when it is committed on delivery. */
 const committedUs = 1000;
+const stillHeld = 0xffff_ffff;
 
 export interface LineListener {
   /** The partition of a cursor row. */
@@ -34,11 +34,13 @@ export class AccountLine {
   readonly shares = new FairShares();
   readonly sweep: AccountSweep;
   /** Accounts by the time at which their rate allows a message, or has no debt. */
-  readonly deadlines: Deadlines = new Deadlines(this);
-  deadlineAt = new Int32Array(0);
+  readonly deadlines: Heap = new Heap(this);
+  heapPlace = new Int32Array(0);
   /** Ready partitions that the limits and pauses of their accounts let pops claim. */
   claimable = 0;
   #claimable = new Int32Array(0);
+  /** Second in which a hold last stopped applying to the account's ready partitions; `stillHeld` while one does. */
+  #releasedSecond = new Uint32Array(0);
   /** As in Subscription: `placedPending` with `revisits`, `placedRecords` and `rateFreeAtUs`. */
   #pending = new Float64Array(0);
   #placedRecords = new Float64Array(0);
@@ -63,8 +65,9 @@ export class AccountLine {
   reach(account: number): void {
     if (account < this.#pending.length) return;
     const capacity = Math.max(8, account * 2);
-    this.deadlineAt = grownInt32(this.deadlineAt, capacity);
+    this.heapPlace = grownInt32(this.heapPlace, capacity);
     this.#claimable = grownInt32(this.#claimable, capacity);
+    this.#releasedSecond = grownUint32(this.#releasedSecond, capacity);
     this.#pending = grownFloat64(this.#pending, capacity);
     this.#placedRecords = grownFloat64(this.#placedRecords, capacity);
     this.#rateFreeAtUs = grownFloat64(this.#rateFreeAtUs, capacity);
@@ -85,10 +88,9 @@ export class AccountLine {
     return this.#pending[account] + elsewhere;
   }
 
-  /** Second in which the partition that the next pop gets became ready; −1 = there is none. */
-  oldestSecond(): number {
-    const [account] = this.shares.servable;
-    return account === undefined ? -1 : this.ready.oldestSecond(account);
+  /** Second since which a servable account has waited for a worker. The time under a limit or a pause does not count. */
+  waitingSinceSecond(account: number): number {
+    return Math.max(this.ready.oldestSecond(account), this.#releasedSecond[account]);
   }
 
   /** Rows that pops get soon, at most `max`. Their order depends on leases to come, so it is an estimate. */
@@ -102,7 +104,7 @@ export class AccountLine {
 
   /** Messages that the rate allows now. */
   allowance(account: number, nowUs: number): number {
-    return allowanceOf(this.table.rulesOf(account).maxPerSecond, this.#rateFreeAtUs[account], nowUs);
+    return allowance(this.table.rulesOf(account).maxPerSecond, this.#rateFreeAtUs[account], nowUs);
   }
 
   /** Stamp at which the rate allows the next message. */
@@ -110,14 +112,9 @@ export class AccountLine {
     return allowedFromUs(this.table.rulesOf(account).maxPerSecond, this.#rateFreeAtUs[account]);
   }
 
-  blocksOf(account: number, nowUs: number): AccountBlock[] {
-    const { isPaused, maxLeasedPartitions } = this.table.rulesOf(account);
-    const blocks: AccountBlock[] = isPaused ? ['account_paused'] : [];
-    if (maxLeasedPartitions > 0 && this.shares.leases[account] >= maxLeasedPartitions) {
-      blocks.push('account_leased_partitions');
-    }
-    if (this.allowance(account, nowUs) < 1) blocks.push('account_rate');
-    return blocks;
+  /** Partitions that the holds of the account let pops claim now. */
+  roomOf(account: number, nowUs: number): number {
+    return Math.min(...accountHoldList.map((hold) => hold.room(this, account, this.shares.leases[account], nowUs)));
   }
 
   /**
@@ -125,19 +122,30 @@ export class AccountLine {
    * in the number of its claimable partitions.
    */
   update(account: number, leases: number, loads: number, nowUs: number): number {
-    const rules = this.table.rulesOf(account);
     const leased = this.shares.leases[account] + leases;
-    let claimable = rules.isPaused ? 0 : this.ready.counts[account];
-    if (rules.maxLeasedPartitions > 0) claimable = Math.max(0, Math.min(claimable, rules.maxLeasedPartitions - leased));
-    if (claimable > 0 && rules.maxPerSecond > 0 && this.allowance(account, nowUs) < 1) {
-      claimable = 0;
-      this.#setDeadline(account, Math.max(nowUs + 1, this.allowedFromUs(account)));
-    }
-    this.shares.update(account, rules, claimable > 0, leased, loads, nowUs);
+    assert(leased >= 0, 'only a lease that has begun ends');
+    const claimable = this.#countClaimable(account, leased, nowUs);
+    this.shares.update(account, this.table.rulesOf(account), claimable > 0, leased, loads, nowUs);
     const change = claimable - this.#claimable[account];
+    if (claimable === 0 && this.ready.counts[account] > 0) this.#releasedSecond[account] = stillHeld;
+    else if (this.#releasedSecond[account] === stillHeld) this.#releasedSecond[account] = nowUs / usPerSecond;
     this.#claimable[account] = claimable;
     this.claimable += change;
     return change;
+  }
+
+  /** Sets a deadline if a hold that time ends applies. */
+  #countClaimable(account: number, leased: number, nowUs: number): number {
+    let claimable = this.ready.counts[account];
+    for (const hold of accountHoldList) {
+      if (claimable <= 0) return 0;
+      const room = hold.room(this, account, leased, nowUs);
+      // Room that grows with time would soon be out of date, so it counts only when there is none.
+      if (hold.untilUs === undefined || room < 1) claimable = Math.min(claimable, room);
+      if (hold.untilUs !== undefined && room < 1)
+        this.#setDeadline(account, Math.max(nowUs + 1, hold.untilUs(this, account)));
+    }
+    return Math.max(0, claimable);
   }
 
   /** Files an account whose limits may allow more than before, and wakes pops for it. */
@@ -148,8 +156,7 @@ export class AccountLine {
 
   rulesChanged(account: number, nowUs: number): void {
     const { maxPerSecond } = this.table.rulesOf(account);
-    this.#rateFreeAtUs[account] =
-      maxPerSecond === 0 ? 0 : adoptedRate(maxPerSecond, this.#rateFreeAtUs[account], nowUs);
+    this.#rateFreeAtUs[account] = changeRate(maxPerSecond, this.#rateFreeAtUs[account], nowUs);
     this.release(account, nowUs);
   }
 
@@ -160,19 +167,17 @@ export class AccountLine {
       this.shares.adjust(account, count * committedUs, nowUs);
       this.sweep.leaseEnded(account, 0);
     }
-    if (maxPerSecond > 0) {
-      this.#rateFreeAtUs[account] = Math.max(nowUs, this.#rateFreeAtUs[account]) + (count * usPerSecond) / maxPerSecond;
-    }
+    this.#rateFreeAtUs[account] = spend(maxPerSecond, this.#rateFreeAtUs[account], count, nowUs);
     this.update(account, 0, 0, nowUs);
     // The bucket refills without an event, so each pop passes on what it leaves.
     if (maxPerSecond > 0 && this.#claimable[account] > 0) this.#listener.accountReady(this, account, 1);
   }
 
   /** Takes back messages of a lease that no handler saw. */
-  returnRate(account: number, count: number, leaseStamp: number, nowUs: number): void {
+  refund(account: number, count: number, leaseStamp: number, nowUs: number): void {
     const { maxPerSecond } = this.table.rulesOf(account);
     if (maxPerSecond === 0) return;
-    this.#rateFreeAtUs[account] -= refundUs(maxPerSecond, count, leaseStamp, nowUs);
+    this.#rateFreeAtUs[account] = refund(maxPerSecond, this.#rateFreeAtUs[account], count, leaseStamp, nowUs);
     this.release(account, nowUs);
   }
 
@@ -186,6 +191,7 @@ export class AccountLine {
   /** Prepares the row of an account without partitions for another one. */
   clear(account: number): void {
     if (account >= this.capacity) return;
+    assert(this.ready.counts[account] === 0, 'an account without partitions has none that is ready');
     this.deadlines.clear(account);
     this.#rateFreeAtUs[account] = 0;
     this.sweep.clear(account);

@@ -6,7 +6,7 @@
  * accounts pool their turns, and each turn goes to the one with the lowest next pid. FairShares bounds how far that puts
  * one ahead of another. Accounts with long jobs are not swept: the disk keeps up with them, and one run would take every worker.
  */
-import { Deadlines } from '../readiness/deadlines.ts';
+import { Heap } from '../readiness/heap.ts';
 import { readyRowsMin } from '../readiness/sweep.ts';
 import { grownInt32 } from '../state/columns.ts';
 import type { FairShares } from './fair-shares.ts';
@@ -18,9 +18,9 @@ const sortedRowsMax = 250_000;
 
 export class AccountSweep {
   /** For the heap: the place of each account. */
-  deadlineAt = new Int32Array(0);
+  heapPlace = new Int32Array(0);
   /** Swept accounts by the pid of their next row. Entries are checked when they come first. */
-  readonly #byPid: Deadlines = new Deadlines(this);
+  readonly #byPid: Heap = new Heap(this);
   /** Sorted rows that are still to be served. */
   #left = new Int32Array(0);
   /** 1 = the account's last lease was short. */
@@ -36,7 +36,7 @@ export class AccountSweep {
   }
 
   grow(capacity: number): void {
-    this.deadlineAt = grownInt32(this.deadlineAt, capacity);
+    this.heapPlace = grownInt32(this.heapPlace, capacity);
     this.#left = grownInt32(this.#left, capacity);
     this.#isQuick = grownInt32(this.#isQuick, capacity);
   }
@@ -75,7 +75,7 @@ export class AccountSweep {
       const account = this.#byPid.rowAt(0);
       // An account that leaves returns when it is owed a turn.
       if (!this.#shares.mayPrecede(account, owed)) this.#byPid.clear(account);
-      else if (this.#byPid.nextUs === this.#pidOf(this.#ready.heads[account])) return account;
+      else if (this.#byPid.minKey === this.#pidOf(this.#ready.heads[account])) return account;
       else this.#enter(account);
     }
   }

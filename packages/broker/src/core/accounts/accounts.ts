@@ -3,12 +3,12 @@
  * derived, and kept by the schedule. Without such a queue nothing is allocated.
  */
 import { accountOf } from '@lanemq/protocol';
+import { assert } from '../assert.ts';
 import { readiness } from '../readiness/conditions.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { grownInt32 } from '../state/columns.ts';
-import { cursorBit } from '../state/cursor-table.ts';
 import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
-import { type AccountBlock, AccountLine, type LineListener } from './account-line.ts';
+import { AccountLine, type LineListener } from './account-line.ts';
 import { accountEnd } from './account-settings.ts';
 import { AccountTable } from './account-table.ts';
 import { ReadyLinks } from './ready-lists.ts';
@@ -70,7 +70,7 @@ export class Accounts implements LineListener {
       table.messages[account] += retained;
       for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
         const subscription = subscriptions.get(cursors.subscription[row]);
-        if (subscription === undefined || (cursors.flags[row] & cursorBit.placed) === 0) continue;
+        if (subscription === undefined || !cursors.isPlaced(row)) continue;
         const pending = Math.min(retained, partitions.nextOffset[slot] - 1 - cursors.committed[row]);
         const again = subscription.revisits === 0 ? 0 : revisits.countIn(subscription.number, partitions.pid[slot]);
         this.countLag(subscription, slot, pending + again, retained);
@@ -97,9 +97,7 @@ export class Accounts implements LineListener {
     if (line === undefined) return;
     this.lines.delete(subscription.number);
     this.#withDeadlines.delete(line);
-    for (let place = 0; place < line.deadlines.count; place++) {
-      this.#removeIfUnused(line.table, line.deadlines.rowAt(place), nowUs);
-    }
+    for (const account of line.deadlines.rows) this.#removeIfUnused(line.table, account, nowUs);
   }
 
   /** Returns the partition's account. */
@@ -121,6 +119,7 @@ export class Accounts implements LineListener {
   partitionRemoved(slot: number, nowUs: number): void {
     const table = this.tables.get(this.#state.partitions.queueNumber[slot]);
     if (table === undefined) return;
+    assert(table.partitions[this.#accountOfSlot[slot]] > 0, 'a partition is counted in its account');
     table.partitions[this.#accountOfSlot[slot]]--;
     this.#removeIfUnused(table, this.#accountOfSlot[slot], nowUs);
   }
@@ -168,24 +167,14 @@ export class Accounts implements LineListener {
 
   /** Follows a change in the condition of a cursor. True if the row is ready now, and its account lets a pop claim more. */
   moved(line: AccountLine, row: number, from: number, to: number, where: 'head' | 'tail', nowUs: number): boolean {
-    const { cursors } = this.#state;
-    const account = this.accountIn(line, cursors.slot[row]);
+    assert(from !== to || to === readiness.idle, 'a cursor that moves changes its condition');
+    const account = this.accountIn(line, this.#state.cursors.slot[row]);
     const second = Math.floor(nowUs / usPerSecond);
     if (from === readiness.ready) line.ready.remove(account, row);
-    if (from === readiness.leased) line.sweep.leaseEnded(account, (second - this.#links.second[row]) * usPerSecond);
-    if (to === readiness.leased) {
-      this.#links.reach(row);
-      this.#links.second[row] = second;
-    }
-    if (to === readiness.ready) {
-      line.ready.add(account, row, where, second);
-      if (where === 'head' && line.returned.length < returnedRowsMax) line.returned.push(row);
-    }
-    const claim = cursors.claim[row];
-    // A lost worker is not the account's fault.
-    if (from === readiness.leased && claim >= 0 && cursors.leaseStamp[claim] !== 0) {
-      line.shares.adjust(account, cursors.leaseStamp[claim] - nowUs, nowUs);
-    }
+    if (from === readiness.leased) this.#leaseEnded(line, account, row, nowUs);
+    if (to === readiness.ready) line.ready.add(account, row, where, second);
+    if (to === readiness.ready && where === 'head' && line.returned.length < returnedRowsMax) line.returned.push(row);
+    if (to === readiness.leased) this.#links.setSecond(row, second);
     const leases = Number(to === readiness.leased) - Number(from === readiness.leased);
     const loads = Number(to === readiness.loading) - Number(from === readiness.loading);
     const more = line.update(account, leases, loads, nowUs);
@@ -196,6 +185,19 @@ export class Accounts implements LineListener {
       return false;
     }
     return to === readiness.ready && line.shares.isServable(account);
+  }
+
+  #leaseEnded(line: AccountLine, account: number, row: number, nowUs: number): void {
+    const { cursors } = this.#state;
+    line.sweep.leaseEnded(account, (Math.floor(nowUs / usPerSecond) - this.#links.second[row]) * usPerSecond);
+    const expiredStamp = cursors.claim[row] < 0 ? 0 : cursors.leaseStamp[cursors.claim[row]];
+    // A lost worker is not the account's fault.
+    if (expiredStamp !== 0) line.shares.adjust(account, expiredStamp - nowUs, nowUs);
+  }
+
+  /** Notes that a row which was just filed has been ready since earlier. */
+  backdate(row: number, sinceUs: number): void {
+    this.#links.setSecond(row, Math.floor(sinceUs / usPerSecond));
   }
 
   /** The ready row that the group is to get next, or −1. The caller takes it out. */
@@ -211,6 +213,10 @@ export class Accounts implements LineListener {
       if (shares.isServable(own) && shares.priorityOf(own) === shares.priorityOf(account)) return row;
     }
     const served = line.sweep.next(account);
+    assert(
+      shares.isServable(served) && line.ready.counts[served] > 0,
+      'an account that is served has a ready partition',
+    );
     shares.served(served, account, nowUs);
     return line.ready.heads[served];
   }
@@ -221,24 +227,19 @@ export class Accounts implements LineListener {
     return line === undefined || line.shares.isServable(this.accountIn(line, slot));
   }
 
-  blocksOf(subscription: Subscription, slot: number, nowUs: number): AccountBlock[] {
-    const line = this.lineOf(subscription);
-    return line?.blocksOf(this.accountIn(line, slot), nowUs) ?? [];
-  }
-
   /** Handles up to `max` deadlines that have passed. */
   advance(nowUs: number, max: number): void {
     let left = max;
     let nextUs = Number.POSITIVE_INFINITY;
     this.nextUs = nextUs;
     for (const line of this.#withDeadlines) {
-      for (; left > 0 && line.deadlines.nextUs <= nowUs; left--) {
+      for (; left > 0 && line.deadlines.minKey <= nowUs; left--) {
         const account = line.deadlines.take(nowUs);
         line.release(account, nowUs);
         this.#removeIfUnused(line.table, account, nowUs);
       }
       if (line.deadlines.count === 0) this.#withDeadlines.delete(line);
-      nextUs = Math.min(nextUs, line.deadlines.nextUs);
+      nextUs = Math.min(nextUs, line.deadlines.minKey);
     }
     this.nextUs = Math.min(this.nextUs, nextUs);
   }

@@ -14,6 +14,8 @@
  * Swept accounts (account-sweep.ts) may get up to `sweepLeadUs` ahead of each other. Their scores are that much higher,
  * so that a newcomer does not wait for them to catch up.
  */
+import { assert } from '../assert.ts';
+import { Heap } from '../readiness/heap.ts';
 import { grownFloat64, grownInt32 } from '../state/columns.ts';
 import type { AccountRules } from './account-settings.ts';
 
@@ -44,12 +46,10 @@ export class FairShares {
   /** As last given to `update`; the weight is 0 before that. */
   #weight = new Int32Array(0);
   #priority = new Int32Array(0);
-  /** Place in the heap + 1; 0 = none. */
-  #place = new Int32Array(0);
-  #heap = new Int32Array(0);
+  heapPlace = new Int32Array(0);
+  readonly #heap: Heap = new Heap(this, (a, b) => this.#isBefore(a, b));
   #isSwept = new Int32Array(0);
   #sweptCount = 0;
-  #size = 0;
   #turns = 0;
   readonly #levels = new Map<number, Level>();
 
@@ -63,13 +63,13 @@ export class FairShares {
     this.#turn = grownFloat64(this.#turn, capacity);
     this.#weight = grownInt32(this.#weight, capacity);
     this.#priority = grownInt32(this.#priority, capacity);
-    this.#place = grownInt32(this.#place, capacity);
-    this.#heap = grownInt32(this.#heap, capacity);
+    this.heapPlace = grownInt32(this.heapPlace, capacity);
     this.#isSwept = grownInt32(this.#isSwept, capacity);
   }
 
   /** Prepares the row of an inactive account for another one. */
   clear(account: number): void {
+    assert(!this.isServable(account) && this.leases[account] === 0, 'an account that is cleared is inactive');
     this.#usedUs[account] = 0;
     this.#workedUs[account] = 0;
     this.#turn[account] = 0;
@@ -77,7 +77,7 @@ export class FairShares {
   }
 
   isServable(account: number): boolean {
-    return this.#place[account] !== 0;
+    return this.heapPlace[account] !== 0;
   }
 
   priorityOf(account: number): number {
@@ -106,13 +106,19 @@ export class FairShares {
 
   /** The accounts that can be served, the next one first and the others in no useful order. */
   get servable(): Int32Array {
-    return this.#heap.subarray(0, this.#size);
+    return this.#heap.rows;
+  }
+
+  /** The highest priority of the other accounts that can be served; −Infinity = there is none. */
+  highestPriorityWithout(account: number): number {
+    const others = this.servable.subarray(0, 5).filter((other) => other !== account);
+    return Math.max(...Array.from(others, (other) => this.#priority[other]));
   }
 
   /** The account to serve, or −1. */
   next(nowUs: number): number {
-    while (this.#size > 0) {
-      const account = this.#heap[0];
+    while (this.#heap.count > 0) {
+      const account = this.#heap.rowAt(0);
       if (this.leases[account] === 0 || nowUs - this.#updatedUs[account] <= staleUs) return account;
       this.#charge(account, this.#level(this.#priority[account], nowUs), nowUs);
       this.#rescore(account);
@@ -152,14 +158,10 @@ export class FairShares {
     this.#weight[account] = rules.weight;
     this.leases[account] = leases;
     this.#loads[account] += loads;
-    if (!isServable) this.#remove(account);
-    else {
-      if (this.#place[account] === 0) {
-        this.#usedUs[account] = Math.max(this.#usedUs[account], level.clockUs);
-        this.#put(this.#size++, account);
-      }
-      this.#rescore(account);
-    }
+    assert(this.#loads[account] >= 0, 'only a load that has begun ends');
+    if (isServable && !this.isServable(account)) this.#usedUs[account] = Math.max(this.#usedUs[account], level.clockUs);
+    if (isServable) this.#rescore(account);
+    else this.#heap.clear(account);
     this.#count(account, level, 1);
   }
 
@@ -178,7 +180,7 @@ export class FairShares {
 
   #count(account: number, level: Level, sign: 1 | -1): void {
     level.leases += sign * this.leases[account];
-    if (this.#place[account] !== 0 || this.leases[account] > 0) level.weight += sign * this.#weight[account];
+    if (this.heapPlace[account] !== 0 || this.leases[account] > 0) level.weight += sign * this.#weight[account];
   }
 
   #charge(account: number, level: Level, nowUs: number): void {
@@ -192,42 +194,13 @@ export class FairShares {
     const guessUs = (this.leases[account] + this.#loads[account]) * leaseGuessUs;
     this.#score[account] =
       this.#usedUs[account] + guessUs / this.#weight[account] + this.#isSwept[account] * sweepLeadUs;
-    this.#sift(this.#place[account] - 1, account);
+    this.#heap.set(account, -this.#priority[account]);
   }
 
-  #remove(account: number): void {
-    const place = this.#place[account] - 1;
-    if (place < 0) return;
-    this.#place[account] = 0;
-    if (place < --this.#size) this.#sift(place, this.#heap[this.#size]);
-  }
-
+  /** The order within a priority. */
   #isBefore(a: number, b: number): boolean {
-    if (this.#priority[a] !== this.#priority[b]) return this.#priority[a] > this.#priority[b];
     if (this.#score[a] !== this.#score[b]) return this.#score[a] < this.#score[b];
     // Accounts that were never served come in the order of their rows, which is near to that of packs.
     return this.#turn[a] === this.#turn[b] ? a < b : this.#turn[a] < this.#turn[b];
-  }
-
-  #put(place: number, account: number): void {
-    this.#heap[place] = account;
-    this.#place[account] = place + 1;
-  }
-
-  /** Puts an account at `start`, or as far above or below it as the order demands. */
-  #sift(start: number, account: number): void {
-    const heap = this.#heap;
-    let place = start;
-    while (place > 0 && this.#isBefore(account, heap[(place - 1) >> 1])) {
-      this.#put(place, heap[(place - 1) >> 1]);
-      place = (place - 1) >> 1;
-    }
-    for (let child = 2 * place + 1; child < this.#size; child = 2 * place + 1) {
-      if (child + 1 < this.#size && this.#isBefore(heap[child + 1], heap[child])) child++;
-      if (!this.#isBefore(heap[child], account)) break;
-      this.#put(place, heap[child]);
-      place = child;
-    }
-    this.#put(place, account);
   }
 }

@@ -1,4 +1,5 @@
 /** The ready cursors of each account, oldest first, as circular lists through columns that all groups of a shard share. */
+import { assert } from '../assert.ts';
 import { grownInt32, grownUint32 } from '../state/columns.ts';
 
 const placesCounted = 2000;
@@ -8,6 +9,11 @@ export class ReadyLinks {
   previous = new Int32Array(0);
   /** Second in which the cursor became ready, or was leased. */
   second = new Uint32Array(0);
+
+  setSecond(row: number, second: number): void {
+    this.reach(row);
+    this.second[row] = second;
+  }
 
   reach(row: number): void {
     if (row < this.next.length) return;
@@ -53,6 +59,7 @@ export class ReadyLists {
 
   remove(account: number, row: number): void {
     const { next, previous } = this.#links;
+    assert(this.counts[account] > 0 && next[previous[row]] === row, 'only a cursor in the list leaves it');
     next[previous[row]] = next[row];
     previous[next[row]] = previous[row];
     if (this.heads[account] === row) this.heads[account] = next[row];

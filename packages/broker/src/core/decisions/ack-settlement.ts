@@ -1,503 +1,345 @@
 /**
- * Settles one target of an acknowledgement: works out the new position of the cursor, the fate of the lease and the
- * retry budget, and the records that are given up.
+ * Settles one target of an ack. These are the arrows that leave `leased` in the diagram of docs/internals/delivery.md:
+ *
+ *   every message completed   the cursor moves, and the lease ends with its last message
+ *   a nack                    the lease ends, and the first nacked message is returned, retried or dead-lettered
+ *
+ * `settle` works out the change, and `emit` writes it. The objects are reused from call to call.
  */
 
-import { returnRate } from '../readiness/group-limits.ts';
-import { returnPartitionRate } from '../readiness/partition-rate.ts';
+import { assert } from '../assert.ts';
+import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import { type Queue, type Subscription, usPerMs } from '../state/queue.ts';
-import { unresolved } from './ack-resolve.ts';
-import type { ItemNumbers } from './ack-targets.ts';
-import { type AckItems, ackStatus } from './commands.ts';
+import { type Subscription, usPerMs } from '../state/queue.ts';
+import type { AckStatuses, MessageStatus } from './ack-statuses.ts';
+import { ackStatus } from './commands.ts';
 import type { DecisionContext, RecordFacts } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
-import { type AckOutcome, ackError } from './outcomes.ts';
 import { isLive } from './retention.ts';
-import { forgetHead, nackWaitUs, retriesMax } from './retry-policy.ts';
+import { forgetHead, nackWaitUs, retriesMax, uncountDelivery } from './retry-policy.ts';
 import { writeCursor } from './revisit.ts';
 
-/** Error text of a dead letter when no client gave one. */
+/** Error texts of dead letters for which no client gave one. */
 const noText = 'Retries exhausted';
-/** Error text when the group gave the record back once too often and no client gave a text. */
 const noTextGivenBack = 'given back by an ack';
 
-/** Rank of a status. Of several results for one offset the highest counts: dlq, failed, retry, unhandled, completed. */
-function strength(status: number): number {
-  switch (status) {
-    case ackStatus.dlq:
-      return 4;
-    case ackStatus.failed:
-      return 3;
-    case ackStatus.retry:
-      return 2;
-    case ackStatus.unhandled:
-      return 1;
-    default:
-      return 0;
-  }
+export interface PlannedLetter {
+  readonly message: MessageStatus;
+  readonly error: string;
+  readonly retryCount: number;
+  /** It is filed because of `maxDeliveries`, which also ends a `retry`. */
+  readonly wasLastDelivery?: true;
+  /** Of a link. Read while planning, because writing may push its block out of memory. */
+  origin?: RecordFacts['origin'];
 }
 
-interface Named {
-  /** The first item that names the offset; its id is the record's id. */
-  readonly item: number;
-  status: number;
-  /** Error text of the item that decides the status, else the first text of another item. */
-  error: string | null;
-}
-
-/**
- * One target that may change its cursor: `settle` works out the change, `emit` writes it. The objects are reused from
- * call to call.
- */
 export class Settlement {
   /** The cursor. The caller fills it in before `settle`, which changes it. */
-  readonly record = new CursorRecord();
+  readonly cursor = new CursorRecord();
+  /** Dead letters to file, by offset, ascending. */
+  readonly letters = new Map<number, PlannedLetter>();
   #context!: DecisionContext;
-  #items!: AckItems;
-  #queue!: Queue;
   #subscription!: Subscription;
-  /** The item numbers of this target are order[begin … begin + count), in input order. */
-  #order!: Int32Array;
-  #begin = 0;
-  #count = 0;
-  #outcome!: AckOutcome;
-  /** Results by offset, within the span; null when all items completed. */
-  #named: Map<number, Named> | null = null;
-  /** Highest completed offset; −1 = none. */
-  #highest = -1;
-  /** Read while planning, because writing may push their blocks out of memory. */
-  #letterFacts: readonly (RecordFacts | null | undefined)[] = [];
-  /** Dead letters to file, ascending by offset. */
-  #filed: { offset: number; named: Named; error: string; retryCount: number }[] | null = null;
-  #changes = false;
-  #retriesBefore = 0;
-  /** Failures that a message may have before it is given up. */
-  #retriesMax = 0;
-  /** Offset of a record that had its last allowed delivery and was not settled; −1 = none. */
-  #lastDelivered = -1;
-  /** The longest delay that an item asks for; −1 = none does. */
-  #delayMs = -1;
-  /** True: a record failed and comes again. */
+  /** The lease that the ack found; 0 = none. */
+  #leaseStamp = 0;
+  /** The nack that ended the lease, unless it only returned a message that no handler saw. */
+  #nack: MessageStatus | null = null;
+  /** A message failed and comes again. */
   #isCharged = false;
-  /** The failure that ended the lease; null = none did. */
-  #failure: { readonly leaseStamp: number; readonly error: string | null } | null = null;
-  /** Stamp of a lease that is returned whole before a handler began; 0 = none. */
-  #unbegun = 0;
+  /** The lease is returned whole, before a handler began. */
+  #isUnused = false;
 
-  /** Works out the change; false when there is none to emit. `end`: last offset that the items may name. */
-  settle(
-    context: DecisionContext,
-    items: AckItems,
-    { order, begin, count }: ItemNumbers,
-    queue: Queue,
-    subscription: Subscription,
-    end: number,
-    offsets: Float64Array,
-    outcome: AckOutcome,
-  ): boolean {
-    this.#context = context;
-    this.#items = items;
-    this.#queue = queue;
-    this.#subscription = subscription;
-    this.#order = order;
-    this.#begin = begin;
-    this.#count = count;
-    this.#outcome = outcome;
-    this.#highest = -1;
-    this.#filed = null;
-    this.#changes = false;
-    this.#lastDelivered = -1;
-    this.#failure = null;
-    this.#unbegun = 0;
-    this.#isCharged = false;
-    this.#delayMs = -1;
-    this.#retriesBefore = this.record.retryCount;
-    this.#retriesMax = retriesMax(queue, this.record.backoff);
-    const before = this.record.committed;
-    const signal = this.#read(offsets, before, end);
-    this.#named = signal === Number.POSITIVE_INFINITY ? null : this.#name(offsets, before, end);
-    this.#move(signal);
-    this.#answer(offsets, before);
-    if (outcome.completed !== undefined) this.#noteCompleted(offsets, before, outcome.completed);
-    return this.#changes;
+  /** Works out the change; false when there is none to emit. */
+  settle(context: DecisionContext, subscription: Subscription, statuses: AckStatuses): boolean {
+    const { cursor } = this;
+    const before = cursor.committed;
+    this.#begin(context, subscription);
+    if (cursor.leaseStamp === 0) this.#commitWithoutLease(statuses);
+    else if (statuses.hasNack) this.#endWithNack(statuses);
+    else this.#complete(statuses);
+    assert(cursor.consumed === cursor.committed - before, 'every message that an ack passes is counted once');
+    assert(
+      this.#leaseStamp === 0 || cursor.committed <= Math.max(before, cursor.leaseEnd),
+      'an ack stays within its lease',
+    );
+    return cursor.committed > before || cursor.leaseStamp !== this.#leaseStamp;
   }
 
   /** Instead of `settle`: releases a lease that holds no messages. */
-  releaseEmpty(context: DecisionContext): void {
-    this.#context = context;
-    this.#filed = null;
-    this.#failure = null;
-    this.#unbegun = 0;
+  releaseEmpty(context: DecisionContext, subscription: Subscription): void {
+    this.#begin(context, subscription);
     this.#release();
   }
 
-  /** Number of dead letters that `emit` will file. */
-  get letterCount(): number {
-    return this.#filed?.length ?? 0;
+  #begin(context: DecisionContext, subscription: Subscription): void {
+    assert(this.cursor.subscription === subscription.number, 'an ack changes only cursors of its group');
+    this.#context = context;
+    this.#subscription = subscription;
+    this.#leaseStamp = this.cursor.leaseStamp;
+    this.#nack = null;
+    this.#isCharged = false;
+    this.#isUnused = false;
+    if (this.letters.size > 0) this.letters.clear();
   }
 
-  /**
-   * Sorts the items: at or below the cursor, unresolved, or within the span. Returns the lowest offset that did not
-   * complete.
-   */
-  #read(offsets: Float64Array, committed: number, end: number): number {
-    let signal = Number.POSITIVE_INFINITY;
-    for (let i = 0; i < this.#count; i++) {
-      const item = this.#order[this.#begin + i];
-      const offset = offsets[i];
-      const status = this.#items.statuses[item];
-      if (offset === unresolved || offset > end) this.#outcome.errors[item] = ackError.stale;
-      else if (offset <= committed) {
-        if (status === ackStatus.completed) this.#outcome.noop[item] = 1;
-        else this.#outcome.errors[item] = ackError.stale;
-      } else if (status !== ackStatus.completed) signal = Math.min(signal, offset);
-      else if (offset > this.#highest) this.#highest = offset;
-    }
-    return signal;
+  // The three kinds of ack
+
+  /** There is no delivery to end early, so only the completed messages before the first nack count. */
+  #commitWithoutLease(statuses: AckStatuses): void {
+    const { cursor } = this;
+    this.#commit(statuses.lastCompletedBelow(statuses.firstNack));
+    // A message that was acked late does not wait for a retry any more.
+    if (cursor.backoff && cursor.attemptOffset <= cursor.committed) forgetHead(cursor);
   }
 
-  /** Groups the results by offset. */
-  #name(offsets: Float64Array, committed: number, end: number): Map<number, Named> {
-    const byOffset = new Map<number, Named>();
-    for (let i = 0; i < this.#count; i++) {
-      const item = this.#order[this.#begin + i];
-      const offset = offsets[i];
-      if (offset <= committed || offset > end) continue;
-      const status = this.#items.statuses[item];
-      const error = this.#items.errors[item] ?? null;
-      this.#delayMs = Math.max(this.#delayMs, this.#items.delaysMs?.[item] ?? -1);
-      const named = byOffset.get(offset);
-      if (named === undefined) byOffset.set(offset, { item, status, error });
-      else {
-        const decides = strength(status) > strength(named.status);
-        if (decides) named.status = status;
-        named.error = decides ? (error ?? named.error) : (named.error ?? error);
-      }
+  /** leased → leased, or with the last message → ready or idle */
+  #complete(statuses: AckStatuses): void {
+    const { cursor } = this;
+    const last = statuses.lastCompletedBelow(Number.POSITIVE_INFINITY);
+    if (last <= cursor.committed) return;
+    if (last >= cursor.leaseEnd || cursor.conflated || statuses.endsLease) {
+      this.#release();
+      this.#commit(cursor.leaseEnd);
+      cursor.retryCount = 0;
+      cursor.batchDone = true;
+      this.#forgetAttempts();
+    } else {
+      this.#remember();
+      this.#commit(last);
+      if (cursor.backoff) this.#countFor(last + 1);
+      else cursor.attemptOffset = last + 1;
     }
-    return byOffset;
   }
 
-  /** The highest completed offset below `bound`, or the cursor's position. */
-  #completedBelow(bound: number): number {
-    // All items completed: nothing was grouped by offset, and no bound applies.
-    if (this.#named === null) return Math.max(this.#highest, this.record.committed);
-    let highest = this.record.committed;
-    for (const [offset, named] of this.#named) {
-      if (named.status === ackStatus.completed && offset < bound && offset > highest) highest = offset;
+  /** leased → held, ready or idle */
+  #endWithNack(statuses: AckStatuses): void {
+    const { cursor } = this;
+    const offset = statuses.firstNack;
+    const nack = statuses.byOffset.get(offset);
+    assert(nack !== undefined && offset > cursor.committed, 'a nack names a message that is not acked');
+    const completed = statuses.lastCompletedBelow(offset);
+    const isUnhandled = nack.status === ackStatus.unhandled;
+    this.#isUnused = isUnhandled && cursor.memoStamp !== cursor.leaseStamp && completed <= cursor.committed;
+    this.#release();
+    this.#commit(completed);
+    if (cursor.backoff) {
+      this.#countFor(this.#next(offset));
+      this.#isolate(statuses);
     }
-    return highest;
+    if (!isUnhandled) this.#fail(statuses, offset, nack);
+    this.#uncountUnhandled(statuses, this.#next(offset));
+    if (statuses.delayMs >= 0 && !this.#isCancelled(offset)) this.#defer(statuses.delayMs);
   }
 
-  #move(signal: number): void {
-    const record = this.record;
-    if (signal === Number.POSITIVE_INFINITY && this.#highest <= record.committed) return;
-    const held = record.leaseStamp !== 0;
-    // Without a lease there is no delivery to end early: only the completed prefix counts.
-    if (!held) {
-      this.#commit(this.#completedBelow(signal));
-      // A message that was settled late does not wait for a retry any more.
-      if (record.backoff && record.attemptOffset <= record.committed) forgetHead(record);
-      return;
+  // What becomes of a nacked message
+
+  #fail(statuses: AckStatuses, offset: number, nack: MessageStatus): void {
+    const { cursor } = this;
+    const { queue } = this.#subscription;
+    const failures = !cursor.backoff || cursor.attemptOffset === offset ? cursor.retryCount : 0;
+    const hasRetry = nack.status === ackStatus.failed && failures < retriesMax(queue, cursor.backoff);
+    this.#nack = nack;
+    if ((!hasRetry && nack.status !== ackStatus.retry) || this.#isCancelled(offset)) {
+      this.#deadLetter(statuses, offset, { message: nack, error: nack.error ?? noText, retryCount: failures });
+    } else if (this.#wasLastDelivery(offset)) {
+      // The message is given up now, and not by the next pop, because only now its error text is known.
+      const bound = `delivered ${cursor.attemptCount} times, maxDeliveries ${queue.deliveriesMax}`;
+      const error = `${nack.error ?? noTextGivenBack} (${bound})`;
+      this.#deadLetter(statuses, offset, { message: nack, error, retryCount: failures, wasLastDelivery: true });
+    } else if (hasRetry) this.#charge(offset);
+  }
+
+  /** Charges a failure. Under `backoff` the partition waits even when a message before the failed one comes first. */
+  #charge(offset: number): void {
+    const { cursor } = this;
+    const { state, nowUs } = this.#context;
+    this.#isCharged = true;
+    if (!cursor.backoff || cursor.attemptOffset === offset) cursor.retryCount++;
+    const failures = cursor.attemptOffset === offset ? cursor.retryCount : 1;
+    const waitUs = nackWaitUs(this.#subscription.queue, cursor.backoff, failures, state.isQueenMode);
+    if (waitUs > 0) cursor.heldUntilUs = nowUs + waitUs;
+  }
+
+  /** True when the message had all deliveries that the queue allows, and is the group's next one. */
+  #wasLastDelivery(offset: number): boolean {
+    const { deliveriesMax } = this.#subscription.queue;
+    const { attemptCount, attemptOffset } = this.cursor;
+    return (
+      deliveriesMax > 0 && attemptCount >= deliveriesMax && attemptOffset === offset && this.#next(offset) === offset
+    );
+  }
+
+  /** Gives up a message, then goes on through the lease up to the first message that must be delivered again. */
+  #deadLetter(statuses: AckStatuses, offset: number, letter: PlannedLetter): void {
+    const { cursor } = this;
+    this.#file(offset, letter);
+    const next = cursor.conflated ? cursor.leaseEnd + 1 : this.#passAfter(statuses, offset, letter);
+    this.#commit(next - 1);
+    cursor.retryCount = 0;
+    if (cursor.attemptOffset <= cursor.committed) this.#forgetAttempts();
+    const status = statuses.byOffset.get(next)?.status;
+    if (status !== undefined && cursor.backoff) this.#countFor(next);
+    if (status !== ackStatus.failed) return;
+    if (cursor.backoff) this.#charge(next);
+    else cursor.retryCount = letter.retryCount;
+  }
+
+  /** Files the messages after `first` that have no retry left either. Returns the offset of the first that comes again. */
+  #passAfter(statuses: AckStatuses, first: number, letter: PlannedLetter): number {
+    const { queue } = this.#subscription;
+    const { backoff, leaseEnd } = this.cursor;
+    // Under `backoff` these messages have failed once, now. Otherwise failures belong to the cursor.
+    const retryCount = backoff ? 0 : letter.retryCount;
+    const isExhausted = retryCount >= retriesMax(queue, backoff) || (backoff && queue.deliveriesMax === 1);
+    const lastCompleted = statuses.lastCompletedBelow(Number.POSITIVE_INFINITY);
+    for (let offset = first + 1; offset <= leaseEnd; offset++) {
+      const message = statuses.byOffset.get(offset);
+      const isCompleted = message === undefined ? offset <= lastCompleted : message.status === ackStatus.completed;
+      if (message?.status === ackStatus.dlq || (message?.status === ackStatus.failed && isExhausted)) {
+        this.#file(offset, { message, error: message.error ?? letter.message.error ?? noText, retryCount });
+      } else if (!isCompleted && !this.#isCancelled(offset)) return offset;
     }
-    if (signal === Number.POSITIVE_INFINITY) {
-      const endsLease = record.conflated || this.#items.endsLease === true;
-      const completed = endsLease ? record.leaseEnd : this.#completedBelow(signal);
-      if (completed >= record.leaseEnd) {
-        this.#release();
-        this.#commit(record.leaseEnd);
-        record.retryCount = 0;
-        record.batchDone = true;
-        this.#forgetAttempts();
-      } else if (completed > record.committed) {
-        this.#remember();
-        this.#commit(completed);
-        if (record.backoff) this.#countFor(completed + 1);
-        else record.attemptOffset = completed + 1;
-      }
-      return;
-    }
-    this.#breakOff(signal);
-    this.#uncount(record.conflated ? signal : record.committed + 1);
-    if (this.#delayMs >= 0 && !this.#isCancelled(signal)) this.#defer();
+    return leaseEnd + 1;
+  }
+
+  /** Plans a dead letter, unless the queue wants none for exhausted retries, or the message is gone. */
+  #file(offset: number, letter: PlannedLetter): void {
+    const { state } = this.#context;
+    const { options } = this.#subscription.queue;
+    const { pid, subscription, revisits } = this.cursor;
+    const isWanted = letter.message.status === ackStatus.dlq || options.deadLetterQueue || options.dlqAfterMaxRetries;
+    // A redriven message outlives retention.
+    const isRedriven = revisits && state.revisits.isLetter(state.revisits.next(subscription, pid));
+    const isKept = isRedriven || offset >= state.partitions.logStart[state.slotOf(pid)];
+    if (isWanted && isKept && !this.#isCancelled(offset)) this.letters.set(offset, letter);
   }
 
   /** Holds the partition for as long as the ack asks, in place of the retry delay. */
-  #defer(): void {
-    const record = this.record;
-    record.heldUntilUs = this.#delayMs === 0 ? 0 : this.#context.nowUs + this.#delayMs * usPerMs;
+  #defer(delayMs: number): void {
+    const { cursor } = this;
+    cursor.heldUntilUs = delayMs === 0 ? 0 : this.#context.nowUs + delayMs * usPerMs;
     // Under `backoff` a hold ends with its message. If that is settled already, the hold belongs to the cursor.
-    if (record.attemptOffset <= record.committed) record.backoff = false;
+    if (cursor.attemptOffset <= cursor.committed) cursor.backoff = false;
   }
 
-  #isCancelled(offset: number): boolean {
-    return this.#context.state.due.isCancelledAt(this.record.pid, offset);
+  // Attempts
+
+  /** The message that the group gets next, after a nack of the one at `nacked`. */
+  #next(nacked: number): number {
+    return this.cursor.conflated ? nacked : this.cursor.committed + 1;
   }
 
-  /** Ends the lease because of a record that did not complete. */
-  #breakOff(signal: number): void {
-    const record = this.record;
-    const head = this.#named?.get(signal) as Named;
-    if (head.status !== ackStatus.unhandled) this.#failure = { leaseStamp: record.leaseStamp, error: head.error };
-    else if (record.memoStamp !== record.leaseStamp && this.#completedBelow(signal) === record.committed) {
-      this.#unbegun = record.leaseStamp;
-    }
-    this.#release();
-    this.#commit(this.#completedBelow(signal));
-    if (record.backoff) {
-      this.#countFor(record.conflated ? signal : record.committed + 1);
-      this.#retriesBefore = record.attemptOffset === signal ? record.retryCount : 0;
-      this.#separate();
-    }
-    if (head.status === ackStatus.unhandled) return;
-    const comesAgain =
-      head.status === ackStatus.retry || (head.status === ackStatus.failed && this.#retriesBefore < this.#retriesMax);
-    if (!comesAgain || this.#isCancelled(signal)) {
-      this.#settleAbove(signal, head, head.error ?? noText);
-    } else if (this.#wasLastDelivery(signal)) {
-      // The record is given up now, and not by the next pop, because only now its error text is known.
-      const { attemptCount } = record;
-      const bound = `delivered ${attemptCount} times, maxDeliveries ${this.#queue.deliveriesMax}`;
-      this.#lastDelivered = signal;
-      this.#settleAbove(signal, head, `${head.error ?? noTextGivenBack} (${bound})`);
-    } else if (head.status === ackStatus.failed) this.#charge(signal);
-  }
-
-  /**
-   * Under `backoff`: makes this message the one whose deliveries and failures are counted. The ending lease was its
-   * first delivery.
-   */
+  /** Under `backoff`: makes this the message whose attempts are counted. The ending lease was its first delivery. */
   #countFor(offset: number): void {
-    const record = this.record;
-    if (record.attemptOffset === offset) return;
-    forgetHead(record);
-    record.attemptOffset = offset;
-    record.attemptCount = 1;
+    const { cursor } = this;
+    if (cursor.attemptOffset === offset) return;
+    forgetHead(cursor);
+    cursor.attemptOffset = offset;
+    cursor.attemptCount = 1;
   }
 
-  /** Takes back the delivery that the next record was charged for, if the client never began it; as in `handBack`. */
-  #uncount(next: number): void {
-    const record = this.record;
-    if (this.#named?.get(next)?.status !== ackStatus.unhandled) return;
-    if (!record.conflated && record.attemptOffset !== next) return;
-    record.attemptCount = Math.max(0, record.attemptCount - 1);
-    if (record.attemptCount === 0) record.attemptOffset = -1;
+  #uncountUnhandled(statuses: AckStatuses, next: number): void {
+    const isCounted = this.cursor.conflated || this.cursor.attemptOffset === next;
+    if (isCounted && statuses.byOffset.get(next)?.status === ackStatus.unhandled) uncountDelivery(this.cursor);
+  }
+
+  #forgetAttempts(): void {
+    this.cursor.attemptOffset = -1;
+    this.cursor.attemptCount = 0;
+    this.cursor.lostCount = 0;
   }
 
   /**
    * Under `backoff`: messages that were named together with a failure were begun, and are delivered one by one next
    * time. So are retried messages if the rest of the lease was not begun: a delivery has one attempt number.
    */
-  #separate(): void {
-    const record = this.record;
-    if (record.conflated || this.#named === null) return;
-    let last = -1;
+  #isolate(statuses: AckStatuses): void {
+    const { cursor } = this;
+    if (cursor.conflated) return;
+    let lastBegun = -1;
     let hasFailed = false;
-    for (const [offset, { status }] of this.#named) {
-      if (offset > last && status !== ackStatus.unhandled) last = offset;
+    for (const [offset, { status }] of statuses.byOffset) {
+      if (status !== ackStatus.unhandled) lastBegun = Math.max(lastBegun, offset);
       if (status === ackStatus.failed) hasFailed = true;
     }
-    const isSplit = last > record.committed && last < record.leaseEnd;
-    if ((hasFailed || isSplit) && last > record.aloneThrough) record.aloneThrough = last;
+    const isSplit = lastBegun > cursor.committed && lastBegun < cursor.leaseEnd;
+    if (hasFailed || isSplit) cursor.aloneThrough = Math.max(cursor.aloneThrough, lastBegun);
   }
 
-  /**
-   * Charges a failure. Under `backoff` the partition waits even when a message before the failed one is delivered
-   * first.
-   */
-  #charge(offset: number): void {
-    const record = this.record;
-    this.#isCharged = true;
-    const { backoff } = record;
-    if (!backoff || record.attemptOffset === offset) record.retryCount++;
-    const failures = record.attemptOffset === offset ? record.retryCount : 1;
-    const waitUs = nackWaitUs(this.#queue, backoff, failures, this.#context.state.isQueenMode);
-    if (waitUs > 0) record.heldUntilUs = this.#context.nowUs + waitUs;
-  }
+  // The position and the lease
 
-  /** True when the record had all deliveries that the queue allows, and is the group's next one. */
-  #wasLastDelivery(offset: number): boolean {
-    const { deliveriesMax } = this.#queue;
-    const { record } = this;
-    const isNext = record.conflated || record.committed + 1 === offset;
-    return deliveriesMax > 0 && record.attemptCount >= deliveriesMax && record.attemptOffset === offset && isNext;
-  }
-
-  /** Files the failed record, then goes on through the delivery up to the first record that must be delivered again. */
-  #settleAbove(signal: number, head: Named, headText: string): void {
-    const record = this.record;
-    const headError = head.error ?? noText;
-    const { backoff } = record;
-    // Under `backoff` the records behind the failed one have failed once, now.
-    const isExhausted = backoff
-      ? this.#retriesMax === 0 || this.#queue.deliveriesMax === 1
-      : this.#retriesBefore >= this.#retriesMax;
-    const end = record.conflated ? signal : record.leaseEnd;
-    const lastCompleted = this.#completedBelow(Number.POSITIVE_INFINITY);
-    record.retryCount = 0;
-    this.#give(signal, head, headText, this.#retriesBefore);
-    let settled = signal;
-    let next: Named | undefined;
-    for (let offset = signal + 1; offset <= end; offset++) {
-      const named = this.#named?.get(offset);
-      if (named === undefined) {
-        // A cancelled record lies within the lease, but was never delivered.
-        if (offset > lastCompleted && !this.#isCancelled(offset)) break;
-      } else if (named.status === ackStatus.dlq || (named.status === ackStatus.failed && isExhausted)) {
-        this.#give(offset, named, named.error ?? headError, backoff ? 0 : this.#retriesBefore);
-      } else if (named.status !== ackStatus.completed && !this.#isCancelled(offset)) {
-        next = named;
-        break;
-      }
-      settled = offset;
-    }
-    this.#commit(record.conflated ? record.leaseEnd : settled);
-    if (record.attemptOffset <= record.committed) this.#forgetAttempts();
-    if (next === undefined) return;
-    if (backoff) this.#countFor(settled + 1);
-    if (next.status === ackStatus.failed) {
-      if (backoff) this.#charge(settled + 1);
-      else record.retryCount = this.#retriesBefore;
-    }
-  }
-
-  /**
-   * Start of the partition. Records before it were removed by the rules of the queue, and cannot be kept as dead
-   * letters.
-   */
-  #logStart(): number {
-    const { partitions } = this.#context.state;
-    return partitions.logStart[partitions.findPid(this.record.pid)];
-  }
-
-  /** True when the record is a dead letter that came back: it exists even before the start of its partition. */
-  #isLetter(): boolean {
-    const { revisits } = this.#context.state;
-    const { record } = this;
-    return record.revisits && revisits.isLetter(revisits.next(record.subscription, record.pid));
-  }
-
-  /** Gives up a record: files a dead letter, unless the queue wants none for exhausted retries. */
-  #give(offset: number, named: Named, error: string, retryCount: number): void {
-    const { options } = this.#queue;
-    const isKept = named.status === ackStatus.dlq || options.deadLetterQueue || options.dlqAfterMaxRetries;
-    if (!isKept || this.#isCancelled(offset) || (offset < this.#logStart() && !this.#isLetter())) return;
-    this.#filed ??= [];
-    this.#filed.push({ offset, named, error, retryCount });
-  }
-
-  #forgetAttempts(): void {
-    this.record.attemptOffset = -1;
-    this.record.attemptCount = 0;
-    this.record.lostCount = 0;
+  #isCancelled(offset: number): boolean {
+    return this.#context.state.due.isCancelledAt(this.cursor.pid, offset);
   }
 
   #commit(offset: number): void {
-    const record = this.record;
-    if (offset <= record.committed) return;
-    record.consumed += offset - record.committed;
-    record.committed = offset;
-    if (record.aloneThrough <= offset) record.aloneThrough = -1;
-    this.#changes = true;
+    const { cursor } = this;
+    if (offset <= cursor.committed) return;
+    cursor.consumed += offset - cursor.committed;
+    cursor.committed = offset;
+    if (cursor.aloneThrough <= offset) cursor.aloneThrough = -1;
   }
 
   #release(): void {
-    const record = this.record;
+    assert(this.cursor.leaseStamp !== 0, 'only a lease that exists is released');
     this.#remember();
-    record.leaseStamp = 0;
-    this.#changes = true;
+    this.cursor.leaseStamp = 0;
   }
 
   /** Remembers the whole range of the lease, from its first ack on, to answer a repeated ack. */
   #remember(): void {
-    const record = this.record;
-    if (record.memoStamp !== record.leaseStamp) {
-      record.memoStamp = record.leaseStamp;
-      record.memoFrom = record.committed + 1;
+    const { cursor } = this;
+    if (cursor.memoStamp !== cursor.leaseStamp) {
+      cursor.memoStamp = cursor.leaseStamp;
+      cursor.memoFrom = cursor.committed + 1;
     }
-    record.memoCount = Math.min(record.leaseEnd - record.memoFrom + 1, 0xffff_ffff);
+    cursor.memoCount = Math.min(cursor.leaseEnd - cursor.memoFrom + 1, 0xffff_ffff);
   }
 
-  #answer(offsets: Float64Array, before: number): void {
-    const released = this.record.leaseStamp === 0 ? 1 : 0;
-    const filed = this.#filed === null ? null : new Set(this.#filed.map((row) => row.offset));
-    for (let i = 0; i < this.#count; i++) {
-      const item = this.#order[this.#begin + i];
-      this.#outcome.leaseReleased[item] = released;
-      if (filed === null || this.#outcome.errors[item] !== ackError.none || offsets[i] <= before) continue;
-      const status = this.#items.statuses[item];
-      const gaveUp =
-        status === ackStatus.failed ||
-        status === ackStatus.dlq ||
-        (status === ackStatus.retry && offsets[i] === this.#lastDelivered);
-      if (gaveUp && filed.has(offsets[i])) this.#outcome.deadLettered[item] = 1;
-    }
-  }
+  // Writing
 
-  /** A completed item behind a failed one does not count: its message comes again. */
-  #noteCompleted(offsets: Float64Array, before: number, completed: Float64Array): void {
-    for (let i = 0; i < this.#count; i++) {
-      const offset = offsets[i];
-      const status = this.#named?.get(offset)?.status ?? ackStatus.completed;
-      if (offset > before && offset <= this.record.committed && status === ackStatus.completed) {
-        completed[this.#order[this.#begin + i]] = offset;
-      }
-    }
-  }
-
-  /** False when the origins of links that become dead letters have to be loaded first. */
-  knowsOrigins(): boolean {
-    this.#letterFacts = this.#filed?.map(({ offset }) => this.#factsOf(offset)) ?? [];
-    return !this.#letterFacts.includes(undefined);
-  }
-
-  #factsOf(offset: number): RecordFacts | null | undefined {
+  /** Looks up the origins of links that become dead letters. False when some have to be loaded first. */
+  findOrigins(): boolean {
     const { ids, state } = this.#context;
-    const { pid } = this.record;
-    return isLive(state, pid, offset, 1) ? ids.record(state.slotOf(pid), pid, offset) : null;
+    const { pid } = this.cursor;
+    let isComplete = true;
+    for (const [offset, letter] of this.letters) {
+      const facts = isLive(state, pid, offset, 1) ? ids.record(state.slotOf(pid), pid, offset) : null;
+      if (facts === undefined) isComplete = false;
+      letter.origin = facts?.origin;
+    }
+    return isComplete;
   }
 
   /** Writes the change. `filed`: number of dead letters that the command has filed before; returns the new number. */
   emit(filed: number): number {
-    const { journal, nowUs, state } = this.#context;
-    const record = this.record;
-    const rows = this.#filed ?? [];
-    const partition = rows.length === 0 ? '' : state.partitions.nameText(state.partitions.findPid(record.pid));
-    rows.forEach((row, index) => {
-      fileDeadLetter(
-        state,
-        journal,
-        {
-          stampUs: nowUs,
-          index: filed + index,
-          queueNumber: this.#queue.base.number,
-          pid: record.pid,
-          group: this.#subscription.group,
-          offset: row.offset,
-          error: row.error,
-          retryCount: row.retryCount,
-          partition,
-          idHigh: this.#items.hashes[row.named.item * 2],
-          idLow: this.#items.hashes[row.named.item * 2 + 1],
-        },
-        this.#queue.origins.length > 0 ? this.#letterFacts[index]?.origin : undefined,
-      );
-    });
-    if (this.#unbegun > 0) {
-      returnRate(state, this.#subscription, record, this.#unbegun, nowUs);
-      returnPartitionRate(state, this.#subscription, record.pid, this.#unbegun);
-      this.#context.schedule.rateReturned(this.#subscription, record, this.#unbegun);
+    if (this.letters.size > 0) this.#emitLetters(filed);
+    if (this.#isUnused) refundRates(this.#context, this.#subscription, this.cursor, this.#leaseStamp);
+    writeCursor(this.#context, this.cursor);
+    if (this.#nack !== null) this.#noteNack(this.#nack);
+    return filed + this.letters.size;
+  }
+
+  #emitLetters(firstIndex: number): void {
+    const { journal, nowUs: stampUs, state } = this.#context;
+    const { queue, group } = this.#subscription;
+    const { pid } = this.cursor;
+    const partition = state.partitions.nameText(state.slotOf(pid));
+    let index = firstIndex;
+    for (const [offset, { message, error, retryCount, origin }] of this.letters) {
+      const place = { stampUs, index: index++, queueNumber: queue.base.number, pid, group, offset };
+      const { idHigh, idLow } = message;
+      fileDeadLetter(state, journal, { ...place, error, retryCount, partition, idHigh, idLow }, origin);
     }
-    writeCursor(this.#context, record);
-    if (this.#failure !== null) {
-      if (this.#isCharged) {
-        this.#queue.counters.failed++;
-        this.#subscription.counters.failed++;
-      } else this.#subscription.counters.retried++;
-      const { cursors, partitions } = state;
-      const row = cursors.find(partitions.firstCursor[partitions.findPid(record.pid)], record.subscription);
-      this.#context.schedule.notes.failed(row, this.#failure.leaseStamp, this.#failure.error);
-    }
-    return filed + rows.length;
+  }
+
+  #noteNack({ error }: MessageStatus): void {
+    const { schedule, state } = this.#context;
+    const { queue, counters } = this.#subscription;
+    if (this.#isCharged) {
+      queue.counters.failed++;
+      counters.failed++;
+    } else counters.retried++;
+    schedule.notes.failed(schedule.rowOf(this.#subscription, state.slotOf(this.cursor.pid)), this.#leaseStamp, error);
   }
 }

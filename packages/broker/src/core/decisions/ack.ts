@@ -7,16 +7,21 @@
  * because a look-up may have to wait for the disk; `emit` writes the records.
  */
 
+import { assert } from '../assert.ts';
 import type { CursorRecord } from '../record-kinds.ts';
 import { cursorBit } from '../state/cursor-table.ts';
+import type { Subscription } from '../state/queue.ts';
 import { resolve, type Span, unresolved } from './ack-resolve.ts';
 import { Settlement } from './ack-settlement.ts';
+import { AckStatuses } from './ack-statuses.ts';
 import { AckTargets, type ItemNumbers } from './ack-targets.ts';
-import type { AckItems } from './commands.ts';
+import { type AckItems, ackStatus } from './commands.ts';
 import { type DecisionContext, findPartition, type NeedsLoad, nameRefusal, needsLoad } from './decision.ts';
 import { type AckOutcome, ackError, type Refusal } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
 import { enterRevisit } from './revisit.ts';
+
+type Plan = 'planned' | 'nothing' | 'needs-load';
 
 /** Decides acknowledgements. Scratch memory is reused between calls. */
 export class AckDecider {
@@ -29,6 +34,13 @@ export class AckDecider {
   /** Outcome of the call: reused, valid until the next decision. */
   #outcome = newOutcome(64);
   #acceptsRepeats = true;
+  /** The call that is being planned, and its current target. */
+  #context!: DecisionContext;
+  #items!: AckItems;
+  #numbers!: ItemNumbers;
+  #offsets = new Float64Array(64);
+  readonly #span = { slot: 0, pid: 0, from: 0, to: 0, delivered: 'unknown' as Span['delivered'] };
+  readonly #statuses = new AckStatuses();
 
   /** Decides an ack that is the only operation of its command. */
   decide(
@@ -62,12 +74,14 @@ export class AckDecider {
     // Two targets of a call, one with and one without a lease id, may have the same cursor.
     const seen = overlay ?? (targets.sharePartitions ? new Overlay() : null);
     this.#firstLetter = seen === null ? 0 : seen.deadLetters;
+    this.#context = context;
+    this.#items = items;
     this.#planCount = 0;
     this.#acceptsRepeats = overlay === null || overlay.acceptsRepeats;
     let complete = true;
     for (let target = 0; target < targets.count; target++) {
       if (this.#planCount === this.#plans.length) this.#plans.push(new Settlement());
-      const result = this.#planTarget(context, group, items, target, seen);
+      const result = this.#planTarget(group, target, seen);
       if (result === 'needs-load') complete = false;
       else if (result === 'planned') this.#planCount++;
     }
@@ -96,71 +110,143 @@ export class AckDecider {
     return outcome;
   }
 
-  /** Plans one target; 'nothing' when it changes nothing. */
-  #planTarget(
-    context: DecisionContext,
-    group: string,
-    items: AckItems,
-    target: number,
-    overlay: Overlay | null,
-  ): 'planned' | 'nothing' | 'needs-load' {
-    const { partitions, cursors, revisits, due } = context.state;
-    const outcome = this.#outcome;
-    const targets = this.#targets;
-    const pid = targets.pids[target];
-    const leaseStamp = targets.leaseStamps[target];
-    const numbers = targets.itemsOf(target);
-    const slot = findPartition(context, pid);
-    if (slot < 0) return refuseAll(numbers, outcome, ackError.noPartition);
-    const queue = context.state.queueOfSlot(slot);
-    const subscription = queue.subscription(group);
-    const row = subscription === undefined ? -1 : cursors.find(partitions.firstCursor[slot], subscription.number);
-    if (subscription === undefined || row < 0 || (cursors.flags[row] & cursorBit.touched) === 0) {
-      return refuseAll(numbers, outcome, ackError.stale);
+  #planTarget(group: string, target: number, overlay: Overlay | null): Plan {
+    const { state, schedule, nowUs } = this.#context;
+    const pid = this.#targets.pids[target];
+    this.#numbers = this.#targets.itemsOf(target);
+    const slot = findPartition(this.#context, pid);
+    if (slot < 0) return this.#refuse(ackError.noPartition);
+    const subscription = state.queueOfSlot(slot).subscription(group);
+    const row = subscription === undefined ? -1 : schedule.rowOf(subscription, slot);
+    if (subscription === undefined || row < 0 || (state.cursors.flags[row] & cursorBit.touched) === 0) {
+      return this.#refuse(ackError.stale);
     }
-    const plan = this.#plans[this.#planCount];
-    const { record } = plan;
+    const settlement = this.#plans[this.#planCount];
     const earlier = overlay?.cursor(row);
-    if (earlier === undefined) cursors.read(row, pid, record);
-    else Object.assign(record, earlier.record);
-    const settledAgain = earlier === undefined ? -1 : earlier.settledAgain;
-    if (leaseStamp !== 0 && !(record.leaseStamp === leaseStamp && record.expiresAtUs >= context.nowUs)) {
-      // In a transaction a repeated ack is no success: the messages pushed with it would be pushed again.
-      const isRepeat = record.memoStamp === leaseStamp && (this.#acceptsRepeats || wasLive(context, row, leaseStamp));
-      if (!isRepeat) return refuseAll(numbers, outcome, ackError.lease);
-      if (items.isEmpty === true && record.memoCount === 0) return 'nothing';
-      return repeatAck(context, items, numbers, slot, record, settledAgain, outcome);
+    if (earlier === undefined) state.cursors.read(row, pid, settlement.cursor);
+    else Object.assign(settlement.cursor, earlier.record);
+    this.#span.slot = slot;
+    this.#span.pid = pid;
+    const plan = this.#fence(
+      settlement,
+      subscription,
+      row,
+      this.#targets.leaseStamps[target],
+      earlier?.settledAgain ?? -1,
+    );
+    if (plan === 'planned' && overlay !== null) {
+      overlay.writeCursor(state, row, settlement.cursor, nowUs);
+      overlay.deadLetters += settlement.letters.size;
     }
-    if (items.isEmpty === true && leaseStamp !== 0 && !record.revisits && record.leaseEnd === record.committed) {
-      plan.releaseEmpty(context);
-      outcome.leaseReleased[numbers.order[numbers.begin]] = 1;
-      overlay?.writeCursor(context.state, row, record, context.nowUs);
+    return plan;
+  }
+
+  #refuse(error: number): Plan {
+    const { order, begin, count } = this.#numbers;
+    for (let i = begin; i < begin + count; i++) this.#outcome.errors[order[i]] = error;
+    return 'nothing';
+  }
+
+  /** An ack that names a lease must hold it, or repeat the ack that released it. `settledAgain`: see `PlannedCursor`. */
+  #fence(
+    settlement: Settlement,
+    subscription: Subscription,
+    row: number,
+    leaseStamp: number,
+    settledAgain: number,
+  ): Plan {
+    const { cursor } = settlement;
+    const isEmpty = this.#items.isEmpty === true;
+    if (leaseStamp !== 0 && (cursor.leaseStamp !== leaseStamp || cursor.expiresAtUs < this.#context.nowUs)) {
+      // In a transaction a repeated ack is no success: the messages pushed with it would be pushed again.
+      const mayRepeat = this.#acceptsRepeats || wasLive(this.#context, row, leaseStamp);
+      if (cursor.memoStamp !== leaseStamp || !mayRepeat) return this.#refuse(ackError.lease);
+      return isEmpty && cursor.memoCount === 0 ? 'nothing' : this.#repeat(cursor, settledAgain);
+    }
+    if (isEmpty && leaseStamp !== 0 && !cursor.revisits && cursor.leaseEnd === cursor.committed) {
+      settlement.releaseEmpty(this.#context, subscription);
+      this.#outcome.leaseReleased[this.#numbers.order[this.#numbers.begin]] = 1;
       return 'planned';
     }
-    span.slot = slot;
-    span.pid = pid;
-    const again = record.revisits ? enterRevisit(context.state, record, settledAgain) : -1;
-    // Records removed during the lease are found only by their id. The record of a dead letter that came back still
-    // exists.
-    span.from = record.committed + 1;
-    if (again < 0 || !revisits.isLetter(again)) span.from = Math.max(span.from, partitions.logStart[slot]);
-    const end = again < 0 ? partitions.nextOffset[slot] - 1 : revisits.toOf(again);
-    span.to = record.leaseStamp !== 0 ? record.leaseEnd : end;
-    // Records that are not due were not delivered, so no client can have processed them.
-    if (due.size > 0 && record.leaseStamp === 0) {
-      span.to = Math.min(span.to, due.firstWaiting(pid, span.from, context.nowUs, 0) - 1);
+    this.#spanUnacked(cursor, cursor.revisits ? enterRevisit(this.#context.state, cursor, settledAgain) : -1);
+    return this.#resolve() ? this.#settle(settlement, subscription) : 'needs-load';
+  }
+
+  /** Sets the span to the messages that the ack may settle. `revisit`: the row of the one that the cursor is in, or −1. */
+  #spanUnacked(cursor: CursorRecord, revisit: number): void {
+    const { partitions, revisits, due } = this.#context.state;
+    const span = this.#span;
+    // Messages that were removed during the lease are found only by their id. A redriven one outlives retention.
+    const isRedriven = revisit >= 0 && revisits.isLetter(revisit);
+    span.from = Math.max(cursor.committed + 1, isRedriven ? 0 : partitions.logStart[span.slot]);
+    if (cursor.leaseStamp !== 0) {
+      span.to = cursor.leaseEnd;
+      span.delivered = cursor.conflated ? 'newest' : 'each';
+      if (!cursor.conflated) span.from += this.#items.before ?? 0;
+      return;
     }
-    span.delivered = deliveredAs(record, record.leaseStamp !== 0);
-    if (span.delivered === 'each') span.from += items.before ?? 0;
-    const offsets = noOffsets(numbers.count);
-    if (!resolve(context, items, numbers, span, offsets)) return 'needs-load';
-    if (!plan.settle(context, items, numbers, queue, subscription, span.to, offsets, outcome)) return 'nothing';
-    if (queue.origins.length > 0 && !plan.knowsOrigins()) return 'needs-load';
-    if (overlay !== null) {
-      overlay.writeCursor(context.state, row, record, context.nowUs);
-      overlay.deadLetters += plan.letterCount;
+    const last = revisit < 0 ? partitions.nextOffset[span.slot] - 1 : revisits.toOf(revisit);
+    // Messages that are not due were not delivered, so no client can have processed them.
+    span.to = Math.min(last, due.firstWaiting(span.pid, span.from, this.#context.nowUs, 0) - 1);
+    span.delivered = 'unknown';
+  }
+
+  /** Finds the offsets of the target's items. False when something has to be loaded first. */
+  #resolve(): boolean {
+    const { count } = this.#numbers;
+    if (count > this.#offsets.length) this.#offsets = new Float64Array(count * 2);
+    return resolve(this.#context, this.#items, this.#numbers, this.#span, this.#offsets.fill(unresolved, 0, count));
+  }
+
+  #settle(settlement: Settlement, subscription: Subscription): Plan {
+    const before = settlement.cursor.committed;
+    this.#statuses.read(this.#items, this.#numbers, this.#offsets, before, this.#span.to, this.#outcome);
+    const hasChange = settlement.settle(this.#context, subscription, this.#statuses);
+    assert(hasChange || settlement.letters.size === 0, 'a dead letter moves its group');
+    this.#respond(settlement, before);
+    if (!hasChange) return 'nothing';
+    return subscription.queue.origins.length === 0 || settlement.findOrigins() ? 'planned' : 'needs-load';
+  }
+
+  /** `before`: the position before this ack. A completed item after a failed one does not count: its message comes again. */
+  #respond({ cursor, letters }: Settlement, before: number): void {
+    const { leaseReleased, deadLettered, completed } = this.#outcome;
+    const { order, begin, count } = this.#numbers;
+    for (let i = 0; i < count; i++) leaseReleased[order[begin + i]] = cursor.leaseStamp === 0 ? 1 : 0;
+    if (letters.size === 0 && completed === undefined) return;
+    for (let i = 0; i < count; i++) {
+      const item = order[begin + i];
+      const offset = this.#offsets[i];
+      if (offset <= before || offset > cursor.committed) continue;
+      const own = this.#items.statuses[item];
+      const decisive = this.#statuses.byOffset.get(offset)?.status ?? ackStatus.completed;
+      const letter = letters.get(offset);
+      const isFailure = own === ackStatus.failed || own === ackStatus.dlq;
+      if (letter !== undefined && (isFailure || (own === ackStatus.retry && letter.wasLastDelivery)))
+        deadLettered[item] = 1;
+      if (completed !== undefined && decisive === ackStatus.completed) completed[item] = offset;
     }
-    return 'planned';
+  }
+
+  /** Answers an ack that is repeated after it released its lease: items that it settled then are a success. */
+  #repeat(cursor: CursorRecord, settledAgain: number): Plan {
+    const { partitions, revisits } = this.#context.state;
+    const span = this.#span;
+    span.from = Math.max(cursor.memoFrom, partitions.logStart[span.slot]);
+    span.to = Math.min(cursor.memoFrom + cursor.memoCount - 1, cursor.committed);
+    span.delivered = cursor.conflated ? 'newest' : 'each';
+    if (!this.#resolve()) return 'needs-load';
+    const revisit = cursor.revisits ? revisits.next(cursor.subscription, cursor.pid) : -1;
+    const againFrom = revisit < 0 ? 0 : Math.max(revisits.fromOf(revisit), settledAgain + 1);
+    const { order, begin, count } = this.#numbers;
+    for (let i = 0; i < count; i++) {
+      const item = order[begin + i];
+      const offset = this.#offsets[i];
+      const comesAgain = revisit >= 0 && offset >= againFrom && offset <= revisits.toOf(revisit);
+      if (offset >= cursor.memoFrom && offset <= span.to && !comesAgain) this.#outcome.leaseReleased[item] = 1;
+      else this.#outcome.errors[item] = ackError.lease;
+    }
+    return 'nothing';
   }
 }
 
@@ -178,57 +264,7 @@ function newOutcome(capacity: number): OpenOutcome {
   };
 }
 
-/** Offsets of the items of the current target: reused. */
-let offsetsReused = new Float64Array(64);
-
-function noOffsets(count: number): Float64Array {
-  if (count > offsetsReused.length) offsetsReused = new Float64Array(count * 2);
-  return offsetsReused.fill(unresolved, 0, count);
-}
-
-function refuseAll({ order, begin, count }: ItemNumbers, outcome: AckOutcome, error: number): 'nothing' {
-  for (let i = begin; i < begin + count; i++) outcome.errors[order[i]] = error;
-  return 'nothing';
-}
-
 /** True when the lease was live before the command. If not now, an earlier operation of the command released it. */
 function wasLive({ state: { cursors }, nowUs }: DecisionContext, row: number, leaseStamp: number): boolean {
   return cursors.hasLiveLease(row, nowUs) && cursors.leaseStamp[cursors.claim[row]] === leaseStamp;
-}
-
-const span = { slot: 0, pid: 0, from: 0, to: 0, delivered: 'unknown' as Span['delivered'] };
-
-function deliveredAs({ conflated }: CursorRecord, isDelivery: boolean): Span['delivered'] {
-  if (!isDelivery) return 'unknown';
-  return conflated ? 'newest' : 'each';
-}
-
-/** Answers an ack that is repeated after it released its lease: items that it settled then are a success. */
-function repeatAck(
-  context: DecisionContext,
-  items: AckItems,
-  numbers: ItemNumbers,
-  slot: number,
-  record: CursorRecord,
-  settledAgain: number,
-  outcome: AckOutcome,
-): 'nothing' | 'needs-load' {
-  span.slot = slot;
-  span.pid = record.pid;
-  const from = record.memoFrom;
-  span.from = Math.max(from, context.state.partitions.logStart[slot]);
-  span.to = Math.min(record.memoFrom + record.memoCount - 1, record.committed);
-  span.delivered = deliveredAs(record, true);
-  const offsets = noOffsets(numbers.count);
-  if (!resolve(context, items, numbers, span, offsets)) return 'needs-load';
-  const { revisits } = context.state;
-  const again = record.revisits ? revisits.next(record.subscription, record.pid) : -1;
-  const againFrom = again < 0 ? 0 : Math.max(revisits.fromOf(again), settledAgain + 1);
-  for (let i = 0; i < numbers.count; i++) {
-    const item = numbers.order[numbers.begin + i];
-    const comesAgain = again >= 0 && offsets[i] >= againFrom && offsets[i] <= revisits.toOf(again);
-    if (offsets[i] >= from && offsets[i] <= span.to && !comesAgain) outcome.leaseReleased[item] = 1;
-    else outcome.errors[item] = ackError.lease;
-  }
-  return 'nothing';
 }

@@ -1,17 +1,18 @@
-/**
- * Lease extension: every live lease under an id gets a later end, but none an earlier one, and none beyond the queue's
- * maxLeaseSeconds.
- */
+/** Changes to leases other than acks. */
 
 import { limits } from '@lanemq/protocol';
 import { isReachable } from '../grants.ts';
+import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import { usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import type { ExtendOutcome } from './outcomes.ts';
+import { uncountDelivery } from './retry-policy.ts';
+import { enterRevisit, writeCursor } from './revisit.ts';
 
 const record = new CursorRecord();
 
+/** Every live lease under an id gets a later end, but none an earlier one, and none beyond the queue's maxLeaseSeconds. */
 export function decideExtend(context: DecisionContext, leaseStamp: number, seconds: number): ExtendOutcome {
   const { state, journal, nowUs } = context;
   const { cursors, partitions } = state;
@@ -47,4 +48,26 @@ export function isLiveLease(context: DecisionContext, leaseStamp: number): boole
     row = cursors.nextOfLease[cursors.claim[row]];
   }
   return false;
+}
+
+/**
+ * Takes back a claim whose answer was never sent: removes the lease, and does not count the delivery as an attempt.
+ * Rows that have changed since are left alone.
+ */
+export function handBack(context: DecisionContext, leaseStamp: number): void {
+  const { state } = context;
+  const { cursors, partitions } = state;
+  for (let row = cursors.firstOfLease(leaseStamp); row >= 0; ) {
+    const next = cursors.nextOfLease[cursors.claim[row]];
+    const subscription = state.subscriptionOf(row);
+    if (subscription !== undefined) {
+      cursors.read(row, partitions.pid[cursors.slot[row]], record);
+      if (record.revisits) enterRevisit(state, record);
+      refundRates(context, subscription, record, leaseStamp);
+      record.leaseStamp = 0;
+      uncountDelivery(record);
+      writeCursor(context, record);
+    }
+    row = next;
+  }
 }

@@ -10,7 +10,7 @@
 
 import { heldSinceUs } from '../links/holds.ts';
 import type { OriginPlace } from '../links/link-records.ts';
-import { throttledUntilUs } from '../readiness/partition-rate.ts';
+import { throttledUntilUs } from '../readiness/rates.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
 import { forEachKeyIn, streamState } from '../state/partition-keys.ts';

@@ -76,3 +76,66 @@ export function forgetHead(record: CursorRecord): void {
   record.attemptCount = 0;
   record.heldUntilUs = 0;
 }
+
+/** Takes back the last delivery, which no handler saw. None is counted if its message has expired since. */
+export function uncountDelivery(record: CursorRecord): void {
+  record.attemptCount = Math.max(0, record.attemptCount - 1);
+  if (record.attemptCount === 0) record.attemptOffset = -1;
+}
+
+// The next functions are about the cursor of a ready partition, so a lease that is still in it has expired.
+
+function hasLostLease(record: CursorRecord): boolean {
+  return record.leaseStamp !== 0 && record.backoff;
+}
+
+/** Messages up to this offset failed or were lost together, and are delivered one by one; −1 = none. */
+export function aloneThrough(record: CursorRecord): number {
+  return hasLostLease(record) && !record.conflated
+    ? Math.max(record.aloneThrough, record.leaseEnd)
+    : record.aloneThrough;
+}
+
+/** Deliveries that the message at `offset` has had, as far as they are counted. */
+export function deliveriesOf(record: CursorRecord, offset: number): number {
+  return record.attemptOffset === offset ? record.attemptCount : 0;
+}
+
+/**
+ * True when a message may have caused a failed or lost delivery. These are: messages that were lost or failed together,
+ * a message that failed or was lost alone, and with `maxDeliveries` every message that was delivered before.
+ */
+export function isSuspect(queue: Queue, record: CursorRecord, offset: number): boolean {
+  if (offset <= aloneThrough(record)) return true;
+  if (deliveriesOf(record, offset) === 0) return false;
+  return (
+    queue.deliveriesMax > 0 || hasLostLease(record) || (record.backoff && record.retryCount + record.lostCount > 0)
+  );
+}
+
+/** Makes the failures in the cursor those of the message at `offset`, and charges it an expired lease that it was in. */
+export function countFailures(record: CursorRecord, offset: number, backoff: boolean): void {
+  if (record.attemptOffset !== offset) {
+    record.lostCount = 0;
+    if (backoff) record.retryCount = 0;
+  }
+  if (hasLostLease(record) && offset <= record.leaseEnd) record.lostCount++;
+  record.aloneThrough = aloneThrough(record);
+}
+
+/** The number of the next delivery of the message at `offset`, after `countFailures`. */
+export function nextAttempt(record: CursorRecord, offset: number, backoff: boolean): number {
+  if (record.attemptOffset === offset) return record.attemptCount + 1;
+  // The message was in a delivery that was lost or failed as a whole.
+  return backoff && offset <= record.aloneThrough ? 2 : 1;
+}
+
+/** Why a pop gives up the message that the cursor counts for. */
+export function givenUpText(queue: Queue, record: CursorRecord): string {
+  const delivered = `delivered ${record.attemptCount} times without being settled`;
+  if (queue.deliveriesMax === 0) {
+    return `${delivered}: ${record.lostCount} leases ended without an ack, perhaps because the message crashes its consumers`;
+  }
+  const ending = record.leaseStamp !== 0 ? 'the last lease ended without an ack' : 'it was last given back by an ack';
+  return `${delivered} (maxDeliveries ${queue.deliveriesMax}): ${ending}`;
+}

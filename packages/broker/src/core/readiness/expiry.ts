@@ -10,7 +10,7 @@
 import type { BrokerState } from '../state/broker-state.ts';
 import { grownInt32, grownUint8 } from '../state/columns.ts';
 import type { Queue } from '../state/queue.ts';
-import { Deadlines } from './deadlines.ts';
+import { Heap } from './heap.ts';
 
 /** Slots of deleted queues that one `take` skips at most. */
 const passedMax = 5000;
@@ -20,10 +20,10 @@ const slotsAtFirst = 80;
 export class Expiry {
   readonly #state: BrokerState;
   /** Place of each slot in the heap, plus 1; 0 = none. */
-  deadlineAt = new Int32Array(slotsAtFirst);
+  heapPlace = new Int32Array(slotsAtFirst);
   /** 1 = the slot is due again when one of its cursors moves. */
   #waits = new Uint8Array(slotsAtFirst);
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: Heap;
   /** Queues whose slots are still to be filed, each with the position of the next slot. */
   readonly #walks = new Map<Queue, number>();
   /** How long an empty partition stays after its last append, in microseconds; 0 = for ever. */
@@ -32,7 +32,7 @@ export class Expiry {
   constructor(state: BrokerState, cleanupUs: number) {
     this.#state = state;
     this.#cleanupUs = cleanupUs;
-    this.#deadlines = new Deadlines(this);
+    this.#deadlines = new Heap(this);
   }
 
   /** Number of partitions in the heap. */
@@ -85,7 +85,7 @@ export class Expiry {
       if (afterUs > 0) untilUs = timeline.expiresAt(partitions.oldestStampUs(slot), afterUs);
     }
     // The columns do not grow for slots in which nothing expires.
-    if (untilUs === 0 && slot >= this.deadlineAt.length) return;
+    if (untilUs === 0 && slot >= this.heapPlace.length) return;
     this.#makeRoom(slot);
     this.#waits[slot] = 0;
     this.#set(slot, untilUs);
@@ -116,9 +116,9 @@ export class Expiry {
   }
 
   #makeRoom(slot: number): void {
-    if (slot < this.deadlineAt.length) return;
-    const capacity = Math.max(slot + 1, this.deadlineAt.length * 2);
-    this.deadlineAt = grownInt32(this.deadlineAt, capacity);
+    if (slot < this.heapPlace.length) return;
+    const capacity = Math.max(slot + 1, this.heapPlace.length * 2);
+    this.heapPlace = grownInt32(this.heapPlace, capacity);
     this.#waits = grownUint8(this.#waits, capacity);
   }
 
@@ -128,7 +128,7 @@ export class Expiry {
   appended(queue: Queue, slot: number): void {
     const { partitions } = this.#state;
     if (partitions.oldestStampUs(slot) !== partitions.lastStampUs[slot]) return;
-    if (queue.ageUs > 0 || queue.completedUs > 0 || this.deadlineAt[slot] > 0) this.file(queue, slot);
+    if (queue.ageUs > 0 || queue.completedUs > 0 || this.heapPlace[slot] > 0) this.file(queue, slot);
   }
 
   cursorMoved(slot: number): void {
@@ -153,7 +153,7 @@ export class Expiry {
   }
 
   slotRemoved(slot: number): void {
-    if (slot >= this.deadlineAt.length) return;
+    if (slot >= this.heapPlace.length) return;
     this.#waits[slot] = 0;
     this.#deadlines.clear(slot);
   }

@@ -1,17 +1,8 @@
 /**
  * Cursor rows with records to deliver, oldest first. Derived from the state, never stored; built again after a restart.
  *
- * Each cursor row is in one of these conditions:
- *
- *   idle ──append──▶ ready ──claim──▶ leased ──ack, expiry──▶ ready or idle
- *                     ▲ │                 │
- *                     │ └─block not in memory─▶ loading ──loaded──▶ ready
- *                     ├──hold ends── held ◀──failed or lost with retry delay, delayedProcessing, windowBuffer, next record not due, rate limit
- *                     ├──resumed──── paused ◀──its partition was paused
- *                     ├──hold ends── unread ◀──loading: its next block is in a bucket that cannot be read
- *                     └──moved────── damaged ◀──loading: the block with its next record is damaged on disk
- *
- * The pause of a whole queue or group changes no condition: its rows are still filed, and `take` returns none of them.
+ * Each cursor row has one condition (conditions.ts), which `evaluate` derives from the holds of its partition
+ * (holds.ts). Holds of a whole group or account change no condition: its rows stay filed, and pops get none of them.
  *
  * Ready rows of a subscription stand in a line (ready-rows.ts), so a pop costs what it claims. On a queue with
  * accounts they stand in one list per account instead (../accounts/accounts.ts).
@@ -23,19 +14,20 @@
 
 import type { AccountLine } from '../accounts/account-line.ts';
 import { Accounts } from '../accounts/accounts.ts';
-import { waitsUntilUs } from '../decisions/retry-policy.ts';
-import type { CursorRecord } from '../record-kinds.ts';
+import { assert } from '../assert.ts';
 import type { BrokerState, StateObserver } from '../state/broker-state.ts';
-import { type CursorTable, cursorBit } from '../state/cursor-table.ts';
+import type { CursorTable } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { ClaimNotes } from './claim-notes.ts';
 import { readiness } from './conditions.ts';
-import { Deadlines } from './deadlines.ts';
 import { Expiry } from './expiry.ts';
-import { adoptRate, hasLimits, hasRoom, leasedCount, RateWaits } from './group-limits.ts';
+import { GroupWakeups } from './group-wakeups.ts';
+import { type DamagedRecords, Head, hasBegun } from './head.ts';
+import { Heap } from './heap.ts';
+import { type GroupHold, groupHoldList, partitionHoldList, partitionHolds, popHolds } from './holds.ts';
 import { LabelPolls } from './labels.ts';
-import { throttledUntilUs } from './partition-rate.ts';
+import { changeRate } from './rate-limiter.ts';
 import { ReadyRows, staleRowsMax, taken } from './ready-rows.ts';
 import { ReplayWindow, type WindowEnd } from './replay-window.ts';
 import { Suspects } from './suspects.ts';
@@ -54,13 +46,6 @@ export interface BlockPlaces {
   stampOf(slot: number, pid: number, offset: number): number;
   blockAppended(queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number): void;
   partitionRemoved(slot: number): void;
-}
-
-/** Records that cannot be read, because their block is damaged on disk. */
-export interface DamagedRecords {
-  /** First and last offset. */
-  readonly from: number;
-  readonly to: number;
 }
 
 /** Told about each row that becomes ready and each partition that gets an append, to wake waiting pops. */
@@ -95,7 +80,7 @@ export class Schedule implements StateObserver {
   readonly #partitions: PartitionTable;
   readonly #places: BlockPlaces;
   readonly #listener: ReadyListener;
-  readonly deadlines: Deadlines;
+  readonly deadlines: Heap;
   /** Partitions by the moment at which records of them, or the partition, may have to be removed. */
   readonly expiry: Expiry;
   readonly #lines = new Map<number, ReadyRows>();
@@ -104,8 +89,9 @@ export class Schedule implements StateObserver {
   /** Broker time of the command that is being applied. */
   nowUs = 0;
   leasedCount = 0;
-  #builtAtUs = 0;
-  readonly rateWaits = new RateWaits();
+  builtAtUs = 0;
+  readonly #wakeups = new GroupWakeups();
+  readonly #head: Head;
   readonly labelPolls = new LabelPolls();
   /** Turns that pops by labels have given to queues. */
   turns = 0;
@@ -125,7 +111,10 @@ export class Schedule implements StateObserver {
     this.#partitions = state.partitions;
     this.#places = places;
     this.#listener = listener;
-    this.deadlines = new Deadlines(state.cursors);
+    this.deadlines = new Heap(state.cursors);
+    this.#head = new Head(state, this.damage, (slot, offset) =>
+      places.stampOf(slot, state.partitions.pid[slot], offset),
+    );
     this.expiry = new Expiry(state, cleanupUs);
     this.notes = new ClaimNotes(state.cursors);
     this.suspects = new Suspects(state.cursors);
@@ -137,7 +126,7 @@ export class Schedule implements StateObserver {
   /** Builds everything from the state, as after a restart. */
   rebuild(nowUs: number): void {
     this.nowUs = nowUs;
-    this.#builtAtUs = nowUs;
+    this.builtAtUs = nowUs;
     for (const queue of this.#state.queueByNumber.values()) if (queue.accountSeparator !== '') this.accounts.add(queue);
     for (let row = 0; row < this.#cursors.rowLimit; row++) {
       this.evaluate(row);
@@ -145,11 +134,11 @@ export class Schedule implements StateObserver {
     this.expiry.rebuild();
   }
 
-  #line(subscription: number): ReadyRows {
-    let line = this.#lines.get(subscription);
+  lineOf({ number }: Subscription): ReadyRows {
+    let line = this.#lines.get(number);
     if (line === undefined) {
       line = new ReadyRows((row, ticket) => this.#isFiled(row, ticket));
-      this.#lines.set(subscription, line);
+      this.#lines.set(number, line);
     }
     return line;
   }
@@ -163,7 +152,7 @@ export class Schedule implements StateObserver {
    * `row` −1 when the group has no cursor there.
    */
   lanesBefore(subscription: Subscription, slot: number, row: number): number {
-    const line = this.#line(subscription.number);
+    const line = this.lineOf(subscription);
     const isFiled = row >= 0 && this.isReady(row);
     const shared = this.accounts.lineOf(subscription);
     if (shared !== undefined) {
@@ -176,53 +165,51 @@ export class Schedule implements StateObserver {
     return Math.max(0, place - line.backfillAt);
   }
 
-  /** Slots of the partitions that pops of the group get first, at most `max`. Of a long backlog only the begin is seen. */
-  firstInLine(subscription: Subscription, max: number): number[] {
-    const line = this.#line(subscription.number);
-    const { slots, slotCount } = subscription.queue;
-    const found: number[] = [];
-    const end = subscription.registered ? Math.min(slotCount, line.backfillAt + backfillStepsMax) : 0;
-    for (let i = line.backfillAt; i < end && found.length < max; i++) {
-      const row = this.#cursors.find(this.#partitions.firstCursor[slots[i]], subscription.number);
-      const isBehind = row < 0 || (!this.#isPlaced(row) && this.#cursors.readiness[row] === readiness.idle);
-      if (isBehind && this.#mayHaveBacklog(subscription, slots[i])) found.push(slots[i]);
-    }
-    const shared = this.accounts.lineOf(subscription);
-    for (const row of (shared ?? line).first(max - found.length)) found.push(this.#cursors.slot[row]);
-    return found;
+  /** Slots of the first `max` partitions in the line. With accounts, their order is an estimate. */
+  firstFiled(subscription: Subscription, max: number): number[] {
+    return (this.accounts.lineOf(subscription) ?? this.lineOf(subscription)).first(max).map((row) => this.slotOf(row));
+  }
+
+  slotOf(row: number): number {
+    return this.#cursors.slot[row];
+  }
+
+  /** The group's cursor in a partition, or −1. */
+  rowOf(subscription: Subscription, slot: number): number {
+    return this.#cursors.find(this.#partitions.firstCursor[slot], subscription.number);
+  }
+
+  /** True when the partition has a message for the group that is not removed, and no hold of the partition applies. */
+  isDeliverable(subscription: Subscription, slot: number, nowUs: number): boolean {
+    const head = this.#head.moveTo(subscription, slot, this.rowOf(subscription, slot), nowUs).skipRemoved();
+    return head.hasWork && partitionHoldList.every((hold) => hold.untilUs(head) <= nowUs);
   }
 
   /** Upper bound of the rows that can be taken: some may be stale. */
   readyCount(subscription: Subscription): number {
-    const filed = this.accounts.lineOf(subscription)?.claimable ?? this.#line(subscription.number).count;
+    const filed = this.accounts.lineOf(subscription)?.claimable ?? this.lineOf(subscription).count;
     return filed + this.#backlog(subscription) + (this.#windows.get(subscription.number)?.deferredCount ?? 0);
-  }
-
-  /**
-   * Time since which the partition that the group's next pop gets has been ready, exact to a second; 0 = none is, or the group is
-   * paused. Of a backlog that was never walked it is the time of the last `take`. Times before a restart are not known.
-   */
-  waitingSinceUs(subscription: Subscription): number {
-    if (subscription.isPaused) return 0;
-    const second = (this.accounts.lineOf(subscription) ?? this.#line(subscription.number)).oldestSecond();
-    if (second >= 0) return second * usPerSecond;
-    if (this.#backlog(subscription) === 0 || subscription.pending() === 0) return 0;
-    return Math.max(this.#builtAtUs, this.#line(subscription.number).takenUs, subscription.createdAtUs);
   }
 
   #backlog(subscription: Subscription): number {
     if (!subscription.registered) return 0;
-    return subscription.queue.slotCount - this.#line(subscription.number).backfillAt;
+    return subscription.queue.slotCount - this.lineOf(subscription).backfillAt;
+  }
+
+  /** The slots that the walk over the backlog has not reached. Valid until the next change. */
+  backlogOf(subscription: Subscription): Int32Array {
+    const { slots, slotCount } = subscription.queue;
+    return slots.subarray(slotCount - this.#backlog(subscription), slotCount);
   }
 
   /**
    * Takes the next row that the group can claim out of the line. Returns `taken.none`, or `taken.unfinished` when the
-   * walk over the backlog must go on in another turn. The caller claims the row or gives it back.
+   * walk over the backlog must go on in another turn. The caller has asked `holdOn`, and claims the row or gives it back.
    */
   take(subscription: Subscription): number {
     const window = this.#windows.size === 0 ? undefined : this.#windows.get(subscription.number);
-    if (window === undefined || subscription.isPaused) return this.#take(subscription);
-    if (window.isExhausted(this.#line(subscription.number).count, this.nowUs)) this.#advance(window);
+    if (window === undefined) return this.#take(subscription);
+    if (window.isExhausted(this.lineOf(subscription).count, this.nowUs)) this.#advance(window);
     const row = this.#take(subscription);
     if (row !== taken.none || window.deferredCount === 0) return row;
     this.#advance(window);
@@ -261,11 +248,10 @@ export class Schedule implements StateObserver {
   }
 
   #take(subscription: Subscription): number {
-    const line = this.#line(subscription.number);
+    const line = this.lineOf(subscription);
     line.takenUs = this.nowUs;
-    if (subscription.isPaused) return taken.none;
     const shared = this.accounts.lineOf(subscription);
-    if (shared !== undefined) return this.fileBacklog(subscription) ? this.#takeFairly(shared) : taken.unfinished;
+    if (shared !== undefined) return this.skipHeldBacklog(subscription) ? this.#takeFairly(shared) : taken.unfinished;
     // Blocks read from disk for this group come before the rest of its backlog. Otherwise the walk would go on to other
     // partitions that must be read, and deliver nothing before its end.
     if (line.hasReturned) {
@@ -273,14 +259,11 @@ export class Schedule implements StateObserver {
       if (row !== taken.none) return row;
     }
     if (this.#backlog(subscription) > 0) {
-      const row = this.#backfill(subscription, line, 'taken');
+      const row = this.#takeUnwalked(subscription, line);
       if (row !== taken.none) return row;
     }
     if (line.sweep !== null) {
-      const row = line.sweep.next(
-        (each) =>
-          this.isReady(each) && (this.#isPlaced(each) || this.#hasBegun(subscription, this.#cursors.slot[each])),
-      );
+      const row = line.sweep.next((each) => this.isReady(each) && this.#hasStarted(subscription, each));
       if (row >= 0) this.takeOut(row);
       if (row !== taken.none) return row;
       line.sweep = null;
@@ -289,12 +272,25 @@ export class Schedule implements StateObserver {
   }
 
   /**
-   * Continues the walk over the backlog of a group with accounts; true once it has ended. It files rows instead of
-   * claiming them, because its order would put a flood before all other accounts.
+   * Continues the walk over the backlog up to the first partition with a deliverable message; true once it is there or
+   * has ended. With accounts it files those too, because its order would put a flood before all other accounts.
    */
-  fileBacklog(subscription: Subscription): boolean {
-    if (this.#backlog(subscription) === 0) return true;
-    return this.#backfill(subscription, this.#line(subscription.number), 'tail') === taken.none;
+  skipHeldBacklog(subscription: Subscription, stepsMax = backfillStepsMax): boolean {
+    const line = this.lineOf(subscription);
+    const hasAccounts = this.accounts.lineOf(subscription) !== undefined;
+    for (let steps = 0; this.#backlog(subscription) > 0; steps++) {
+      if (steps === stepsMax) return false;
+      const slot = subscription.queue.slots[line.backfillAt];
+      if (!hasAccounts && this.awaitsWalk(subscription, slot) && this.isDeliverable(subscription, slot, this.nowUs))
+        break;
+      const row = this.#walk(subscription, line, 'tail');
+      if (!hasAccounts || row < 0 || !this.isReady(row)) continue;
+      this.accounts.backdate(
+        row,
+        Math.max(this.builtAtUs, subscription.createdAtUs, this.#partitions.oldestStampUs(slot)),
+      );
+    }
+    return true;
   }
 
   #takeFairly(line: AccountLine): number {
@@ -302,7 +298,7 @@ export class Schedule implements StateObserver {
       const row = this.accounts.choose(line, this.nowUs);
       if (row < 0) return taken.none;
       this.takeOut(row);
-      if (this.#isPlaced(row) || this.#hasBegun(line.subscription, this.#cursors.slot[row])) return row;
+      if (this.#hasStarted(line.subscription, row)) return row;
     }
     return taken.unfinished;
   }
@@ -316,7 +312,7 @@ export class Schedule implements StateObserver {
       shared.sweep.begin(this.accounts.accountIn(shared, this.#cursors.slot[row]));
       return;
     }
-    const line = this.#line(subscription.number);
+    const line = this.lineOf(subscription);
     line.sweep ??= Sweep.begin(this.#state, subscription, line.count);
   }
 
@@ -325,14 +321,14 @@ export class Schedule implements StateObserver {
       const row = line.shift();
       if (row < 0) return row;
       this.takeOut(row);
-      // The start of the group may have moved since the row was filed.
-      if (this.#isPlaced(row) || this.#hasBegun(subscription, this.#cursors.slot[row])) return row;
+      if (this.#hasStarted(subscription, row)) return row;
     }
     return taken.unfinished;
   }
 
-  #isPlaced(row: number): boolean {
-    return (this.#cursors.flags[row] & cursorBit.placed) !== 0;
+  /** False when the start of the group has moved past the partition since its row was filed. */
+  #hasStarted(subscription: Subscription, row: number): boolean {
+    return this.#cursors.isPlaced(row) || hasBegun(this.#state, subscription, this.#cursors.slot[row]);
   }
 
   /** Takes a ready row out of its line for a caller that claims it or gives it back. */
@@ -344,41 +340,48 @@ export class Schedule implements StateObserver {
   #set(row: number, condition: number): void {
     const before = this.#cursors.readiness[row];
     this.#cursors.readiness[row] = condition;
+    if (before === readiness.skipped || condition === readiness.skipped) this.#countSkipped(row, before, condition);
     if (this.accounts.lines.size === 0 || before === condition) return;
     const line = this.accounts.lines.get(this.#cursors.subscription[row]);
     if (line !== undefined) this.accounts.moved(line, row, before, condition, 'tail', this.nowUs);
   }
 
-  #backfill(subscription: Subscription, line: ReadyRows, where: 'tail' | 'taken'): number {
-    const { slots, slotCount } = subscription.queue;
-    for (let steps = 0; line.backfillAt < slotCount; steps++) {
+  #countSkipped(row: number, from: number, to: number): void {
+    const subscription = this.#state.subscriptionOf(row);
+    if (subscription === undefined) return;
+    subscription.skippedPartitions += Number(to === readiness.skipped) - Number(from === readiness.skipped);
+  }
+
+  #takeUnwalked(subscription: Subscription, line: ReadyRows): number {
+    for (let steps = 0; line.backfillAt < subscription.queue.slotCount; steps++) {
       if (steps === backfillStepsMax) return taken.unfinished;
-      const slot = slots[line.backfillAt++];
-      let row = this.#cursors.find(this.#partitions.firstCursor[slot], subscription.number);
-      if (row >= 0 && (this.#isPlaced(row) || this.#cursors.readiness[row] !== readiness.idle)) continue;
-      if (!this.#mayHaveBacklog(subscription, slot)) continue;
-      if (row < 0) row = this.#state.addCursor(slot, subscription);
-      this.evaluate(row, where);
-      if (where === 'taken' && this.#cursors.readiness[row] === readiness.ready) {
-        this.takeOut(row);
-        return row;
-      }
+      const row = this.#walk(subscription, line, 'taken');
+      if (row < 0 || !this.isReady(row)) continue;
+      this.takeOut(row);
+      return row;
     }
     return taken.none;
   }
 
-  #mayHaveBacklog(subscription: Subscription, slot: number): boolean {
-    const partitions = this.#partitions;
-    return partitions.nextOffset[slot] > partitions.logStart[slot] && this.#hasBegun(subscription, slot);
+  /** One step of the walk over the backlog. Returns the row that it has evaluated, or −1. */
+  #walk(subscription: Subscription, line: ReadyRows, where: 'tail' | 'taken'): number {
+    const slot = subscription.queue.slots[line.backfillAt++];
+    if (!this.awaitsWalk(subscription, slot)) return -1;
+    let row = this.rowOf(subscription, slot);
+    if (row < 0) row = this.#state.addCursor(slot, subscription);
+    this.evaluate(row, where);
+    return row;
   }
 
-  /**
-   * True when the slot holds an append at or behind the start of the registered group. The start of a group that is not
-   * registered is given by each of its pops.
-   */
-  #hasBegun(subscription: Subscription, slot: number): boolean {
-    if (!subscription.registered || subscription.mode === 'all') return true;
-    return this.#partitions.lastStampUs[slot] >= subscription.sinceUs;
+  /** True when the partition may have messages for the group, and nothing but the walk over the backlog will file it. */
+  awaitsWalk(subscription: Subscription, slot: number): boolean {
+    const row = this.rowOf(subscription, slot);
+    const isKnown = row >= 0 && (this.#cursors.isPlaced(row) || this.#cursors.readiness[row] !== readiness.idle);
+    return !isKnown && this.#mayHaveBacklog(subscription, slot);
+  }
+
+  #mayHaveBacklog(subscription: Subscription, slot: number): boolean {
+    return !this.#partitions.isEmpty(slot) && hasBegun(this.#state, subscription, slot);
   }
 
   /** True when the row could be claimed now. */
@@ -408,22 +411,9 @@ export class Schedule implements StateObserver {
 
   /** Files a loading row whose next block cannot be read before `untilUs`. */
   holdLoading(row: number, untilUs: number): void {
-    if (this.#cursors.readiness[row] === readiness.loading) this.hold(row, untilUs, readiness.unread);
+    if (this.#cursors.readiness[row] === readiness.loading)
+      this.hold(row, untilUs, popHolds.bucket_unreadable.condition);
     else this.giveBack(row);
-  }
-
-  /** True while a row is held by `holdLoading`. */
-  isUnread(row: number): boolean {
-    return this.#cursors.readiness[row] === readiness.unread;
-  }
-
-  /** True when the next record of a row is damaged. `isNext`: it is the one at `wanted`, and not a later one. */
-  #isDamaged(row: number, wanted: number, isNext: boolean): boolean {
-    const damage = this.damage.get(row);
-    if (damage === undefined) return false;
-    if (wanted <= damage.to && (wanted >= damage.from || !isNext)) return true;
-    this.damage.delete(row);
-    return false;
   }
 
   /**
@@ -441,165 +431,98 @@ export class Schedule implements StateObserver {
    * are given back.
    */
   evaluate(row: number, where: 'tail' | 'head' | 'taken' = 'tail'): void {
-    const cursors = this.#cursors;
-    const partitions = this.#partitions;
     const subscription = this.#state.subscriptionOf(row);
     if (subscription === undefined) return;
-    const before = cursors.readiness[row];
-    const claim = cursors.claim[row];
-    const slot = cursors.slot[row];
-    const queue = subscription.queue;
-    let condition: number = readiness.ready;
-    let untilUs = 0;
-    const placed = (cursors.flags[row] & cursorBit.placed) !== 0;
-    // Delay, quiet time and due time do not apply to revisits: they had passed at the first delivery.
-    const again = subscription.revisits > 0 ? this.#state.nextRevisit(row) : -1;
-    const isAgain = again >= 0;
-    let wanted = placed ? Math.max(cursors.committed[row] + 1, partitions.logStart[slot]) : partitions.logStart[slot];
-    // A wait holds the whole partition, also against a revisit that came after it began.
-    const current = isAgain && !cursors.isClaimedAtPosition(row) ? this.#state.revisits.fromOf(again) : wanted;
-    if (isAgain) wanted = this.#state.revisits.fromOf(again);
-    if (claim >= 0 && cursors.leaseStamp[claim] !== 0 && cursors.expiresAtUs[claim] >= this.nowUs) {
-      condition = readiness.leased;
-      untilUs = cursors.expiresAtUs[claim] + 1;
-    } else if (
-      !isAgain &&
-      (wanted >= partitions.nextOffset[slot] || (!placed && !this.#hasBegun(subscription, slot)))
-    ) {
-      condition = readiness.idle;
-    } else if (claim >= 0 && waitsUntilUs(queue, cursors, claim, current) > this.nowUs) {
-      condition = readiness.held;
-      untilUs = waitsUntilUs(queue, cursors, claim, current);
-    } else if (queue.holds && !isAgain) {
-      untilUs = this.#holdUntil(queue, slot, wanted);
-      if (untilUs > this.nowUs) condition = readiness.held;
-      else untilUs = 0;
-    }
-    if (condition === readiness.ready && !isAgain && this.#state.due.size > 0) {
-      untilUs = this.#dueAt(subscription, slot, wanted, placed);
-      if (untilUs > 0) condition = readiness.held;
-    }
-    if (condition === readiness.ready) {
-      const freeAtUs = throttledUntilUs(this.#state, subscription, row);
-      if (freeAtUs > this.nowUs) {
-        condition = readiness.held;
-        untilUs = freeAtUs;
-      }
-    }
-    const { pausedPartitions } = this.#state;
-    if (condition === readiness.ready && pausedPartitions.size > 0 && pausedPartitions.has(partitions.pid[slot])) {
-      condition = readiness.paused;
-    }
-    if (condition === readiness.ready && this.damage.size > 0) {
-      const isNext = isAgain || (placed && !subscription.conflation);
-      if (this.#isDamaged(row, wanted, isNext)) condition = readiness.damaged;
-    }
+    const head = this.#head.moveTo(subscription, this.#cursors.slot[row], row, this.nowUs);
+    if (this.damage.size > 0 && partitionHolds.damaged.untilUs(head) === 0) this.damage.delete(row);
+    const untilUs = head.hasWork ? heldUntilUs(head) : 0;
+    const before = this.#cursors.readiness[row];
+    let condition: number = head.hasWork ? readiness.ready : readiness.idle;
+    if (untilUs > 0) condition = head.isLeased ? readiness.leased : readiness.held;
     // A loading row belongs to a pop, and is filed when the pop gives it back.
     if (before === readiness.loading && condition === readiness.ready) return;
-    if (before === readiness.leased) this.#countLeased(subscription, -1);
-    if (condition === readiness.leased) this.#countLeased(subscription, 1);
-    if (untilUs > 0) this.deadlines.set(row, untilUs);
-    else if (cursors.deadlineAt[row] !== 0) this.deadlines.clear(row);
-    cursors.readiness[row] = condition;
-    if (before === readiness.leased && condition !== readiness.leased) {
-      if (queue.leasedMax > 0 && queue.spread > 1) this.#state.tenants.limits.leaseEnded(subscription);
-      if (queue.leasedMax > 0) this.#listener.roomAgain(subscription);
-      // A group that only looked does not keep records from expiring any more.
-      if (!subscription.isConsumer) this.expiry.cursorMoved(slot);
-    }
+    if (untilUs > 0 && Number.isFinite(untilUs)) this.deadlines.set(row, untilUs);
+    else this.deadlines.clear(row);
+    this.#cursors.readiness[row] = condition;
+    if (before === readiness.skipped) this.#countSkipped(row, before, condition);
+    if (before !== readiness.leased && condition === readiness.leased) this.#leaseBegan(subscription);
+    if (before === readiness.leased && condition !== readiness.leased) this.#leaseEnded(subscription, row);
+    if (this.#file(subscription, row, before, where) && !subscription.isPaused)
+      this.#listener.rowReady(subscription, row);
+  }
+
+  /** Puts a row into its line after its condition was `before`. True when pops have one more row to claim. */
+  #file(subscription: Subscription, row: number, before: number, where: 'tail' | 'head' | 'taken'): boolean {
+    const condition = this.#cursors.readiness[row];
     const shared = this.accounts.lineOf(subscription);
     if (shared !== undefined) {
-      if (before === condition) return;
-      const isOffered = this.accounts.moved(
-        shared,
-        row,
-        before,
-        condition,
-        where === 'head' ? where : 'tail',
-        this.nowUs,
-      );
-      if (isOffered && !subscription.isPaused) this.#listener.rowReady(subscription, row);
-      return;
+      const end = where === 'head' ? where : 'tail';
+      return before !== condition && this.accounts.moved(shared, row, before, condition, end, this.nowUs);
     }
-    if (condition !== readiness.ready || where === 'taken') return;
+    if (condition !== readiness.ready || where === 'taken') return false;
     // A row that was ready before keeps its place.
-    if (before === readiness.ready && where === 'tail') return;
-    const ticket = ++cursors.ticket[row];
-    const line = this.#line(subscription.number);
+    if (before === readiness.ready && where === 'tail') return false;
+    const ticket = ++this.#cursors.ticket[row];
     const second = Math.floor(this.nowUs / usPerSecond);
-    if (where === 'head') line.unshift(row, ticket, second);
-    else line.push(row, ticket, second);
-    if (!subscription.isPaused) this.#listener.rowReady(subscription, row);
+    if (where === 'head') this.lineOf(subscription).unshift(row, ticket, second);
+    else this.lineOf(subscription).push(row, ticket, second);
+    return true;
   }
 
-  #countLeased(subscription: Subscription, change: 1 | -1): void {
-    this.leasedCount += change;
-    subscription.leasedPartitions += change;
+  #leaseBegan(subscription: Subscription): void {
+    this.leasedCount++;
+    subscription.leasedPartitions++;
   }
 
-  /** Stamp from which delayedProcessing and windowBuffer let the record at `offset` be delivered. */
-  #holdUntil(queue: Queue, slot: number, offset: number): number {
-    const newest = this.#partitions.lastStampUs[slot];
-    let untilUs = queue.windowUs > 0 ? newest + queue.windowUs : 0;
-    // Queen MQ counts the window from the oldest pending record.
-    if (untilUs > this.nowUs && this.#state.isQueenMode) {
-      untilUs = this.#places.stampOf(slot, this.#partitions.pid[slot], offset) + queue.windowUs;
-    }
-    if (queue.delayUs > 0 && newest + queue.delayUs > this.nowUs) {
-      const stampUs = this.#places.stampOf(slot, this.#partitions.pid[slot], offset);
-      // The delay of a block that is not in memory is checked when the row is claimed.
-      if (stampUs > 0) untilUs = Math.max(untilUs, stampUs + queue.delayUs);
-    }
-    return untilUs;
-  }
-
-  /** Due time of the record at `offset`, the group's next one; 0 = it does not wait, or its time is not known here. */
-  #dueAt(subscription: Subscription, slot: number, offset: number, placed: boolean): number {
-    // The first claim of such a group finds its start and gives it a position.
-    if (!placed && !(subscription.registered && subscription.mode === 'all')) return 0;
-    const { due } = this.#state;
-    const row = due.find(this.#partitions.pid[slot], offset);
-    if (row < 0 || !due.isWaiting(row, this.nowUs)) return 0;
-    const { lifetimeUs } = subscription.queue;
-    const diesUs =
-      lifetimeUs > 0 ? this.#state.timeline.expiresAt(due.stampOf(row), lifetimeUs) : Number.POSITIVE_INFINITY;
-    const untilUs = Math.min(due.dueUsOf(row), diesUs);
-    return untilUs > this.nowUs ? untilUs : 0;
+  #leaseEnded(subscription: Subscription, row: number): void {
+    const { leasedMax, spread } = subscription.queue;
+    assert(subscription.leasedPartitions > 0, 'only a lease that has begun ends');
+    if (subscription.leasedPartitions === leasedMax) subscription.heldAtUs = this.nowUs;
+    this.leasedCount--;
+    subscription.leasedPartitions--;
+    if (leasedMax > 0 && spread > 1) this.#state.tenants.limits.leaseEnded(subscription);
+    if (leasedMax > 0) this.#listener.roomAgain(subscription);
+    // A group that only looked does not keep records from expiring any more.
+    if (!subscription.isConsumer) this.expiry.cursorMoved(this.#cursors.slot[row]);
   }
 
   /** Handles up to `max` deadlines that have passed at `nowUs`. True when more are due. */
   advance(nowUs: number, max: number): boolean {
     this.nowUs = nowUs;
-    if (this.rateWaits.nextUs <= nowUs) this.rateWaits.advance(nowUs, (each) => this.#listener.roomAgain(each));
+    if (this.#wakeups.nextUs <= nowUs)
+      for (const subscription of this.#wakeups.take(nowUs)) this.roomAgain(subscription);
     if (this.accounts.nextUs <= nowUs) this.accounts.advance(nowUs, max);
     for (let i = 0; i < max; i++) {
       const row = this.deadlines.take(nowUs);
       if (row < 0) return this.accounts.nextUs <= nowUs;
       this.evaluate(row);
     }
-    return this.deadlines.nextUs <= nowUs;
+    return this.deadlines.minKey <= nowUs;
   }
 
   /** Earliest stamp at which time alone changes a condition; Infinity = never. */
   get nextUs(): number {
-    return Math.min(this.deadlines.nextUs, this.rateWaits.nextUs, this.accounts.nextUs);
+    return Math.min(this.deadlines.minKey, this.#wakeups.nextUs, this.accounts.nextUs);
   }
 
-  /** False when the group has reached a limit of its queue. The listener is told when there is room again. */
-  hasRoom(subscription: Subscription, leases: boolean, nowUs: number): boolean {
-    if (!hasLimits(subscription) || hasRoom(this.#state.tenants.limits, subscription, leases, nowUs)) return true;
-    this.rateWaits.note(subscription, nowUs);
-    return false;
-  }
-
-  /** No handler saw a record of the lease in `record`. */
-  rateReturned(subscription: Subscription, record: CursorRecord, leaseStamp: number): void {
-    const line = this.accounts.lineOf(subscription);
-    if (line !== undefined) {
-      const account = this.accounts.accountIn(line, this.#state.slotOf(record.pid));
-      line.returnRate(account, leasedCount(this.#state, record), leaseStamp, this.nowUs);
+  /**
+   * The hold that keeps a pop from claiming any partition of the group, or null. The listener is told when it ends.
+   * `leases`: the claim would be a lease; others do not wait for acks.
+   */
+  holdOn(subscription: Subscription, leases: boolean, nowUs: number): GroupHold | null {
+    for (const hold of groupHoldList) {
+      if (!leases && hold.endedBy === 'ack') continue;
+      if (hold.room(subscription, nowUs, this.#state.tenants.limits) >= 1) continue;
+      subscription.heldAtUs = nowUs;
+      if (hold.untilUs !== undefined) this.#wakeups.set(subscription, hold.untilUs(subscription));
+      return hold;
     }
-    if (subscription.queue.perSecondMax > 0) this.#listener.roomAgain(subscription);
+    return null;
+  }
+
+  /** Wakes a pop that waits for a limit of its group. */
+  roomAgain(subscription: Subscription): void {
+    this.#listener.roomAgain(subscription);
   }
 
   // Events from the state.
@@ -630,12 +553,12 @@ export class Schedule implements StateObserver {
   /** Moves the rows of a group to a new line, in the order of their partitions. */
   #refile(subscription: Subscription): void {
     const { queue, number } = subscription;
-    const { backfillAt } = this.#line(number);
+    const { backfillAt } = this.lineOf(subscription);
     this.#lines.delete(number);
-    this.#line(number).backfillAt = backfillAt;
+    this.lineOf(subscription).backfillAt = backfillAt;
     const shared = this.accounts.lineOf(subscription);
     for (let i = 0; i < queue.slotCount; i++) {
-      const row = this.#cursors.find(this.#partitions.firstCursor[queue.slots[i]], number);
+      const row = this.rowOf(subscription, queue.slots[i]);
       if (row < 0) continue;
       const condition = this.#cursors.readiness[row];
       if (condition === readiness.ready) {
@@ -650,7 +573,7 @@ export class Schedule implements StateObserver {
     if (table !== undefined) this.accounts.partitionAdded(table, slot);
     // A group that has walked its whole backlog need not look at a new partition, which is still empty.
     for (const subscription of queue.subscriptions) {
-      const line = this.#line(subscription.number);
+      const line = this.lineOf(subscription);
       if (line.backfillAt === queue.slotCount - 1) line.backfillAt = queue.slotCount;
     }
   }
@@ -667,9 +590,7 @@ export class Schedule implements StateObserver {
       const condition = cursors.readiness[row];
       // With conflation the group needs another record than before.
       const isMended =
-        condition === readiness.damaged &&
-        this.#state.subscriptionOf(row)?.conflation === true &&
-        this.damage.delete(row);
+        this.damage.size > 0 && this.#state.subscriptionOf(row)?.conflation === true && this.damage.delete(row);
       if (condition === readiness.idle || queue.windowUs > 0 || isMended) this.evaluate(row);
     }
     const wasEmpty = this.#partitions.nextOffset[slot] - count === this.#partitions.logStart[slot];
@@ -701,7 +622,7 @@ export class Schedule implements StateObserver {
   /** True when the walk over the backlog has passed the slot. */
   #isWalked(subscription: Subscription, slot: number): boolean {
     const { slots, slotCount } = subscription.queue;
-    const at = this.#line(subscription.number).backfillAt;
+    const at = this.lineOf(subscription).backfillAt;
     return at >= slotCount || this.#partitions.pid[slot] < this.#partitions.pid[slots[at]];
   }
 
@@ -711,7 +632,7 @@ export class Schedule implements StateObserver {
     // A group that begins now has no backlog. A group whose pop came before its queue was made again begins with that
     // pop.
     const beginsNow = subscription.mode === 'new' && subscription.sinceUs >= this.nowUs;
-    this.#line(subscription.number).backfillAt = beginsNow ? subscription.queue.slotCount : 0;
+    this.lineOf(subscription).backfillAt = beginsNow ? subscription.queue.slotCount : 0;
     if (!beginsNow) this.subscriptionResumed(subscription);
   }
 
@@ -719,7 +640,7 @@ export class Schedule implements StateObserver {
     this.accounts.removeLine(subscription, this.nowUs);
     this.#lines.delete(subscription.number);
     this.#windows.delete(subscription.number);
-    this.rateWaits.forget(subscription);
+    this.#wakeups.delete(subscription);
     const { queue, group } = subscription;
     if (queue.subscription(group) === undefined) this.labelPolls.groupDeleted(queue.tenant, group);
     // Records that only this group had not consumed may expire now.
@@ -768,14 +689,9 @@ export class Schedule implements StateObserver {
 
   cursorRemoved(row: number): void {
     if (this.#cursors.readiness[row] === readiness.leased) {
-      this.leasedCount--;
       const subscription = this.#state.subscriptionOf(row);
-      if (subscription !== undefined) {
-        subscription.leasedPartitions--;
-        const { leasedMax, spread } = subscription.queue;
-        if (leasedMax > 0 && spread > 1) this.#state.tenants.limits.leaseEnded(subscription);
-        this.#listener.roomAgain(subscription);
-      }
+      if (subscription === undefined) this.leasedCount--;
+      else this.#leaseEnded(subscription, row);
     }
     this.deadlines.clear(row);
     this.damage.delete(row);
@@ -787,7 +703,7 @@ export class Schedule implements StateObserver {
     // Holds may be shorter or longer now, so every row of the queue is evaluated.
     for (const subscription of queue.subscriptions) {
       for (let i = 0; i < queue.slotCount; i++) {
-        const row = this.#cursors.find(this.#partitions.firstCursor[queue.slots[i]], subscription.number);
+        const row = this.rowOf(subscription, queue.slots[i]);
         if (row >= 0) this.evaluate(row);
       }
     }
@@ -801,8 +717,8 @@ export class Schedule implements StateObserver {
     for (let row = this.#partitions.firstCursor[slot]; row >= 0; row = this.#cursors.nextOfSlot[row]) {
       const condition = this.#cursors.readiness[row];
       const isWaiting =
-        condition === readiness.ready || condition === readiness.held || condition === readiness.damaged;
-      if (isWaiting || condition === readiness.unread) this.evaluate(row);
+        condition !== readiness.idle && condition !== readiness.leased && condition !== readiness.loading;
+      if (isWaiting) this.evaluate(row);
     }
   }
 
@@ -813,7 +729,7 @@ export class Schedule implements StateObserver {
   slotsRemoved(queue: Queue, positions: readonly number[]): void {
     this.expiry.slotsRemoved(queue, positions);
     for (const subscription of queue.subscriptions) {
-      const line = this.#line(subscription.number);
+      const line = this.lineOf(subscription);
       const { backfillAt } = line;
       line.backfillAt = backfillAt - positions.filter((position) => position < backfillAt).length;
     }
@@ -821,7 +737,7 @@ export class Schedule implements StateObserver {
 
   limitsChanged(queue: Queue): void {
     for (const subscription of queue.subscriptions) {
-      adoptRate(subscription, this.nowUs);
+      subscription.rateFreeAtUs = changeRate(queue.perSecondMax, subscription.rateFreeAtUs, this.nowUs);
       this.#listener.roomAgain(subscription);
     }
   }
@@ -839,8 +755,17 @@ export class Schedule implements StateObserver {
     for (const subscription of queue.subscriptions) {
       this.#lines.delete(subscription.number);
       this.#windows.delete(subscription.number);
-      this.rateWaits.forget(subscription);
+      this.#wakeups.delete(subscription);
     }
     this.#listener.queueRemoved(queue);
   }
+}
+
+/** The end of the first hold of its partition that applies to a head; 0 = none does. */
+function heldUntilUs(head: Head): number {
+  for (const hold of partitionHoldList) {
+    const untilUs = hold.untilUs(head);
+    if (untilUs > head.nowUs) return untilUs;
+  }
+  return 0;
 }

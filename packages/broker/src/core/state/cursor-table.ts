@@ -93,7 +93,7 @@ export class CursorTable {
   /** Kept by the schedule: the condition of the row, its ticket, and its place in the deadlines. See schedule.ts. */
   readiness: Uint8Array;
   ticket: Uint32Array;
-  deadlineAt: Int32Array;
+  heapPlace: Int32Array;
   readonly #rows = new RowAllocator();
   readonly #growth: ColumnGrowth;
 
@@ -133,7 +133,7 @@ export class CursorTable {
     this.batchesConsumed = new Uint32Array(rows);
     this.readiness = new Uint8Array(rows);
     this.ticket = new Uint32Array(rows);
-    this.deadlineAt = new Int32Array(rows);
+    this.heapPlace = new Int32Array(rows);
     this.#growth = this.#growthFrom(rows);
   }
 
@@ -164,7 +164,7 @@ export class CursorTable {
     if (row < usedBefore) {
       this.unplace(row);
       this.readiness[row] = 0;
-      this.deadlineAt[row] = 0;
+      this.heapPlace[row] = 0;
     }
     return row;
   }
@@ -184,6 +184,11 @@ export class CursorTable {
     if (this.claim[row] >= 0) this.#dropClaim(row);
     this.subscription[row] = -1;
     this.#rows.give(row);
+  }
+
+  /** True when `committed` is the group's position. */
+  isPlaced(row: number): boolean {
+    return (this.flags[row] & cursorBit.placed) !== 0;
   }
 
   hasLiveLease(row: number, nowUs: number): boolean {
@@ -377,7 +382,7 @@ export class CursorTable {
         this.ticket = grownUint32(this.ticket, capacity);
       },
       (capacity) => {
-        this.deadlineAt = grownInt32(this.deadlineAt, capacity);
+        this.heapPlace = grownInt32(this.heapPlace, capacity);
       },
       (capacity) => {
         this.slot = grownInt32(this.slot, capacity);

@@ -18,10 +18,12 @@ export interface LimitGate {
   leaseEnded(subscription: Subscription): void;
 }
 
+export type LeaseGate = Pick<LimitGate, 'elsewhere'>;
+
 export const singleShard: LimitGate = { elsewhere: () => 0, isWaiting: false, leaseEnded: () => undefined };
 
 /** Partitions that a group may still lease, given that it wants `more`. */
-export function leaseRoom(gate: LimitGate, { queue, group, leasedPartitions }: Subscription, more: number): number {
+export function leaseRoom(gate: LeaseGate, { queue, group, leasedPartitions }: Subscription, more: number): number {
   const { leasedMax, name, owner, spread } = queue;
   if (leasedMax === 0) return Number.POSITIVE_INFINITY;
   const room = leasedMax - leasedPartitions;

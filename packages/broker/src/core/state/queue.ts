@@ -371,16 +371,19 @@ export class Subscription {
   /** Derived, kept by the schedule: partitions under a live lease, and the stamp of the latest pop. */
   leasedPartitions = 0;
   lastPopUs = 0;
+  /** Derived: partitions whose suspect waits for another worker, and when a hold of the whole group was last seen to apply. */
+  skippedPartitions = 0;
+  heldAtUs = 0;
   /** Derived, kept by pops by namespace or task: the last one left a message here that must be alone in an answer. */
   isOwed = false;
   /** Derived, kept by the same pops: the number of the last turn, and the queue of higher priority that filled the last one. */
   turn = 0;
   outrankedBy: string | null = null;
-  /** Derived: stamps of leases that were returned unhandled, by pid, until the next delivery. See partition-rate.ts. */
+  /** Derived: stamps of leases that were returned unhandled, by pid, until the next delivery. See rates.ts. */
   unbegun: Map<number, number> | null = null;
   /** Records removed before the group had settled them, counted since this state was loaded. */
   missed = 0;
-  /** Kept by the group limits: stamp at which the rate allows the next record, microseconds. See group-limits.ts. */
+  /** Derived: the bucket of `maxPerSecond`. See rate-limiter.ts. */
   rateFreeAtUs = 0;
 
   constructor(queue: Queue, record: SubscriptionRecord) {

@@ -1,5 +1,5 @@
 /** Pauses that end by themselves, by their end. Derived from the state; may hold those of deleted queues and groups. */
-import { Deadlines } from '../readiness/deadlines.ts';
+import { Heap } from '../readiness/heap.ts';
 import type { AccountRecord } from '../record-kinds.ts';
 import { grownInt32, RowAllocator } from './columns.ts';
 import type { Queue, Subscription } from './queue.ts';
@@ -9,15 +9,15 @@ export type Paused = Queue | Subscription | AccountRecord | number;
 
 export class TimedPauses {
   /** For the heap: the place of each row. */
-  deadlineAt: Int32Array = new Int32Array(16);
-  readonly #heap = new Deadlines(this);
+  heapPlace: Int32Array = new Int32Array(16);
+  readonly #heap = new Heap(this);
   readonly #rows = new RowAllocator();
   readonly #rowOf = new Map<Paused, number>();
   readonly #paused: Paused[] = [];
 
   /** The earliest end, in microseconds since 1970; Infinity if there is none. */
   get nextTimeUs(): number {
-    return this.#heap.nextUs;
+    return this.#heap.minKey;
   }
 
   /** `untilTimeUs` 0: there is no pause, or it has no end. */
@@ -31,7 +31,7 @@ export class TimedPauses {
     }
     if (untilTimeUs === 0) return;
     const row = this.#rows.take();
-    if (row === this.deadlineAt.length) this.deadlineAt = grownInt32(this.deadlineAt, row * 2);
+    if (row === this.heapPlace.length) this.heapPlace = grownInt32(this.heapPlace, row * 2);
     this.#rowOf.set(paused, row);
     this.#paused[row] = paused;
     this.#heap.set(row, untilTimeUs);

@@ -11,12 +11,12 @@ import {
   type Subscription,
 } from '../../core/mod.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
-import { blocksOf, readersOf } from '../../runtime/reads/group-standing.ts';
+import { accountHoldsOn, groupHoldsOn, readersOf } from '../../runtime/reads/group-standing.ts';
 import type { AccountRequest, AccountView, ListRequest, ListView } from './views.ts';
 
 const usPerSecond = 1_000_000;
 
-/** Partitions that one call of `fileBacklog` looks at. */
+/** Partitions that one call of `skipHeldBacklog` looks at. */
 const backlogStepRows = 20_000;
 
 /** The queue, if it has accounts and `account` can be the name of one. */
@@ -39,18 +39,14 @@ function* countedQueue(
 ): Walk<Queue> {
   for (;;) {
     const queue = queueWithAccounts(context, name, account);
-    if ('ok' in queue || groupsOf(queue, group).every((each) => context.schedule.fileBacklog(each))) return queue;
+    if ('ok' in queue || groupsOf(queue, group).every((each) => context.schedule.skipHeldBacklog(each))) return queue;
     yield backlogStepRows;
   }
 }
 
-function viewGroup(
-  { state, schedule, nowUs }: DecisionContext,
-  subscription: Subscription,
-  name: string,
-): AccountGroup {
+function viewGroup({ schedule, nowUs }: DecisionContext, subscription: Subscription, name: string): AccountGroup {
   const { group, queue } = subscription;
-  const blockedBy = blocksOf(state, queue, subscription, null, nowUs);
+  const blockedBy = groupHoldsOn(queue, subscription, nowUs);
   const line = schedule.accounts.lineOf(subscription);
   const account = line?.table.named(name) ?? -1;
   if (line === undefined || account < 0) {
@@ -66,7 +62,7 @@ function viewGroup(
     readyPartitions: line.ready.counts[account],
     waitSeconds: second < 0 ? 0 : Math.max(0, Math.floor(nowUs / usPerSecond) - second),
     workerSeconds: Math.floor(line.shares.workedUs(account, nowUs) / 1000) / 1000,
-    blockedBy: [...blockedBy, ...line.blocksOf(account, nowUs)],
+    blockedBy: [...blockedBy, ...accountHoldsOn(schedule, subscription, account)],
   };
 }
 

@@ -19,7 +19,13 @@ import {
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
-import { blocksOf, type GroupStanding, leasedFrom, standingOf } from '../../runtime/reads/group-standing.ts';
+import {
+  accountHoldsOn,
+  type GroupStanding,
+  groupHoldsOn,
+  leasedFrom,
+  standingOf,
+} from '../../runtime/reads/group-standing.ts';
 import type { ReadPace } from '../../runtime/reads/read-pace.ts';
 import type { RecordView } from '../../runtime/reads/record-view.ts';
 import { viewRecord } from '../../runtime/reads/record-view.ts';
@@ -303,8 +309,9 @@ export function* viewPeek(
       group: subscription.group,
       standing: standingOf(state, nowUs, stampOf, queue, subscription, slot),
       blockedBy: [
-        ...blocksOf(state, queue, subscription, pid, nowUs),
-        ...schedule.accounts.blocksOf(subscription, slot, nowUs),
+        ...groupHoldsOn(queue, subscription, nowUs),
+        ...(state.pausedPartitions.has(pid) ? (['partition_paused'] as const) : []),
+        ...accountHoldsOn(schedule, subscription, schedule.accounts.accountOf(slot)),
       ],
     }));
   const logStart = state.partitions.logStart[slot];

@@ -174,8 +174,12 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       if (outrankedBy !== undefined) {
         return sentence(`message ${head} is ready, but queue ${outrankedBy} has a higher priority and is served first`);
       }
+      if (reason.otherAccounts === 'higher_priority') {
+        return sentence(`message ${head} is ready, but accounts of a higher priority are served first`);
+      }
+      const where = reason.otherAccounts === undefined ? '' : ' in its account, which takes turns with others';
       const when = lanesBefore === 0 ? 'comes next' : `comes after at most ${counted(lanesBefore, 'other lane')}`;
-      return sentence(`message ${head} is ready and ${when}`);
+      return sentence(`message ${head} is ready and ${when}${where}`);
     }
   }
 }

@@ -4,6 +4,7 @@ import { accountOf, limits } from '@lanemq/protocol';
 import {
   type BrokerState,
   findQueue,
+  firstInLine,
   idLookup,
   isListed,
   type NeedsLoad,
@@ -22,7 +23,8 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { comparedPerRow, type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
 import { leasedFrom, readersOf, triedSince } from '../../runtime/reads/group-standing.ts';
-import { type BlockFacts, byTrouble, isInTrouble, viewStanding } from './lane-standing.ts';
+import { type BlockFacts, byTrouble, viewStanding } from './lane-standing.ts';
+import { findHeld, isInTrouble, searchedHoldOn, unattended } from './stuck-lanes.ts';
 import type {
   FoundView,
   LanePlace,
@@ -106,7 +108,7 @@ export class LaneReads {
         ? yield* this.#named(queue, request)
         : request.sort === 'waiting'
           ? this.#waiting(groups, request.limit)
-          : yield* this.#claimed(new Set(groups.map(({ number }) => number)), request);
+          : yield* this.#claimed(groups, request);
     const lanes: { -readonly [Name in keyof RankingView['lanes'][number]]: RankingView['lanes'][number][Name] }[] = [];
     for (const { slot, subscription, sinceUs } of found.lanes) {
       const readers = subscription === null ? groups : [subscription];
@@ -150,62 +152,52 @@ export class LaneReads {
     const lanes: RankedSlot[] = [];
     let total = 0;
     for (const subscription of groups) {
-      total += schedule.readyCount(subscription);
-      for (const slot of schedule.firstInLine(subscription, limit - lanes.length))
-        lanes.push({ slot, subscription, sinceUs: 0 });
+      const first = firstInLine(schedule, subscription, limit - lanes.length, walkStepRows);
+      total += first.total;
+      for (const slot of first.slots) lanes.push({ slot, subscription, sinceUs: 0 });
     }
     return { lanes, total: Math.max(total, lanes.length), isTotalExact: false };
   }
 
-  /** Lanes under a lease, or lanes in trouble: paused, damaged, held for the bucket, failing, or hanging. The ones in this state for longest come first. */
-  *#claimed(groups: ReadonlySet<number>, { sort, limit }: RankingRequest): Generator<number, RankedSlots, undefined> {
-    const { schedule, state } = this.#session;
-    const { cursors, partitions, pausedPartitions } = state;
+  /** Lanes under a lease, or stuck ones. The ones in this state for longest come first, and those without a worker last. */
+  *#claimed(
+    groups: readonly Subscription[],
+    { sort, limit }: RankingRequest,
+  ): Generator<number, RankedSlots, undefined> {
+    const session = this.#session;
+    const { schedule, state } = session;
+    const { cursors, partitions } = state;
     const found: { readonly pid: number; readonly number: number; readonly sinceUs: number }[] = [];
     let total = 0;
-    const find = (slot: number, number: number, sinceUs: number): void => {
+    let isTotalExact = true;
+    const find = (slot: number, { number }: Subscription, sinceUs: number): void => {
       total++;
       found.push({ pid: partitions.pid[slot], number, sinceUs });
       if (found.length >= 2 * limit + walkStepRows) keepOldest(found, limit);
     };
-    let looked = 0;
-    for (const [pid, pausedAtUs] of sort === 'leased' ? [] : pausedPartitions) {
-      if (++looked % walkStepRows === 0) yield walkStepRows;
-      const slot = partitions.findPid(pid);
-      if (slot < 0) continue;
-      for (const { number } of state.queueOfSlot(slot).subscriptions) {
-        if (groups.has(number) && isBehind(state, slot, number)) find(slot, number, pausedAtUs);
-      }
+    for (const subscription of sort === 'leased' ? [] : groups) {
+      const hasAllHeld = yield* findHeld(session, subscription, limit, (slot, sinceUs) =>
+        find(slot, subscription, sinceUs),
+      );
+      if (!state.subscriptions.has(subscription.number)) continue;
+      const { slots, isComplete } = unattended(session, subscription, limit);
+      for (const slot of slots) find(slot, subscription, schedule.nowUs);
+      isTotalExact &&= hasAllHeld && isComplete;
+      if (slots.length > 0) yield walkStepRows;
     }
-    const { damage } = schedule;
-    for (const [row, { sinceUs }] of sort === 'leased' ? [] : damage) {
-      if (++looked % walkStepRows === 0) yield walkStepRows;
-      const [slot, number] = [cursors.slot[row], cursors.subscription[row]];
-      if (groups.has(number) && !pausedPartitions.has(partitions.pid[slot])) find(slot, number, sinceUs);
-    }
-    const { outageSinceUs } = this.#session.loader;
-    for (let row = 0; sort !== 'leased' && outageSinceUs > 0 && row < cursors.rowLimit; row++) {
-      if (row % walkStepRows === walkStepRows - 1) yield walkStepRows / comparedPerRow;
-      if (!schedule.isUnread(row)) continue;
-      const [slot, number] = [cursors.slot[row], cursors.subscription[row]];
-      if (groups.has(number) && !pausedPartitions.has(partitions.pid[slot])) find(slot, number, outageSinceUs);
-    }
+    const byNumber = new Map(groups.map((subscription) => [subscription.number, subscription]));
     for (let claim = 0; claim < cursors.claimLimit; claim++) {
       if (claim % walkStepRows === walkStepRows - 1) yield walkStepRows;
       const row = cursors.rowOfClaim(claim);
-      if (row < 0 || !groups.has(cursors.subscription[row])) continue;
+      const subscription = row < 0 ? undefined : byNumber.get(cursors.subscription[row]);
+      if (subscription === undefined || !state.subscriptions.has(subscription.number)) continue;
       const slot = cursors.slot[row];
-      const isWanted =
-        sort === 'leased'
-          ? cursors.hasLiveLease(row, schedule.nowUs)
-          : !pausedPartitions.has(partitions.pid[slot]) &&
-            !damage.has(row) &&
-            !schedule.isUnread(row) &&
-            isInTrouble(this.#session, row);
-      if (!isWanted) continue;
       const leaseStamp = cursors.leaseStamp[claim];
-      const sinceUs = sort === 'leased' ? leaseStamp : triedSince(this.#session, row) || leaseStamp;
-      find(slot, cursors.subscription[row], sinceUs);
+      if (sort === 'leased') {
+        if (cursors.hasLiveLease(row, schedule.nowUs)) find(slot, subscription, leaseStamp);
+      } else if (isInTrouble(session, row) && searchedHoldOn(session, subscription, slot) === undefined) {
+        find(slot, subscription, triedSince(session, row) || leaseStamp);
+      }
     }
     keepOldest(found, limit);
     // The group or the partition may be gone since the walk saw it.
@@ -214,7 +206,7 @@ export class LaneReads {
       const slot = partitions.findPid(pid);
       return subscription === undefined || slot < 0 ? [] : [{ slot, subscription, sinceUs }];
     });
-    return { lanes, total, isTotalExact: true };
+    return { lanes, total, isTotalExact };
   }
 
   *workers(filter: WorkersFilter): Walk<WorkersView> {
@@ -361,12 +353,6 @@ function workerIn(
 function placeOf(state: BrokerState, slot: number): LanePlace {
   const { partitions } = state;
   return { queue: state.queueOfSlot(slot).name, partition: partitions.nameText(slot), pid: partitions.pid[slot] };
-}
-
-/** True when the group has not settled all records of the partition. */
-function isBehind({ cursors, partitions }: BrokerState, slot: number, subscription: number): boolean {
-  const row = cursors.find(partitions.firstCursor[slot], subscription);
-  return (row < 0 ? partitions.logStart[slot] - 1 : cursors.committed[row]) < partitions.nextOffset[slot] - 1;
 }
 
 function keepOldest(rows: { readonly sinceUs: number }[], count: number): void {

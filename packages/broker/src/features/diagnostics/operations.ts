@@ -59,13 +59,16 @@ export const rank: Operation<RankingRequest, RankingView | null> = {
     const ranked = parts.flatMap(({ lanes }) => lanes.map((lane, place) => ({ lane, place })));
     // Lanes in line have no times: they come as pops ask one shard after the other.
     ranked.sort((a, b) => a.lane.sinceUs - b.lane.sinceUs || a.place - b.place);
-    const lanes = await Promise.all(
+    const merged = await Promise.all(
       ranked.slice(0, request.limit).map(async ({ lane }) => {
         const [standing = null] = await amongAll(shards, lane, lane.standing === null ? [] : [lane.standing]);
-        return { ...lane, standing };
+        // A shard lists ready lanes without knowing the leases of the others.
+        const isLimited = lane.standing?.reasons.every(isInLine) && standing?.reasons[0]?.kind === 'leased_partitions';
+        return isLimited && request.sort !== 'name' ? [] : [{ ...lane, standing }];
       }),
     );
-    const total = sum(parts, (part) => part.total);
+    const lanes = merged.flat();
+    const total = lanes.length === 0 ? 0 : sum(parts, (part) => part.total) - (merged.length - lanes.length);
     const isTotalExact = parts.every((part) => part.isTotalExact);
     // By name the search ends behind the page.
     if (request.sort !== 'name' || total <= request.limit) return { lanes, total, isTotalExact };
@@ -199,8 +202,10 @@ async function amongAll(
       if (!standing.reasons.some(isInLine)) return standing;
       const { group } = standing;
       const limited = others.length === 0 ? null : await leaseLimit(shards, queue, group);
-      if (limited !== null)
-        return { ...standing, reasons: standing.reasons.map((reason) => (isInLine(reason) ? limited : reason)) };
+      if (limited !== null) {
+        const verdict = isInLine(standing.reasons[0]) ? 'waits' : standing.verdict;
+        return { ...standing, verdict, reasons: [...standing.reasons.filter((reason) => !isInLine(reason)), limited] };
+      }
       const lines = await shards.askAll(others, rank, { queue, sort: 'waiting', prefix: '', group, limit: 1 });
       const reasons = standing.reasons.map((reason) => {
         if (reason.kind !== 'in_line') return reason;

@@ -1,7 +1,15 @@
 /** Reads about groups: the list, one group, lagging partitions, and positions. */
 
 import { limits } from '@lanemq/protocol';
-import { cursorBit, findQueue, needsLoad, type Queue, type Subscription, visibleQueues } from '../../core/mod.ts';
+import {
+  cursorBit,
+  demandOf,
+  findQueue,
+  needsLoad,
+  type Queue,
+  type Subscription,
+  visibleQueues,
+} from '../../core/mod.ts';
 import type { Reply, RowsReply } from '../../engine/mod.ts';
 import { groupNameRefusal, slotOfName } from '../../runtime/changes/names.ts';
 import { filterView } from '../../runtime/links/route-views.ts';
@@ -48,11 +56,21 @@ function isMember({ registered, placedCursors }: Subscription): boolean {
   return registered || placedCursors > 0;
 }
 
+/** Partitions that are checked for each group without members. */
+const demandSteps = 100;
+
+/** A group that only pops single partitions has no line, and one with a long backlog is not checked to its end. */
+function mayHaveDemand({ schedule, context }: Session, subscription: Subscription): boolean {
+  if (!subscription.registered || !schedule.skipHeldBacklog(subscription, demandSteps)) return true;
+  return demandOf(schedule, subscription, demandSteps, context.nowUs).ready > 0;
+}
+
 function groupRow(session: Session, subscription: Subscription, oldestUs: number): GroupRow {
   const { nowUs } = session.context;
   const { group, queue, leasedPartitions } = subscription;
   const waiting = session.parkedPops.countOf(queue, group);
   const isSeen = subscription.lastPopUs > 0 && nowUs - subscription.lastPopUs < memberSeenUs;
+  const members = Math.max(waiting + leasedPartitions, isSeen ? 1 : 0);
   return {
     group,
     queue: queue.name,
@@ -62,7 +80,8 @@ function groupRow(session: Session, subscription: Subscription, oldestUs: number
     createdAtUs: subscription.createdAtUs,
     conflation: subscription.conflation,
     ...(queue.group !== null && { filter: filterView(queue) }),
-    members: Math.max(waiting + leasedPartitions, isSeen ? 1 : 0),
+    members,
+    hasDemand: members > 0 || mayHaveDemand(session, subscription),
     waiting,
     leased: leasedPartitions,
     partitionCursors: subscription.placedCursors,

@@ -63,6 +63,7 @@ export function groupJson(row: ListedGroupRow, times: Times): Json.GroupRow {
     totalLag: row.pending,
     replayPending: row.again,
     lagIsExact: row.isCountExact,
+    ...(row.pending > 0 && row.hasDemand === false && { lagIsHeld: true }),
     maxTimeLag: seconds(row.oldestAgeUs),
     failing: failingJson(row, times),
     state: stateOf(row),

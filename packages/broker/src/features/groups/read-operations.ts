@@ -88,7 +88,7 @@ export const leases: Operation<GroupOnQueue, { used: number; limit: number }> = 
   peer: read('leases'),
   run: (session, { queue: name, group }, reply) =>
     session.decide(() => {
-      const queue = findQueue(session.context, name);
+      const queue = findQueue(session.context, name)?.forGroup(group);
       return { used: queue?.subscription(group)?.leasedPartitions ?? 0, limit: queue?.leasedMax ?? 0 };
     }, reply),
 };
@@ -103,6 +103,7 @@ function mergeRows<Row extends GroupRow>(parts: readonly Row[]): Row {
     ...(parts.find(({ filter }) => filter?.catchingUp) ?? parts.find(({ registered }) => registered) ?? parts[0]),
     waiting,
     leased,
+    hasDemand: parts.some((part) => part.hasDemand !== false),
     members: Math.max(waiting + leased, hasMembers ? 1 : 0),
     partitionCursors: sum(parts, ({ partitionCursors }) => partitionCursors),
     partitionsBehind: sum(parts, ({ partitionsBehind }) => partitionsBehind),

@@ -51,6 +51,8 @@ export interface GroupRow {
   readonly createdAtUs: number;
   readonly conflation: boolean;
   readonly members: number;
+  /** False: it has no members, and a pop would get nothing. Missing from releases before 0.6. */
+  readonly hasDemand?: boolean;
   /** Pops of the group that wait, and partitions that it has under lease. */
   readonly waiting: number;
   readonly leased: number;

@@ -14,7 +14,7 @@ import type { PartitionPage } from '../../engine/mod.ts';
 import { filterView } from '../../runtime/links/route-views.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
 import { walkStepRows } from '../../runtime/loop/walk.ts';
-import { blocksOf, boundsOf, leasedFrom, readersOf, standingOf } from '../../runtime/reads/group-standing.ts';
+import { boundsOf, groupHoldsOn, leasedFrom, readersOf, standingOf } from '../../runtime/reads/group-standing.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { partitionId, queueId, walkSlots } from '../../runtime/reads/sight.ts';
 import { countMessages, countsOf } from './message-counts.ts';
@@ -220,7 +220,7 @@ export function* measureDepth(
     partitionsPending: 0,
     partitionsReady: 0,
     partitionsPaused: 0,
-    blockedBy: blocksOf(state, queue, queue.subscription(group), null, schedule.nowUs),
+    blockedBy: groupHoldsOn(queue, queue.subscription(group), schedule.nowUs),
     bounds: boundsOf(queue, queue.subscription(group), schedule.nowUs),
     conflation: queue.subscription(group)?.conflation ?? false,
     ...filterView(queue),

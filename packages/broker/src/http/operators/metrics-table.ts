@@ -294,7 +294,7 @@ export const groupMetrics: Readonly<Record<string, GroupMetric>> = {
   groupLanes: {
     kind: 'gauge',
     meaning:
-      'Lanes by state. Ready is an upper bound; limited are held back by their account; retrying is as of the previous scrape.',
+      'Lanes by state. Ready would go to more workers; limited wait for a limit or pause of their account, group or queue; retrying is as of the previous scrape.',
     label: 'state',
     samples: { ready: 'ready', limited: 'limited', leased: 'leased', retrying: 'retrying' },
   },

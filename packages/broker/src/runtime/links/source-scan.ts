@@ -1,5 +1,5 @@
 /** Reads the retained messages of some queues in commit order, by merging their partitions on the stamp. */
-import { type BlockView, Deadlines, type Queue, type Run } from '../../core/mod.ts';
+import { type BlockView, Heap, type Queue, type Run } from '../../core/mod.ts';
 import { sortedAddressMin } from '../../platform/ports/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { ScanSlice } from './scan-slice.ts';
@@ -27,8 +27,8 @@ function* awaited<Value>(read: Promise<Value>): Generator<ScanStep, Value> {
 
 export class SourceScan {
   /** For the heap: the place of each row. */
-  deadlineAt = new Int32Array(64);
-  readonly #heap = new Deadlines(this);
+  heapPlace = new Int32Array(64);
+  readonly #heap = new Heap(this);
   readonly #session: Session;
   /** A row for each partition with unread messages. */
   readonly #rowOf = new Map<number, number>();
@@ -56,10 +56,10 @@ export class SourceScan {
     const row = known ?? this.#freeRows.pop() ?? this.#pids.length;
     this.#offsets[row] = known === undefined ? offset : Math.min(offset, this.#offsets[row]);
     if (known !== undefined) return;
-    if (row === this.deadlineAt.length) {
+    if (row === this.heapPlace.length) {
       const grown = new Int32Array(row * 2);
-      grown.set(this.deadlineAt);
-      this.deadlineAt = grown;
+      grown.set(this.heapPlace);
+      this.heapPlace = grown;
     }
     this.#pids[row] = pid;
     this.#rowOf.set(pid, row);
@@ -73,16 +73,16 @@ export class SourceScan {
     for (;;) {
       const unplaced = this.#unplaced.pop();
       if (unplaced !== undefined) yield* this.#place(unplaced);
-      else if (batch !== null && batch.stampUs !== this.#heap.nextUs) {
+      else if (batch !== null && batch.stampUs !== this.#heap.minKey) {
         yield batch;
         batch = null;
       } else if (this.#heap.count === 0) yield 'end';
-      else if (batch === null && this.#slice !== null && this.#heap.nextUs >= this.#slice.untilUs) this.#slice = null;
+      else if (batch === null && this.#slice !== null && this.#heap.minKey >= this.#slice.untilUs) this.#slice = null;
       else if (batch === null && this.#slice === null && this.#wantsSlice) yield* this.#readSlice();
       else {
-        batch ??= { stampUs: this.#heap.nextUs, runs: [], messages: [] };
+        batch ??= { stampUs: this.#heap.minKey, runs: [], messages: [] };
         const rows: number[] = [];
-        while (this.#heap.nextUs === batch.stampUs) rows.push(this.#heap.take(batch.stampUs));
+        while (this.#heap.minKey === batch.stampUs) rows.push(this.#heap.take(batch.stampUs));
         for (const row of rows.sort((a, b) => this.#pids[a] - this.#pids[b])) yield* this.#read(row, batch);
       }
     }

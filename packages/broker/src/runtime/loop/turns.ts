@@ -241,7 +241,7 @@ export class Turns {
     this.#context.tenant = tenant;
     this.#context.scope = caller.scope;
     // What has ended by this operation's time has ended for all of it, whoever looks.
-    if (schedule.deadlines.nextUs <= nowUs) schedule.advance(nowUs, turnLimits.deadlines);
+    if (schedule.deadlines.minKey <= nowUs) schedule.advance(nowUs, turnLimits.deadlines);
     else schedule.nowUs = nowUs;
     access.begin(operation.facts);
     if (caller.request !== undefined && this.#intercepts(operation, caller.request)) return;

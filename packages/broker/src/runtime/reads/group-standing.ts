@@ -3,13 +3,20 @@
  */
 
 import type { Block, GroupBounds } from '@lanemq/protocol';
-import type { BrokerState, Queue, Subscription } from '../../core/mod.ts';
+import type { BrokerState, HoldKind, Queue, Schedule, Subscription } from '../../core/mod.ts';
 import {
+  accountHolds,
   claimBit,
   cursorBit,
-  hasLimits,
+  delayedUntilUs,
+  groupHolds,
+  Head,
+  kindsIn,
+  partitionHolds,
+  popHolds,
   rateAllowance,
   retriesMax,
+  singleShard,
   throttledUntilUs,
   waitsUntilUs,
 } from '../../core/mod.ts';
@@ -68,23 +75,44 @@ export function boundsOf(queue: Queue, subscription: Subscription | undefined, n
   };
 }
 
-/** @param pid number of the partition in question; null = the whole queue */
-export function blocksOf(
-  state: BrokerState,
-  queue: Queue,
-  subscription: Subscription | undefined,
-  pid: number | null,
-  nowUs: number,
-): Block[] {
-  const blocks: Block[] = [];
-  if (queue.pausedAtUs !== 0) blocks.push('queue_paused');
-  if (pid !== null && state.pausedPartitions.has(pid)) blocks.push('partition_paused');
-  if (subscription === undefined) return blocks;
-  if (subscription.pausedAtUs !== 0) blocks.push('group_paused');
-  if (!hasLimits(subscription)) return blocks;
-  if (queue.leasedMax > 0 && subscription.leasedPartitions >= queue.leasedMax) blocks.push('leased_partitions');
-  if (rateAllowance(subscription, nowUs) < 1) blocks.push('rate');
-  return blocks;
+/** The holds of a whole group that apply in this shard, pauses first. A group that is not known yet has only its queue's. */
+export function groupHoldsOn(queue: Queue, subscription: Subscription | undefined, nowUs: number): Block[] {
+  if (subscription === undefined) return queue.pausedAtUs === 0 ? [] : ['queue_paused'];
+  return kindsIn(groupHolds, (hold) => hold.room(subscription, nowUs, singleShard) < 1).reverse();
+}
+
+/** @param account its row in the group's table of accounts */
+export function accountHoldsOn({ accounts, nowUs }: Schedule, subscription: Subscription, account: number): Block[] {
+  const line = accounts.lineOf(subscription);
+  if (line === undefined) return [];
+  line.reach(account);
+  return kindsIn(accountHolds, (hold) => hold.room(line, account, line.shares.leases[account], nowUs) < 1);
+}
+
+/** The group's next message in a partition. Without `stampOf`, only stamps in memory are known. */
+export function headOf(
+  { access, schedule, state }: Session,
+  subscription: Subscription,
+  slot: number,
+  stampOf = (place: number, offset: number): number => access.stampOf(place, state.partitions.pid[place], offset),
+): Head {
+  return new Head(state, schedule.damage, stampOf).moveTo(
+    subscription,
+    slot,
+    schedule.rowOf(subscription, slot),
+    schedule.nowUs,
+  );
+}
+
+/** All holds that apply to a head with work. */
+export function holdsOn({ schedule, state }: Session, head: Head): HoldKind[] {
+  const { subscription, slot, row, nowUs } = head;
+  return [
+    ...groupHoldsOn(subscription.queue, subscription, nowUs),
+    ...accountHoldsOn(schedule, subscription, schedule.accounts.accountOf(slot)),
+    ...kindsIn(partitionHolds, (hold) => hold.untilUs(head) > nowUs),
+    ...kindsIn(popHolds, ({ condition }) => row >= 0 && state.cursors.readiness[row] === condition),
+  ];
 }
 
 /** Offset of the first kept record under the lease of a cursor. */
@@ -145,24 +173,16 @@ export function standingOf(
     claim < 0 ? -1 : Math.max(cursors.aloneThrough[claim], wasTogether ? cursors.leaseEnd[claim] : -1);
   const waitsUntil = claim >= 0 && lease === null ? waitsUntilUs(queue, cursors, claim, head) : 0;
   const heldUntilUs = waitsUntil > nowUs ? waitsUntil : 0;
-  let delayedUntilUs = 0;
-  if (queue.holds && pending > 0) {
-    if (queue.windowUs > 0) delayedUntilUs = partitions.lastStampUs[slot] + queue.windowUs;
-    if (delayedUntilUs > nowUs && state.isQueenMode && committed + processing + 1 < next) {
-      delayedUntilUs = stampOf(slot, committed + processing + 1) + queue.windowUs;
-    }
-    if (queue.delayUs > 0 && partitions.lastStampUs[slot] + queue.delayUs > nowUs) {
-      delayedUntilUs = Math.max(delayedUntilUs, stampOf(slot, committed + processing + 1) + queue.delayUs);
-    }
-    if (delayedUntilUs <= nowUs) delayedUntilUs = 0;
-  }
+  const unleased = committed + processing + 1;
+  const delayEndsUs =
+    queue.holds && pending > 0 && unleased < next ? delayedUntilUs(state, queue, slot, unleased, stampOf, nowUs) : 0;
   const expiredBeforeUs = state.timeline.expiredBefore(queue.lifetimeUs, nowUs);
   const waitsFrom =
     state.due.size === 0
       ? Number.POSITIVE_INFINITY
       : state.due.firstWaiting(pid, committed + 1, nowUs, expiredBeforeUs);
   const freeAtUs = row < 0 || subscription === undefined ? 0 : throttledUntilUs(state, subscription, row);
-  const isHeld = lease !== null || Math.max(heldUntilUs, delayedUntilUs, freeAtUs) > nowUs;
+  const isHeld = lease !== null || Math.max(heldUntilUs, delayEndsUs, freeAtUs) > nowUs;
   let ready = isHeld ? 0 : Math.min(next - 1, waitsFrom - 1) - committed;
   if (ready > 0 && state.due.size > 0) {
     ready -= state.due.cancelledIn(pid, committed + 1, committed + ready);
@@ -181,7 +201,7 @@ export function standingOf(
     aloneThrough: aloneThrough > committed ? aloneThrough : -1,
     heldUntilUs,
     throttledUntilUs: freeAtUs > nowUs ? freeAtUs : 0,
-    delayedUntilUs,
+    delayedUntilUs: delayEndsUs > nowUs ? delayEndsUs : 0,
     waitsFrom,
     ready,
   };

@@ -1,5 +1,5 @@
-/** Metrics of queues, groups and tenants for monitoring, from sums that are kept: no partition is looked at. */
-import { defaultTenant, type Queue, type Subscription } from '../../core/mod.ts';
+/** Metrics of queues, groups and tenants for monitoring, from sums that are kept and a bounded number of partitions. */
+import { defaultTenant, demandOf, type Queue, type Subscription } from '../../core/mod.ts';
 import type { GroupMeasures, Measurements } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
 import { emptyPartitionsOf } from '../upkeep/empty-partitions.ts';
@@ -10,6 +10,9 @@ const others = '_other';
 const queuesMax = 200;
 const groupsMax = 1000;
 const tenantsMax = 100;
+
+/** Partitions that one scrape checks against their holds, shared by all groups, and at least for each. */
+const checked = { total: 5000, each: 10 } as const;
 
 const usPerSecond = 1_000_000;
 
@@ -71,20 +74,23 @@ function queueGauges(queue: Queue, groups: readonly GroupGauges[]) {
   };
 }
 
-function groupGauges({ claimSums, host, schedule }: Session, subscription: Subscription): GroupGauges {
+function groupGauges(
+  { claimSums, host, schedule, sharedLimits, state }: Session,
+  subscription: Subscription,
+): GroupGauges {
   const { number, pausedAtUs, queue } = subscription;
   const nowUs = host.clock.nowUs();
   const secondsSince = (us: number): number => Math.max(0, nowUs - us) / usPerSecond;
-  const waitsSinceUs = schedule.waitingSinceUs(subscription);
+  const steps = Math.max(checked.each, Math.floor(checked.total / state.subscriptions.size));
+  const { ready, limited, sinceUs } = demandOf(schedule, subscription, steps, nowUs, sharedLimits?.forMetrics);
   const { workers, retrying, retryingSinceUs } = claimSums.of(number);
-  const line = schedule.accounts.lineOf(subscription);
   const pauses = [pausedAtUs, queue.pausedAtUs].filter((us) => us > 0);
   return {
     pending: subscription.pending(),
     workers,
-    waitSeconds: waitsSinceUs === 0 ? 0 : secondsSince(waitsSinceUs),
-    ready: schedule.readyCount(subscription),
-    limited: line === undefined ? 0 : line.ready.total - line.claimable,
+    waitSeconds: sinceUs === 0 ? 0 : secondsSince(sinceUs),
+    ready,
+    limited,
     leased: subscription.leasedPartitions,
     retrying,
     retryingSeconds: retrying === 0 ? 0 : secondsSince(retryingSinceUs),

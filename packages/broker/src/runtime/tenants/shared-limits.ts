@@ -6,7 +6,7 @@
  * A tenant's rounds exclude each other (Ricart–Agrawala). Reservations are not logged: a new leader has none, and
  * dropping one is always safe.
  */
-import type { LimitGate, SharedLimit, Subscription, Tenant } from '../../core/mod.ts';
+import type { LeaseGate, LimitGate, SharedLimit, Subscription, Tenant } from '../../core/mod.ts';
 import type { LimitMessage, LimitShare, Reply, Siblings } from '../../engine/mod.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
@@ -88,6 +88,26 @@ export class SharedLimits implements LimitGate {
     const outcome = decide();
     this.#mayWait = true;
     return outcome;
+  }
+
+  /** Divides the capacity that was free at the last report among the shards, so that their metrics add up to it. */
+  readonly forMetrics: LeaseGate = {
+    elsewhere: (tenant, limit, max) => {
+      const left = max - this.#usedOf(tenant, limit);
+      return left - Math.ceil((left - this.#reservation(tenant, limit).usedElsewhere) / this.#siblings.count);
+    },
+  };
+
+  /** Has the other shards report the leases of a group with `maxLeasedPartitions`. It takes no capacity from them. */
+  askLeases({ queue: { owner, name: queue, leasedMax, spread }, group }: Subscription): void {
+    if (leasedMax === 0 || spread < 2) return;
+    const limit = { kind: 'leases', queue, group } as const;
+    const { usedIn } = this.#reservation(owner, limit);
+    for (const shard of this.#others) {
+      void this.#siblings.shareLimits(owner.name, shard, limit).then((response) => {
+        if (!('ok' in response) && response.length > 0) usedIn.set(shard, response[0].used);
+      });
+    }
   }
 
   #account(tenant: Tenant): Account {
@@ -174,6 +194,10 @@ export class SharedLimits implements LimitGate {
     const { tenant } = reply.caller;
     const decide = (): readonly LimitShare[] => {
       if (message.kind === 'borrow') return this.#lend(state.tenants.of(tenant), message);
+      if (message.kind === 'leases') {
+        const used = this.#usedOf(state.tenants.of(tenant), message);
+        return [{ used, reserved: used }];
+      }
       if (message.kind === 'stored') pace.storedElsewhere(tenant, message.messages);
       else this.#takeOffer(state.tenants.of(tenant), message.queue, message.group);
       return [];

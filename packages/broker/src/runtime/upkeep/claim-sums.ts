@@ -70,6 +70,13 @@ export class ClaimSums {
       return sum;
     };
     let looked = 0;
+    for (const subscription of state.subscriptions.values()) {
+      // Prepares the demand that the next scrape reports.
+      this.#session.sharedLimits?.askLeases(subscription);
+      while (state.subscriptions.has(subscription.number) && !schedule.skipHeldBacklog(subscription, walkStepRows))
+        yield walkStepRows;
+      if (++looked % walkStepRows === 0) yield walkStepRows;
+    }
     for (const pop of parkedPops.all()) {
       const { caller, group, worker } = pop;
       for (const name of parkedPops.queuesOf(pop)) {

@@ -6,6 +6,7 @@ import { describe, it } from 'node:test';
 import { type QueueOptions, queueOptionTable } from '@lanemq/protocol';
 import fc from 'fast-check';
 import { BrokerState, CursorRecord, cursorBit, Schedule, type Subscription } from '../../../src/core/mod.ts';
+import { demandOf } from '../../../src/core/readiness/demand.ts';
 import { taken } from '../../../src/core/readiness/ready-rows.ts';
 import { sized } from '../../sized.ts';
 import { noPlaces, quietListener } from '../quiet-schedule.ts';
@@ -50,7 +51,7 @@ class Bench {
   /** Advances time and runs what is due, as before each decision. */
   begin(us: number): void {
     this.nowUs += us;
-    if (this.schedule.deadlines.nextUs <= this.nowUs) this.schedule.advance(this.nowUs, 1000);
+    if (this.schedule.deadlines.minKey <= this.nowUs) this.schedule.advance(this.nowUs, 1000);
     else this.schedule.nowUs = this.nowUs;
   }
 
@@ -359,7 +360,7 @@ describe('the schedule', () => {
         }
         bench.loading.clear();
         bench.state.cursors.readiness.fill(0);
-        bench.state.cursors.deadlineAt.fill(0);
+        bench.state.cursors.heapPlace.fill(0);
         const again = new Schedule(bench.state, noPlaces, quietListener);
         again.rebuild(bench.nowUs);
         for (const subscription of bench.state.subscriptions.values()) {
@@ -437,7 +438,7 @@ describe('the wait of the partition that a group gets next', () => {
     const group = bench.subscription(0);
     assert.ok(group !== undefined);
     const waits = () => {
-      const sinceUs = bench.schedule.waitingSinceUs(group);
+      const sinceUs = demandOf(bench.schedule, group, 100, bench.nowUs).sinceUs;
       return sinceUs === 0 ? 0 : Math.floor((bench.nowUs - sinceUs) / second);
     };
     // Walks the backlog, which is empty.

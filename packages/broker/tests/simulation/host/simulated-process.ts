@@ -4,6 +4,7 @@
  * operations never end, and nobody hears its answers.
  */
 
+import type { Siblings } from '../../../src/engine/mod.ts';
 import { ClusterMember } from '../../../src/cluster/member.ts';
 import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
@@ -69,6 +70,7 @@ export interface ProcessHost {
   allMembersHave?(): boolean;
   /** Shards among which the tenants of the broker are distributed; missing = this one has them all. */
   readonly shards?: number;
+  readonly siblings?: Siblings | undefined;
   readonly series?: SeriesFile;
   readonly turnDelayMsMax: number;
   readonly hooks: ProcessHooks;
@@ -227,6 +229,7 @@ export class SimulatedProcess {
           hasFollowers: this.member !== null,
           allMembersHave: () => host.allMembersHave?.() ?? true,
           isDiskFull: () => this.#folder.isDiskFull(),
+          siblings: host.siblings,
           diskUsedShare: () => this.#folder.diskUsedShare(),
           roomToCopy: () => this.#folder.roomToCopy(),
           log: (level, text) => {

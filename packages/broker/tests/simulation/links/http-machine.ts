@@ -35,6 +35,7 @@ export class HttpMachine {
   readonly isSpread: boolean;
   /** Applies from the next start. */
   eraseWithinUs: number | undefined;
+  sharesLimits = false;
   readonly #disks: SimulatedDisk[];
   #broker!: ShardedBroker;
   #life = 0;
@@ -66,6 +67,7 @@ export class HttpMachine {
         cleanupUs: partitionIdleSeconds * 1_000_000,
         ...(this.eraseWithinUs && { eraseWithinUs: this.eraseWithinUs }),
       },
+      sharesLimits: this.sharesLimits,
       life: ++this.#life,
       wallUs: () => this.nowUs,
       log: () => undefined,
@@ -94,7 +96,8 @@ export class HttpMachine {
 
   /** Like `send`, but the caller lets time pass. */
   async begin<Body>(method: string, path: string, body?: object) {
-    const sent = { method, target: `/api/v1/${path}`, tenant: null, ...(body && { body }) };
+    const target = path.startsWith('/') ? path : `/api/v1/${path}`;
+    const sent = { method, target, tenant: null, ...(body && { body }) };
     const answer = await new Promise<Answer | null>((done) => this.#broker.take(sent, done));
     return answer as { readonly status: number; readonly body: Body };
   }
@@ -137,6 +140,23 @@ export class HttpMachine {
   async deadLetters(queue: string, consumerGroup = 'g'): Promise<(Delivery & { readonly id: string })[]> {
     const path = `dlq?${new URLSearchParams({ queue, consumerGroup, limit: '1000' })}`;
     return (await this.call<{ messages: (Delivery & { id: string })[] }>('GET', path)).messages;
+  }
+
+  /** Stops, overwrites the texts where the log holds them, and starts again from a later snapshot. */
+  async damage(texts: readonly string[]): Promise<void> {
+    await this.scheduler.runUntil(this.#broker.stop());
+    for (const disk of this.#disks) {
+      const { lastSequence } = await inspectLog(disk.copy(), await createHasher(0, 0));
+      await this.scheduler.runUntil(buildSnapshot(disk, lastSequence, () => undefined, 4));
+      for (const path of disk.paths().filter((each) => each.endsWith('.seg'))) {
+        const bytes = disk.contents(path);
+        for (const text of texts) {
+          const index = Buffer.from(bytes).indexOf(text);
+          if (index >= 0) disk.place(path, bytes.fill(0x3d, index, index + text.length));
+        }
+      }
+    }
+    await this.start();
   }
 
   /** Stops, overwrites one of the places in the log that hold `text`, repairs the log, and starts again. */

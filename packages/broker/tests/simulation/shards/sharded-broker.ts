@@ -4,6 +4,7 @@
  */
 
 import { httpOptions } from '../../../src/app/shards/shard-options.ts';
+import type { Siblings } from '../../../src/engine/mod.ts';
 import { buildServices } from '../../../src/http/build-services.ts';
 import { WholeRequest } from '../../../src/http/exchange/whole-request.ts';
 import { allTaken, LinkedResponse } from '../../../src/http/forwarding/linked-response.ts';
@@ -28,6 +29,8 @@ export interface ShardedHost {
   readonly scheduler: SimulatedScheduler;
   readonly options: ShardsOptions;
   readonly housekeeping?: Partial<HousekeepingOptions>;
+  /** The shards enforce the limits of spread queues together. */
+  readonly sharesLimits?: boolean;
   /** Number of this life. */
   readonly life: number;
   wallUs(): number;
@@ -49,7 +52,7 @@ export interface Sent {
 
 export interface Answer {
   readonly status: number;
-  /** Null = there is none. */
+  /** Null = there is none. The Prometheus page is a string. */
   readonly body: unknown;
 }
 
@@ -90,6 +93,15 @@ export class ShardedBroker {
     return this.#services?.supervisor.memory.bytes ?? 0;
   }
 
+  get #siblings(): Siblings {
+    const routed = (): Siblings => this.#services?.shards?.siblings as Siblings;
+    return {
+      count: this.#host.disks.length,
+      shareLimits: (...input) => routed().shareLimits(...input),
+      push: (...input) => routed().push(...input),
+    };
+  }
+
   #process(shard: number, identity?: Store['state']['identity']): SimulatedProcess {
     const { disks, scheduler, options, life } = this.#host;
     const { segmentBytes, snapshotLogBytes, turnDelayMsMax, seed } = options;
@@ -104,6 +116,7 @@ export class ShardedBroker {
       snapshotLogBytes,
       housekeeping: this.#host.housekeeping ?? {},
       ...(shard === 0 ? { shards: disks.length } : {}),
+      siblings: this.#host.sharesLimits && disks.length > 1 ? this.#siblings : undefined,
       turnDelayMsMax,
       hooks: {},
       wallUs: () => this.#host.wallUs(),
@@ -187,7 +200,9 @@ export class ShardedBroker {
     const request = new WholeRequest({ remoteAddress: '192.0.2.1' }, null, { method, target, fields }, bytes);
     const response = new LinkedResponse(allTaken, (status, _, pieces) => {
       const text = Buffer.concat(pieces).toString();
-      finish(status === 0 ? null : { status, body: text === '' ? null : JSON.parse(text) });
+      finish(
+        status === 0 ? null : { status, body: text === '' ? null : text.startsWith('#') ? text : JSON.parse(text) },
+      );
     });
     runWhole(services, request, response);
     return () => response.destroy();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { Deadlines } from '../../../src/core/readiness/deadlines.ts';
+import { Heap } from '../../../src/core/readiness/heap.ts';
 import { CursorTable } from '../../../src/core/state/cursor-table.ts';
 
 const rows = 40;
@@ -17,7 +17,7 @@ describe('deadlines', () => {
       fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
         const cursors = new CursorTable(rows);
         for (let row = 0; row < rows; row++) cursors.add(row, 1, -1);
-        const deadlines = new Deadlines(cursors);
+        const deadlines = new Heap(cursors);
         const twin = new Map<number, number>();
         for (const action of steps) {
           if ('set' in action) {
@@ -34,12 +34,12 @@ describe('deadlines', () => {
             twin.delete(row);
           }
           assert.equal(deadlines.count, twin.size);
-          assert.equal(deadlines.nextUs, Math.min(...twin.values()));
+          assert.equal(deadlines.minKey, Math.min(...twin.values()));
         }
         const left: number[] = [];
         for (let place = 0; place < deadlines.count; place++) left.push(deadlines.rowAt(place));
         assert.deepEqual(left.sort(), [...twin.keys()].sort());
-        for (let row = 0; row < rows; row++) assert.equal(cursors.deadlineAt[row] > 0, twin.has(row));
+        for (let row = 0; row < rows; row++) assert.equal(cursors.heapPlace[row] > 0, twin.has(row));
       }),
       { numRuns: 200 },
     );

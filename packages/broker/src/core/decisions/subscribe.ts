@@ -1,0 +1,70 @@
+/** The first pop of a group on a queue subscribes it, and chooses where it starts. */
+import type { SubscriptionMode } from '../record-kinds.ts';
+import type { Queue, Subscription } from '../state/queue.ts';
+import { type DecisionContext, ensureQueue } from './decision.ts';
+import { groupStart, resolveStart } from './group-start.ts';
+import type { PopNotes, Refusal } from './outcomes.ts';
+import type { PopCommand } from './pop-command.ts';
+import { tooManyRefusal } from './quota.ts';
+
+/**
+ * The registration of the group on the queue of this name. This pop makes both if necessary, unless a quota refuses that.
+ * `queue`: undefined = it does not exist.
+ */
+export function register(
+  context: DecisionContext,
+  name: string,
+  queue: Queue | undefined,
+  command: PopCommand,
+): Subscription | Refusal {
+  const existing = queue?.subscription(command.group);
+  if (existing?.registered) return existing;
+  const tooMany = tooManyRefusal(context.state.tenants, context.tenant, {
+    queues: queue === undefined ? 1 : 0,
+    groups: existing === undefined ? 1 : 0,
+    positions: (queue?.slotCount ?? 0) - (existing?.positions ?? 0),
+    isFirstGroup: queue?.registrations === 0,
+  });
+  return tooMany ?? subscribe(context, queue ?? ensureQueue(context, name), command, true);
+}
+
+export function subscribe(
+  context: DecisionContext,
+  queue: Queue,
+  command: PopCommand,
+  registered: boolean,
+): Subscription {
+  const { state, journal, nowUs } = context;
+  const start = requestedStart(command);
+  const existing = queue.subscription(command.group);
+  const number = existing?.number ?? state.nextSubscriptionNumber;
+  journal.subscription({
+    number,
+    queueNumber: queue.number,
+    group: command.group,
+    mode: start.mode,
+    sinceUs: start.sinceUs,
+    conflation: command.conflation,
+    registered,
+    createdAtUs: nowUs,
+    // Records were appended between the pop and the registration. The group gets them although it has no position yet.
+    ...(start.mode === 'new' && queue.lastWriteUs >= start.sinceUs ? { restarted: true } : {}),
+  });
+  return state.subscriptions.get(number) as Subscription;
+}
+
+export function requestedStart(command: PopCommand): { mode: SubscriptionMode; sinceUs: number } {
+  return resolveStart(command.group, groupStart(command), command.arrivedUs);
+}
+
+/**
+ * The note about messages that the group passes over; null when it has had, or will get, all messages that this pop
+ * would give a new group.
+ */
+export function passedOver(subscription: Subscription, command: PopCommand): PopNotes['passedOver'] {
+  if (!subscription.registered || subscription.mode === 'all') return null;
+  const { queue, sinceUs, createdAtUs } = subscription;
+  const start = requestedStart(command);
+  if (start.mode === 'new' || start.sinceUs >= sinceUs || queue.createdAtUs >= sinceUs) return null;
+  return subscription.hasPassedOver ? { queue: queue.name, sinceUs, registeredUs: createdAtUs } : null;
+}
