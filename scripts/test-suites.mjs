@@ -16,6 +16,7 @@ const extended = [
   'tests/tier/',
   'tests/runtimes/',
   'tests/parity/single-broker',
+  'tests/parity/delivery',
   'tests/e2e/browser',
   'tests/e2e/foreign-pages',
   'tests/e2e/idempotency-routes',

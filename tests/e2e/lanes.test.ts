@@ -294,7 +294,8 @@ describe('why a lane does not move', () => {
     const cut = await get<LaneRanking>(client, 'lanes', { queue, prefix: 'vip-', limit: '2' });
     assert.deepEqual([cut.total, cut.totalIsExact], [3, false]);
     await popped(client, place);
-    assert.ok((await names({ sort: 'waiting' })).length > 0);
+    await client.pushAll(queue, 'ready', ['x']);
+    assert.deepEqual(await names({ sort: 'waiting' }), ['ready']);
     assert.equal((await client.request('GET', `/api/v1/lanes?queue=${queue}&sort=worst`)).status, 400);
   });
 

@@ -16,6 +16,7 @@ import type { EdgeAudit } from './audits/edge-audit.ts';
 import type { GroupAudit } from './audits/group-audit.ts';
 import type { KvAudit } from './audits/kv-audit.ts';
 import type { LockAudit } from './audits/lock-audit.ts';
+import type { Moment } from './audits/moment.ts';
 import type { TimerAudit } from './audits/timer-audit.ts';
 import { Violation } from './audits/violation.ts';
 import { edgePartitions, type Page } from './calls/audited-edges.ts';
@@ -356,10 +357,12 @@ class World {
       this.#auditor.recovered(store.log.durableSequence, lastDecided, store.state);
       this.#auditor.progress.mayStandStill = this.#faults.hasDamagedSegments;
       this.#openedHash = await hashState(store.state);
-      this.#auditor.timers.watch(store.state, () => {
+      const moment = (): Moment | null => {
         const shard = this.#process?.shard;
         return this.#process === null || shard === undefined ? null : momentOf(this.#process, shard);
-      });
+      };
+      this.#auditor.timers.watch(store.state, moment);
+      this.#auditor.watchGrace(store.state, moment);
       this.#note(`opened at entry ${store.log.durableSequence}`);
     } catch (error) {
       this.#fail(error as Error);

@@ -69,6 +69,7 @@ export class AckDecider {
     if (tooLong !== null) return tooLong;
     const outcome = this.#emptyOutcome(items.count);
     outcome.completed = items.results && new Float64Array(items.count).fill(-1);
+    outcome.completedEarlier = outcome.completed?.slice();
     const targets = this.#targets;
     targets.split(items, overlay === null ? 0 : overlay.ackCalls++, outcome);
     // Two targets of a call, one with and one without a lease id, may have the same cursor.
@@ -217,6 +218,7 @@ export class AckDecider {
     for (let i = 0; i < count; i++) {
       const item = order[begin + i];
       const offset = this.#offsets[i];
+      if (offset <= before) this.#noteCompletedEarlier(cursor, item, offset);
       if (offset <= before || offset > cursor.committed) continue;
       const own = this.#items.statuses[item];
       const decisive = this.#statuses.byOffset.get(offset)?.status ?? ackStatus.completed;
@@ -226,6 +228,12 @@ export class AckDecider {
         deadLettered[item] = 1;
       if (completed !== undefined && decisive === ackStatus.completed) completed[item] = offset;
     }
+  }
+
+  #noteCompletedEarlier({ memoFrom, memoCount }: CursorRecord, item: number, offset: number): void {
+    const { completedEarlier, errors } = this.#outcome;
+    const isOfLastLease = errors[item] === ackError.none && offset >= memoFrom && offset < memoFrom + memoCount;
+    if (completedEarlier !== undefined && isOfLastLease) completedEarlier[item] = offset;
   }
 
   /** Answers an ack that is repeated after it released its lease: items that it settled then are a success. */
@@ -245,6 +253,7 @@ export class AckDecider {
       const comesAgain = revisit >= 0 && offset >= againFrom && offset <= revisits.toOf(revisit);
       if (offset >= cursor.memoFrom && offset <= span.to && !comesAgain) this.#outcome.leaseReleased[item] = 1;
       else this.#outcome.errors[item] = ackError.lease;
+      this.#noteCompletedEarlier(cursor, item, offset);
     }
     return 'nothing';
   }
@@ -261,6 +270,7 @@ function newOutcome(capacity: number): OpenOutcome {
     deadLettered: new Uint8Array(capacity),
     noop: new Uint8Array(capacity),
     completed: undefined,
+    completedEarlier: undefined,
   };
 }
 

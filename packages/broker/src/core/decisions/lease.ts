@@ -4,7 +4,7 @@ import { limits } from '@lanemq/protocol';
 import { isReachable } from '../grants.ts';
 import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
-import { usPerSecond } from '../state/queue.ts';
+import { type Queue, usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import type { ExtendOutcome } from './outcomes.ts';
 import { uncountDelivery } from './retry-policy.ts';
@@ -25,8 +25,7 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
     if (subscription !== undefined && isReachable(context, subscription.queue) && cursors.hasLiveLease(row, nowUs)) {
       const pid = partitions.pid[cursors.slot[row]];
       cursors.read(row, pid, record);
-      const { leaseMaxUs } = subscription.queue;
-      const untilUs = leaseMaxUs > 0 ? Math.min(askedUs, leaseStamp + leaseMaxUs) : askedUs;
+      const untilUs = withinMax(subscription.queue, leaseStamp, askedUs);
       if (untilUs > record.expiresAtUs) {
         record.expiresAtUs = untilUs;
         journal.cursor(record);
@@ -37,6 +36,31 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
     row = next;
   }
   return { ok: true, renewed: pids.length, expiresAtUs: earliestUs, leaseUs: Math.max(0, earliestUs - nowUs), pids };
+}
+
+/**
+ * Lets the lease of a cursor last for a grace period from now, if it was live at `downSinceUs`. A short outage earns no
+ * more than its own length. True when the lease was changed.
+ */
+export function extendAfterOutage(
+  { state, journal, nowUs }: DecisionContext,
+  row: number,
+  downSinceUs: number,
+): boolean {
+  const { cursors, partitions } = state;
+  const subscription = state.subscriptionOf(row);
+  if (subscription === undefined || !cursors.hasLiveLease(row, downSinceUs)) return false;
+  cursors.read(row, partitions.pid[cursors.slot[row]], record);
+  const graceUs = Math.min(limits.leaseGraceSeconds * usPerSecond, nowUs - downSinceUs);
+  const untilUs = withinMax(subscription.queue, record.leaseStamp, nowUs + graceUs);
+  if (untilUs <= Math.max(record.expiresAtUs, nowUs)) return false;
+  record.expiresAtUs = untilUs;
+  journal.cursor(record);
+  return true;
+}
+
+function withinMax({ leaseMaxUs }: Queue, leaseStamp: number, untilUs: number): number {
+  return leaseMaxUs > 0 ? Math.min(untilUs, leaseStamp + leaseMaxUs) : untilUs;
 }
 
 /** True when a group of the caller's tenant holds a partition under the lease. */

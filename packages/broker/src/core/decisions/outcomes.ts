@@ -131,6 +131,8 @@ export interface AckOutcome {
   readonly noop: Uint8Array;
   /** Only if an item has a result: the offset of each item that this call has completed; −1 for the others. */
   readonly completed?: Float64Array | undefined;
+  /** Likewise for items of the last lease that an earlier ack has completed, perhaps by naming a later message. */
+  readonly completedEarlier?: Float64Array | undefined;
   /** Present once results were handled: why that of an item is not stored; null = it is, or there is none. */
   readonly resultErrors?: readonly (string | null)[] | undefined;
 }

@@ -27,17 +27,21 @@ function beginAnew(record: CursorRecord): void {
   forgetHead(record);
 }
 
-/** Moves a cursor record back to the group's position. A finished revisit also resets the charged failures. */
+/** Moves a cursor record back to the group's position. After a finished revisit, the message there has its attempts again. */
 export function leaveRevisit({ revisits, cursors, partitions }: BrokerState, record: CursorRecord): void {
-  const { pid, subscription, committed } = record;
-  if (committed === revisits.toOf(revisits.next(subscription, pid))) {
-    // An ack that dead-letters the revisit may ask for a delay. That has no attempts, and holds the partition.
-    const heldUntilUs = record.attemptCount === 0 ? record.heldUntilUs : 0;
-    record.revisits = false;
-    beginAnew(record);
-    record.heldUntilUs = heldUntilUs;
-  }
-  record.committed = cursors.committed[cursors.find(partitions.firstCursor[partitions.findPid(pid)], subscription)];
+  const revisit = revisits.next(record.subscription, record.pid);
+  const row = cursors.find(partitions.firstCursor[partitions.findPid(record.pid)], record.subscription);
+  const isFinished = record.committed === revisits.toOf(revisit);
+  record.committed = cursors.committed[row];
+  if (!isFinished) return;
+  // An ack that dead-letters the revisit may ask for a delay. That has no attempts, and holds the partition.
+  const heldUntilUs = record.attemptCount === 0 ? record.heldUntilUs : 0;
+  record.revisits = false;
+  beginAnew(record);
+  // A revisit that ends without a lease has not displaced them.
+  const attempts = cursors.attemptsAtPosition(row) ?? revisits.suspended.get(revisit);
+  if (attempts?.committed === record.committed) Object.assign(record, attempts);
+  record.heldUntilUs = Math.max(record.heldUntilUs, heldUntilUs);
 }
 
 /** Writes a decided cursor record, of a revisit or not. */

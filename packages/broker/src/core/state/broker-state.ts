@@ -743,6 +743,8 @@ export class BrokerState implements RecordHandlers {
     subscription.consumed += record.consumed;
     subscription.queue.counters.settled += record.consumed;
     subscription.counters.settled += record.consumed;
+    const attempts = record.revisits && record.leaseStamp !== 0 ? cursors.attemptsAtPosition(row) : undefined;
+    if (attempts !== undefined) this.revisits.suspended.set(this.nextRevisit(row), attempts);
     cursors.write(row, record);
     if (subscription.revisits > 0) this.markBegunRevisit(row);
     this.#seen(record.leaseStamp);
@@ -1080,7 +1082,7 @@ export class BrokerState implements RecordHandlers {
   /**
    * The revisit that the next claim of a cursor delivers, as a row of the table of revisits; −1 = none, the group goes on
    * at its position. Revisits are delivered before a message at the position that is retried, once its wait is over; the
-   * counts of that message then start again.
+   * counts of that message are set aside meanwhile.
    */
   nextRevisit(row: number): number {
     const { revisits, cursors, partitions } = this;

@@ -39,6 +39,22 @@ export const claimBit = {
   revisits: 4,
 } as const;
 
+/** What a cursor has counted for the message at its position `committed`. */
+export type Attempts = Readonly<
+  Pick<
+    CursorRecord,
+    | 'committed'
+    | 'backoff'
+    | 'conflated'
+    | 'retryCount'
+    | 'attemptOffset'
+    | 'attemptCount'
+    | 'lostCount'
+    | 'aloneThrough'
+    | 'heldUntilUs'
+  >
+>;
+
 const firstClaims = 256;
 
 /** True when the record holds only rest values, so its cursor needs no claim row. */
@@ -201,6 +217,11 @@ export class CursorTable {
     return this.claim[row] >= 0 && (this.claimFlags[this.claim[row]] & claimBit.revisits) === 0;
   }
 
+  /** True when some cursor has a lease, live or expired. */
+  get hasLeases(): boolean {
+    return this.#firstOfLease.size > 0;
+  }
+
   /** One more than the highest claim row ever used. */
   get claimLimit(): number {
     return this.#claims.used;
@@ -223,6 +244,27 @@ export class CursorTable {
   /** First cursor under a lease id, or −1. The others follow by `nextOfLease[claim[row]]`. */
   firstOfLease(leaseStamp: number): number {
     return this.#firstOfLease.get(leaseStamp) ?? -1;
+  }
+
+  /** The attempts of the message at a cursor's position, for setting them aside; undefined = it has none. */
+  attemptsAtPosition(row: number): Attempts | undefined {
+    const claim = this.claim[row];
+    if (!this.isClaimedAtPosition(row) || this.attemptCount[claim] + this.retryCount[claim] === 0) return undefined;
+    const backoff = (this.claimFlags[claim] & claimBit.backoff) !== 0;
+    const conflated = (this.claimFlags[claim] & claimBit.conflated) !== 0;
+    // The cursor is claimed again, so its lease has expired.
+    const isLost = backoff && this.leaseStamp[claim] !== 0;
+    return {
+      committed: this.committed[row],
+      backoff,
+      conflated,
+      retryCount: this.retryCount[claim],
+      attemptOffset: this.attemptOffset[claim],
+      attemptCount: this.attemptCount[claim],
+      lostCount: this.lostCount[claim] + (isLost ? 1 : 0),
+      aloneThrough: Math.max(this.aloneThrough[claim], isLost && !conflated ? this.leaseEnd[claim] : -1),
+      heldUntilUs: this.heldUntilUs[claim],
+    };
   }
 
   /** Copies a row into a record with nothing consumed. A decision changes some fields and emits it. */

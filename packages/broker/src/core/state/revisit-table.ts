@@ -12,6 +12,7 @@
  */
 import { assert } from '../assert.ts';
 import { grownFloat64, grownUint8, grownUint32, RowAllocator } from './columns.ts';
+import type { Attempts } from './cursor-table.ts';
 import { OrderedRows } from './ordered-rows.ts';
 
 /** Scratch row that holds the key of a search. */
@@ -42,6 +43,8 @@ export class RevisitTable {
     (a, b) =>
       this.#pid[a] - this.#pid[b] || this.#from[a] - this.#from[b] || this.#subscription[a] - this.#subscription[b],
   );
+  /** By row: the attempts of the message at the group's position, set aside while the cursor counts for that revisit. */
+  readonly suspended = new Map<number, Attempts>();
   readonly #forgotten: number[] = [];
 
   constructor() {
@@ -103,7 +106,7 @@ export class RevisitTable {
     return this.#isLetter[row] === 1;
   }
 
-  add(subscription: number, pid: number, from: number, to: number, isLetter: boolean): void {
+  add(subscription: number, pid: number, from: number, to: number, isLetter: boolean): number {
     const row = this.#rows.take();
     if (row >= this.#pid.length) this.#grow(this.#pid.length * 2);
     this.#subscription[row] = subscription;
@@ -114,6 +117,7 @@ export class RevisitTable {
     this.#isLetter[row] = isLetter ? 1 : 0;
     this.#byCursor.add(row);
     if (isLetter) this.#letters.add(row);
+    return row;
   }
 
   /**
@@ -214,6 +218,7 @@ export class RevisitTable {
   #remove(row: number): void {
     this.#byCursor.remove(row);
     if (this.isLetter(row)) this.#letters.remove(row);
+    this.suspended.delete(row);
     this.#rows.give(row);
   }
 

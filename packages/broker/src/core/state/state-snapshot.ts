@@ -25,7 +25,7 @@
  *                   | f64 dueUs, 0 = cancelled | u8 1 = it waits for a date
  *   kv              JSON array of records of the kind kvWritten, of keys that have not expired, in the order of their places
  *   position-notes  JSON array of records of the kind positionNoted
- *   revisits        JSON array of {subscription, pid, change, from, to}: records that groups get again, in order of delivery
+ *   revisits        JSON array of {subscription, pid, change, from, to, suspended?}: records that groups get again, in order of delivery
  *   timers          see timer-snapshot.ts
  *   ephemeral       JSON array of records of the kind ephemeralDeclared, by tenant and name
  *   placements      JSON array of placement records, by tenant
@@ -63,7 +63,7 @@ import {
 import type { TierRow } from '../tier/tier-catalogue.ts';
 import type { SwitchesRecord } from '../timer-records.ts';
 import { BrokerState } from './broker-state.ts';
-import { claimBit, cursorBit } from './cursor-table.ts';
+import { type Attempts, claimBit, cursorBit } from './cursor-table.ts';
 import { kvPlace, namesOfPlace } from './kv-table.ts';
 import type { Queue } from './queue.ts';
 import type { RequestEntry, RequestHorizon } from './request-table.ts';
@@ -218,8 +218,11 @@ function* kvRows({ kv, lastStampUs }: BrokerState): Generator<KvWrittenRecord> {
   }
 }
 
+/** Releases before 0.6 ignore `suspended`. */
+type RevisitRow = RevisitRecord & { readonly suspended?: Attempts | undefined };
+
 /** Revisits, without rows of deleted groups that are not given back yet. */
-function* revisitRows({ revisits, subscriptions }: BrokerState): Generator<RevisitRecord> {
+function* revisitRows({ revisits, subscriptions }: BrokerState): Generator<RevisitRow> {
   for (const row of revisits.all()) {
     const subscription = revisits.subscriptionOf(row);
     if (!subscriptions.has(subscription)) continue;
@@ -229,6 +232,7 @@ function* revisitRows({ revisits, subscriptions }: BrokerState): Generator<Revis
       change: revisits.isLetter(row) ? 'letter' : 'range',
       from: revisits.fromOf(row),
       to: revisits.toOf(row),
+      suspended: revisits.suspended.get(row),
     };
   }
 }
@@ -443,7 +447,7 @@ export class StateLoader {
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as KvWrittenRecord[]) this.#key(row);
         break;
       case 'revisits':
-        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as RevisitRecord[]) this.#revisit(row);
+        for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as RevisitRow[]) this.#revisit(row);
         break;
       case 'position-notes':
         for (const row of JSON.parse(textDecoder.decode(piece.bytes)) as PositionNotedRecord[]) {
@@ -604,11 +608,12 @@ export class StateLoader {
     this.state.kv.put(kvPlace(tenant, namespace, key), { value, version, updatedUs: stampUs, expiresUs });
   }
 
-  #revisit({ pid, subscription: number, change, from, to }: RevisitRecord): void {
+  #revisit({ pid, subscription: number, change, from, to, suspended }: RevisitRow): void {
     const { subscriptions, revisits, cursors, partitions } = this.state;
     const subscription = subscriptions.get(number);
     assert(subscription !== undefined, 'a known group gets something again');
-    revisits.add(number, pid, from, to, change === 'letter');
+    const row = revisits.add(number, pid, from, to, change === 'letter');
+    if (suspended !== undefined) revisits.suspended.set(row, suspended);
     // Revisits are stored in order of delivery, so a begun letter comes first.
     this.state.markBegunRevisit(cursors.find(partitions.firstCursor[partitions.findPid(pid)], number));
     subscription.revisits += to - from + 1;

@@ -302,6 +302,8 @@ export function* viewPeek(
   if (slot < 0) return null;
   const queue = state.queueOfSlot(slot);
   const { nowUs } = schedule;
+  // It is listed after the pause of its queue.
+  const ownPause: Block[] = state.pausedPartitions.has(pid) ? ['partition_paused'] : [];
   const shown = queue.subscriptions
     .filter(({ group }) => request.group === null || group === request.group)
     .slice(0, limits.peekGroupsMax)
@@ -309,8 +311,7 @@ export function* viewPeek(
       group: subscription.group,
       standing: standingOf(state, nowUs, stampOf, queue, subscription, slot),
       blockedBy: [
-        ...groupHoldsOn(queue, subscription, nowUs),
-        ...(state.pausedPartitions.has(pid) ? (['partition_paused'] as const) : []),
+        ...groupHoldsOn(queue, subscription, nowUs).toSpliced(queue.pausedAtUs === 0 ? 0 : 1, 0, ...ownPause),
         ...accountHoldsOn(schedule, subscription, schedule.accounts.accountOf(slot)),
       ],
     }));

@@ -16,9 +16,15 @@ export function storeResults(session: Session, group: string, items: AckItems, o
     if (subscription === undefined) return 'the ack was refused';
     if (text === null) return `it has more than ${limits.resultBytesMax} bytes`;
     const key = resultKey(subscription, state.partitions.nameText(slot), hashes[2 * item], hashes[2 * item + 1]);
-    const offset = outcome.completed?.[item] ?? -1;
-    // A repeated ack finds its own result.
-    if (offset < 0) return readResult(session, key)?.pid === pid ? null : 'this ack did not complete the message';
+    let offset = outcome.completed?.[item] ?? -1;
+    if (offset < 0) {
+      offset = outcome.completedEarlier?.[item] ?? -1;
+      // A repeated ack finds its own result.
+      const stored = readResult(session, key);
+      if (stored?.pid === pid && (offset < 0 || stored.offset === offset)) return null;
+      const isDead = offset >= 0 && state.deadLetters.rowsAt(pid, offset).some((letter) => letter.group === group);
+      if (offset < 0 || isDead) return 'this ack did not complete the message';
+    }
     if (state.due.isCancelledAt(pid, offset)) return 'the message was cancelled';
     const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds });
     return typeof written === 'number' ? null : written.message;

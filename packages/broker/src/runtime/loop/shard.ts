@@ -48,6 +48,7 @@ import type {
   TenantEngine,
 } from '../../engine/mod.ts';
 import { OwnerMoved, StillConnecting } from '../../platform/ports/mod.ts';
+import { LeaseGrace } from '../changes/lease-grace.ts';
 import { RedriveJobs } from '../changes/redrive.ts';
 import { type EphemeralHost, EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { ephemeralDefaults } from '../ephemeral/options.ts';
@@ -165,6 +166,7 @@ export class Shard implements Engine {
     store.log.onDurable = () => session.turns.releaseDurable();
     store.log.onFailure = (error) => this.#logFailed(session, error);
     store.log.watch();
+    LeaseGrace.begin(session);
     session.turns.request();
     this.#owner.series?.begin(session);
     this.#host.servingChanged?.();

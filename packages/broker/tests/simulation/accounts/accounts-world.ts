@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import type * as Json from '@lanemq/protocol';
+import { limits } from '@lanemq/protocol';
 import { SimulatedRandom } from '../host/simulated-random.ts';
 import type { Delivery } from '../links/http-machine.ts';
 import { AccountsMachine, accountOf, path } from './accounts-machine.ts';
@@ -139,6 +140,8 @@ export class AccountsWorld {
     this.events.push('power cut');
     this.counts.crashes++;
     await this.#machine.restart();
+    // The model has no grace period for leases.
+    await this.#machine.pass(limits.leaseGraceSeconds + 0.25);
     for (const account of this.#accounts.values()) this.#forgetRate(account);
   }
 

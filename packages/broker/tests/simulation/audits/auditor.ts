@@ -8,6 +8,7 @@
  *
  * `compare` holds the broker's state against the expected one field by field, so a wrong turn shows before a client meets it.
  */
+import { limits } from '@lanemq/protocol';
 import type { BrokerState } from '../../../src/core/mod.ts';
 import { ExpectedBroker } from '../expected/expected-broker.ts';
 import { AckAudit } from './ack-audit.ts';
@@ -62,6 +63,7 @@ export class Auditor {
   readonly lanes = new LaneAudit();
   readonly locks: LockAudit;
   readonly neighbour = new NeighbourAudit();
+  #hasDecided = false;
   readonly #positions: Positions;
   readonly #retention: RetentionAudit;
   readonly #state: StateAudit;
@@ -217,7 +219,36 @@ export class Auditor {
     this.deadLetters.compare(state);
   }
 
+  /** Before its first decision, a broker may give the leases that were live at its last stamp a grace period. */
+  watchGrace(state: BrokerState, momentOf: () => Moment | null): void {
+    const { lastStampUs } = state;
+    const apply = state.cursor.bind(state);
+    this.#hasDecided = false;
+    state.cursor = (record) => {
+      const moment = this.#hasDecided ? null : momentOf();
+      const partition = this.expected.partitions.get(record.pid);
+      const group = state.subscriptions.get(record.subscription)?.group ?? '';
+      const cursors = partition?.cursors.get(group);
+      if (
+        moment !== null &&
+        partition &&
+        cursors &&
+        record.expiresAtUs <= moment.nowUs + limits.leaseGraceSeconds * 1e6
+      ) {
+        const extended = cursors.map(({ lease, ...cursor }) => {
+          const isOwed = lease?.stampUs === record.leaseStamp && lease.expiresAtUs >= lastStampUs;
+          const expiresAtUs = Math.max(lease?.expiresAtUs ?? 0, record.expiresAtUs);
+          return { ...cursor, lease: isOwed ? { ...lease, expiresAtUs } : lease };
+        });
+        this.expected.changes.sequence = moment.sequence;
+        this.expected.changes.set(partition.cursors, group, extended);
+      }
+      apply(record);
+    };
+  }
+
   #noteDecision({ state, nowUs, sequence }: Moment): void {
+    this.#hasDecided = true;
     this.expected.changes.sequence = sequence;
     this.clock.decided(state, nowUs);
     this.#positions.decidedAt(nowUs);

@@ -78,7 +78,7 @@ export class StateAudit {
       const again = againOf(state, cursors.subscription[row], partition.pid);
       const matching = candidates
         .filter((cursor) => textOf(cursor) === text && isSameAgain(partition, cursor.again, again, nowUs))
-        .map((cursor) => (cursor.again.length === 0 ? cursor : { ...cursor, again }));
+        .map((cursor) => ({ ...cursor, again: again.map((each, i) => ({ ...cursor.again[i], ...each })) }));
       ensure(
         matching.length > 0,
         `${group} is in ${place} at ${text} and gets ${JSON.stringify(again)} again, expected ${[

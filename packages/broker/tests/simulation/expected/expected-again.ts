@@ -27,12 +27,26 @@ export function entered(cursor: ExpectedCursor, from: number): ExpectedCursor {
   return { ...cursor, ...(cursor.isAgain ? {} : untouched), isAgain: true, committed: from - 1 };
 }
 
+/** An expired lease under `backoff` counts as lost. */
+function countsAtPosition(cursor: ExpectedCursor): Partial<ExpectedCursor> | undefined {
+  const { committed, backoff, retryCount, attemptOffset, attemptCount, heldUntilUs } = cursor;
+  if (cursor.isAgain || retryCount + attemptCount === 0) return undefined;
+  const lost = backoff ? cursor.lease : null;
+  const lostCount = cursor.lostCount + (lost === null ? 0 : 1);
+  const aloneThrough = Math.max(cursor.aloneThrough, lost === null || lost.conflated ? -1 : lost.end);
+  return { committed, backoff, retryCount, attemptOffset, attemptCount, lostCount, aloneThrough, heldUntilUs };
+}
+
 /** The group's cursor, given what became of the `entered` one. */
 export function left(cursor: ExpectedCursor, after: ExpectedCursor): ExpectedCursor {
   const [first, ...rest] = cursor.again;
   const { committed } = cursor;
-  if (after.committed >= first.to) return { ...after, ...untouched, committed, isAgain: false, again: rest };
-  const again = [{ ...first, from: after.committed + 1 }, ...rest];
+  const suspended = countsAtPosition(cursor) ?? first.suspended;
+  if (after.committed >= first.to) {
+    const counts = suspended?.committed === committed ? suspended : {};
+    return { ...after, ...untouched, ...counts, committed, isAgain: false, again: rest };
+  }
+  const again = [{ ...first, from: after.committed + 1, suspended }, ...rest];
   const isAgain = !rests(after);
   return { ...after, committed, isAgain, again: inOrder(again, isAgain) };
 }

@@ -248,6 +248,8 @@ export interface ExpectedAgain {
   readonly from: number;
   readonly to: number;
   readonly isLetter: boolean;
+  /** The counts of the record at the group's position, which it has again after this. */
+  readonly suspended?: Partial<ExpectedCursor> | undefined;
 }
 
 /** A group's position in a partition, with lease and counts. Immutable. */

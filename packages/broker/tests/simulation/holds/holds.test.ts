@@ -172,7 +172,7 @@ for (const [title, layout] of Object.entries(layouts)) {
         await scenario.rediscover?.(machine);
         assert.deepEqual({ before, after: await observe(machine, renew) }, { before: expected, after: expected });
         assert.deepEqual([await machine.take(held[0]), await machine.take()], [[], []]);
-        await (scenario.end?.(machine) ?? machine.pass(200));
+        await (scenario.end?.(machine) ?? machine.pass(260));
         assert.equal((await machine.take(held[0])).length, 1);
       });
     }

@@ -25,6 +25,7 @@ export interface Delivery {
   readonly partitionId: string;
   readonly offset: number;
   readonly leaseId: string;
+  readonly deliveryAttempt: number;
   readonly consumerGroup: string;
 }
 

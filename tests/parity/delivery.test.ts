@@ -1,0 +1,76 @@
+/**
+ * Differential simulation: release 0.5 and this build get the same generated requests in virtual time, and must deliver,
+ * retry and dead-letter the same messages. The sequences avoid what was corrected since; delivery-run.ts says how.
+ */
+import assert from 'node:assert/strict';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { it } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { build, type Plugin } from 'esbuild';
+import { buildRelease } from '../install/release-build.ts';
+import { checkout } from '../install/sandbox.ts';
+import { DeliveryRun, type Machine, type Random } from './delivery-run.ts';
+
+const release = 'cf95fe0d';
+const seeds = process.env['LANEMQ_TEST_SLOW'] === '1' ? 200 : 8;
+const steps = 300;
+
+type MachineClass = new (shards: number) => Machine;
+
+/** A release is built without its tests, so its simulated host is compiled here, against its built sources. */
+async function machineOf(root: string): Promise<MachineClass> {
+  const folder = await mkdtemp(join(tmpdir(), 'lanemq-release-host-'));
+  const builtSources: Plugin = {
+    name: 'built-sources',
+    setup: ({ onResolve }) =>
+      onResolve({ filter: /\.\.\/src\// }, ({ path, resolveDir }) => ({
+        path: resolve(resolveDir, path).replace('/broker/src/', '/broker/dist/src/').replace(/\.ts$/, '.js'),
+        external: true,
+      })),
+  };
+  try {
+    const entryPoints = [join(root, 'packages/broker/tests/simulation/links/http-machine.ts')];
+    const outfile = join(folder, 'host.mjs');
+    await build({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node', plugins: [builtSources] });
+    return (await import(pathToFileURL(outfile).href)).HttpMachine;
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+}
+
+it(`delivers as ${release} does`, async (t) => {
+  const simulation = pathToFileURL(join(checkout, 'packages/broker/dist/tests/simulation')).href;
+  const { HttpMachine } = (await import(`${simulation}/links/http-machine.js`)) as { HttpMachine: MachineClass };
+  const { SimulatedRandom } = (await import(`${simulation}/host/simulated-random.js`)) as {
+    SimulatedRandom: new (seed: number) => Random;
+  };
+  const builds = [await machineOf(await buildRelease(release)), HttpMachine];
+  const lines: string[] = [];
+  for (let seed = 1; seed <= seeds; seed++) {
+    const transcripts: string[][] = [];
+    for (const Build of builds) {
+      const { transcript } = await new DeliveryRun(new Build(seed % 4 === 0 ? 3 : 1), new SimulatedRandom(seed)).run(
+        steps,
+      );
+      transcripts.push(transcript);
+    }
+    const [expected, actual] = transcripts;
+    const end = expected.findIndex((line, index) => line !== actual[index]) + 1 || undefined;
+    assert.deepEqual({ seed, end: actual.slice(0, end).slice(-8) }, { seed, end: expected.slice(0, end).slice(-8) });
+    lines.push(...actual);
+  }
+  const counts = [
+    /#1"/,
+    /#3"/,
+    /"dlq":true/,
+    /"noop":true/,
+    /"success":false/,
+    /replay 200/,
+    /seek 200/,
+    /^DELETE.* 200/,
+  ].map((pattern) => lines.filter((line) => pattern.test(line)).length);
+  t.diagnostic(`${lines.length} requests: ${counts}`);
+  assert.ok(!counts.includes(0), `the sequences reach every kind of outcome: ${counts}`);
+});
