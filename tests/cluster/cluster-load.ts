@@ -44,10 +44,9 @@ export class ClusterLoad {
       failPercent: 10,
       latePercent: 1,
       toleranceMs: 1000,
-      // The time of a new owner lags by what the last frame was on its way.
-      lagMs: 10_000,
       times: { answerMs: patienceMs, repeatedMs, isSplit: spread },
     });
+    this.#workload.auditor.lastOutageMs = Number.POSITIVE_INFINITY;
     this.#callers = Array.from(
       { length: keyClients },
       (_, number) => new KeyCaller(this.client, random.fork(), `client-${number}`, `${name}-`),

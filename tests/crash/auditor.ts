@@ -46,8 +46,6 @@ export interface AuditorOptions {
   readonly nowMs: () => number;
   /** Milliseconds by which the broker's clock may differ from the clients' during one lease; default 60. */
   readonly toleranceMs?: number;
-  /** Further milliseconds by which the broker's clock may fall behind, so that leases last longer; default 0. */
-  readonly lagMs?: number;
 }
 
 /** Facts about a queue that do not change during the run. */
@@ -78,7 +76,8 @@ function keyOf(first: string, second: string): string {
 export class Auditor {
   private readonly nowMs: () => number;
   private readonly toleranceMs: number;
-  private readonly lagMs: number;
+  /** When the broker was last down; Infinity = its leader may change at any time. */
+  lastOutageMs = Number.NEGATIVE_INFINITY;
   private readonly queues = new Map<string, QueueFacts>();
   private readonly groups = new Map<string, GroupFacts>();
   private readonly partitions = new Map<string, PartitionHistory>();
@@ -94,7 +93,6 @@ export class Auditor {
   constructor(options: AuditorOptions) {
     this.nowMs = options.nowMs;
     this.toleranceMs = options.toleranceMs ?? 60;
-    this.lagMs = options.lagMs ?? 0;
   }
 
   declareQueue(queue: string, facts: QueueFacts): void {
@@ -453,7 +451,7 @@ export class Auditor {
       lostPops: facts.lostPops,
       extensionsOf: (leaseId) => this.extensions.get(leaseId) ?? [],
       toleranceMs: this.toleranceMs,
-      lagMs: this.lagMs,
+      lastOutageMs: this.lastOutageMs,
       report: (rule, text) => this.report(rule, `${place(partition)} group ${cursor.group}: ${text}`),
     });
   }

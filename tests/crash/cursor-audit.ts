@@ -19,7 +19,8 @@ export interface CursorCase {
   readonly lostPops: readonly PopOperation[];
   readonly extensionsOf: (leaseId: string) => readonly ExtendOperation[];
   readonly toleranceMs: number;
-  readonly lagMs: number;
+  /** A lease that began before this may have got a grace period at any time. */
+  readonly lastOutageMs: number;
   readonly report: (rule: string, text: string) => void;
 }
 
@@ -226,13 +227,14 @@ function leaseEndsNotBefore(facts: IndexedCase, run: Run, except?: AckTarget): n
 
 /** Latest time at which the lease of a run can have been live. */
 function leaseEndsNotAfter(facts: IndexedCase, run: Run, before?: ExtendOperation): number {
+  if (run.pop.beganAtMs < facts.lastOutageMs) return Number.POSITIVE_INFINITY;
   let end = run.pop.endedAtMs + run.pop.request.leaseMs;
   for (const extension of facts.extensionsOf(run.leaseId)) {
     const mayCount = extension.outcome === 'answered' ? extension.granted : extension.outcome !== 'refused';
     if (before !== undefined && extension.beganAtMs >= before.beganAtMs) continue;
     if (mayCount) end = Math.max(end, extension.endedAtMs + extension.extensionMs);
   }
-  return end + facts.toleranceMs + facts.lagMs;
+  return end + facts.toleranceMs;
 }
 
 function mayRelease(target: AckTarget): boolean {

@@ -84,6 +84,7 @@ async function crashUnderLoad(context: TestContext, random: SeededRandom, plan: 
         await passed(random.between(plan.lifeMs[0], plan.lifeMs[1]));
         gate.close();
         await broker.kill();
+        workload.auditor.lastOutageMs = performance.now();
         // Recovery is the last part of a start, after the modules are loaded.
         for (let left = random.between(...plan.startKills); left > 0; left--)
           await killWhileStarting(broker, (broker.startMs * random.between(60, 110)) / 100);

@@ -7,6 +7,7 @@
  * the time, and their live records are rewritten further on in the log.
  */
 import assert from 'node:assert/strict';
+import type { LaneRanking } from '@lanemq/protocol';
 import type { Answer, PushResult } from '../e2e/broker-client.ts';
 import type { BrokerProcess } from '../e2e/broker-process.ts';
 import { passed } from '../e2e/clock.ts';
@@ -127,6 +128,7 @@ export async function assertMoment(broker: BrokerProcess, before: LoadMark, afte
   // The group continues from its position and gets all later messages.
   const positions = new Map(counts);
   const next = new Map<string, number>();
+  await endLeases(broker);
   await drain(broker, group, { waitMs: leaseSeconds * 1000 }, (lane, offset) => {
     if (!next.has(lane)) positions.set(lane, offset);
     assert.equal(offset, next.get(lane) ?? offset, `the group gets ${lane} without a gap`);
@@ -134,6 +136,17 @@ export async function assertMoment(broker: BrokerProcess, before: LoadMark, afte
   });
   for (const [lane, end] of next) assert.equal(end, counts.get(lane), `the group gets ${lane} to its end`);
   assertWithin('acknowledged', positions, before.ackAnswered, after.ackSent);
+}
+
+/** The leases in a backup get a grace period, which is not worth waiting for. */
+async function endLeases({ client }: BrokerProcess): Promise<void> {
+  const { body } = await client.request<LaneRanking>('GET', `/api/v1/lanes?queue=${pairsQueue}&sort=leased&limit=100`);
+  for (const { partition } of body.lanes) {
+    await client.request(
+      'POST',
+      `/api/v1/consumer-groups/${group}/queues/${pairsQueue}/partitions/${partition}/try-now`,
+    );
+  }
 }
 
 function assertWithin(what: string, found: Counts, least: Counts, most: Counts): void {

@@ -4,6 +4,7 @@
  * requests go through the auditor. Crash and soak tests use it. The seed determines what the load does, but not when.
  */
 import assert from 'node:assert/strict';
+import { limits } from '@lanemq/protocol';
 import { type DeadLetterPage, type QueueRow, queueModeGroup } from '../e2e/broker-client.ts';
 import { passed } from '../e2e/clock.ts';
 import { AuditedClient, type CallTimes, type Requester } from './audited-client.ts';
@@ -27,7 +28,6 @@ export interface WorkloadOptions {
   readonly latePercent: number;
   /** See `AuditorOptions`. */
   readonly toleranceMs?: number;
-  readonly lagMs?: number;
   readonly times?: CallTimes;
   /** Spreads all queues but the one that is created implicitly. */
   readonly spread?: boolean;
@@ -241,7 +241,8 @@ export class Workload {
    */
   async drainAndAudit(): Promise<void> {
     // Longer than any live lease, so a pop that waits this long without a message proves that nothing is left.
-    const quietMs = (this.#options.leaseSecondsMax + 1) * 1000;
+    const graceSeconds = this.auditor.lastOutageMs > 0 ? limits.leaseGraceSeconds : 0;
+    const quietMs = (Math.max(this.#options.leaseSecondsMax, graceSeconds) + 1) * 1000;
     await Promise.all(this.#queues.flatMap((queue) => groups.map((group) => this.#drain(queue, group, quietMs))));
     await Promise.all(this.#queues.map((queue) => this.#drain(queue, reader, 1500)));
     for (const queue of this.#queues) await this.#noteLists(queue);

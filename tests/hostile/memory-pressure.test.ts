@@ -1,10 +1,12 @@
 /** A broker that runs out of memory refuses growth, keeps serving consumers, and restarts under the same limit. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import type { Answer, ErrorBody } from '../e2e/broker-client.ts';
-import { BrokerProcess, type BrokerSettings } from '../e2e/broker-process.ts';
+import { BrokerProcess, type BrokerSettings, brokerMain } from '../e2e/broker-process.ts';
 import { eventually } from '../e2e/clock.ts';
 
 type Grow = (broker: BrokerProcess, round: number) => Promise<Answer<ErrorBody>>;
@@ -157,6 +159,15 @@ it('names the queue with empty partitions to its tenant only, and recovers with 
   const { body } = await client.request('POST', '/api/v1/push', { json: { items }, headers });
   assert.equal(body.code, 'memory_pressure');
   assert.doesNotMatch(`${body.error} ${(await operator.request('GET', '/health')).bytes}`, /wide/);
+  const status = await promisify(execFile)(process.execPath, [
+    brokerMain,
+    'status',
+    '--url',
+    broker.url,
+    '--output',
+    'json',
+  ]);
+  assert.match(JSON.parse(status.stdout).concerns[0].concern, /^memory pressure: /);
 
   await client.configure('wide', { partitionIdleSeconds: 1, dedupWindowSeconds: 1 });
   await eventually(async () => (await addPartitions(broker, round)).status < 300, 120_000, 'pushes are accepted');

@@ -26,6 +26,11 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'A group without members says when a worker would get none of its lag',
+    request: /^GET \S+\/consumer-groups(\?| |$)/,
+    accepts: /^\/body\/\d+\/lagIsHeld: was absent/,
+  },
+  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

@@ -164,7 +164,11 @@ describe('work on very many rows', () => {
         call<RankingView | null>((reply) =>
           shard.run(rank, { queue: 'q', sort, prefix, group: null, limit: 100 }, reply),
         );
-      assert.equal((await watched(context, () => ranked('stuck')))?.total, 0);
+      const stuck = await watched(context, () => ranked('stuck'));
+      assert.deepEqual(
+        stuck?.lanes.filter(({ standing }) => standing?.reasons[0].kind !== 'no_worker'),
+        [],
+      );
       assert.equal((await watched(context, () => ranked('waiting')))?.lanes.length, 100);
       assert.equal((await watched(context, () => ranked('name', 'no such lane')))?.total, 0);
       const { rows } = await watched(context, () =>

@@ -86,7 +86,7 @@ export class Delivery<T> {
   giveBack(messages: readonly WireMessage[]): void {
     const { lease, settler } = this;
     settler.giveBackUnhandled(
-      messages.filter(({ partitionId }) => !lease.isLost(partitionId) && !lease.isReleased(partitionId)),
+      messages.filter(({ partitionId }) => lease.needsReturn(partitionId) && !lease.isReleased(partitionId)),
     );
   }
 
@@ -96,6 +96,7 @@ export class Delivery<T> {
     const { context, schema, target, handler, callbacks } = this.#job;
     if (lease.isDoubtful) await lease.confirm();
     const held = wire.filter(({ partitionId }) => !lease.isLost(partitionId));
+    this.giveBack(wire.filter(({ partitionId }) => lease.isLost(partitionId)));
     const taken = this.#state.isStopped ? [] : held.slice(0, this.#state.left);
     this.#state.left -= taken.length;
     const { valid, messages, refused } = await readValid<T>(context, schema, taken, target.queue);
@@ -200,6 +201,7 @@ export class Delivery<T> {
       // A handler may have thrown because its lease was lost: its message has not failed.
       const lost = wire.filter(({ partitionId }) => lease.isLost(partitionId));
       this.#voice.failed(lost.map((message) => ({ message, error: errorText(error), result: 'lost' })));
+      settler.giveBack(lost.filter(({ partitionId }) => lease.needsReturn(partitionId)));
       const held = wire.filter((message) => !lost.includes(message));
       for (const message of await leftToConsumer(held, lease)) settler.fail(message, errorText(error));
     } else if (callbacks.onError !== undefined) await callbacks.onError(handled, error);

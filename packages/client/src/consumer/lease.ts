@@ -5,6 +5,7 @@
  * - Between renewals the client asks whether the lease still exists: a seek or the deletion of its group ends it early.
  * - The lease is lost when the broker says so, or when it must have expired by this machine's clock without an answer
  *   of the broker. Handlers with messages of a lost partition are told at once.
+ * - A broker that was down extends its leases when it returns. So acks and renewals go on until it has answered.
  * - Acks release partitions one by one, whoever sends them; a released partition is not lost.
  */
 import type { AckItem, AckStatus, ExtendResult, WireMessage } from '@lanemq/protocol';
@@ -125,6 +126,8 @@ const lengthMillisDefault = 60_000;
 const newsMillisMax = 5000;
 const againMillisMax = 1000;
 const timeoutMillisMin = 1000;
+/** How long after the end of a lease the client still tries to reach the broker. */
+const outageMillisMax = 600_000;
 
 export class Lease {
   readonly #context: ClientContext;
@@ -133,6 +136,9 @@ export class Lease {
   /** Partitions neither released by an ack nor lost. */
   readonly #open: Set<string>;
   readonly #lost = new Set<string>();
+  /** Lost by this machine's clock, while the broker did not answer. */
+  readonly #presumedLost = new Set<string>();
+  #wasRenewalAnswered = false;
   /** Number of acks under way by partition: a partition that they release is not lost. */
   readonly #acking = new Map<string, number>();
   /** Acks sent by the program itself, by partition and message. */
@@ -201,6 +207,20 @@ export class Lease {
   isLost(partitionId: string): boolean {
     if (performance.now() >= this.#endsAtMs) this.#end();
     return this.#lost.has(partitionId);
+  }
+
+  /** True unless the broker is known to have ended the lease of the partition, or has been unreachable for long. */
+  mayLive(partitionId: string): boolean {
+    return !this.isLost(partitionId) || (this.#presumedLost.has(partitionId) && !this.#isLongOutage);
+  }
+
+  /** True: renewals may keep the partition leased, so messages that are not handled have to be returned. */
+  needsReturn(partitionId: string): boolean {
+    return this.#terms.renews ? this.mayLive(partitionId) : !this.isLost(partitionId);
+  }
+
+  get #isLongOutage(): boolean {
+    return performance.now() > this.#endsAtMs + outageMillisMax;
   }
 
   /** Called before a handler begins with these messages. */
@@ -277,7 +297,9 @@ export class Lease {
     const others = (this.#acking.get(partitionId) ?? 1) - 1;
     if (others === 0) this.#acking.delete(partitionId);
     else this.#acking.set(partitionId, others);
-    if (isReleased) this.#open.delete(partitionId);
+    if (!isReleased) return;
+    this.#open.delete(partitionId);
+    this.#presumedLost.delete(partitionId);
   }
 
   /** Called when no handler has messages of the lease any more. */
@@ -325,7 +347,8 @@ export class Lease {
    * Renews the lease when the renewal cannot wait for the next request, else only asks whether the lease still exists.
    */
   async #renewOnce(): Promise<void> {
-    if (this.#open.size === 0) return;
+    if (this.#open.size === 0 && (this.#presumedLost.size === 0 || this.#isLongOutage)) return;
+    this.#wasRenewalAnswered = false;
     const sentAtMs = performance.now();
     const isRenewal = this.isDoubtful || sentAtMs + this.#pauseMillis >= this.#renewalDueAtMs;
     // The broker never shortens a lease: extending by one second changes nothing, and the answer tells the time left.
@@ -353,9 +376,11 @@ export class Lease {
   #take(answer: ExtendResult, sentAtMs: number, renewedMillis: number | null): void {
     const isSettled = (id: string) => !this.#open.has(id) || this.#acking.has(id);
     const held = answer.success ? answer.partitionIds : [];
+    this.#wasRenewalAnswered = true;
     // An answer that names no partitions is about all of them.
     if (held !== undefined) {
       const missing = this.#terms.partitionIds.filter((id) => !held.includes(id) && !isSettled(id));
+      for (const id of this.#presumedLost) if (!held.includes(id)) this.#presumedLost.delete(id);
       this.lose(missing, answer.error ?? 'the broker ended it');
     }
     if (!answer.success) return;
@@ -379,6 +404,7 @@ export class Lease {
 
   #end(): void {
     const { renews } = this.#terms;
+    if (!this.#wasRenewalAnswered) for (const id of this.#open) this.#presumedLost.add(id);
     this.lose(this.#open, renews ? `it has expired, and ${this.#unrenewed}` : 'it has expired, and renewLease is off');
   }
 }

@@ -135,7 +135,7 @@ export class Settler {
       } catch (error) {
         const isTransient = error instanceof LaneError && error.retriable;
         if (isTransient && isFirst) this.#events.onTrouble(error, messagesOf(batch));
-        const isOurs = batch.some(({ message }) => !this.#lease.isLost(message.partitionId));
+        const isOurs = batch.some(({ message }) => this.#lease.mayLive(message.partitionId));
         if (isTransient && isOurs && this.#events.isPatient()) {
           await pause(againMillis, new AbortController().signal);
           continue;

@@ -1,6 +1,6 @@
 /** Finds the partitions of a group that need an operator, the bucket or a worker, and those whose message fails or hangs. */
 import { limits } from '@lanemq/protocol';
-import { type EndedBy, firstInLine, type HoldKind, type Subscription, waitsUntilUs } from '../../core/mod.ts';
+import { type EndedBy, firstInLine, type HoldKind, popHolds, type Subscription, waitsUntilUs } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { comparedPerRow, walkStepRows } from '../../runtime/loop/walk.ts';
 import { headOf, holdsOn, triedSince } from '../../runtime/reads/group-standing.ts';
@@ -34,7 +34,14 @@ const searches: Readonly<Record<EndedBy<'operator' | 'bucket'>, Search>> = {
     },
   },
   bucket_unreadable: {
-    candidates: (session, subscription) => allSince(session, subscription, session.loader.outageSinceUs),
+    *candidates(session, subscription) {
+      const { loader, schedule, state } = session;
+      const sinceUs = loader.outageSinceUs;
+      for (const slot of sinceUs === 0 ? [] : slotsOf(session, subscription)) {
+        const condition = state.cursors.readiness[schedule.rowOf(subscription, slot)];
+        yield condition === popHolds.bucket_unreadable.condition ? [slot, sinceUs] : null;
+      }
+    },
   },
   queue_paused: {
     candidates: (session, subscription) => allSince(session, subscription, subscription.queue.pausedAtUs),
@@ -115,6 +122,7 @@ export function* findHeld(
       looked = 0;
     }
   }
+  if (looked > 0) yield looked;
   return isComplete;
 }
 

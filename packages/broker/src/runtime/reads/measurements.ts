@@ -75,13 +75,14 @@ function queueGauges(queue: Queue, groups: readonly GroupGauges[]) {
 }
 
 function groupGauges(
-  { claimSums, host, schedule, sharedLimits, state }: Session,
+  { claimSums, host, schedule, sharedLimits, state, turns }: Session,
   subscription: Subscription,
 ): GroupGauges {
   const { number, pausedAtUs, queue } = subscription;
   const nowUs = host.clock.nowUs();
   const secondsSince = (us: number): number => Math.max(0, nowUs - us) / usPerSecond;
-  const steps = Math.max(checked.each, Math.floor(checked.total / state.subscriptions.size));
+  // The check files cursors, and the state of an ended session may belong to a follower.
+  const steps = turns.ended === null ? Math.max(checked.each, Math.floor(checked.total / state.subscriptions.size)) : 0;
   const { ready, limited, sinceUs } = demandOf(schedule, subscription, steps, nowUs, sharedLimits?.forMetrics);
   const { workers, retrying, retryingSinceUs } = claimSums.of(number);
   const pauses = [pausedAtUs, queue.pausedAtUs].filter((us) => us > 0);

@@ -4,10 +4,10 @@
  * operations never end, and nobody hears its answers.
  */
 
-import type { Siblings } from '../../../src/engine/mod.ts';
 import { ClusterMember } from '../../../src/cluster/member.ts';
 import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
+import type { Siblings } from '../../../src/engine/mod.ts';
 import type {
   Background,
   BuiltSnapshot,
