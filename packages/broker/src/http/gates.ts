@@ -5,11 +5,11 @@
 
 import type { Times } from '../answers/mod.ts';
 import type { HttpTransport } from '../cluster/transport/forwarded.ts';
-import type { Presence } from '../cluster/transport/peer/presence.ts';
 import type { AckItems, PushItems, Refusal, RequestId, TenantPlacements } from '../core/mod.ts';
 import type { Caller, ClusterNode, Feature, Siblings, SwitchChange } from '../engine/mod.ts';
 import type { Coordinator } from '../routing/coordinator.ts';
 import type { Path } from '../routing/delivery.ts';
+import type { Heartbeats } from '../routing/heartbeats.ts';
 import type { AskedShards } from '../routing/merge/asked-shards.ts';
 import type { RefusedRequests } from '../routing/operations.ts';
 import type { PlacedTenants } from '../routing/placed-tenants.ts';
@@ -48,10 +48,9 @@ export interface Cluster {
   readonly senders: SenderCheck;
   readonly links: LinkServer;
   readonly owners: readonly ShardOwner[];
-  readonly presences: readonly Presence[];
+  readonly heartbeats: Heartbeats;
   readonly ephemeral: {
     takes(call: Call, route: Route, caller: Caller, name: string): boolean;
-    start(): void;
     leave(): Promise<void>;
   };
   transportTo(node: ClusterNode, shard: number): HttpTransport;

@@ -322,7 +322,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
         log({ level: 'error', text: `a connection could not be accepted: ${message}` }),
       );
       if (options.healthPort) closeHealthPort = await openHealthPort(services, options.healthPort);
-      services.cluster?.ephemeral.start();
+      services.cluster?.heartbeats.start();
       const bound = server.address() as AddressInfo;
       const scheme = options.tls === null ? 'http' : 'https';
       const name = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address;

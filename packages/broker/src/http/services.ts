@@ -209,7 +209,7 @@ export class Services {
   health(): { readonly report: HealthReport; readonly leads: boolean } {
     const report = this.engine.health();
     if (this.cluster === null) return { report, leads: true };
-    return { report: this.cluster.presences[0].health(report), leads: this.router.isOwner(0) };
+    return { report: this.cluster.heartbeats.readiness[0].health(report), leads: this.router.isOwner(0) };
   }
 
   /** A stamp for the id of a call, given once only. */

@@ -19,6 +19,8 @@ interface Peer {
   last: Heartbeat;
   /** Unlike a clock, this stands still while this process is frozen. */
   silentTicks: number;
+  /** Since it last responded to this member. Its own heartbeats may still arrive. */
+  unansweredTicks: number;
   hasFailed: boolean;
 }
 
@@ -82,6 +84,11 @@ export class Members {
     return this.#peers.get(url)?.hasFailed === true;
   }
 
+  /** False once the member has not responded for as long as a failure takes. */
+  reaches(url: string): boolean {
+    return (this.#peers.get(url)?.unansweredTicks ?? 0) <= this.#silentTicksMax;
+  }
+
   /** Null = no member is ready. */
   ownerOf(key: string): ClusterNode | null {
     const hash = hashOf(key);
@@ -104,12 +111,15 @@ export class Members {
   hear(heartbeat: Heartbeat): void {
     const peer = this.#peers.get(heartbeat.url);
     if (peer?.last.run === heartbeat.run && peer.last.number > heartbeat.number) return;
-    this.#peers.set(heartbeat.url, { last: heartbeat, silentTicks: 0, hasFailed: false });
+    const unansweredTicks = peer?.unansweredTicks ?? 0;
+    this.#peers.set(heartbeat.url, { last: heartbeat, silentTicks: 0, unansweredTicks, hasFailed: false });
     if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run) this.#update();
   }
 
   hearAnswer(heartbeat: Heartbeat): void {
     this.#answered.add(heartbeat.url);
+    const peer = this.#peers.get(heartbeat.url);
+    if (peer !== undefined) peer.unansweredTicks = 0;
     this.hear(heartbeat);
   }
 
@@ -126,7 +136,8 @@ export class Members {
     for (const { node, url, isSilent } of listed) {
       if (this.#peers.has(url)) continue;
       const last = { node, url, run: 0, number: 0, state: 'standby' } as const;
-      this.#peers.set(url, { last, silentTicks: 0, hasFailed: isSilent });
+      const unansweredTicks = isSilent ? Number.POSITIVE_INFINITY : 0;
+      this.#peers.set(url, { last, silentTicks: 0, unansweredTicks, hasFailed: isSilent });
       this.#update();
     }
     for (const [url, peer] of this.#peers) {
@@ -137,6 +148,7 @@ export class Members {
   tick(): void {
     for (const [url, peer] of this.#peers) {
       peer.silentTicks++;
+      peer.unansweredTicks++;
       if (peer.silentTicks > this.#silentTicksMax) this.fail(url);
     }
   }

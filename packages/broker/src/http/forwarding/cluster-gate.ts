@@ -3,6 +3,7 @@
  * requests, including those to be denied and audited, go to the owner of shard 0.
  */
 
+import { MemberClient } from '../../cluster/transport/peer/member-client.ts';
 import { PeerClient } from '../../cluster/transport/peer/peer-client.ts';
 import {
   type BrokerRefusal,
@@ -12,10 +13,11 @@ import {
   refusalName,
 } from '../../cluster/transport/peer/peer-headers.ts';
 import { PeerTransport } from '../../cluster/transport/peer/peer-transport.ts';
-import { Presence } from '../../cluster/transport/peer/presence.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { defaultTenantName } from '../../core/mod.ts';
 import { allMembersHave, type ClusterNode, type Feature } from '../../engine/mod.ts';
+import { EphemeralMember } from '../../routing/ephemeral-member.ts';
+import { Heartbeats } from '../../routing/heartbeats.ts';
 import { ownerMoved, ShardOwner } from '../../routing/shard-owner.ts';
 import { entryRefusal } from '../access/authorize.ts';
 import { refuseAccess } from '../access/challenge.ts';
@@ -29,7 +31,7 @@ import type { Cluster, Destination } from '../gates.ts';
 import type { Services } from '../services.ts';
 import { CallExchange } from './call-exchange.ts';
 import { EphemeralGate } from './ephemeral-gate.ts';
-import { EphemeralMember } from './ephemeral-member.ts';
+import { ephemeralHostOf } from './ephemeral-host.ts';
 import { FolderExchange } from './folder-exchange.ts';
 import { coordinator } from './forward.ts';
 import { SenderCheck } from './headers.ts';
@@ -51,7 +53,7 @@ export class ClusterGate implements Cluster {
   readonly links = new LinkServer();
   /** One for each shard, in the order of their numbers. */
   readonly owners: readonly ShardOwner[];
-  readonly presences: readonly Presence[];
+  readonly heartbeats: Heartbeats;
   readonly ephemeral: EphemeralGate;
   readonly #member: EphemeralMember;
   readonly #held = new HeldRequests();
@@ -61,14 +63,21 @@ export class ClusterGate implements Cluster {
   readonly #warn: (text: string) => void;
 
   constructor(options: ClusterOptions, services: Services) {
-    const { peers, holdMs, further } = options;
+    const { peers, holdMs, leaseMs, further } = options;
     this.options = options;
     this.senders = new SenderCheck(peers.token);
     this.#client = new PeerClient(peers);
     this.#warn = (text) => services.tellSeldom('cluster token', text);
     this.owners = [options.view, ...(further?.views ?? [])].map((view, shard) => new ShardOwner(shard, view, holdMs));
-    this.presences = this.owners.map((owner) => new Presence(owner, this.#client, peers));
-    this.#member = new EphemeralMember(services, this, this.#client);
+    this.heartbeats = new Heartbeats({
+      owners: this.owners,
+      leaseMs,
+      run: Math.random(),
+      time: services.time,
+      transport: new MemberClient(this.#client, peers),
+      failures: peers,
+    });
+    this.#member = new EphemeralMember(this.heartbeats, ephemeralHostOf(services));
     this.ephemeral = new EphemeralGate(this.#member, this);
   }
 
@@ -165,8 +174,7 @@ export class ClusterGate implements Cluster {
   }
 
   close(): void {
-    for (const presence of this.presences) presence.close();
-    this.#member.close();
+    this.heartbeats.close();
     this.#client.close();
   }
 }

@@ -10,6 +10,7 @@ import { scanEphemeralPush } from '../../codec/mod.ts';
 import { isListed, type Refusal } from '../../core/mod.ts';
 import { type Caller, strangerCaller } from '../../engine/mod.ts';
 import { Delivery, type Work } from '../../routing/delivery.ts';
+import type { EphemeralMember } from '../../routing/ephemeral-member.ts';
 import type { Changed, QueueChange, QueuePlace } from '../../routing/ephemeral-placement.ts';
 import { scopeOf } from '../access/authorize.ts';
 import type { Call, Route } from '../call.ts';
@@ -22,7 +23,6 @@ import { requestIdOf } from '../exchange/idempotency-key.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { isObject, parseJson } from '../exchange/small-body.ts';
 import type { Cluster, Destination } from '../gates.ts';
-import type { EphemeralMember } from './ephemeral-member.ts';
 import { QueueOwner, QueuePath } from './ephemeral-path.ts';
 import { Forward, noBody } from './forward.ts';
 import { relay, respond } from './relay.ts';
@@ -34,10 +34,6 @@ export class EphemeralGate {
   constructor(member: EphemeralMember, cluster: Cluster) {
     this.#member = member;
     this.#cluster = cluster;
-  }
-
-  start(): void {
-    this.#member.start();
   }
 
   leave(): Promise<void> {

@@ -5,12 +5,12 @@ import { queueName } from '../../cluster/transport/peer/peer-headers.ts';
 import type { Refusal } from '../../core/mod.ts';
 import type { ClusterNode } from '../../engine/mod.ts';
 import type { Path } from '../../routing/delivery.ts';
+import type { EphemeralMember } from '../../routing/ephemeral-member.ts';
 import { keyOf, type QueuePlace } from '../../routing/ephemeral-placement.ts';
 import { type Dependent, lateAnswerMs, type Owner } from '../../routing/shard-owner.ts';
 import type { ShardTime } from '../../routing/shard-time.ts';
 import { type Cancel, noTenant } from '../../routing/transport.ts';
 import type { Services } from '../services.ts';
-import type { EphemeralMember } from './ephemeral-member.ts';
 
 /** A live member answers for a queue that it no longer owns, at the latest when it hands the queue over. */
 const handOverMs = 15_000;

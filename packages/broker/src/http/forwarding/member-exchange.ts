@@ -1,10 +1,10 @@
-/** POST /internal/members: another member calls this one about ephemeral queues. */
+/** POST /internal/members: another member sends a heartbeat, or a call about ephemeral queues. */
 
 import { callType, decodeCall, encodeCall } from '../../cluster/transport/peer/call-encoding.ts';
+import type { EphemeralMember } from '../../routing/ephemeral-member.ts';
 import type { ShardCall } from '../../routing/transport.ts';
 import type { Call } from '../call.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
-import type { EphemeralMember } from './ephemeral-member.ts';
 
 export class MemberExchange extends BodyExchange {
   protected readonly bodyName = 'bad call';

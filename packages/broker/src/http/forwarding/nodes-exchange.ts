@@ -1,4 +1,4 @@
-/** POST /internal/nodes, or /internal/shards/N/nodes: another broker tells how it is, and learns how all others are. */
+/** POST /internal/nodes, or /internal/shards/N/nodes: a member reports to the leader while it copies a data directory, or if it runs release 0.5 or earlier. */
 import type { ClusterView, NodeFacts } from '../../engine/mod.ts';
 import { ownerMoved } from '../../routing/shard-owner.ts';
 import type { Call } from '../call.ts';

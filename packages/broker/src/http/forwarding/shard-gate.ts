@@ -119,7 +119,7 @@ export class ShardGate implements OtherShards {
       const report = isOpen ? await inTime(callThread(router.transports[shard], kind, null)) : null;
       const figures = kind === 'report' ? (report as ShardReport | null) : null;
       const health = report?.health ?? (isOpen ? silent : notOpen);
-      return { shard, health: cluster?.presences[shard].health(health) ?? health, figures };
+      return { shard, health: cluster?.heartbeats.readiness[shard].health(health) ?? health, figures };
     });
     return Promise.all(reports);
   }

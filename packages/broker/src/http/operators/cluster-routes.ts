@@ -20,7 +20,7 @@ function shownCluster({ cluster, engine, options }: Services): ShownCluster {
   if (cluster !== null) {
     const shards = cluster.owners.map(({ node, shard }) => ({
       leader: node?.node ?? null,
-      nodes: cluster.presences[shard].members(),
+      nodes: cluster.heartbeats.readiness[shard].members(),
     }));
     return { name: cluster.options.view.name, shards };
   }

@@ -33,12 +33,6 @@ export class PeerClient {
     return isPlain ? this.#plain.send(request, answer) : this.#linkTo(url).send(request, answer);
   }
 
-  /** Keeps a connection open, so that a broken one is reported before a failover depends on it. */
-  probe(url: string): void {
-    if (performance.now() < (this.#plainUntilMs.get(url) ?? 0)) return;
-    if (this.#linkTo(url).isResponsive) this.#peers.responded(url, true);
-  }
-
   #linkTo(url: string): PeerLink {
     const open = this.#links.get(url);
     if (open !== undefined) return open;

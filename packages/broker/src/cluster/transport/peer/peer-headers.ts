@@ -34,7 +34,7 @@ export function readInternalPath(path: string): { readonly shard: number; readon
   return what === '' ? null : { shard: Number(shard), what };
 }
 
-/** Calls between members about ephemeral queues. */
+/** Heartbeats, and calls about ephemeral queues. */
 export const membersPath = `${internalPrefix}members`;
 
 /** Opens a connection for frames, see link-frames.ts. */

@@ -57,10 +57,6 @@ export class PeerLink {
     this.#timer.unref();
   }
 
-  get isResponsive(): boolean {
-    return this.#socket !== null && performance.now() - this.#heardMs < lookMs;
-  }
-
   /** Sends a request. Returns a function that cancels it. */
   send(request: PeerRequest, answer: PeerAnswer): () => void {
     this.#lastNumber = (this.#lastNumber + 1) >>> 0;

@@ -1,11 +1,7 @@
-/** This broker among the members that hold ephemeral queues: its heartbeats, its calls to the others, and its hand-overs. */
+/** This broker among the members that hold ephemeral queues: its calls to the others, and its hand-overs. */
 
 import type { EphemeralQueueRow } from '@lanemq/protocol';
-import { callType, decodeCall, encodeCall } from '../../cluster/transport/peer/call-encoding.ts';
-import type { PeerClient } from '../../cluster/transport/peer/peer-client.ts';
-import { membersPath } from '../../cluster/transport/peer/peer-headers.ts';
-import { allMembersHave, type ClusterNode, type EphemeralUse } from '../../engine/mod.ts';
-import { isRefused } from '../../routing/called.ts';
+import { allMembersHave, type ClusterNode, type EphemeralUse } from '../engine/mod.ts';
 import {
   type Changed,
   EphemeralPlacement,
@@ -13,16 +9,21 @@ import {
   type QueueChange,
   type QueuePlace,
   type Taken,
-} from '../../routing/ephemeral-placement.ts';
-import { type Heartbeat, Members } from '../../routing/members.ts';
-import type { Dependent } from '../../routing/shard-owner.ts';
-import { pause } from '../../routing/shard-time.ts';
-import type { Cancel, ShardCall, Sink } from '../../routing/transport.ts';
-import type { Cluster } from '../gates.ts';
-import type { Services } from '../services.ts';
-import { callThread } from './thread-calls.ts';
+} from './ephemeral-placement.ts';
+import {
+  type HeartbeatListener,
+  type HeartbeatParts,
+  type HeartbeatRequest,
+  type HeartbeatResponse,
+  type Heartbeats,
+  heartbeatMs,
+  type Use,
+} from './heartbeats.ts';
+import type { MemberState, Members } from './members.ts';
+import type { Dependent } from './shard-owner.ts';
+import { pause } from './shard-time.ts';
+import type { Cancel, ShardCall, Sink } from './transport.ts';
 
-const tickMs = 500;
 /** A member that does not replicate for so long hands its queues over. */
 const stalledTicksMax = 20;
 /** Time in which a leader that wakes from a pause finds out that it was replaced. */
@@ -32,8 +33,11 @@ const sweepEveryTicks = 20;
 /** Longest time that a stopping broker spends on its queues, and on each announcement. */
 const leaveMs = { queues: 10_000, announcement: 1000, retry: 20 } as const;
 
-/** What the tenants use on one member, by shard. */
-type Use = readonly (readonly EphemeralUse[])[];
+export interface EphemeralHost extends Pick<PlacementHost, 'local' | 'definition'> {
+  isHealthy(): boolean;
+  log(level: 'info' | 'warn', text: string): void;
+  warnSeldom(topic: string, text: string): void;
+}
 
 export interface HeldRows {
   readonly rows: readonly EphemeralQueueRow[];
@@ -42,22 +46,19 @@ export interface HeldRows {
 
 type Calls = EphemeralMember['calls'];
 
-export class EphemeralMember {
+export class EphemeralMember implements HeartbeatListener {
   readonly members: Members;
   readonly placement: EphemeralPlacement;
   /** Deliveries to the owners of queues. */
   readonly running = new Set<Dependent>();
-  readonly #services: Services;
-  readonly #cluster: Cluster;
-  readonly #client: PeerClient;
+  readonly #heartbeats: Heartbeats;
+  readonly #parts: HeartbeatParts;
+  readonly #host: EphemeralHost;
   /** Ends each unanswered call, by its member's URL. */
   readonly #calling = new Map<Cancel, string>();
-  /** Members that have not answered their last heartbeat. */
-  readonly #awaited = new Set<string>();
   readonly #useOf = new Map<string, Use>();
   /** Shards whose threads run. */
   readonly #started = new Set([0]);
-  #timer: NodeJS.Timeout | undefined;
   #tickedMs = 0;
   #stalledTicks = stalledTicksMax;
   #ticksToWake = 0;
@@ -68,16 +69,10 @@ export class EphemeralMember {
 
   /** What other members call. Names, inputs and outputs are part of the peer protocol. */
   readonly calls = {
-    heartbeat: async ({ from, use }: { readonly from: Heartbeat; readonly use: Use | null }): Promise<Heartbeat> => {
-      this.members.hear(from);
-      // A member that stops needs to know at once whether this one takes its queues.
-      if (this.members.state === 'standby') this.#refresh();
-      if (use !== null) this.#useOf.set(from.url, addUse([use, onlyPushed(this.#useOf.get(from.url) ?? [])]));
-      return this.members.heartbeat();
-    },
+    heartbeat: async (request: HeartbeatRequest): Promise<HeartbeatResponse> => this.#heartbeats.respond(request),
     take: async (place: Parameters<EphemeralPlacement['take']>[0]): Promise<Taken> => {
       if (this.isHashing) return this.placement.take(place);
-      return this.#services.router.isOwner(place.shard) ? 'refused' : { copy: null };
+      return this.#parts.owners[place.shard]?.isSelf ? 'refused' : { copy: null };
     },
     offer: (place: Parameters<EphemeralPlacement['offer']>[0]) => this.placement.offer(place),
     change: (change: QueueChange): Promise<Changed> => this.placement.change(change),
@@ -85,38 +80,30 @@ export class EphemeralMember {
       this.#local(shard, 'rows', tenant),
   };
 
-  constructor(services: Services, cluster: Cluster, client: PeerClient) {
-    const { view, leaseMs } = cluster.options;
-    this.#services = services;
-    this.#cluster = cluster;
-    this.#client = client;
-    this.members = new Members(view.self, Math.random(), leaseMs / tickMs, (failed) => this.#membersChanged(failed));
+  constructor(heartbeats: Heartbeats, host: EphemeralHost) {
+    this.#heartbeats = heartbeats;
+    this.#parts = heartbeats.parts;
+    this.#host = host;
+    this.members = heartbeats.members;
+    heartbeats.listener = this;
     this.placement = new EphemeralPlacement(this.members, {
-      shards: cluster.owners.length,
+      shards: this.#parts.owners.length,
       local: this.#local,
-      definition: async ({ shard, tenant, queue }) => {
-        const found = await services.router.call(shard, 'ephemeralDefinition', { tenant, queue, mayCreate: shard > 0 });
-        return isRefused(found) ? null : found;
-      },
+      definition: (place) => host.definition(place),
       take: (url, place) => this.ask(url, 'take', place),
       offer: (url, place) => this.ask(url, 'offer', place),
-      info: (text) => services.options.log({ level: 'info', text }),
-      warn: (text) => services.tellSeldom('ephemeral hand-over', text),
+      info: (text) => host.log('info', text),
+      warn: (text) => host.warnSeldom('ephemeral hand-over', text),
     });
   }
 
   readonly #local: PlacementHost['local'] = async (shard, name, input) => {
-    if (!this.#started.has(shard) && this.#cluster.owners[shard]?.view.facts().epoch > 0) this.#started.add(shard);
-    if (!this.#started.has(shard)) return null;
-    return (await callThread(this.#services.router.transports[shard], 'ephemeral', { name, input })) as never;
+    if (!this.#started.has(shard) && this.#parts.owners[shard]?.view.facts().epoch > 0) this.#started.add(shard);
+    return this.#started.has(shard) ? this.#host.local(shard, name, input) : null;
   };
 
-  start(): void {
-    this.#timer = setInterval(() => void this.#tick().catch(this.#warn), tickMs).unref();
-  }
-
   readonly #warn = ({ message }: Error): void =>
-    this.#services.tellSeldom('ephemeral member', `ephemeral queues could not be placed: ${message}`);
+    this.#host.warnSeldom('ephemeral member', `ephemeral queues could not be placed: ${message}`);
 
   /** False until every member is upgraded: the leader holds all queues. */
   get isHashing(): boolean {
@@ -125,25 +112,26 @@ export class EphemeralMember {
   }
 
   #refresh(): void {
-    const { view, leaseMs } = this.#cluster.options;
-    const nodes = view.nodes();
     const wasHashing = this.#isHashing;
-    this.#isHashing = allMembersHave({ nodes: () => nodes }, 'ephemeral-members');
-    if (this.#isHashing)
-      this.members.list(nodes.slice(1).map((node) => ({ ...node, isSilent: node.heardMs > 2 * leaseMs })));
+    this.#isHashing = allMembersHave(this.#parts.owners[0].view, 'ephemeral-members');
+    if (this.#isHashing) this.#heartbeats.listMembers();
     if (!this.#isLeaving) this.members.state = this.#isHashing && this.#isFit() ? 'ready' : 'standby';
     if (wasHashing !== this.#isHashing) this.#share(this.#isHashing ? [] : null).catch(this.#warn);
   }
 
-  async #tick(): Promise<void> {
-    const { members } = this;
+  heard(url: string, use: Use | null): void {
+    // A member that stops needs to know at once whether this one takes its queues.
+    if (this.members.state === 'standby') this.#refresh();
+    if (use !== null) this.#useOf.set(url, addUse([use, onlyPushed(this.#useOf.get(url) ?? [])]));
+  }
+
+  async tick(): Promise<Use | null> {
     this.noticePause();
     this.#stalledTicks++;
     this.#ticksToWake--;
     this.#refresh();
-    members.tick();
-    if (!this.#isHashing) return;
-    const live = members.live;
+    if (!this.#isHashing) return null;
+    const { live } = this.members;
     const others = addUse(live.map((url) => this.#useOf.get(url) ?? []));
     for (const [url, use] of this.#useOf) {
       if (live.includes(url))
@@ -153,14 +141,14 @@ export class EphemeralMember {
         );
       else this.#useOf.delete(url);
     }
-    const sharing = this.#share(others);
-    // A busy shard must not delay the heartbeat.
-    const use = await Promise.race([sharing, pause(this.#services.time, tickMs / 2).then(() => null)]);
-    for (const url of members.known) {
-      if (this.#awaited.has(url)) continue;
-      this.#awaited.add(url);
-      void this.#sendHeartbeat(url, use).then(() => this.#awaited.delete(url));
-    }
+    this.#sweep().catch(this.#warn);
+    return this.#share(others).catch((error: Error) => {
+      this.#warn(error);
+      return null;
+    });
+  }
+
+  async #sweep(): Promise<void> {
     this.#ticksToSweep--;
     if (this.#ticksToSweep > 0 || this.#isSweeping || this.#isLeaving) return;
     this.#isSweeping = true;
@@ -176,12 +164,12 @@ export class EphemeralMember {
    * because a replaced leader can serve none until it has reopened its data directory.
    */
   noticePause(): void {
-    const nowMs = this.#services.time.nowMs();
+    const nowMs = this.#parts.time.nowMs();
     const pauseMs = nowMs - this.#tickedMs;
     this.#tickedMs = nowMs;
-    if (pauseMs <= 2 * tickMs) return;
+    if (pauseMs <= 2 * heartbeatMs) return;
     this.placement.endClaims();
-    if (pauseMs <= this.#cluster.options.leaseMs || this.members.state !== 'ready') return;
+    if (pauseMs <= this.#parts.leaseMs || this.members.state !== 'ready') return;
     this.#stalledTicks = stalledTicksMax;
     this.#ticksToWake = wakingTicks;
     this.#refresh();
@@ -189,28 +177,21 @@ export class EphemeralMember {
 
   #isFit(): boolean {
     if (this.#ticksToWake > 0) return false;
-    const replicates = this.#cluster.owners.every(({ view }) => view.facts().replication === 'ok');
+    const replicates = this.#parts.owners.every(({ view }) => view.facts().replication === 'ok');
     const isReady = this.members.state === 'ready';
-    if (replicates && (isReady || this.#services.health().report.state === 'healthy')) this.#stalledTicks = 0;
+    if (replicates && (isReady || this.#host.isHealthy())) this.#stalledTicks = 0;
     return this.#stalledTicks < stalledTicksMax && (isReady || this.members.isKnownToAll);
   }
 
   #share(others: Use | null): Promise<Use> {
     const share = async (shard: number) => (await this.#local(shard, 'share', others && (others[shard] ?? []))) ?? [];
-    return Promise.all(this.#cluster.owners.map(({ shard }) => share(shard)));
+    return Promise.all(this.#parts.owners.map(({ shard }) => share(shard)));
   }
 
-  async #sendHeartbeat(url: string, use: Use | null): Promise<void> {
-    const answer = await this.ask(url, 'heartbeat', { from: this.members.heartbeat(), use });
-    if (answer === null) return;
-    this.members.hearAnswer(answer);
-    if (this.members.state === 'standby') this.#refresh();
-  }
-
-  #membersChanged(failed?: ClusterNode): void {
+  membersChanged(failed?: ClusterNode): void {
     if (failed !== undefined) {
       const text = `${failed.node} is not responding: its ephemeral queues start empty if they are used before it returns`;
-      this.#services.options.log({ level: 'warn', text });
+      this.#host.log('warn', text);
     }
     this.placement.endClaims();
     this.#ticksToSweep = 0;
@@ -249,22 +230,11 @@ export class EphemeralMember {
       this.serve(call).then((result) => this.#calling.delete(end) && sink.answered(result), end);
       return end;
     }
-    const body = encodeCall(call);
-    const headers = ['Content-Type', callType, 'Content-Length', String(body.length)];
-    this.#client.send(
-      { url, method: 'POST', target: membersPath, client: '', headers, body },
-      {
-        replied: (status, _, pieces) => {
-          if (status !== 200) end();
-          else if (this.#calling.delete(end))
-            sink.answered((decodeCall(Buffer.concat(pieces)) as { readonly result: unknown }).result);
-        },
-        lost: ({ code, message }: NodeJS.ErrnoException, wasSent) => {
-          if (this.#calling.delete(end)) sink.failed(wasSent ? 'unknown' : 'not executed', message);
-          if (code === 'ECONNREFUSED') this.members.fail(url);
-        },
-      },
-    );
+    this.#parts.transport.call(url, call, {
+      answered: (result) => this.#calling.delete(end) && sink.answered(result),
+      failed: (failure, cause) => this.#calling.delete(end) && sink.failed(failure, cause),
+      refused: () => this.members.fail(url),
+    });
     return end;
   }
 
@@ -272,7 +242,7 @@ export class EphemeralMember {
   async leave(): Promise<void> {
     this.#isLeaving = true;
     if (!this.isHashing) return;
-    const { time } = this.#services;
+    const { time } = this.#parts;
     let isOver = false;
     const handOver = async (): Promise<boolean> => {
       await this.#announce('leaving');
@@ -285,20 +255,18 @@ export class EphemeralMember {
     await this.#announce('gone');
   }
 
-  async #announce(state: Heartbeat['state']): Promise<void> {
+  async #announce(state: MemberState): Promise<void> {
     this.members.state = state;
     // A member that seems gone may just have restarted, and may be the only one to take the queues.
     const urls = state === 'leaving' ? this.members.known : this.members.live;
-    const told = Promise.all(urls.map((url) => this.#sendHeartbeat(url, null)));
-    await Promise.race([told, pause(this.#services.time, leaveMs.announcement)]);
+    const told = Promise.all(
+      urls.map((url) => new Promise<void>((resolve) => this.#heartbeats.send(url, null, resolve))),
+    );
+    await Promise.race([told, pause(this.#parts.time, leaveMs.announcement)]);
   }
 
   drain(): void {
     for (const delivery of [...this.running]) delivery.stop();
-  }
-
-  close(): void {
-    clearInterval(this.#timer);
   }
 }
 

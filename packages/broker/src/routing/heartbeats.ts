@@ -1,0 +1,173 @@
+/**
+ * The heartbeats between all members of a cluster. They are the only source of the failure detector (members.ts), of each
+ * shard's member list, and of readiness (readiness.ts).
+ */
+import type { ClusterNode, ClusterReport, EphemeralUse, NodeFacts } from '../engine/mod.ts';
+import { type Heartbeat, Members } from './members.ts';
+import { type PeerFailures, Readiness } from './readiness.ts';
+import type { ShardOwner } from './shard-owner.ts';
+import { pause, type ShardTime } from './shard-time.ts';
+import type { Cancel, ShardCall, Sink } from './transport.ts';
+
+export const heartbeatMs = 500;
+
+/** What the tenants use of ephemeral queues on one member, by shard. */
+export type Use = readonly (readonly EphemeralUse[])[];
+
+/** Part of the peer protocol. Release 0.5 sends and reads only `from` and `use`. */
+export interface HeartbeatRequest {
+  readonly from: Heartbeat;
+  readonly use: Use | null;
+  /** By shard; null = its thread has not started. */
+  readonly facts?: readonly (NodeFacts | null)[];
+  /** The shards that the receiver may lead. An earlier release must be asked about each separately. */
+  readonly askedShards?: readonly number[];
+}
+
+export interface HeartbeatResponse extends Heartbeat {
+  /** By shard; null = the member does not lead it. */
+  readonly reports?: readonly (ClusterReport | null)[];
+}
+
+export interface MemberSink extends Sink<unknown> {
+  /** Called after `failed` if nothing listens at the member's address. */
+  refused(): void;
+}
+
+/** Makes single attempts to call `EphemeralMember.serve` of another member. */
+export interface MemberTransport {
+  call(url: string, call: ShardCall, sink: MemberSink): Cancel;
+}
+
+export interface HeartbeatParts {
+  /** By shard. */
+  readonly owners: readonly ShardOwner[];
+  /** Silence after which a member has failed. */
+  readonly leaseMs: number;
+  /** Differs between the runs of a process. */
+  readonly run: number;
+  readonly time: ShardTime;
+  readonly transport: MemberTransport;
+  readonly failures: PeerFailures;
+}
+
+export interface HeartbeatListener {
+  /** Called before each round of heartbeats. Resolves with the use to report. */
+  tick(): Promise<Use | null>;
+  heard(url: string, use: Use | null): void;
+  /** @param failed the member that has failed without handing over, if that is the change */
+  membersChanged(failed?: ClusterNode): void;
+}
+
+export class Heartbeats {
+  readonly members: Members;
+  /** By shard. */
+  readonly readiness: readonly Readiness[];
+  readonly parts: HeartbeatParts;
+  listener: HeartbeatListener | null = null;
+  /** The heartbeat that each member has yet to respond to. */
+  readonly #awaited = new Map<string, { readonly sinceMs: number; readonly cancel: Cancel }>();
+  /** Null while no heartbeats are sent. */
+  #cancelTick: Cancel | null = null;
+
+  constructor(parts: HeartbeatParts) {
+    const { owners, leaseMs, run, time, failures } = parts;
+    this.parts = parts;
+    // The first tick of a silence comes up to one interval after it began.
+    const silentTicksMax = leaseMs / heartbeatMs - 1;
+    this.members = new Members(owners[0].view.self, run, silentTicksMax, (node) => this.listener?.membersChanged(node));
+    this.readiness = owners.map((owner) => new Readiness(owner, this.members, time, failures));
+    for (const owner of owners) owner.view.watch(() => this.#beat(owner.node?.url, null));
+  }
+
+  start(): void {
+    this.#cancelTick = this.parts.time.after(heartbeatMs, () => {
+      this.start();
+      void this.#tick();
+    });
+  }
+
+  close(): void {
+    this.#cancelTick?.();
+    this.#cancelTick = null;
+  }
+
+  /** Adds the members that the leader or the shared log has named, and forgets failed ones that neither names. */
+  listMembers(): void {
+    const { owners, leaseMs } = this.parts;
+    const { self } = this.members;
+    const listed = owners[0].view.nodes().slice(1);
+    const leaders = owners.flatMap(({ node }) => (node === null || node.url === self.url ? [] : node));
+    this.members.list([
+      ...listed.map(({ node, url, heardMs }) => ({ node, url, isSilent: heardMs > 2 * leaseMs })),
+      ...leaders.map(({ node, url }) => ({ node, url, isSilent: false })),
+    ]);
+  }
+
+  async #tick(): Promise<void> {
+    this.listMembers();
+    this.members.tick();
+    for (const readiness of this.readiness) readiness.tick();
+    // A busy shard must not delay the heartbeat.
+    const use = await Promise.race([this.listener?.tick(), pause(this.parts.time, heartbeatMs / 2)]);
+    for (const url of this.members.known) this.#beat(url, use ?? null);
+  }
+
+  /** Keeps at most one heartbeat to a member under way. */
+  #beat(url: string | undefined, use: Use | null): void {
+    if (url === undefined || url === this.members.self.url || this.#cancelTick === null) return;
+    const { time, leaseMs } = this.parts;
+    const previous = this.#awaited.get(url);
+    if (previous !== undefined && time.nowMs() - previous.sinceMs < leaseMs) return;
+    previous?.cancel();
+    let cancel: Cancel | undefined;
+    const awaited = { sinceMs: time.nowMs(), cancel: () => cancel?.() };
+    this.#awaited.set(url, awaited);
+    cancel = this.send(url, use, () => {
+      if (this.#awaited.get(url) === awaited) this.#awaited.delete(url);
+    });
+  }
+
+  /** Sends one heartbeat, and calls `done` whatever becomes of it. */
+  send(url: string, use: Use | null, done: () => void): Cancel {
+    const { owners, transport } = this.parts;
+    const argument: HeartbeatRequest = {
+      from: this.members.heartbeat(),
+      use,
+      facts: this.#facts(),
+      askedShards: owners.filter(({ shard }) => this.readiness[shard].mayLead(url)).map(({ shard }) => shard),
+    };
+    const sink: MemberSink = {
+      answered: (response) => {
+        this.#hearResponse(response as HeartbeatResponse);
+        done();
+      },
+      failed: done,
+      refused: () => this.members.fail(url),
+    };
+    return transport.call(url, { name: 'heartbeat', argument }, sink);
+  }
+
+  #facts(): (NodeFacts | null)[] {
+    return this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null));
+  }
+
+  #hearResponse({ reports = [], ...heartbeat }: HeartbeatResponse): void {
+    this.members.hearAnswer(heartbeat);
+    for (const [shard, readiness] of this.readiness.entries()) {
+      const report = reports[shard];
+      if (report) readiness.hearLeader(report);
+    }
+    this.listener?.heard(heartbeat.url, null);
+  }
+
+  respond({ from, use, facts = [] }: HeartbeatRequest): HeartbeatResponse {
+    this.members.hear(from);
+    const reports = this.parts.owners.map(({ shard, view }) => {
+      const own = facts[shard];
+      return own && view.decidesHere ? view.hear(own) : null;
+    });
+    this.listener?.heard(from.url, use);
+    return { ...this.members.heartbeat(), reports };
+  }
+}
