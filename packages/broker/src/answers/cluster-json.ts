@@ -9,7 +9,7 @@ export function isReachable({ heardMs }: KnownNode): boolean {
   return heardMs < unreachableMs;
 }
 
-function nodeJson(node: KnownNode, leader: string | null): Json.ClusterNodeRow {
+function nodeJson(node: KnownNode, leader: string | null, isLocal: boolean): Json.ClusterNodeRow {
   const reachable = isReachable(node);
   return {
     nodeId: node.node,
@@ -18,7 +18,7 @@ function nodeJson(node: KnownNode, leader: string | null): Json.ClusterNodeRow {
     httpAddr: node.url === '' ? null : node.url,
     role: 'voter',
     state: node.node === leader ? 'leader' : reachable ? 'follower' : 'unreachable',
-    local: node.heardMs === 0,
+    local: isLocal,
     reachable,
     leaderId: leader,
     term: node.epoch,
@@ -61,15 +61,15 @@ export function clusterStatusJson({ name, shards }: ShownCluster): Json.ClusterS
     self: self.node,
     voters: nodes.map(({ node }) => node),
     singleNode: name === null,
-    ...nodeJson(self, leader),
+    ...nodeJson(self, leader, true),
     ...(shards.length > 1 ? { shards: shards.map(shardRow) } : {}),
   };
 }
 
 function memberRows({ leader, nodes }: ShownShard): Json.ClusterMemberRow[] {
   const newest = Math.max(...nodes.map(({ applied }) => applied));
-  return nodes.map((node) => ({
-    ...nodeJson(node, leader),
+  return nodes.map((node, i) => ({
+    ...nodeJson(node, leader, i === 0),
     matchIndex: node.applied,
     heartbeatAgeMs: node.heardMs,
     lagEntries: newest - node.applied,

@@ -131,7 +131,7 @@ export interface ClusterView {
   /** All brokers that are known, this one first. */
   nodes(): readonly KnownNode[];
   figures(): ClusterFigures;
-  /** Notes what another broker has told about itself. Only the broker that decides is told. */
+  /** Notes what another broker has told about itself. The result counts only at the leader. */
   hear(facts: NodeFacts): ClusterReport;
   /** Takes the answer of the broker that decides. */
   learn(report: ClusterReport): void;

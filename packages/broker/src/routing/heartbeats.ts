@@ -24,7 +24,7 @@ export interface HeartbeatRequest {
   readonly askedShards?: readonly number[];
 }
 
-export interface HeartbeatResponse extends Heartbeat {
+export interface HeartbeatResponse extends Heartbeat, Pick<HeartbeatRequest, 'facts'> {
   /** By shard; null = the member does not lead it. */
   readonly reports?: readonly (ClusterReport | null)[];
 }
@@ -152,11 +152,13 @@ export class Heartbeats {
     return this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null));
   }
 
-  #hearResponse({ reports = [], ...heartbeat }: HeartbeatResponse): void {
+  #hearResponse({ facts = [], reports = [], ...heartbeat }: HeartbeatResponse): void {
     this.members.hearAnswer(heartbeat);
     for (const [shard, readiness] of this.readiness.entries()) {
       const report = reports[shard];
+      const own = facts[shard];
       if (report) readiness.hearLeader(report);
+      else if (own) this.parts.owners[shard].view.hear(own);
     }
     this.listener?.heard(heartbeat.url, null);
   }
@@ -165,9 +167,10 @@ export class Heartbeats {
     this.members.hear(from);
     const reports = this.parts.owners.map(({ shard, view }) => {
       const own = facts[shard];
-      return own && view.decidesHere ? view.hear(own) : null;
+      const report = own ? view.hear(own) : null;
+      return view.decidesHere ? report : null;
     });
     this.listener?.heard(from.url, use);
-    return { ...this.members.heartbeat(), reports };
+    return { ...this.members.heartbeat(), facts: this.#facts(), reports };
   }
 }

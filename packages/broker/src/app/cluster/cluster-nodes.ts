@@ -24,6 +24,8 @@ export class ClusterNodes {
   hear(facts: NodeFacts, heardMs = 0): void {
     const atMs = performance.now() - heardMs;
     const last = this.#heard.get(facts.url);
+    // What the leader relays may be older than what the member has said itself.
+    if (last !== undefined && last.atMs > atMs) return;
     if (facts.applied === 0 && last?.facts.erasureAgeSeconds !== undefined) {
       // A data directory that is not open erases nothing, so its age keeps growing.
       const erasureAgeSeconds = last.facts.erasureAgeSeconds + (atMs - last.atMs) / 1000;
