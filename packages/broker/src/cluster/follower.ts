@@ -113,6 +113,7 @@ export class Follower {
   #refusedAt = -1;
   readonly #loss: LossWatch;
   #hasEnded = false;
+  #hasRequestFailed = false;
   #stopReading: () => void = () => undefined;
   #cancelLook: () => void = () => undefined;
   #resolve: (claimed: Claimed) => void = () => undefined;
@@ -168,6 +169,13 @@ export class Follower {
   /** True when not even the leader's heartbeats arrive. */
   get isCutOff(): boolean {
     return this.#parts.host.clock.elapsedUs() - this.#receivedUs > followerLimits.cutOffMs * 1000;
+  }
+
+  /** See `NodeFacts.sharedLog`. */
+  get logState(): 'receiving' | 'unreachable' | undefined {
+    if (this.#hasRequestFailed) return 'unreachable';
+    const isRecent = this.#parts.host.clock.elapsedUs() - this.#receivedUs < followerLimits.silentMs * 1000;
+    return isRecent && this.#rule.place > this.#parts.opened.place ? 'receiving' : undefined;
   }
 
   /** Why this broker does not fit into the cluster; '' = it does, or is still catching up. */
@@ -246,6 +254,7 @@ export class Follower {
     const { nextSequence } = log;
     this.#heardUs = this.#parts.host.clock.elapsedUs();
     this.#receivedUs = this.#heardUs;
+    this.#hasRequestFailed = false;
     switch (frame.kind) {
       case frameKind.claim:
         this.#joiner.drop();
@@ -396,6 +405,7 @@ export class Follower {
     if (silentMs < Math.min(this.#claimAfterMs(), followerLimits.silentMs)) return;
     try {
       const { last } = await host.shared.ends();
+      this.#hasRequestFailed = false;
       if (this.#loss.isLost(last, this.#rule.place)) {
         this.stop(await haltLog(host, this.#parts.codec, last, this.#rule.place));
         return;
@@ -406,6 +416,7 @@ export class Follower {
       const isOver = (host.clock.elapsedUs() - this.#heardUs) / 1000 >= this.#claimAfterMs();
       if (isOver && this.#mayClaim) await this.#claim(last);
     } catch {
+      this.#hasRequestFailed = true;
       this.#heardUs = host.clock.elapsedUs();
     }
   }

@@ -106,6 +106,8 @@ export class ClusterMember {
   #follower: Follower | null = null;
   #log: OwnerLog | null = null;
   #isLeaving = false;
+  /** The shared log did not respond at the last attempt to join. */
+  #hasJoinFailed = false;
   /** Node that should go on when this one hands over; '' = whoever comes first. */
   successor = '';
   #membership: Membership | null = null;
@@ -257,8 +259,17 @@ export class ClusterMember {
 
   /** Another broker says that it decides. This one steps down if the shared log, which does not answer, cannot tell it. */
   hearOwner({ node, epoch }: { readonly node: string; readonly epoch: number }): void {
-    if (this.isLogAway && epoch > this.epoch)
-      this.#log?.depose(`${node} is now the leader, and the shared log is not responding`);
+    if (epoch > this.epoch) this.stepDown(`${node} is now the leader`);
+  }
+
+  /** Gives up the leadership if the shared log does not respond. */
+  stepDown(reason: string): void {
+    if (this.isLogAway) this.#log?.depose(`${reason}, and the shared log is not responding`);
+  }
+
+  /** See `NodeFacts.sharedLog`. */
+  get logState(): Follower['logState'] {
+    return this.isLogAway || this.#hasJoinFailed ? 'unreachable' : this.#follower?.logState;
   }
 
   /** See `OwnerLog.pad`. */
@@ -325,7 +336,11 @@ export class ClusterMember {
     const isWhole = !(await disk.list('')).includes(unfinishedCopy);
     const known = isWhole ? await readMembership(disk) : null;
     if (known?.isForked === true) this.#refuse('it was served without --cluster, or repaired');
-    const ends = known === null && isWhole ? await this.#beginLog() : await shared.ends();
+    const ends = await (known === null && isWhole ? this.#beginLog() : shared.ends()).catch((error: unknown) => {
+      this.#hasJoinFailed = true;
+      throw error;
+    });
+    this.#hasJoinFailed = false;
     const { first, last } = ends;
     this.#opened = { place: last, atUs: this.#parts.clock.elapsedUs() };
     if (last === 0) throw new NoMember('the shared log is empty: lanemq cluster create initializes it');

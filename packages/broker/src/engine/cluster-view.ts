@@ -40,6 +40,11 @@ export interface NodeFacts extends ClusterNode {
   readonly problem: string;
   /** `stalled`: it receives no entries. `refused`: its history or its encryption key is not the cluster's. Earlier releases do not send it. */
   readonly replication?: 'ok' | 'stalled' | 'refused';
+  /**
+   * `receiving`: a leader's frames arrive. `unreachable`: the last request to the shared log failed. Missing if neither
+   * holds, and before release 0.6.
+   */
+  readonly sharedLog?: 'receiving' | 'unreachable' | undefined;
   /** It accepts `offset@timestamp` as `Last-Event-ID`. Earlier releases do not. */
   readonly readsPositions?: true;
   /** See `allMembersHave`. Earlier releases send neither field. */
@@ -141,6 +146,8 @@ export interface ClusterView {
    * @param to name of a known node; '' = whoever comes first
    */
   handOver(to: string): Promise<HandedOver>;
+  /** A leader whose shared log does not respond gives up, and fails the requests that wait for that log. */
+  stepDown(reason: string): void;
   /** Keeps a broker from taking over until it is started again. When it decides, another one takes over. */
   remove(node: KnownNode): Promise<void>;
 }

@@ -14,17 +14,22 @@ export const heartbeatMs = 500;
 /** What the tenants use of ephemeral queues on one member, by shard. */
 export type Use = readonly (readonly EphemeralUse[])[];
 
-/** Part of the peer protocol. Release 0.5 sends and reads only `from` and `use`. */
-export interface HeartbeatRequest {
-  readonly from: Heartbeat;
-  readonly use: Use | null;
+/** What a member says in requests and responses alike, from release 0.6 on. Part of the peer protocol. */
+interface Status {
   /** By shard; null = its thread has not started. */
   readonly facts?: readonly (NodeFacts | null)[];
+  /** `Readiness.activeLeader` by shard. */
+  readonly leaders?: readonly (string | null)[];
+}
+
+export interface HeartbeatRequest extends Status {
+  readonly from: Heartbeat;
+  readonly use: Use | null;
   /** The shards that the receiver may lead. An earlier release must be asked about each separately. */
   readonly askedShards?: readonly number[];
 }
 
-export interface HeartbeatResponse extends Heartbeat, Pick<HeartbeatRequest, 'facts'> {
+export interface HeartbeatResponse extends Heartbeat, Status {
   /** By shard; null = the member does not lead it. */
   readonly reports?: readonly (ClusterReport | null)[];
 }
@@ -77,7 +82,7 @@ export class Heartbeats {
     const silentTicksMax = leaseMs / heartbeatMs - 1;
     this.members = new Members(owners[0].view.self, run, silentTicksMax, (node) => this.listener?.membersChanged(node));
     this.readiness = owners.map((owner) => new Readiness(owner, this.members, time, failures));
-    for (const owner of owners) owner.view.watch(() => this.#beat(owner.node?.url, null));
+    for (const owner of owners) owner.view.watch(() => this.#beat(owner.named?.url, null));
   }
 
   start(): void {
@@ -97,7 +102,7 @@ export class Heartbeats {
     const { owners, leaseMs } = this.parts;
     const { self } = this.members;
     const listed = owners[0].view.nodes().slice(1);
-    const leaders = owners.flatMap(({ node }) => (node === null || node.url === self.url ? [] : node));
+    const leaders = owners.flatMap(({ named }) => (named === null || named.url === self.url ? [] : named));
     this.members.list([
       ...listed.map(({ node, url, heardMs }) => ({ node, url, isSilent: heardMs > 2 * leaseMs })),
       ...leaders.map(({ node, url }) => ({ node, url, isSilent: false })),
@@ -134,7 +139,7 @@ export class Heartbeats {
     const argument: HeartbeatRequest = {
       from: this.members.heartbeat(),
       use,
-      facts: this.#facts(),
+      ...this.#status(),
       askedShards: owners.filter(({ shard }) => this.readiness[shard].mayLead(url)).map(({ shard }) => shard),
     };
     const sink: MemberSink = {
@@ -148,29 +153,41 @@ export class Heartbeats {
     return transport.call(url, { name: 'heartbeat', argument }, sink);
   }
 
-  #facts(): (NodeFacts | null)[] {
-    return this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null));
+  #status(): Status {
+    return {
+      facts: this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null)),
+      leaders: this.readiness.map(({ activeLeader }) => activeLeader),
+    };
   }
 
-  #hearResponse({ facts = [], reports = [], ...heartbeat }: HeartbeatResponse): void {
-    this.members.hearAnswer(heartbeat);
+  #hearStatus({ leaders = [] }: Status): void {
+    for (const [shard, url] of leaders.entries()) if (url !== null) this.readiness[shard]?.hearOfLeader(url);
+  }
+
+  #hearResponse(response: HeartbeatResponse): void {
+    const { url, facts = [], reports = [] } = response;
+    this.members.hearAnswer(response);
     for (const [shard, readiness] of this.readiness.entries()) {
       const report = reports[shard];
       const own = facts[shard];
       if (report) readiness.hearLeader(report);
       else if (own) this.parts.owners[shard].view.hear(own);
     }
-    this.listener?.heard(heartbeat.url, null);
+    this.#hearStatus(response);
+    this.listener?.heard(url, null);
   }
 
-  respond({ from, use, facts = [] }: HeartbeatRequest): HeartbeatResponse {
+  respond(request: HeartbeatRequest): HeartbeatResponse {
+    const { from, use, facts = [] } = request;
     this.members.hear(from);
+    if (!this.members.reaches(from.url)) this.#beat(from.url, null);
     const reports = this.parts.owners.map(({ shard, view }) => {
       const own = facts[shard];
       const report = own ? view.hear(own) : null;
       return view.decidesHere ? report : null;
     });
+    this.#hearStatus(request);
     this.listener?.heard(from.url, use);
-    return { ...this.members.heartbeat(), facts: this.#facts(), reports };
+    return { ...this.members.heartbeat(), ...this.#status(), reports };
   }
 }

@@ -89,6 +89,12 @@ export class Members {
     return (this.#peers.get(url)?.unansweredTicks ?? 0) <= this.#silentTicksMax;
   }
 
+  /** Counts this member, and none that has stopped cleanly. */
+  get reachesMajority(): boolean {
+    const others = [...this.#peers].filter(([, { last }]) => last.state !== 'gone');
+    return 2 * (1 + others.filter(([url]) => this.reaches(url)).length) > 1 + others.length;
+  }
+
   /** Null = no member is ready. */
   ownerOf(key: string): ClusterNode | null {
     const hash = hashOf(key);

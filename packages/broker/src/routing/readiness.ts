@@ -1,4 +1,10 @@
-/** Whether this member would serve a request for one shard now, by what the heartbeats say. */
+/**
+ * Whether this member would serve a request for one shard now, by what the heartbeats say.
+ *
+ * During a failover, a member holds its requests and stays ready. It refuses them at once only when it is cut off:
+ * - the shared log or another member shows that a leader is at work, and that leader does not respond to this member; or
+ * - it reaches neither the shared log nor a majority of the members, which may well have a leader.
+ */
 import type { ClusterReport, HealthReport, KnownNode } from '../engine/mod.ts';
 import type { Members } from './members.ts';
 import type { ShardOwner } from './shard-owner.ts';
@@ -6,6 +12,8 @@ import type { ShardTime } from './shard-time.ts';
 
 /** Time without a report from the leader after which any member may have become the leader. */
 const unansweredMs = 1500;
+/** A report that is older does not show that its sender still leads. */
+const recentMs = 750;
 /** A broker that is so many entries behind, or does not replicate at all, for so long leaves the work to others. */
 const lag = { entriesMax: 1000, ms: 2000 } as const;
 
@@ -26,6 +34,8 @@ export class Readiness {
   #servedMs = Number.NEGATIVE_INFINITY;
   #behindSinceMs = Number.POSITIVE_INFINITY;
   #leaderSequence = 0;
+  /** URL of the leader at the last tick. */
+  #tickedLeader: string | undefined;
 
   constructor(owner: ShardOwner, members: Members, time: ShardTime, failures: PeerFailures) {
     this.#owner = owner;
@@ -43,8 +53,33 @@ export class Readiness {
 
   tick(): void {
     this.#noteLeading();
-    const leader = this.#owner.node;
-    if (leader !== null && !this.#members.reaches(leader.url)) this.#owner.silent();
+    const { isSelf, named, node, view } = this.#owner;
+    // A new leader gets one more heartbeat: it may just have restarted.
+    const isSilent = named !== null && named.url === this.#tickedLeader && !this.#members.reaches(named.url);
+    this.#tickedLeader = named?.url;
+    if (isSelf) return;
+    if (isSilent && node !== null) this.#owner.silent();
+    const { sharedLog } = view.facts();
+    if (sharedLog === 'receiving' ? isSilent : sharedLog === 'unreachable' && !this.#members.reachesMajority)
+      this.#cutOff();
+  }
+
+  /** URL of the leader, if this member has just seen it at work. */
+  get activeLeader(): string | null {
+    const { isSelf, node } = this.#owner;
+    return isSelf || this.#time.nowMs() - this.#servedMs < recentMs ? (node?.url ?? null) : null;
+  }
+
+  /** Takes the `activeLeader` of another member. */
+  hearOfLeader(url: string): void {
+    if (!this.#members.reaches(url)) this.#cutOff();
+  }
+
+  #cutOff(): void {
+    const owner = this.#owner;
+    if (owner.isSelf || owner.isCutOff || this.#time.nowMs() - this.#servedMs < unansweredMs) return;
+    owner.view.stepDown('this broker is cut off from the other members');
+    owner.cutOff();
   }
 
   mayLead(url: string): boolean {
@@ -69,10 +104,10 @@ export class Readiness {
 
   /** @param own what the engine says of itself */
   health(own: HealthReport): HealthReport {
-    const { view, holdMs } = this.#owner;
+    const { view, holdMs, isCutOff } = this.#owner;
     const { applied, epoch, problem, replication, synced } = view.facts();
     if (view.decidesHere || own.state === 'stopping') return { ...own, epoch };
-    const isServed = this.#time.nowMs() - this.#servedMs <= holdMs;
+    const isServed = !isCutOff && this.#time.nowMs() - this.#servedMs <= holdMs;
     const isBehind = this.#servedMs - this.#behindSinceMs > lag.ms;
 
     return {
@@ -80,6 +115,7 @@ export class Readiness {
       detail:
         problem ||
         (isServed ? '' : this.#leaderFailure) ||
+        (isCutOff ? 'this broker is cut off from the leader' : '') ||
         (isBehind ? 'this broker lags far behind the leader' : isServed ? '' : 'the cluster has no leader'),
       epoch,
       sequence: applied,
@@ -91,14 +127,14 @@ export class Readiness {
 
   /** Why this broker cannot reach the leader; '' = no failure is known. */
   get #leaderFailure(): string {
-    const { node, view } = this.#owner;
+    const { named: node, view } = this.#owner;
     // While a new member copies the leader's data directory, it knows no leader yet.
     const urls = node === null && view.nodes().length === 1 ? this.#failures.failedUrls : [node?.url ?? ''];
     return urls.map((url) => this.#failureOf(url)).join('; ');
   }
 
   #failureOf(url: string): string {
-    const cause = this.#failures.failureOf(url);
+    const cause = this.#failures.failureOf(url) ?? (this.#members.reaches(url) ? undefined : 'it is not responding');
     return cause === undefined ? '' : `${this.#owner.view.self.node} cannot reach ${url}: ${cause}`;
   }
 
@@ -106,7 +142,7 @@ export class Readiness {
   members(): KnownNode[] {
     const nodes = this.#owner.view.nodes();
     // A leader that was never reached has no row of its own.
-    const isLeaderListed = nodes.some(({ url }) => url === this.#owner.node?.url);
+    const isLeaderListed = nodes.some(({ url }) => url === this.#owner.named?.url);
     return nodes.map((node, i) => {
       this.#failures.observe(node);
       const failure = i === 0 && !isLeaderListed ? this.#leaderFailure : this.#failureOf(node.url);

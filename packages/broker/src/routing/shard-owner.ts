@@ -29,8 +29,7 @@ export interface Owner
 export class ShardOwner {
   readonly shard: number;
   readonly view: ClusterView;
-  /** How long a request waits for an owner. */
-  readonly holdMs: number;
+  readonly #holdMs: number;
   /** Requests since the start: answered by the owner, retried, ended as `outcome_unknown`, ended as `no_leader`. */
   readonly counters = { answered: 0, repeated: 0, unknown: 0, unserved: 0 };
   /** Deliveries under way. */
@@ -45,11 +44,14 @@ export class ShardOwner {
   #logged: string | undefined;
   /** The last owner that lost the shard without releasing it. */
   #replaced: string | undefined;
+  /** URL of an owner that has stopped responding to heartbeats. */
+  #silent: string | undefined;
+  #isCutOff = false;
 
   constructor(shard: number, view: ClusterView, holdMs: number) {
     this.shard = shard;
     this.view = view;
-    this.holdMs = holdMs;
+    this.#holdMs = holdMs;
     this.#logged = view.owner?.url;
     view.watch(() => this.#changed());
   }
@@ -58,8 +60,24 @@ export class ShardOwner {
     return this.view.decidesHere;
   }
 
-  /** Null = no owner is known. */
+  /** Other members may have an owner, but this one cannot reach it. */
+  get isCutOff(): boolean {
+    return this.#isCutOff && !this.isSelf;
+  }
+
+  /** How long a request waits for an owner. A member that is cut off sends its clients elsewhere at once. */
+  get holdMs(): number {
+    return this.isCutOff ? 0 : this.#holdMs;
+  }
+
+  /** Where requests go. Null = no owner is known, or it does not respond. */
   get node(): ClusterNode | null {
+    const { named } = this;
+    return this.isCutOff || (named?.url === this.#silent && !this.isSelf) ? null : named;
+  }
+
+  /** The owner, whether it responds or not. Null = none is known. */
+  get named(): ClusterNode | null {
     const { self, owner, decidesHere } = this.view;
     if (decidesHere) return self;
     if (this.#announced !== null && this.#announced.insteadOf === owner?.url) return this.#announced.node;
@@ -67,7 +85,9 @@ export class ShardOwner {
   }
 
   get noLeader(): Refusal {
-    const message = `the cluster had no leader within ${this.holdMs} ms: nothing was done`;
+    const message = this.isCutOff
+      ? 'this broker is cut off from the leader: nothing was done'
+      : `the cluster had no leader within ${this.holdMs} ms: nothing was done`;
     return { ok: false, code: 'no_leader', message };
   }
 
@@ -79,14 +99,24 @@ export class ShardOwner {
   /** `node` has responded as the owner. A broker that is cut off from the shared log has no other way to learn that. */
   announce(node: ClusterNode): void {
     if (node.url === this.node?.url) return;
+    this.#silent = undefined;
+    this.#isCutOff = false;
     const insteadOf = this.view.owner?.url;
     this.#announced = node.url === insteadOf ? null : { node, insteadOf };
     this.#changed();
   }
 
-  /** The owner has stopped responding to heartbeats. */
+  /** The owner has stopped responding to heartbeats. Requests wait for its return, or for another one. */
   silent(): void {
+    this.#silent = this.named?.url;
     for (const each of [...this.running]) each.ownerSilent?.();
+  }
+
+  /** Refuses all requests until an owner responds. */
+  cutOff(): void {
+    this.#isCutOff = true;
+    this.silent();
+    this.#changed();
   }
 
   drain(): void {
@@ -95,8 +125,13 @@ export class ShardOwner {
 
   #changed(): void {
     const logged = this.view.owner?.url;
-    if (logged !== this.#logged) this.#replaced = logged === undefined ? undefined : this.#logged;
+    if (logged !== this.#logged) {
+      this.#replaced = logged === undefined ? undefined : this.#logged;
+      this.#silent = undefined;
+    }
     this.#logged = logged;
-    if (this.node !== null) for (const each of [...this.held, ...this.running]) each.ownerChanged();
+    if (this.isSelf) this.#isCutOff = false;
+    if (this.node === null && !this.isCutOff) return;
+    for (const each of [...this.held, ...this.running]) each.ownerChanged();
   }
 }

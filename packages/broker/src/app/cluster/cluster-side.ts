@@ -386,6 +386,7 @@ export class ClusterSide implements ClusterView {
       ...this.#tokens?.facts(),
       problem: this.#problem,
       replication: refusal !== '' ? 'refused' : isCutOff || store === null ? 'stalled' : 'ok',
+      sharedLog: this.member.logState,
       readsPositions: true,
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,
@@ -414,6 +415,10 @@ export class ClusterSide implements ClusterView {
     if (own === undefined || !removed.includes(own.url) || !this.#mayDecide) return;
     this.#nodes.remove(own);
     this.#parts.log('info', 'this broker was removed: it cannot become the leader until it restarts');
+  }
+
+  stepDown(reason: string): void {
+    this.member.stepDown(reason);
   }
 
   async handOver(to: string): Promise<HandedOver> {

@@ -42,6 +42,7 @@ const calls = {
   learn: async (side: ClusterSide, report: ClusterReport): Promise<void> => side.learn(report),
   forgetfulQueues: (side: ClusterSide, _: null): Promise<ReadonlySet<string> | null> => side.forgetfulQueues(),
   handOver: (side: ClusterSide, to: string): Promise<HandedOver> => side.handOver(to),
+  stepDown: async (side: ClusterSide, reason: string): Promise<void> => side.stepDown(reason),
   remove: (side: ClusterSide, node: KnownNode): Promise<void> => side.remove(node),
   list: ({ folder }: ClusterSide, path: string): Promise<readonly string[]> => folder.list(path),
   open: ({ folder }: ClusterSide, path: string): Promise<LentFile | null> => folder.open(path),
@@ -203,6 +204,10 @@ export class ShardView implements ClusterView {
 
   handOver(to: string): Promise<HandedOver> {
     return this.#call('handOver', to);
+  }
+
+  stepDown(reason: string): void {
+    this.#call('stepDown', reason).catch(() => undefined);
   }
 
   remove(node: KnownNode): Promise<void> {

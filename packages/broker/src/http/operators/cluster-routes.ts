@@ -18,8 +18,8 @@ import type { Services } from '../services.ts';
 
 function shownCluster({ cluster, engine, options }: Services): ShownCluster {
   if (cluster !== null) {
-    const shards = cluster.owners.map(({ node, shard }) => ({
-      leader: node?.node ?? null,
+    const shards = cluster.owners.map(({ named, shard }) => ({
+      leader: named?.node ?? null,
       nodes: cluster.heartbeats.readiness[shard].members(),
     }));
     return { name: cluster.options.view.name, shards };
