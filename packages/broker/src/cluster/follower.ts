@@ -38,6 +38,8 @@ export const followerLimits = {
   /** Time for which the others let those go first that have more room on disk, or the key that the last owner had. */
   fullDiskMs: 2000,
   otherKeyMs: 10_000,
+  /** Time for which a member that most others do not hear lets them go first. */
+  minorityMs: 1000,
   /** Time for which the others let the node go first that a release names. */
   yieldMs: 1000,
   /** Bytes that wait for the own disk before no more frames are taken. */
@@ -68,6 +70,7 @@ export interface FollowerParts {
   roomToCopy(): Promise<number>;
   /** False while this broker must not become the owner. */
   mayClaim(): boolean;
+  isInMinority(): boolean;
   /** Another broker decides now, or none (null). */
   ownerChanged(owner: Owner | null): void;
   /** Everything up to a mark was read and sealed, and `sequence` is the last entry of it. */
@@ -423,11 +426,13 @@ export class Follower {
 
   /** Silence after which this broker claims, in milliseconds. */
   #claimAfterMs(): number {
-    const { codec, isDiskFull } = this.#parts;
+    const { codec, isDiskFull, isInMinority } = this.#parts;
     const owner = this.#owner;
     const hasOwnersKey = owner === null || owner.key === codec.self.key;
     const hesitationMs =
-      (isDiskFull() ? followerLimits.fullDiskMs : 0) + (hasOwnersKey ? 0 : followerLimits.otherKeyMs);
+      (isInMinority() ? followerLimits.minorityMs : 0) +
+      (isDiskFull() ? followerLimits.fullDiskMs : 0) +
+      (hasOwnersKey ? 0 : followerLimits.otherKeyMs);
     return this.#vacancy().afterMs + hesitationMs;
   }
 

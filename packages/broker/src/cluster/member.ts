@@ -60,6 +60,8 @@ export interface MemberParts extends ClusterHost {
   copyFolder(url: string, member: string): Promise<Membership>;
   /** False while this broker must not become the owner. */
   mayClaim(): boolean;
+  /** True while this broker hears fewer than half of the members. */
+  isInMinority?(): boolean;
   /** False while a member could not read sorted packs. */
   maySort(): boolean;
   /** The state contradicts itself, and the process must end. */
@@ -165,6 +167,7 @@ export class ClusterMember {
         isDiskFull: () => folder.isDiskFull(),
         roomToCopy: () => folder.roomToCopy(),
         mayClaim: () => !this.#isLeaving && this.#parts.mayClaim(),
+        isInMinority: () => this.#parts.isInMinority?.() === true,
         ownerChanged: (owner) => this.#setOwner({ owner, isSelf: false }),
         read: (mark, sequence, key) => this.#noteRead({ mark, sequence, key }),
         fatal,

@@ -233,7 +233,7 @@ export class EphemeralMember implements HeartbeatListener {
     this.#parts.transport.call(url, call, {
       answered: (result) => this.#calling.delete(end) && sink.answered(result),
       failed: (failure, cause) => this.#calling.delete(end) && sink.failed(failure, cause),
-      refused: () => this.members.fail(url),
+      refused: () => this.members.refused(url),
     });
     return end;
   }

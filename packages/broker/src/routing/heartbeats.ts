@@ -20,6 +20,8 @@ interface Status {
   readonly facts?: readonly (NodeFacts | null)[];
   /** `Readiness.activeLeader` by shard. */
   readonly leaders?: readonly (string | null)[];
+  /** See `Members.unreached`. */
+  readonly unreached?: readonly string[];
 }
 
 export interface HeartbeatRequest extends Status {
@@ -148,7 +150,7 @@ export class Heartbeats {
         done();
       },
       failed: done,
-      refused: () => this.members.fail(url),
+      refused: () => this.members.refused(url),
     };
     return transport.call(url, { name: 'heartbeat', argument }, sink);
   }
@@ -157,6 +159,7 @@ export class Heartbeats {
     return {
       facts: this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null)),
       leaders: this.readiness.map(({ activeLeader }) => activeLeader),
+      unreached: this.members.unreached,
     };
   }
 
@@ -166,7 +169,7 @@ export class Heartbeats {
 
   #hearResponse(response: HeartbeatResponse): void {
     const { url, facts = [], reports = [] } = response;
-    this.members.hearAnswer(response);
+    this.members.hearAnswer(response, response.unreached);
     for (const [shard, readiness] of this.readiness.entries()) {
       const report = reports[shard];
       const own = facts[shard];

@@ -22,7 +22,14 @@ interface Peer {
   /** Since it last responded to this member. Its own heartbeats may still arrive. */
   unansweredTicks: number;
   hasFailed: boolean;
+  /** Its address refused the last connection. */
+  isRefusing: boolean;
+  /** It responds to this member, but says that its own heartbeats do not get through. */
+  cannotReachSelf: boolean;
 }
+
+/** Members that fall silent within so many ticks of each other probably have one cause. */
+const togetherTicks = 3;
 
 export class Members {
   readonly self: ClusterNode;
@@ -95,6 +102,21 @@ export class Members {
     return 2 * (1 + others.filter(([url]) => this.reaches(url)).length) > 1 + others.length;
   }
 
+  /** A majority says that it cannot reach this member, or has just fallen silent without having stopped. */
+  get isUnreachable(): boolean {
+    const others = [...this.#peers.values()].filter(({ last }) => last.state !== 'gone');
+    const isLost = ({ silentTicks, isRefusing, cannotReachSelf }: Peer): boolean =>
+      silentTicks > this.#silentTicksMax
+        ? !isRefusing && silentTicks <= this.#silentTicksMax + togetherTicks
+        : cannotReachSelf;
+    return 2 * others.filter(isLost).length > 1 + others.length;
+  }
+
+  /** URLs of the members that this one does not reach. */
+  get unreached(): string[] {
+    return this.known.filter((url) => !this.reaches(url));
+  }
+
   /** Null = no member is ready. */
   ownerOf(key: string): ClusterNode | null {
     const hash = hashOf(key);
@@ -114,19 +136,34 @@ export class Members {
     return { node: this.self.node, url: this.self.url, run: this.#run, number: this.#number, state: this.#state };
   }
 
-  hear(heartbeat: Heartbeat): void {
+  hear(heartbeat: Heartbeat, cannotReachSelf = false): void {
     const peer = this.#peers.get(heartbeat.url);
     if (peer?.last.run === heartbeat.run && peer.last.number > heartbeat.number) return;
     const unansweredTicks = peer?.unansweredTicks ?? 0;
-    this.#peers.set(heartbeat.url, { last: heartbeat, silentTicks: 0, unansweredTicks, hasFailed: false });
+    this.#peers.set(heartbeat.url, {
+      last: heartbeat,
+      silentTicks: 0,
+      unansweredTicks,
+      hasFailed: false,
+      isRefusing: false,
+      cannotReachSelf,
+    });
     if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run) this.#update();
   }
 
-  hearAnswer(heartbeat: Heartbeat): void {
+  /** @param unreached by the member that responds */
+  hearAnswer(heartbeat: Heartbeat, unreached: readonly string[] = []): void {
     this.#answered.add(heartbeat.url);
     const peer = this.#peers.get(heartbeat.url);
     if (peer !== undefined) peer.unansweredTicks = 0;
-    this.hear(heartbeat);
+    this.hear(heartbeat, unreached.includes(this.self.url));
+  }
+
+  /** Nothing listens at the member's address. */
+  refused(url: string): void {
+    const peer = this.#peers.get(url);
+    if (peer !== undefined) peer.isRefusing = true;
+    this.fail(url);
   }
 
   /** The member refuses connections, or has been silent for too long. */
@@ -143,7 +180,14 @@ export class Members {
       if (this.#peers.has(url)) continue;
       const last = { node, url, run: 0, number: 0, state: 'standby' } as const;
       const unansweredTicks = isSilent ? Number.POSITIVE_INFINITY : 0;
-      this.#peers.set(url, { last, silentTicks: 0, unansweredTicks, hasFailed: isSilent });
+      this.#peers.set(url, {
+        last,
+        silentTicks: 0,
+        unansweredTicks,
+        hasFailed: isSilent,
+        isRefusing: isSilent,
+        cannotReachSelf: false,
+      });
       this.#update();
     }
     for (const [url, peer] of this.#peers) {

@@ -14,6 +14,8 @@ import type { ShardTime } from './shard-time.ts';
 const unansweredMs = 1500;
 /** A report that is older does not show that its sender still leads. */
 const recentMs = 750;
+/** Keeps members that all cannot reach each other from passing the leadership around. */
+const handOverEveryMs = 30_000;
 /** A broker that is so many entries behind, or does not replicate at all, for so long leaves the work to others. */
 const lag = { entriesMax: 1000, ms: 2000 } as const;
 
@@ -34,6 +36,7 @@ export class Readiness {
   #servedMs = Number.NEGATIVE_INFINITY;
   #behindSinceMs = Number.POSITIVE_INFINITY;
   #leaderSequence = 0;
+  #handedOverMs = Number.NEGATIVE_INFINITY;
   /** URL of the leader at the last tick. */
   #tickedLeader: string | undefined;
 
@@ -57,11 +60,23 @@ export class Readiness {
     // A new leader gets one more heartbeat: it may just have restarted.
     const isSilent = named !== null && named.url === this.#tickedLeader && !this.#members.reaches(named.url);
     this.#tickedLeader = named?.url;
-    if (isSelf) return;
+    if (isSelf) {
+      this.#handOverIfUnreachable();
+      return;
+    }
     if (isSilent && node !== null) this.#owner.silent();
     const { sharedLog } = view.facts();
     if (sharedLog === 'receiving' ? isSilent : sharedLog === 'unreachable' && !this.#members.reachesMajority)
       this.#cutOff();
+  }
+
+  /** A leader that keeps its lease in the shared log is of no use to members that cannot reach it. */
+  #handOverIfUnreachable(): void {
+    const nowMs = this.#time.nowMs();
+    if (!this.#members.isUnreachable || nowMs - this.#handedOverMs < handOverEveryMs) return;
+    this.#handedOverMs = nowMs;
+    // If no other member takes over, this one leads again.
+    this.#owner.view.handOver('').catch(() => undefined);
   }
 
   /** URL of the leader, if this member has just seen it at work. */

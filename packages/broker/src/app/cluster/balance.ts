@@ -11,6 +11,8 @@ const backoffMs = { first: 5000, max: 600_000 } as const;
 export interface BalanceOptions {
   /** All shards, in the order of their numbers. */
   readonly views: readonly ClusterView[];
+  /** URLs of the brokers to which connections fail. */
+  unreachable(): readonly string[];
   log(level: 'info' | 'warn', text: string): void;
 }
 
@@ -65,13 +67,13 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
 export const balancing = { intervalMs: 10_000, findMove };
 
 /** Looks regularly, until the returned function is called. */
-export function keepBalance({ views, log }: BalanceOptions): () => void {
+export function keepBalance({ views, unreachable, log }: BalanceOptions): () => void {
   const avoided = new Set<string>();
   /** Consecutive missed hand-overs, by URL. */
   const misses = new Map<string, number>();
   let isMoving = false;
   const look = async (): Promise<void> => {
-    const move = isMoving ? null : balancing.findMove(views, avoided);
+    const move = isMoving ? null : balancing.findMove(views, new Set([...avoided, ...unreachable()]));
     if (move === null) return;
     const { shard, to } = move;
     isMoving = true;

@@ -68,7 +68,7 @@ export function nodeName({ node }: BrokerConfig): string {
 }
 
 export interface ClusterParts
-  extends Omit<MemberParts, 'options' | 'mayClaim' | 'maySort' | 'copyFolder' | 'refusesConnections'> {
+  extends Omit<MemberParts, 'options' | 'mayClaim' | 'isInMinority' | 'maySort' | 'copyFolder' | 'refusesConnections'> {
   /** Number of the shard. */
   readonly shard: number;
   /** The data folder, with its place on this machine. */
@@ -137,6 +137,10 @@ export class ClusterSide implements ClusterView {
       refusesConnections,
       maySort: () => allMembersHave(this, 'sorted-packs'),
       mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
+      isInMinority: () => {
+        const others = this.others();
+        return 2 * (1 + others.filter(({ heardMs }) => heardMs <= config.clusterLeaseMs).length) < 1 + others.length;
+      },
     });
     this.member.onOwnership = () => this.#changed();
     this.member.onLocked = () => {

@@ -24,6 +24,7 @@ export class FurtherShards {
     this.views = threads.viewPorts.map((port) => new ShardView(first, port));
     this.#stopBalancing = keepBalance({
       views: [first, ...this.views],
+      unreachable: () => first.peers.failedUrls,
       log: (level, text) => log({ level, text }),
     });
     let isStarted = false;
