@@ -115,13 +115,38 @@ export class EphemeralMember implements HeartbeatListener {
     const wasHashing = this.#isHashing;
     this.#isHashing = allMembersHave(this.#parts.owners[0].view, 'ephemeral-members');
     if (this.#isHashing) this.#heartbeats.listMembers();
-    if (!this.#isLeaving) this.members.state = this.#isHashing && this.#isFit() ? 'ready' : 'standby';
+    if (!this.#isLeaving) this.#updateState();
     if (wasHashing !== this.#isHashing) this.#share(this.#isHashing ? [] : null).catch(this.#warn);
+  }
+
+  /** This member serves no ephemeral queue, and leaves their routing to the leader. */
+  get isExcluded(): boolean {
+    return this.members.state === 'excluded';
+  }
+
+  /** A claim needs the leader and every live member. A leader wins each conflict, since its opponent is cut off. */
+  get #mustBeExcluded(): boolean {
+    const { owners } = this.#parts;
+    if (owners.some(({ isCutOff }) => isCutOff)) return true;
+    return !owners.some(({ isSelf }) => isSelf) && this.members.losesConflict(owners.map(({ named }) => named?.url));
+  }
+
+  #updateState(): void {
+    const { members } = this;
+    if (!this.#isHashing || !this.#mustBeExcluded) {
+      if (this.isExcluded) members.state = 'standby';
+      members.state = this.#isHashing && this.#isFit() ? 'ready' : 'standby';
+    } else if (!this.isExcluded) {
+      members.state = 'excluded';
+      this.#host.log('warn', 'this broker is cut off from another member, and holds no ephemeral queues meanwhile');
+      for (const delivery of [...this.running]) delivery.ownerSilent?.();
+      this.#heartbeats.announce();
+    }
   }
 
   heard(url: string, use: Use | null): void {
     // A member that stops needs to know at once whether this one takes its queues.
-    if (this.members.state === 'standby') this.#refresh();
+    if (this.members.state === 'standby' || this.#mustBeExcluded !== this.isExcluded) this.#refresh();
     if (use !== null) this.#useOf.set(url, addUse([use, onlyPushed(this.#useOf.get(url) ?? [])]));
   }
 
@@ -150,7 +175,7 @@ export class EphemeralMember implements HeartbeatListener {
 
   async #sweep(): Promise<void> {
     this.#ticksToSweep--;
-    if (this.#ticksToSweep > 0 || this.#isSweeping || this.#isLeaving) return;
+    if (this.#ticksToSweep > 0 || this.#isSweeping || this.#isLeaving || this.isExcluded) return;
     this.#isSweeping = true;
     this.#ticksToSweep = sweepEveryTicks;
     const isClean = await this.placement.sweep().finally(() => {
@@ -241,7 +266,7 @@ export class EphemeralMember implements HeartbeatListener {
   /** Hands all queues over. This member still forwards requests afterwards. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
-    if (!this.isHashing) return;
+    if (!this.isHashing || this.isExcluded) return;
     const { time } = this.#parts;
     let isOver = false;
     const handOver = async (): Promise<boolean> => {

@@ -20,7 +20,8 @@ interface Status {
   readonly facts?: readonly (NodeFacts | null)[];
   /** `Readiness.activeLeader` by shard. */
   readonly leaders?: readonly (string | null)[];
-  /** See `Members.unreached`. */
+  /** See `Members`. */
+  readonly reached?: readonly string[];
   readonly unreached?: readonly string[];
 }
 
@@ -120,6 +121,11 @@ export class Heartbeats {
     for (const url of this.members.known) this.#beat(url, use ?? null);
   }
 
+  /** Tells the others of a change without waiting for the next round. */
+  announce(): void {
+    for (const url of this.members.known) this.#beat(url, null);
+  }
+
   /** Keeps at most one heartbeat to a member under way. */
   #beat(url: string | undefined, use: Use | null): void {
     if (url === undefined || url === this.members.self.url || this.#cancelTick === null) return;
@@ -159,11 +165,13 @@ export class Heartbeats {
     return {
       facts: this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null)),
       leaders: this.readiness.map(({ activeLeader }) => activeLeader),
+      reached: this.members.reached,
       unreached: this.members.unreached,
     };
   }
 
-  #hearStatus({ leaders = [] }: Status): void {
+  #hearStatus({ leaders = [], reached = [] }: Status): void {
+    this.members.hearOfReached(reached);
     for (const [shard, url] of leaders.entries()) if (url !== null) this.readiness[shard]?.hearOfLeader(url);
   }
 

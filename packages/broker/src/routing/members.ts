@@ -4,15 +4,20 @@
  */
 import type { ClusterNode } from '../engine/mod.ts';
 
-/** `standby` and `leaving` take no queues, but may still hold some. `gone`: stopped or failed. */
-export type MemberState = 'ready' | 'standby' | 'leaving' | 'gone';
+/**
+ * `standby` and `leaving` take no queues, but may still hold some. `gone`: stopped or failed. `excluded`: it runs, but the
+ * others must treat it as failed, because it cannot exchange calls with all of them.
+ */
+export type MemberState = 'ready' | 'standby' | 'leaving' | 'gone' | 'excluded';
 
 export interface Heartbeat extends ClusterNode {
   /** Differs between the runs of a process. */
   readonly run: number;
   /** Rises within a run, since heartbeats may overtake each other. */
   readonly number: number;
-  readonly state: MemberState;
+  /** An excluded member says `gone`, which release 0.5 understands. */
+  readonly state: Exclude<MemberState, 'excluded'>;
+  readonly isExcluded?: boolean;
 }
 
 interface Peer {
@@ -26,10 +31,15 @@ interface Peer {
   isRefusing: boolean;
   /** It responds to this member, but says that its own heartbeats do not get through. */
   cannotReachSelf: boolean;
+  /** Since another member last reached it while this one did not. */
+  bridgedTicks?: number;
 }
 
 /** Members that fall silent within so many ticks of each other probably have one cause. */
 const togetherTicks = 3;
+
+/** A shorter silence may be one that the other members have yet to notice. */
+const bridgedTicksMin = 4;
 
 export class Members {
   readonly self: ClusterNode;
@@ -79,7 +89,7 @@ export class Members {
 
   /** A member has failed without handing over, and may return with its queues. */
   get hasAbsent(): boolean {
-    return [...this.#peers.values()].some(({ hasFailed, last }) => hasFailed && last.state !== 'gone');
+    return [...this.#peers.values()].some(({ hasFailed, last }) => hasFailed && !hasStopped(last));
   }
 
   /** Required before taking queues: a member that considers this one gone would claim them without asking it. */
@@ -98,13 +108,13 @@ export class Members {
 
   /** Counts this member, and none that has stopped cleanly. */
   get reachesMajority(): boolean {
-    const others = [...this.#peers].filter(([, { last }]) => last.state !== 'gone');
+    const others = [...this.#peers].filter(([, { last }]) => !hasStopped(last));
     return 2 * (1 + others.filter(([url]) => this.reaches(url)).length) > 1 + others.length;
   }
 
   /** A majority says that it cannot reach this member, or has just fallen silent without having stopped. */
   get isUnreachable(): boolean {
-    const others = [...this.#peers.values()].filter(({ last }) => last.state !== 'gone');
+    const others = [...this.#peers.values()].filter(({ last }) => !hasStopped(last));
     const isLost = ({ silentTicks, isRefusing, cannotReachSelf }: Peer): boolean =>
       silentTicks > this.#silentTicksMax
         ? !isRefusing && silentTicks <= this.#silentTicksMax + togetherTicks
@@ -115,6 +125,38 @@ export class Members {
   /** URLs of the members that this one does not reach. */
   get unreached(): string[] {
     return this.known.filter((url) => !this.reaches(url));
+  }
+
+  /** URLs of the ready members that have responded to the last heartbeat. */
+  get reached(): string[] {
+    return [...this.#peers].flatMap(([url, peer]) =>
+      stateOf(peer) === 'ready' && peer.unansweredTicks <= 1 ? url : [],
+    );
+  }
+
+  /** Takes the `reached` of another member. */
+  hearOfReached(urls: readonly string[]): void {
+    for (const [url, peer] of this.#peers) {
+      const isSilent = peer.silentTicks > this.#silentTicksMax && peer.silentTicks >= bridgedTicksMin;
+      if (isSilent && urls.includes(url)) peer.bridgedTicks = 0;
+    }
+  }
+
+  /**
+   * Two members that cannot call each other would never agree on the owners of queues, so one must be excluded. One that is not
+   * ready yields, so the links of a returning member may recover in any order. Of two that are ready, the one that cannot be
+   * reached yields or, if that holds for both, the one with the higher URL.
+   *
+   * @param leaders URLs of members that never yield
+   */
+  losesConflict(leaders: readonly (string | undefined)[]): boolean {
+    const isReady = this.#state === 'ready';
+    return [...this.#peers].some(([url, peer]) => {
+      const { cannotReachSelf, bridgedTicks = Number.POSITIVE_INFINITY } = peer;
+      if (peer.hasFailed) return bridgedTicks <= this.#silentTicksMax && (!isReady || url < this.self.url);
+      if (stateOf(peer) !== 'ready') return cannotReachSelf && leaders.includes(url);
+      return cannotReachSelf || (!isReady && !this.reaches(url));
+    });
   }
 
   /** Null = no member is ready. */
@@ -133,22 +175,25 @@ export class Members {
 
   heartbeat(): Heartbeat {
     this.#number++;
-    return { node: this.self.node, url: this.self.url, run: this.#run, number: this.#number, state: this.#state };
+    const own = { node: this.self.node, url: this.self.url, run: this.#run, number: this.#number };
+    return this.#state === 'excluded' ? { ...own, state: 'gone', isExcluded: true } : { ...own, state: this.#state };
   }
 
   hear(heartbeat: Heartbeat, cannotReachSelf = false): void {
     const peer = this.#peers.get(heartbeat.url);
     if (peer?.last.run === heartbeat.run && peer.last.number > heartbeat.number) return;
+    const hasFailed = heartbeat.isExcluded === true;
     const unansweredTicks = peer?.unansweredTicks ?? 0;
     this.#peers.set(heartbeat.url, {
       last: heartbeat,
       silentTicks: 0,
       unansweredTicks,
-      hasFailed: false,
+      hasFailed,
       isRefusing: false,
       cannotReachSelf,
     });
-    if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run) this.#update();
+    if (peer === undefined || stateOf(peer) !== heartbeat.state || peer.last.run !== heartbeat.run)
+      this.#update(hasFailed && peer !== undefined && stateOf(peer) === 'ready' ? heartbeat : undefined);
   }
 
   /** @param unreached by the member that responds */
@@ -199,6 +244,7 @@ export class Members {
     for (const [url, peer] of this.#peers) {
       peer.silentTicks++;
       peer.unansweredTicks++;
+      if (peer.bridgedTicks !== undefined) peer.bridgedTicks++;
       if (peer.silentTicks > this.#silentTicksMax) this.fail(url);
     }
   }
@@ -210,6 +256,10 @@ export class Members {
       .map((node) => ({ node, seed: hashOf(node.url) }));
     this.#changed(failed);
   }
+}
+
+function hasStopped({ state, isExcluded }: Heartbeat): boolean {
+  return state === 'gone' && isExcluded !== true;
 }
 
 function stateOf({ hasFailed, last }: Peer): MemberState {

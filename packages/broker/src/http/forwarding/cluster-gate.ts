@@ -103,6 +103,10 @@ export class ClusterGate implements Cluster {
     if (route.target === 'node' || this.owners[0].isSelf) return true;
     const { services, request, response } = visit;
     const isHashed = route.ephemeral !== undefined && this.#member.isHashing;
+    if (isHashed && this.#member.isExcluded && request.forwardedFor === null) {
+      this.relay(anonymousCall(visit), route, coordinator);
+      return false;
+    }
     const mayRoute = (this.options.further !== undefined || isHashed) && route.access !== 'public';
     const identified = mayRoute ? services.options.identifier.identify(request) : null;
     if (identified instanceof Promise) {

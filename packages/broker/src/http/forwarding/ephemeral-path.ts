@@ -20,24 +20,28 @@ const withoutQueues = { forgetfulQueues: async () => null };
 export class QueueOwner implements Owner {
   readonly key: string;
   readonly shard: number;
-  readonly holdMs: number;
   readonly counters: Owner['counters'];
   readonly running: Set<Dependent>;
   readonly view = withoutQueues;
   isDown = false;
   readonly #member: EphemeralMember;
+  readonly #holdMs: number;
 
   constructor({ router }: Services, member: EphemeralMember, place: QueuePlace) {
     this.key = keyOf(place);
     this.shard = place.shard;
-    this.holdMs = router.owners[0].holdMs;
+    this.#holdMs = router.owners[0].holdMs;
     this.counters = router.owners[0].counters;
     this.running = member.running;
     this.#member = member;
   }
 
+  get holdMs(): number {
+    return this.#member.isExcluded ? 0 : this.#holdMs;
+  }
+
   get node(): ClusterNode | null {
-    return this.#member.members.ownerOf(this.key);
+    return this.#member.isExcluded ? null : this.#member.members.ownerOf(this.key);
   }
 
   get isSelf(): boolean {
@@ -45,7 +49,9 @@ export class QueueOwner implements Owner {
   }
 
   get noLeader(): Refusal {
-    const message = `no member could take the ephemeral queue within ${this.holdMs} ms: nothing was done`;
+    const message = this.#member.isExcluded
+      ? 'this broker is cut off from another member: nothing was done'
+      : `no member could take the ephemeral queue within ${this.holdMs} ms: nothing was done`;
     return { ok: false, code: 'no_leader', message };
   }
 
