@@ -111,6 +111,20 @@ test('a frozen address is not tried again while another responds', async () => {
   });
 });
 
+test('a silent address is left for a healthy one, although its cluster still hears it', async () => {
+  const dropping: Script = () => {};
+  const healthy: Script = (seen, response, number) => {
+    if (seen.path === '/health') answer(response, 200, { status: 'healthy' });
+    else stored(seen, response, number);
+  };
+  const options = { loadBalancingStrategy: 'round-robin', timeoutMillis: 3_600_000, logger: null } as const;
+  await withServers([dropping, healthy], options, async (client, servers) => {
+    for (let i = 0; i < 4; i++) await client.queue('q').push(1);
+    const pushes = servers.map(({ seen }) => seen.filter(({ path }) => path.startsWith('/api/v1/push')).length);
+    assert.deepEqual(pushes, [1, 4]);
+  });
+});
+
 test('the log says what an address answered, or that it did not answer', async () => {
   const lost: Script = (_seen, response) => answer(response, 503, { error: 'the leader was lost', code: 'no_leader' });
   const silent: Script = (_seen, response) => response.destroy();

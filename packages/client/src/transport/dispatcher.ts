@@ -1,5 +1,5 @@
 /** Version 1 of undici's dispatcher API, and the dispatcher that an application's `fetch` would use. */
-import { builtinModule } from '../host.ts';
+import { builtinModule, isProcess } from '../host.ts';
 
 /** A header name or value: a string, or a Node `Buffer`. */
 export interface HeaderField {
@@ -79,9 +79,7 @@ export function mayBypassUndici(): boolean {
   if (channels === undefined || channels.some((channel) => channel.hasSubscribers)) return false;
   const outer = holder[dispatcherKey];
   if (outer === undefined) return true;
-  const isWrapper =
-    outer.constructor?.name === 'Dispatcher1Wrapper' && outer.dispatch === Object.getPrototypeOf(outer).dispatch;
-  const dispatcher = (isWrapper && holder[wrappedKey]) || outer;
+  const dispatcher = unwrapped(outer);
   if (inspectedDispatcher !== dispatcher) {
     inspectedDispatcher = dispatcher;
     plainDispatch = isPlainAgent(dispatcher) ? Object.getPrototypeOf(dispatcher).dispatch : undefined;
@@ -89,12 +87,32 @@ export function mayBypassUndici(): boolean {
   return dispatcher.dispatch === plainDispatch;
 }
 
-/** Reads private fields of undici. If a later version renames them, every request goes through undici. */
-function isPlainAgent(dispatcher: Dispatcher): boolean {
+/** False where a request may have to wait for a free connection: in a browser, and with a dispatcher that may limit them. */
+export function hasUnlimitedConnections(): boolean {
+  if (!isProcess || 'document' in globalThis) return false;
+  const outer = holder[dispatcherKey];
+  if (outer === undefined) return true;
+  const options = agentOptionsOf(unwrapped(outer));
+  return options !== null && !options['connections'];
+}
+
+function unwrapped(outer: Dispatcher): Dispatcher {
+  const isWrapper =
+    outer.constructor?.name === 'Dispatcher1Wrapper' && outer.dispatch === Object.getPrototypeOf(outer).dispatch;
+  return (isWrapper && holder[wrappedKey]) || outer;
+}
+
+/** Null unless it is an `Agent` with the default factory. Reads private fields of undici, which a later version may rename. */
+function agentOptionsOf(dispatcher: Dispatcher): Readonly<Record<string, unknown>> | null {
   const symbols = Object.getOwnPropertySymbols(dispatcher);
   const { factory, options } = Object.fromEntries(
     symbols.map((symbol) => [symbol.description, Reflect.get(dispatcher, symbol)]),
   );
-  if (dispatcher.constructor?.name !== 'Agent' || factory?.name !== 'defaultFactory' || !options) return false;
+  return dispatcher.constructor?.name === 'Agent' && factory?.name === 'defaultFactory' && options ? options : null;
+}
+
+function isPlainAgent(dispatcher: Dispatcher): boolean {
+  const options = agentOptionsOf(dispatcher);
+  if (options === null) return false;
   return Object.values(options).every((value) => value === undefined || value === Number.POSITIVE_INFINITY);
 }

@@ -1,8 +1,9 @@
 /**
- * Ends the requests at a frozen member of a cluster, whose connections stay open.
+ * Ends the requests at an address that is frozen or cut off, whose connections stay open.
  *
- * Silence alone proves nothing, since a long poll is silent too, so a quiet address is probed. Nor does an unanswered
- * probe, which may wait for a free connection. Requests are abandoned only when another member also misses a peer.
+ * Silence alone proves nothing, since a long poll is silent too, so a quiet address is probed. If the probe gets no
+ * response while another address is healthy, the requests are abandoned. Where the probe may be waiting for a free
+ * connection, that other member must also miss a peer.
  */
 import { afterTurn, idleTimer } from '../host.ts';
 import type { RequestStop } from './request-stop.ts';
@@ -15,7 +16,7 @@ const suspectAfterTicks = 8;
 export interface SilenceChecks {
   /** Resolves when the address has responded or the request has failed. */
   probe(stop: AbortSignal): Promise<unknown>;
-  /** Resolves with whether the healthy member at this address reports a silent one. */
+  /** Resolves with whether this other address should be used instead. */
   confirm(url: string): Promise<boolean>;
 }
 

@@ -18,6 +18,7 @@ import { errorText, type Log, networkReason, reasonText } from '../log.ts';
 import { warnOfUnknownOptions } from '../option-warnings.ts';
 import { AddressCheck } from './address-check.ts';
 import { BearerToken } from './bearer-token.ts';
+import { hasUnlimitedConnections } from './dispatcher.ts';
 import { type Endpoint, Endpoints } from './endpoints.ts';
 import { checkedHeaders } from './header-values.ts';
 import { type FetchInit, hostFetch } from './host-fetch.ts';
@@ -198,7 +199,10 @@ export class Transport {
     const others = this.#settings.urls.filter((other) => other !== url);
     return new SilenceWatch(others, {
       probe: async (signal) => (await this.#get(url, '/api/v1/raft/liveness', signal)).text(),
-      confirm: async (other) => ((await this.#health(other))?.silentMembers ?? 0) > 0,
+      confirm: async (other) => {
+        const health = await this.#health(other);
+        return health !== null && (hasUnlimitedConnections() || (health.silentMembers ?? 0) > 0);
+      },
     });
   }
 
@@ -586,7 +590,7 @@ export function isOutage(error: unknown): boolean {
 }
 
 function frozenError(call: Call): LaneError {
-  const message = `no response to ${nameOf(call)}: the broker is silent, also to other members of its cluster`;
+  const message = `no response to ${nameOf(call)}: the broker is silent, while another address responds`;
   return new LaneError({ code: 'network', message, outcomeUnknown: true });
 }
 
