@@ -121,7 +121,8 @@ const showMembers = callCommand({
   topic: 'broker',
   summary: 'Show the cluster members and the leader.',
   details:
-    'Works against any member. Exits with 1 if there is no leader, or a member is unreachable and was not removed.',
+    'Works against any member. Exits with 1 if there is no leader, a NATS server is cut off, or a member is unreachable ' +
+    'and was not removed.',
   run: async ({ client, printer }) => {
     const cluster = await client.admin.getClusterMembers();
     const { clusterId, leaderId, members, shards, term } = cluster;

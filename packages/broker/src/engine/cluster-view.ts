@@ -45,6 +45,8 @@ export interface NodeFacts extends ClusterNode {
    * holds, and before release 0.6.
    */
   readonly sharedLog?: 'receiving' | 'unreachable' | undefined;
+  /** Only of a leader: see `SharedLog.lostReplicas`. Unlike `problem`, it says nothing about the broker itself. */
+  readonly lostReplicas?: string | undefined;
   /** It accepts `offset@timestamp` as `Last-Event-ID`. Earlier releases do not. */
   readonly readsPositions?: true;
   /** See `allMembersHave`. Earlier releases send neither field. */

@@ -161,7 +161,7 @@ export class Readiness {
     return nodes.map((node, i) => {
       this.#failures.observe(node);
       const failure = i === 0 && !isLeaderListed ? this.#leaderFailure : this.#failureOf(node.url);
-      return { ...node, problem: [failure, node.problem].filter((text) => text !== '').join('; ') };
+      return { ...node, problem: [failure, node.problem, node.lostReplicas].filter(Boolean).join('; ') };
     });
   }
 }

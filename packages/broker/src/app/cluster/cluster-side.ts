@@ -391,6 +391,7 @@ export class ClusterSide implements ClusterView {
       problem: this.#problem,
       replication: refusal !== '' ? 'refused' : isCutOff || store === null ? 'stalled' : 'ok',
       sharedLog: this.member.logState,
+      lostReplicas: this.decidesHere ? this.#parts.shared.lostReplicas?.() : undefined,
       readsPositions: true,
       features,
       knowsMembers: this.#joinedMs !== null && performance.now() - this.#joinedMs >= reportMs,

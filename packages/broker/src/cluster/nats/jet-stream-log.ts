@@ -3,7 +3,7 @@
  * Appends are pipelined over one connection; NATS answers when a majority of the stream's servers has the frame.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { JetStreamManager, StreamInfo } from '@nats-io/jetstream';
+import type { JetStreamManager, PeerInfo, StreamInfo } from '@nats-io/jetstream';
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { SharedLog, SharedLogEnds } from '../../platform/ports/mod.ts';
 import { AppendChannel } from './append-channel.ts';
@@ -15,6 +15,8 @@ export const jetStreamLimits = {
   requestMs: 1500,
   /** Time since the leader of the stream last heard of another server, up to which that one counts as there. Leaders ask once a second. */
   replicaSeenMs: 2500,
+  /** Age at which the state of the replicas is asked for again. */
+  replicasMs: 1000,
   /** Interval at which a process that appends looks where the stream is led, and frames that it must have appended meanwhile. */
   leaderLookMs: 10_000,
   leaderLookFrames: 10,
@@ -42,6 +44,7 @@ export class JetStreamLog implements SharedLog {
   #channel: AppendChannel | null = null;
   /** Frames that the channel had stored at the last look. */
   #storedBefore = 0;
+  readonly #lostReplicas = { text: '', askedMs: Number.NEGATIVE_INFINITY };
   #manager: { readonly connection: NatsConnection; readonly api: Promise<JetStreamManager> } | null = null;
 
   /** Connects in the background; until then everything but `read` rejects with the reason. */
@@ -54,6 +57,22 @@ export class JetStreamLog implements SharedLog {
 
   get problem(): string {
     return this.#link.problem;
+  }
+
+  /** Returns the last known state, and refreshes it in the background. */
+  lostReplicas(): string {
+    const known = this.#lostReplicas;
+    if (performance.now() - known.askedMs >= jetStreamLimits.replicasMs) {
+      known.askedMs = performance.now();
+      this.#info().then(
+        ({ cluster }) => {
+          const names = (cluster?.replicas ?? []).filter((replica) => !isPresent(replica)).map(({ name }) => name);
+          known.text = names.map((name) => `the NATS server ${name} does not replicate ${this.#stream}`).join('; ');
+        },
+        () => undefined,
+      );
+    }
+    return known.text;
   }
 
   async append(after: number, frame: Uint8Array): Promise<void> {
@@ -184,12 +203,13 @@ export class JetStreamLog implements SharedLog {
   }
 }
 
+function isPresent({ active, offline, current }: PeerInfo): boolean {
+  // 0 = this very moment, or never.
+  return !offline && (active === 0 ? current : active <= jetStreamLimits.replicaSeenMs * 1e6);
+}
+
 /** A leader that is cut off believes for another 20 seconds that it leads, but knows when it last heard of the others. */
 function hasMajority({ cluster }: StreamInfo): boolean {
   const others = cluster?.replicas ?? [];
-  const present = others.filter(({ active, offline, current }) =>
-    // 0 = this very moment, or never.
-    offline ? false : active === 0 ? current : active <= jetStreamLimits.replicaSeenMs * 1e6,
-  );
-  return (present.length + 1) * 2 > others.length + 1;
+  return (others.filter(isPresent).length + 1) * 2 > others.length + 1;
 }

@@ -16,6 +16,8 @@ export interface SharedLogEnds {
 export interface SharedLog {
   /** A recent error from the log's servers, for operators. */
   readonly problem?: string;
+  /** Names the log's servers that do not replicate it, while the others serve; '' = there are none. */
+  lostReplicas?(): string;
   /** Size at which appends fail, as of the last call of `ends`. */
   readonly bytesMax?: number;
   /**
