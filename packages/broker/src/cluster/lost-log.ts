@@ -10,6 +10,10 @@ import { readThrough } from './read-through.ts';
 /** Servers that are starting may tell an end that is too early; not for so long. */
 const lostMs = 10_000;
 
+export const recoverySteps =
+  'To recover, stop all brokers, delete the streams, run lanemq cluster create --data with the newest data directory, and ' +
+  'move the other directories aside: see docs/operations/high-availability.md';
+
 export class LogLost extends Error {
   override readonly name = 'LogLost';
 }
@@ -47,7 +51,7 @@ export async function haltLog(
   const newest: Frame[] = [];
   if (last > 0) await readThrough(shared, last - 1, last, (_, bytes) => newest.push(codec.decode(bytes)));
   if (newest[0]?.history !== codec.history) return new LogLost(`${facts}: it is the log of another cluster`);
-  const reason = `${facts}: it has lost acknowledged writes. See docs/operations/high-availability.md`;
+  const reason = `${facts}: it has lost acknowledged writes. ${recoverySteps}`;
   // One such frame is enough: more of them would make the log long enough again.
   if (newest[0].kind !== frameKind.halt) {
     const body = encodeFacts({ reason: `${codec.self.node}: ${reason}` });

@@ -20,7 +20,7 @@ import { Follower } from './follower.ts';
 import { BadFrame, decodeFacts, decodeFrame, frameKind, type History } from './frame.ts';
 import { type ClusterHost, FrameCodec } from './frame-codec.ts';
 import { beginHistory } from './history.ts';
-import { haltLog, LossWatch } from './lost-log.ts';
+import { haltLog, LossWatch, recoverySteps } from './lost-log.ts';
 import { MemberCounts } from './member-counts.ts';
 import { OwnerLog, ownerLimits } from './owner-log.ts';
 import { divergedText, HistoryDiverged } from './prefix-check.ts';
@@ -346,6 +346,7 @@ export class ClusterMember {
     this.#hasJoinFailed = false;
     const { first, last } = ends;
     this.#opened = { place: last, atUs: this.#parts.clock.elapsedUs() };
+    if (last === 0 && known !== null) throw new NoMember(`the shared log has lost its data. ${recoverySteps}`);
     if (last === 0) throw new NoMember('the shared log is empty: lanemq cluster create initializes it');
     if (known !== null) {
       if (this.#loss.isLost(last, known.mark.place)) {

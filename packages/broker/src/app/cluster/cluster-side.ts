@@ -5,6 +5,7 @@
 
 import { hostname } from 'node:os';
 import { ClusterMember, type MemberParts } from '../../cluster/member.ts';
+import { ReplacedLog, replacedLogLimits } from '../../cluster/replaced-log.ts';
 import { refusesConnections } from '../../cluster/transport/peer/refuses-connections.ts';
 import { type TrimRule, trimBefore } from '../../cluster/trimming.ts';
 import type { BrokerState } from '../../core/mod.ts';
@@ -94,6 +95,11 @@ export class ClusterSide implements ClusterView {
   readonly #leaving = new AbortController();
   readonly #trimTimer: NodeJS.Timeout;
   readonly #measureTimer: NodeJS.Timeout;
+  readonly #replacedLog: ReplacedLog;
+  readonly #replacedLogTimer: NodeJS.Timeout;
+  /** Starts when this broker first could claim a log that never had a leader. */
+  #firstClaimTimer: NodeJS.Timeout | undefined;
+  #mayClaimFirst = false;
   readonly #erasure: LogErasure;
   readonly #erasureBoundSeconds: number;
   #isErasureOverdue = false;
@@ -136,12 +142,16 @@ export class ClusterSide implements ClusterView {
       copyFolder: (url, member) => this.#copyFolder(url, member),
       refusesConnections,
       maySort: () => allMembersHave(this, 'sorted-packs'),
-      mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting,
+      mayClaim: () => this.#mayDecide && this.#lackedShards === 0 && !this.#isResting && !this.#awaitsHalt(),
       isInMinority: () => {
         const others = this.others();
         return 2 * (1 + others.filter(({ heardMs }) => heardMs <= config.clusterLeaseMs).length) < 1 + others.length;
       },
     });
+    this.#replacedLog = new ReplacedLog({ ...parts, refusesConnections }, parts.disk, this.self.node);
+    this.#replacedLogTimer = setInterval(() => {
+      if (!this.decidesHere && this.member.logState !== 'receiving') void this.#replacedLog.check();
+    }, replacedLogLimits.checkMs).unref();
     this.member.onOwnership = () => this.#changed();
     this.member.onLocked = () => {
       this.#syncReport ??= reportSync(this.member, parts.shared, parts.disk, this.#leaving.signal);
@@ -238,6 +248,7 @@ export class ClusterSide implements ClusterView {
   async close(): Promise<void> {
     clearInterval(this.#trimTimer);
     clearInterval(this.#measureTimer);
+    clearInterval(this.#replacedLogTimer);
     this.#leaving.abort();
     await this.#syncReport;
     await this.folder.closeAll();
@@ -266,6 +277,15 @@ export class ClusterSide implements ClusterView {
 
   get #mayDecide(): boolean {
     return !this.#nodes.isRemoved({ url: this.self.url, startedAt });
+  }
+
+  /** A log that began empty may replace a lost one, whose members are about to halt it. */
+  #awaitsHalt(): boolean {
+    if (this.member.epoch > 0) return false;
+    this.#firstClaimTimer ??= setTimeout(() => {
+      this.#mayClaimFirst = true;
+    }, replacedLogLimits.firstClaimMs).unref();
+    return !this.#mayClaimFirst;
   }
 
   get #isResting(): boolean {
@@ -357,6 +377,7 @@ export class ClusterSide implements ClusterView {
   get #problem(): string {
     const { isCutOff, isFollowing, isLogAway, refusal } = this.member;
     if (refusal !== '') return refusal;
+    if (this.#replacedLog.problem !== '') return this.#replacedLog.problem;
     const { problem = '' } = this.#parts.shared;
     const cause = problem === '' ? '' : `: ${problem}`;
     if (isCutOff) return `this broker receives nothing from the shared log${cause}`;

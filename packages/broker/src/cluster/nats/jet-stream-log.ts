@@ -188,7 +188,9 @@ export class JetStreamLog implements SharedLog {
     const api = await this.#api();
     return await api.streams.info(this.#stream).catch((error: Error & { readonly code?: unknown }) => {
       if (error.code !== streamNotFound) throw this.#link.explain(error);
-      const message = `stream not found: ${this.#stream}. Run lanemq cluster create, with --shards for additional shards`;
+      const message =
+        `stream not found: ${this.#stream}. If NATS has lost its data, recover with lanemq cluster create --data: see ` +
+        'docs/operations/high-availability.md. For a new cluster or additional shards, run it without --data';
       throw Object.assign(new Error(message), { code: error.code });
     });
   }

@@ -1,0 +1,79 @@
+/**
+ * Halts a log that was created empty in place of one that NATS has lost. A member with an empty data directory cannot tell
+ * that log from the one of a new cluster, and would serve none of the messages. Only a member with data can.
+ */
+import type { ReadableDisk } from '../platform/ports/mod.ts';
+import { readMembership } from '../storage/folder/membership.ts';
+import { decodeFacts, decodeFrame, encodeFacts, encodeFrame, type Frame, frameKind, type History } from './frame.ts';
+import type { ClusterHost } from './frame-codec.ts';
+import { recoverySteps } from './lost-log.ts';
+import { readThrough } from './read-through.ts';
+
+export const replacedLogLimits = {
+  /** Interval at which a member that receives nothing checks the log. */
+  checkMs: 250,
+  /** Time that running members have to halt a new log before its first leader claims it. */
+  firstClaimMs: 1500,
+  /** An older log holds data of its own, and a forgotten directory must not stop it. */
+  ageMsMax: 86_400_000,
+} as const;
+
+export class ReplacedLog {
+  /** Why this member has halted the log; '' = it has not. */
+  problem = '';
+  readonly #host: ClusterHost;
+  readonly #disk: ReadableDisk;
+  readonly #node: string;
+  /** Time of the first frame of the log that was checked last. */
+  #checkedFirstMs: number | undefined;
+  #isChecking = false;
+
+  constructor(host: ClusterHost, disk: ReadableDisk, node: string) {
+    this.#host = host;
+    this.#disk = disk;
+    this.#node = node;
+  }
+
+  /** Never rejects: a check that fails is repeated by the next call. */
+  async check(): Promise<void> {
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    await this.#check().catch(() => undefined);
+    this.#isChecking = false;
+  }
+
+  async #check(): Promise<void> {
+    const { shared, plain, log } = this.#host;
+    const { first, firstMs } = await shared.ends();
+    if (firstMs === this.#checkedFirstMs) return;
+    this.problem = '';
+    const history = first === 1 && firstMs !== undefined ? await this.#replacingHistory() : null;
+    if (history !== null) {
+      const reason = `the shared log was created empty, but ${this.#node} has the data of an earlier one. ${recoverySteps}`;
+      const halt = encodeFrame(
+        { kind: frameKind.halt, history, epoch: 0, number: 0, body: encodeFacts({ reason }) },
+        plain,
+      );
+      await shared.append((await shared.ends()).last, halt);
+      this.problem = reason;
+      log('error', `the cluster is halted: ${reason}`);
+    }
+    this.#checkedFirstMs = firstMs;
+  }
+
+  /** The log's history, if it has recently begun empty, and later than this directory's. */
+  async #replacingHistory(): Promise<number | null> {
+    const { shared, plain, clock } = this.#host;
+    const own = await readMembership(this.#disk);
+    if (own === null || own.isForked === true) return null;
+    const frames: Frame[] = [];
+    let genesis = null as History['genesis'];
+    await readThrough(shared, 0, 1, (_, bytes) => {
+      frames.push(decodeFrame(bytes, plain));
+      genesis = decodeFacts<History>(frames[0]).genesis;
+    });
+    if (genesis === null || frames[0].history === own.history) return null;
+    const earliestUs = Math.max(own.genesis?.createdAtUs ?? 0, clock.nowUs() - replacedLogLimits.ageMsMax * 1000);
+    return genesis.createdAtUs > earliestUs ? frames[0].history : null;
+  }
+}

@@ -1,0 +1,67 @@
+/** NATS loses its data, `cluster create` runs again, and one member starts with an empty directory. */
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { it } from 'node:test';
+import type { Health } from '@lanemq/protocol';
+import type { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+
+function halts({ operator }: BrokerProcess): Promise<void> {
+  const isHalted = async (): Promise<boolean> => {
+    const { status, body } = await operator.request<Health>('GET', '/health');
+    return status === 503 && /b1 has the data of an earlier one.*cluster create --data/.test(body.detail ?? '');
+  };
+  return until(isHalted, '/health names the recovery steps');
+}
+
+it('a cluster that had data halts instead of serving as an empty one', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args: ['--cluster-hold-ms', '1000'] });
+  t.after(() => cluster.dispose());
+  const [full, empty] = cluster.brokers;
+  const create = async (...args: string[]): Promise<void> => {
+    await cluster.nats.administer((api) => api.streams.delete('lanemq-0'));
+    await cluster.command('create', '--replicas', '1', '--cluster', cluster.nats.addresses.join(), ...args);
+  };
+  const wipe = async (): Promise<void> => {
+    await empty.stop();
+    await rm(empty.dataFolder, { recursive: true });
+  };
+  const push = () => empty.operator.request('POST', '/api/v1/push', { json: { items: [{ queue: 'q', payload: 0 }] } });
+  await wipe();
+  await cluster.owner([full]);
+  await until(async () => (await full.operator.request('GET', '/health')).status === 200, 'b1 leads');
+  await full.operator.pushAll('orders', 'p', ['kept']);
+
+  await t.test('while the member with data runs', async () => {
+    await create();
+    await halts(full);
+    await empty.launch();
+    await halts(empty);
+    assert.equal((await push()).body.code, 'no_leader');
+    assert.doesNotMatch(empty.output.split('listening on').at(-1) ?? '', /is the leader/);
+  });
+
+  await t.test('when the member with data starts last', async () => {
+    await Promise.all([full.stop(), wipe()]);
+    await create();
+    await empty.launch();
+    await until(async () => (await push()).status === 201, 'the empty member leads');
+    await full.launch();
+    await Promise.all([halts(full), halts(empty)]);
+    assert.equal((await push()).body.code, 'no_leader');
+  });
+
+  await t.test('and the recovery steps bring the data back', async () => {
+    await Promise.all([full.stop(), wipe()]);
+    await create('--data', full.dataFolder);
+    await Promise.all([full.launch(), empty.launch()]);
+    await cluster.ready();
+    const messages = await empty.operator.pop('orders', { group: 'g', mode: 'all' });
+    assert.deepEqual(
+      messages.map(({ data }) => data),
+      ['kept'],
+    );
+  });
+});
