@@ -1,7 +1,9 @@
 /** The stream of a new cluster, and the ways to reach its servers: credentials, TLS. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -11,7 +13,7 @@ import { nkeys } from '@nats-io/transport-node';
 import { TestAuthority } from '../e2e/certificates.ts';
 import { eventually } from '../e2e/clock.ts';
 import { makeAccount } from './nats-account.ts';
-import { NatsServers, withoutNats } from './nats-servers.ts';
+import { NatsServers, unsynced, withoutNats } from './nats-servers.ts';
 import { createStream, JetStreamLog, readFrames, readSyncSetting } from './port.ts';
 
 const gibibyte = 1024 ** 3;
@@ -57,6 +59,30 @@ describe('the stream of a new cluster', { skip: withoutNats }, () => {
       // A frame that NATS refuses stands for the interruption.
       await assert.rejects(createStream({ ...options, firstFrame: new Uint8Array(2 * 1024 * 1024) }));
       await createStream({ ...options, firstFrame });
+    });
+  });
+
+  it('is created although a request and a response are lost', async (t) => {
+    await withServer(NatsServers.start(1, [], unsynced), async (nats) => {
+      const toLose = new Set(['STREAM.CREATE', '"seq":1']);
+      const passes = (chunk: Buffer): boolean =>
+        ![...toLose].some((text) => chunk.includes(text) && toLose.delete(text));
+      const proxy = createServer((client) => {
+        const server = connect(nats.all[0].port, '127.0.0.1');
+        for (const [from, to] of [
+          [client, server],
+          [server, client],
+        ]) {
+          from.on('data', (chunk) => passes(chunk) && to.write(chunk));
+          from.on('error', () => undefined).on('close', () => to.destroy());
+        }
+      });
+      await once(proxy.listen(0, '127.0.0.1'), 'listening');
+      t.after(() => proxy.close());
+      const servers = [`nats://127.0.0.1:${(proxy.address() as AddressInfo).port}`];
+      await createStream({ ...optionsOf(nats), servers, replicas: 1, firstFrame });
+      assert.equal(toLose.size, 0);
+      assert.equal((await nats.administer((api) => api.streams.info('lanemq-0'))).state.last_seq, 1);
     });
   });
 

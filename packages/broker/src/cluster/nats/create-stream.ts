@@ -1,7 +1,7 @@
 /** Makes the streams of a cluster, and looks whether its servers keep what they confirm. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { JetStreamApiError, type JetStreamManager, type StreamInfo } from '@nats-io/jetstream';
-import { type NatsConnection, nanos, RequestError } from '@nats-io/transport-node';
+import { ClosedConnectionError, type NatsConnection, nanos, RequestError, TimeoutError } from '@nats-io/transport-node';
 import { frameBytesMax } from '../../platform/ports/mod.ts';
 import { type LinkOptions, NatsLink } from './nats-link.ts';
 import { streamNotFound } from './stream-reader.ts';
@@ -14,6 +14,8 @@ export const streamLimits = {
   bytesMaxLeast: gibibyte,
   /** Time that the servers have to answer each request. */
   requestMs: 10_000,
+  /** Servers drop requests while they elect a leader, which they also do shortly after they report healthy. */
+  attemptsMax: 5,
   /** Longest wait for servers that have just started, before a smaller stream is tried; and for those of the new stream, before it takes a frame. */
   readyMs: 15_000,
   /** Time until the servers of a cluster have told each other of released storage. */
@@ -23,6 +25,7 @@ export const streamLimits = {
 } as const;
 
 /** Error codes of NATS. */
+const unavailable = 10_008;
 const noCluster = 10_074;
 const tooManyStreams = 10_027;
 const noPeers = 10_005;
@@ -67,17 +70,37 @@ export function streamName(clusterName: string, shard: number): string {
   return `${clusterName}-${shard}`;
 }
 
-async function withApi<Result>(options: LinkOptions, use: (api: JetStreamManager) => Promise<Result>): Promise<Result> {
+/** Runs `use` again while NATS does not respond, so it must be idempotent. */
+async function withApi<Result>(
+  options: LinkOptions,
+  action: string,
+  use: (api: JetStreamManager) => Promise<Result>,
+): Promise<Result> {
   const link = new NatsLink(options);
   try {
-    await link.attempted();
-    checkServer(link.connection);
-    return await use(await link.manager(streamLimits.requestMs));
-  } catch (error) {
-    throw link.explain(error as Error);
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await link.attempted();
+        checkServer(link.connection);
+        return await use(await link.manager(streamLimits.requestMs));
+      } catch (error) {
+        if (!isUnanswered(error)) throw link.explain(error as Error);
+        const text = `NATS did not respond to a request to ${action} (${link.problem || (error as Error).message})`;
+        if (attempt === streamLimits.attemptsMax)
+          throw new Error(`${text}: check that a majority of its servers is up, and run the command again`);
+        options.log('warn', `${text}; trying again`);
+        await pause(attempt * 4 * againMs);
+      }
+    }
   } finally {
     await link.close();
   }
+}
+
+function isUnanswered(error: unknown): boolean {
+  const isClosed =
+    error instanceof ClosedConnectionError || (error instanceof RequestError && error.message === 'connection closed');
+  return isClosed || error instanceof TimeoutError || hasCode(error, unavailable);
 }
 
 /**
@@ -90,27 +113,41 @@ export function createStreams(
   settings: StreamSettings,
   firstFrames: ReadonlyMap<string, Uint8Array | null>,
 ): Promise<number> {
-  return withApi(settings, async (api) => {
-    const sizes = new Map<string, number>();
-    for (const stream of firstFrames.keys()) {
-      const info = await infoOf(api, stream);
-      if (info !== null && info.state.last_seq > 0) {
-        throw new Error(
-          `the stream ${stream} exists and holds ${info.state.last_seq} frames: another cluster has this name, or this one ` +
-            'already exists',
-        );
-      }
-      sizes.set(stream, info?.config.max_bytes ?? 0);
-    }
-    const bytesMax = await fitStreams(api, settings, sizes);
+  let bytesMax: number | undefined;
+  const sent = new Set<string>();
+  return withApi(settings, 'create the streams', async (api) => {
+    bytesMax ??= await fitStreams(api, settings, await emptyStreamSizes(api, [...firstFrames.keys()]));
     for (const [stream, frame] of firstFrames) {
-      if (frame === null) continue;
+      if (frame === null || (sent.has(stream) && (await beginsWith(api, stream, frame)))) continue;
+      sent.add(stream);
       await whenReady(performance.now() + streamLimits.readyMs, isWithoutLeader, () =>
         api.jetstream().publish(stream, frame, { expect: { lastSequence: 0 } }),
       );
     }
     return bytesMax;
   });
+}
+
+/** The size limit by stream name, 0 = missing. Rejects if a stream has frames. */
+async function emptyStreamSizes(api: JetStreamManager, streams: readonly string[]): Promise<Map<string, number>> {
+  const sizes = new Map<string, number>();
+  for (const stream of streams) {
+    const info = await infoOf(api, stream);
+    if (info !== null && info.state.last_seq > 0) {
+      throw new Error(
+        `the stream ${stream} exists and holds ${info.state.last_seq} frames: another cluster has this name, or this one ` +
+          'already exists',
+      );
+    }
+    sizes.set(stream, info?.config.max_bytes ?? 0);
+  }
+  return sizes;
+}
+
+async function beginsWith(api: JetStreamManager, stream: string, frame: Uint8Array): Promise<boolean> {
+  if ((await api.streams.info(stream)).state.last_seq === 0) return false;
+  const first = await api.streams.getMessage(stream, { seq: 1 });
+  return first !== null && Buffer.compare(first.data, frame) === 0;
 }
 
 /** `createStreams` for one stream. */
@@ -120,7 +157,7 @@ export function createStream(options: NewStream): Promise<number> {
 
 /** Null for each stream that does not exist. */
 export function findStreams(options: LinkOptions, streams: readonly string[]): Promise<(FoundStream | null)[]> {
-  return withApi(options, async (api) => {
+  return withApi(options, 'look up the streams', async (api) => {
     const infos = await Promise.all(streams.map((stream) => infoOf(api, stream)));
     return infos.map(
       (info) =>
@@ -131,7 +168,11 @@ export function findStreams(options: LinkOptions, streams: readonly string[]): P
 
 /** The first frame of a stream that has never been trimmed. */
 export function readFirstFrame(options: LinkOptions, stream: string): Promise<Uint8Array | null> {
-  return withApi(options, async (api) => (await api.streams.getMessage(stream, { seq: 1 }))?.data ?? null);
+  return withApi(
+    options,
+    'read a stream',
+    async (api) => (await api.streams.getMessage(stream, { seq: 1 }))?.data ?? null,
+  );
 }
 
 /** Refuses servers that could not be used. All of a cluster should be alike. */
