@@ -108,8 +108,8 @@ export class ClusterMember {
   #follower: Follower | null = null;
   #log: OwnerLog | null = null;
   #isLeaving = false;
-  /** The shared log did not respond at the last attempt to join. */
-  #hasJoinFailed = false;
+  /** The data directory is closed, and the shared log has not responded since. */
+  #lacksLog = false;
   /** Node that should go on when this one hands over; '' = whoever comes first. */
   successor = '';
   #membership: Membership | null = null;
@@ -267,12 +267,14 @@ export class ClusterMember {
 
   /** Gives up the leadership if the shared log does not respond. */
   stepDown(reason: string): void {
-    if (this.isLogAway) this.#log?.depose(`${reason}, and the shared log is not responding`);
+    if (!this.isLogAway) return;
+    this.#lacksLog = true;
+    this.#log?.depose(`${reason}, and the shared log is not responding`);
   }
 
   /** See `NodeFacts.sharedLog`. */
   get logState(): Follower['logState'] {
-    return this.isLogAway || this.#hasJoinFailed ? 'unreachable' : this.#follower?.logState;
+    return this.isLogAway || this.#lacksLog ? 'unreachable' : this.#follower?.logState;
   }
 
   /** See `OwnerLog.pad`. */
@@ -340,10 +342,10 @@ export class ClusterMember {
     const known = isWhole ? await readMembership(disk) : null;
     if (known?.isForked === true) this.#refuse('it was served without --cluster, or repaired');
     const ends = await (known === null && isWhole ? this.#beginLog() : shared.ends()).catch((error: unknown) => {
-      this.#hasJoinFailed = true;
+      this.#lacksLog = true;
       throw error;
     });
-    this.#hasJoinFailed = false;
+    this.#lacksLog = false;
     const { first, last } = ends;
     this.#opened = { place: last, atUs: this.#parts.clock.elapsedUs() };
     if (last === 0 && known !== null) throw new NoMember(`the shared log has lost its data. ${recoverySteps}`);

@@ -202,7 +202,11 @@ export class EphemeralMember implements HeartbeatListener {
 
   #isFit(): boolean {
     if (this.#ticksToWake > 0) return false;
-    const replicates = this.#parts.owners.every(({ view }) => view.facts().replication === 'ok');
+    const shards = this.#parts.owners.map(({ view }) => view.facts());
+    // A closed data directory serves no queue, and opens only once the shared log responds.
+    if (shards.some(({ applied, sharedLog }) => applied === 0 && sharedLog === 'unreachable'))
+      this.#stalledTicks = stalledTicksMax;
+    const replicates = shards.every(({ replication }) => replication === 'ok');
     const isReady = this.members.state === 'ready';
     if (replicates && (isReady || this.#host.isHealthy())) this.#stalledTicks = 0;
     return this.#stalledTicks < stalledTicksMax && (isReady || this.members.isKnownToAll);
