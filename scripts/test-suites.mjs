@@ -13,6 +13,7 @@ const extended = [
   'tests/conformance/',
   'tests/crash/',
   'tests/hostile/',
+  'tests/network/',
   'tests/tier/',
   'tests/runtimes/',
   'tests/parity/single-broker',
@@ -94,6 +95,7 @@ export const soakParts = {
   units: ['packages/broker/tests/'],
   crashes: ['tests/crash/', 'tests/connectors/'],
   clusters: ['tests/cluster/'],
+  network: ['tests/network/'],
   releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/'],
   churn: ['tests/e2e/scenarios-queue-churn', 'tests/e2e/scenarios-counters'],
   scale: ['tests/e2e/scenarios-'],
@@ -162,6 +164,7 @@ const oneShardFiles = {
   'crash/lost-folder': 'gives the log another folder, which holds less than was written',
   'crash/snapshots': 'harms snapshots in the data folder',
   'deploy/': 'sets its own shards and tenants',
+  'network/': 'sets its own shards',
   'parity/': 'sets its own shards',
   'tier/aws': 'sets its own shards',
   'tier/erasure': 'sets its own shards',
@@ -188,7 +191,13 @@ const matches = (file, prefixes) => prefixes.some((prefix) => file.startsWith(pr
 
 /** @type {(job: Job) => boolean} */
 export const isCluster = ({ file }) =>
-  matches(file, ['tests/cluster/', 'tests/tier/cluster.', 'tests/tier/erasure.', 'tests/tier/mixed-builds.']);
+  matches(file, [
+    'tests/cluster/',
+    'tests/network/faults',
+    'tests/tier/cluster.',
+    'tests/tier/erasure.',
+    'tests/tier/mixed-builds.',
+  ]);
 
 /**
  * Tests on a simulated host, which run with untracked-promises.cjs.

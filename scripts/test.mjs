@@ -109,7 +109,8 @@ async function run(job) {
   const variant = job.shards ? ` (${job.shards} shards)` : job.node ? ` (Node ${versions.get(job.node)})` : '';
   const name = job.file + variant;
   const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
-  if (failed > 0 || values.verbose) print(output);
+  // The network soak reports the pause of each fault.
+  if (failed > 0 || values.verbose || values.soak === 'network') print(output);
   print(`${failed > 0 ? 'FAIL' : 'ok  '} ${seconds.padStart(6)} s  ${name}${skipped ? `, ${skipped} skipped` : ''}`);
   return { job, name, passed: count('pass'), failed, skipped };
 }

@@ -23,6 +23,8 @@ export async function missingPrerequisites(): Promise<string[]> {
     withoutBrowser && 'no chromium in PATH',
     'missing' in python && `no Python client: ${python.missing}`,
     'missing' in fuzzer && `no Schemathesis: ${fuzzer.missing}`,
-    ...['curl', 'git', 'go', 'openssl', 'nginx', 'promtool', 'kustomize', 'yq', 'docker-compose'].map(without),
+    ...['curl', 'git', 'go', 'openssl', 'nginx', 'promtool', 'kustomize', 'yq', 'docker-compose', 'ip', 'nft'].map(
+      without,
+    ),
   ].filter((line) => typeof line === 'string');
 }

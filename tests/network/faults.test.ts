@@ -1,0 +1,73 @@
+/**
+ * An SDK load on three hosts under real network faults. The soak runs every scenario, and prints and bounds its pauses.
+ *
+ *   LANEMQ_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
+ *   LANEMQ_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)
+ *   LANEMQ_NETWORK_KEEP          keeps the logs of scenarios that pass, too
+ */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { withoutNats } from '../cluster/nats-servers.ts';
+import { chooseCount } from '../crash/seeded-random.ts';
+import { without } from '../deploy/programs.ts';
+import { slow } from '../e2e/broker-process.ts';
+import { isolated, withoutNamespaces } from './network.ts';
+import type { Pause } from './pauses.ts';
+import { type Histories, notLinearizable } from './porcupine.ts';
+import type { Result } from './run-scenario.ts';
+import { scenarios } from './scenarios.ts';
+
+const inCi = '^(leader isolated|bridge through leader|client cut from follower)$';
+const selected = new RegExp(process.env['LANEMQ_NETWORK_SCENARIOS'] ?? (slow ? '' : inCi));
+const concurrency = chooseCount('LANEMQ_NETWORK_CONCURRENCY', 2);
+const skip = process.env['CI'] === undefined && (withoutNamespaces() || withoutNats || without('go'));
+const runner = fileURLToPath(new URL('./run-scenario.js', import.meta.url));
+const pauseMsMax = 15_000;
+
+async function run(name: string, folder: string): Promise<Result> {
+  const [command, ...args] = [...isolated, process.execPath, runner, name, folder];
+  const running = promisify(execFile)(command, args, { timeout: 600_000, killSignal: 'SIGKILL' });
+  await writeFile(join(folder, 'steps.log'), (await running.catch((error) => error)).stdout);
+  await running;
+  return JSON.parse(await readFile(join(folder, 'result.json'), 'utf8'));
+}
+
+/** The last read of a key returns the first value that was written to it. */
+function doctored({ x }: Histories): Histories {
+  const first = x.find(({ input, output }) => input.op === 'put' && output?.applied);
+  const value = first?.output?.value;
+  const read = x.findLast(({ input }) => input.op === 'get');
+  return { doctored: x.map((call) => (call === read ? { ...call, output: { applied: true, value } } : call)) };
+}
+
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+const pauseText = ({ ms, loop, withLeaderMs }: Pause): string =>
+  `${seconds(ms)} (${loop}; ${seconds(withLeaderMs)} with a leader)`;
+
+describe('network faults', { skip, concurrency }, () => {
+  for (const { name } of scenarios.filter((scenario) => selected.test(scenario.name))) {
+    it(name, async (t) => {
+      const folder = await mkdtemp(join(tmpdir(), 'lanemq-network-'));
+      let isKept = true;
+      try {
+        const { histories, durable, ephemeral, unreadyMs, errors } = await run(name, folder);
+        const unready = unreadyMs === null ? '' : `, 503 from /health after ${seconds(unreadyMs)}`;
+        t.diagnostic(
+          `${name}: pause ${pauseText(durable)}, ephemeral ${pauseText(ephemeral)}${unready}, errors ${JSON.stringify(errors)}`,
+        );
+        assert.deepEqual(await notLinearizable({ ...histories, ...doctored(histories) }), ['doctored']);
+        if (slow) assert.ok(Math.max(durable.ms, ephemeral.ms) <= pauseMsMax, 'a pause is too long');
+        isKept = process.env['LANEMQ_NETWORK_KEEP'] !== undefined;
+      } finally {
+        if (isKept) t.diagnostic(`the logs and the history are in ${folder}`);
+        else await rm(folder, { recursive: true });
+      }
+    });
+  }
+});

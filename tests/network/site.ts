@@ -1,0 +1,137 @@
+/** A broker and a NATS server on each host, set up as in docs/operations/high-availability.md. */
+import { type ChildProcess, execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { openSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { ClusterMembers, Health } from '@lanemq/protocol';
+import { connect } from '@nats-io/transport-node';
+import { brokerMain } from '../e2e/broker-process.ts';
+import { passed, until } from '../e2e/clock.ts';
+import { addressOf, type HostName, hostNames, type Network, observerAddressOf, ports } from './network.ts';
+
+export const brokerUrlOf = (host: HostName): string => `http://${addressOf(host)}:${ports.broker}`;
+const natsUrls = hostNames.map((host) => `nats://${addressOf(host)}:${ports.nats}`);
+
+/** Null = no response. */
+async function observe<Body>(host: HostName, port: number, path: string, init?: RequestInit) {
+  try {
+    const url = `http://${observerAddressOf(host)}:${port}${path}`;
+    const response = await fetch(url, { ...init, signal: AbortSignal.timeout(2000) });
+    return { status: response.status, body: (await response.json()) as Body };
+  } catch {
+    return null;
+  }
+}
+
+export class Site {
+  readonly #network: Network;
+  readonly #folder: string;
+  readonly #brokerArgs: readonly string[];
+  readonly #brokers = new Map<HostName, ChildProcess>();
+
+  constructor(network: Network, folder: string, brokerArgs: readonly string[]) {
+    this.#network = network;
+    this.#folder = folder;
+    this.#brokerArgs = brokerArgs;
+  }
+
+  /** Every broker connects to the NATS server on `a`, which also leads the stream. */
+  async start(leader: HostName): Promise<void> {
+    await Promise.all(hostNames.map((host) => this.#startNats(host)));
+    for (const host of hostNames) {
+      await until(async () => (await observe(host, ports.natsMonitor, '/healthz'))?.status === 200, 'NATS is healthy');
+    }
+    await this.#command('create', '--cluster', natsUrls.join(), '--stream-bytes', '64MiB');
+    await this.#moveStreamLeader();
+    for (const host of hostNames) this.startBroker(host);
+    await until(async () => {
+      await passed(250);
+      const members = (await observe<ClusterMembers>(leader, ports.broker, '/api/v1/raft/members'))?.body;
+      if (members?.members.length !== hostNames.length) return false;
+      const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: `{"to":"${leader}"}` };
+      if (members.leaderId !== leader) await observe(leader, ports.broker, '/api/v1/raft/hand-over', init);
+      return members.leaderId === leader;
+    }, `${leader} is the leader`);
+    await this.healthy();
+  }
+
+  #spawn(host: HostName, name: string, command: readonly string[]): ChildProcess {
+    const log = openSync(join(this.#folder, `${name}-${host}.log`), 'a');
+    const env = { ...process.env, LANEMQ_CLUSTER_TOKEN: '5'.repeat(32) };
+    return this.#network.spawn(host, command, { env, stdio: ['ignore', log, log] });
+  }
+
+  async #startNats(host: HostName): Promise<void> {
+    const routes = hostNames.map((other) => `"nats://${addressOf(other)}:${ports.natsRoutes}"`);
+    const config = join(this.#folder, `nats-${host}.conf`);
+    await writeFile(
+      config,
+      `server_name: nats-${host}
+      http: ${ports.natsMonitor}
+      jetstream { store_dir: "${join(this.#folder, `nats-${host}`)}", sync_interval: always }
+      cluster { name: lanemq, listen: "${addressOf(host)}:${ports.natsRoutes}", routes: [${routes}] }`,
+    );
+    this.#spawn(host, 'nats', ['nats-server', '-c', config]);
+  }
+
+  async #moveStreamLeader(): Promise<void> {
+    const connection = await connect({ servers: natsUrls[0] });
+    const request = (action: string, body = '') =>
+      connection.request(`$JS.API.STREAM.${action}.lanemq-0`, body).catch(() => null);
+    await until(async () => {
+      const leader = (await request('INFO'))?.json<{ cluster?: { leader?: string } }>().cluster?.leader;
+      if (leader === 'nats-a') return true;
+      if (leader) await request('LEADER.STEPDOWN', '{"placement":{"preferred":"nats-a"}}');
+      await passed(250);
+      return false;
+    }, 'nats-a leads the stream');
+    await connection.close();
+  }
+
+  startBroker(host: HostName): void {
+    const command = [
+      ...[process.execPath, brokerMain, 'serve', '--host', '0.0.0.0', '--open-access', 'allowed'],
+      ...['--data', join(this.#folder, host), '--node', host, '--advertise', brokerUrlOf(host)],
+      ...['--cluster', natsUrls.join(), ...this.#brokerArgs],
+    ];
+    this.#brokers.set(host, this.#spawn(host, 'broker', command));
+  }
+
+  async signalBroker(host: HostName, signal: NodeJS.Signals): Promise<void> {
+    const broker = this.#brokers.get(host) as ChildProcess;
+    broker.kill(signal);
+    if (signal === 'SIGKILL') await once(broker, 'exit');
+  }
+
+  health(host: HostName): Promise<{ readonly status: number; readonly body: Health } | null> {
+    return observe<Health>(host, ports.broker, '/health');
+  }
+
+  async healthy(): Promise<void> {
+    const isHealthy = async (host: HostName): Promise<boolean> => {
+      const health = await this.health(host);
+      return health?.status === 200 && health.body.detail === '';
+    };
+    for (const host of hostNames) await until(() => isHealthy(host), `${host} is healthy`);
+  }
+
+  async spreadsEphemeralQueues(): Promise<boolean> {
+    await passed(200);
+    const held = (host: HostName) => observe<{ ephemeralQueues: number }>(host, ports.broker, '/metrics');
+    return (await Promise.all(hostNames.map(held))).every((metrics) => Number(metrics?.body.ephemeralQueues) > 0);
+  }
+
+  /** The output of `lanemq cluster status`, if it fails. */
+  statusFailure(host: HostName): Promise<string | null> {
+    return this.#command('status', '--url', `http://${observerAddressOf(host)}:${ports.broker}`).then(
+      () => null,
+      ({ stdout, stderr }) => stdout + stderr,
+    );
+  }
+
+  #command(...args: readonly string[]): Promise<unknown> {
+    return promisify(execFile)(process.execPath, [brokerMain, 'cluster', ...args]);
+  }
+}
