@@ -1,0 +1,202 @@
+/** Three members exchange heartbeats on a virtual clock, over links that the test cuts. `b` leads unless stated. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { features } from '../../src/engine/mod.ts';
+import { EphemeralMember } from '../../src/routing/ephemeral-member.ts';
+import { Heartbeats, heartbeatMs } from '../../src/routing/heartbeats.ts';
+import { ShardOwner } from '../../src/routing/shard-owner.ts';
+
+const urls = ['a', 'b', 'c'];
+const stepMs = 50;
+/** The lease, and one heartbeat to tell the others. */
+const detectionMs = 3000;
+
+async function startCluster() {
+  const clock = { ms: 60_000 };
+  const timers = new Set<{ atMs: number; task: () => void }>();
+  const after = (ms: number, task: () => void) => {
+    const timer = { atMs: clock.ms + ms, task };
+    timers.add(timer);
+    return () => void timers.delete(timer);
+  };
+  const pass = async (ms: number, check = (): void => undefined): Promise<void> => {
+    for (let left = ms; left > 0; left -= stepMs) {
+      clock.ms += stepMs;
+      for (const timer of [...timers]) if (timer.atMs <= clock.ms && timers.delete(timer)) timer.task();
+      await setImmediate();
+      check();
+    }
+  };
+  /** `xy`: x cannot connect to y. */
+  const cut = new Set<string>();
+  const handOvers: string[] = [];
+  const nodeOf = (url: string) => ({ node: url, url });
+  const start = (url: string) => {
+    const facts = { ...nodeOf(url), epoch: 1, applied: 1, problem: '', replication: 'ok', sharedLog: 'receiving' };
+    const nodes = () =>
+      [url, ...urls.filter((other) => other !== url)].map((each) => ({
+        ...facts,
+        ...nodeOf(each),
+        features,
+        knowsMembers: true,
+        heardMs: 0,
+      }));
+    const listeners: (() => void)[] = [];
+    const view = {
+      self: nodeOf(url),
+      owner: nodeOf('b'),
+      decidesHere: url === 'b',
+      nodes,
+      facts: () => nodes()[0],
+      watch: (listener) => listeners.push(listener),
+      hear: () => ({ nodes: nodes(), removed: [] }),
+      learn: () => undefined,
+      stepDown: () => undefined,
+      handOver: async () => handOvers.push(url),
+    };
+    const owner = new ShardOwner(0, view as never, 15_000);
+    const call = (to, sent, sink) => {
+      if (!cut.has(url + to)) void members[to].ephemeral.serve(sent).then(sink.answered);
+      return () => undefined;
+    };
+    const heartbeats = new Heartbeats({
+      owners: [owner],
+      leaseMs: 2500,
+      run: 1,
+      time: { nowMs: () => clock.ms, after },
+      transport: { call },
+      failures: { failedUrls: [], failureOf: () => undefined, observe: () => undefined },
+    });
+    const isReady = (): boolean => heartbeats.readiness[0].health({ state: 'healthy' } as never).state === 'healthy';
+    const ephemeral = new EphemeralMember(heartbeats, {
+      local: async () => [] as never,
+      definition: async () => null,
+      isHealthy: isReady,
+      log: () => undefined,
+      warnSeldom: assert.fail,
+    });
+    // The members do not tick at the same moment.
+    after(150 * urls.indexOf(url), () => heartbeats.start());
+    return { facts, view, listeners, owner, ephemeral, isReady };
+  };
+  const members = Object.fromEntries(urls.map((url) => [url, start(url)]));
+  const elect = (leader: string, informed = urls): void => {
+    for (const { view, listeners, facts } of informed.map((url) => members[url])) {
+      Object.assign(view, { owner: nodeOf(leader), decidesHere: view.self.url === leader });
+      facts.sharedLog = 'receiving';
+      for (const listener of listeners) listener();
+    }
+  };
+  const sever = (...links: readonly string[]): void => {
+    for (const link of links) cut.add(link);
+  };
+  const heal = (mended: Iterable<string> = cut): void => {
+    for (const link of mended) cut.delete(link);
+  };
+  /** The owners of ephemeral queues in each member's view; `-` for an excluded member. */
+  const placements = (): string[] =>
+    urls.map((url) => {
+      const { ephemeral } = members[url];
+      const owners = Array.from({ length: 50 }, (_, i) => ephemeral.members.ownerOf(`t\n${i}`)?.url);
+      return ephemeral.isExcluded ? '-' : [...new Set(owners)].sort().join('');
+    });
+  const ready = (): string => urls.filter((url) => members[url].isReady()).join('');
+  await pass(3000);
+  assert.deepEqual([ready(), placements()], ['abc', ['abc', 'abc', 'abc']]);
+  return { ...members, pass, elect, sever, heal, placements, ready, handOvers };
+}
+
+for (const sharedLog of [undefined, 'unreachable']) {
+  it(`members stay ready and hold requests through a failover${sharedLog ? ' with a NATS election' : ''}`, async () => {
+    const { a, b, c, pass, elect, sever } = await startCluster();
+    const holds = (): void => {
+      for (const { isReady, owner } of [a, c]) assert.deepEqual([isReady(), owner.holdMs], [true, 15_000]);
+    };
+    sever('ab', 'ba', 'bc', 'cb');
+    b.view.decidesHere = false;
+    await pass(1000, holds);
+    for (const { facts } of [a, c]) facts.sharedLog = sharedLog;
+    await pass(9000, holds);
+    assert.equal(a.owner.node, null);
+    elect('c', ['a', 'c']);
+    await pass(1000, holds);
+    assert.equal(a.owner.node.url, 'c');
+  });
+}
+
+it('the last running member holds requests until it takes over', async () => {
+  const { a, pass, sever } = await startCluster();
+  sever('ab', 'ba', 'ac', 'ca');
+  a.facts.sharedLog = undefined;
+  await pass(5000, () => assert.equal(a.owner.holdMs, 15_000));
+});
+
+const cutOffCases = {
+  'from the other members': { links: ['bc', 'cb', 'ac', 'ca'], sharedLog: 'receiving' },
+  'from the other members and NATS': { links: ['bc', 'cb', 'ac', 'ca'], sharedLog: 'unreachable' },
+  'from the leader and NATS': { links: ['bc', 'cb'], sharedLog: 'unreachable' },
+  'from the leader, which still reaches it': { links: ['cb'], sharedLog: 'receiving' },
+};
+for (const [name, { links, sharedLog }] of Object.entries(cutOffCases)) {
+  it(`a follower that is cut off ${name} refuses requests until the leader responds`, async () => {
+    const { c, pass, sever, heal, ready, placements, handOvers } = await startCluster();
+    sever(...links);
+    c.facts.sharedLog = sharedLog;
+    await pass(detectionMs);
+    assert.deepEqual([ready(), c.owner.holdMs, placements(), handOvers], ['ab', 0, ['ab', 'ab', '-'], []]);
+    heal();
+    c.facts.sharedLog = 'receiving';
+    await pass(2 * detectionMs);
+    assert.deepEqual([ready(), c.owner.holdMs, placements()], ['abc', 15_000, ['abc', 'abc', 'abc']]);
+  });
+}
+
+for (const links of [
+  ['ab', 'cb'],
+  ['ab', 'ba', 'bc', 'cb'],
+]) {
+  it(`a leader hands over once when the links ${links} are cut`, async () => {
+    const { pass, sever, handOvers } = await startCluster();
+    sever(...links);
+    await pass(detectionMs + heartbeatMs);
+    assert.deepEqual(handOvers, ['b']);
+    await pass(20_000);
+    assert.deepEqual(handOvers, ['b']);
+  });
+}
+
+it('a returning member never costs another one its ephemeral queues, in whichever order its links recover', async () => {
+  for (const order of ['ab ba ac ca', 'ab ba ca ac', 'ca ab ba ac', 'ac ab ba ca', 'ba ca ab ac']) {
+    const { c, pass, sever, heal, placements } = await startCluster();
+    const keepsQueues = (): void => assert.equal(c.ephemeral.members.state, 'ready', order);
+    sever(...order.split(' '));
+    await pass(2 * detectionMs, keepsQueues);
+    for (const link of order.split(' ')) {
+      heal([link]);
+      await pass(detectionMs, keepsQueues);
+    }
+    await pass(detectionMs, keepsQueues);
+    assert.deepEqual(placements(), ['abc', 'abc', 'abc']);
+  }
+});
+
+it('members that hold ephemeral queues agree on their owners, whichever links are cut', async () => {
+  const links = ['ab', 'ba', 'ac', 'ca', 'bc', 'cb'];
+  for (let bits = 1; bits < 2 ** links.length; bits++) {
+    const { pass, sever, heal, placements } = await startCluster();
+    const severed = links.filter((_, i) => bits & (1 << i));
+    sever(...severed);
+    await pass(2 * detectionMs);
+    const settled = placements();
+    const holders = urls.filter((_, i) => settled[i] !== '-');
+    const context = `${severed}: ${settled}`;
+    assert.ok(holders.includes('b'), context);
+    assert.deepEqual(new Set(settled.filter((view) => view !== '-')), new Set([holders.join('')]), context);
+    assert.ok(!severed.some((link) => holders.includes(link[0]) && holders.includes(link[1])), context);
+    await pass(detectionMs, () => assert.deepEqual(placements(), settled, context));
+    heal();
+    await pass(2 * detectionMs);
+    assert.deepEqual(placements(), ['abc', 'abc', 'abc'], context);
+  }
+});
