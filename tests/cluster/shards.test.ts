@@ -289,7 +289,8 @@ it('a broker with several shards that ran alone becomes the first of a cluster',
   const cluster = await BrokerCluster.start({ shards: 2, brokers: 2, args, dataFolder: alone.dataFolder });
   try {
     const [first, second] = cluster.brokers as [BrokerProcess, BrokerProcess];
-    await cluster.ready();
+    const hasCopied = async () => (await second.client.request('GET', '/health')).body.detail === '';
+    await eventually(hasCopied, patienceMs, 'the second broker has copied both shards');
     await first.kill();
     for (const shard of [0, 1]) await cluster.owner([second], shard);
     for (const tenant of [0, 1, 2]) assert.deepEqual(await read(second, tenant, 'orders', 'all'), [`alone ${tenant}`]);

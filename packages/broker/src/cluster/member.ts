@@ -314,6 +314,11 @@ export class ClusterMember {
     return this.#log?.epoch ?? this.#follower?.epoch ?? this.#membership?.mark.epoch ?? 0;
   }
 
+  /** True while a log that began without data has had no leader. */
+  get isLogNew(): boolean {
+    return this.epoch === 0 && this.#membership?.genesis !== null;
+  }
+
   /** Place of the shared log from which this broker would read again after a crash. */
   get keptPlace(): number {
     return this.#membership?.mark.place ?? 0;
@@ -359,6 +364,8 @@ export class ClusterMember {
         throw new Error(
           `the shared log ends at position ${last}, and this directory has read it up to ${known.mark.place}`,
         );
+      // A follower checks the history of each frame that it reads, but could claim this log without reading any.
+      if (last === known.mark.place && first <= last) await this.#checkHistory(known, last);
       if (first <= known.mark.place + 1 && !this.#hasDiverged) return known;
     } else if (isWhole) {
       if ((await disk.list('segments')).length > 0)
@@ -370,6 +377,13 @@ export class ClusterMember {
       if (begun !== null) return begun;
     }
     return this.#copy(await this.#findPeer(ends, known), known?.member ?? drawName(random));
+  }
+
+  #checkHistory({ history }: Membership, place: number): Promise<void> {
+    return this.#readThrough(place - 1, place, (_, bytes) => {
+      if (decodeFrame(bytes, this.#parts.plain).history !== history)
+        throw new NoMember('the shared log belongs to another cluster than this data directory');
+    });
   }
 
   /** The copy has entries that were written while it was made. Until the shared log is read that far, the two differ. */

@@ -7,7 +7,7 @@ import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
 import { runKeys } from '../../src/features/kv/operations.ts';
 import { forceDelete } from '../../src/features/queues/operations.ts';
 import { SystemClock } from '../../src/platform/system/system-clock.ts';
-import type { Owner } from '../../src/storage/folder/membership.ts';
+import { type Owner, readMembership } from '../../src/storage/folder/membership.ts';
 import { hashState } from '../../src/storage/folder/snapshots.ts';
 import { filesWith } from '../runtime/upkeep/pack-machine.ts';
 import { SimulatedDisk } from '../simulation/host/simulated-disk.ts';
@@ -326,6 +326,21 @@ describe('members of a cluster', () => {
     await cluster.scheduler.advance(30_000);
     assert.equal(cluster.owners.length, 0, cluster.lines.join('\n'));
     assert.match(cluster.lines.join('\n'), /it has lost acknowledged writes/);
+  });
+
+  it('nobody claims the log of another cluster that happens to end where its own did', async () => {
+    const cluster = new Cluster(1);
+    await cluster.scheduler.advance(12_000);
+    cluster.processes[0].die();
+    const reading = readMembership(cluster.disks[0]);
+    await cluster.scheduler.advance(100);
+    const { place } = (await reading).mark;
+    cluster.log.frames.length = place;
+    cluster.log.frames.fill(beginHistory(new SystemClock(), new SimulatedRandom(9), plain));
+    cluster.start(0);
+    await cluster.scheduler.advance(5000);
+    assert.deepEqual([cluster.owners.length, cluster.log.last], [0, place]);
+    assert.match(cluster.lines.join('\n'), /belongs to another cluster/);
   });
 
   it('a follower whose frames overtake the end of the log, twice, does not take the log for lost', async () => {

@@ -281,7 +281,7 @@ export class ClusterSide implements ClusterView {
 
   /** A log that began empty may replace a lost one, whose members are about to halt it. */
   #awaitsHalt(): boolean {
-    if (this.member.epoch > 0) return false;
+    if (!this.member.isLogNew) return false;
     this.#firstClaimTimer ??= setTimeout(() => {
       this.#mayClaimFirst = true;
     }, replacedLogLimits.firstClaimMs).unref();
