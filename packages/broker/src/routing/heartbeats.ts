@@ -16,7 +16,7 @@ export type Use = readonly (readonly EphemeralUse[])[];
 
 /** What a member says in requests and responses alike, from release 0.6 on. Part of the peer protocol. */
 interface Status {
-  /** By shard; null = its thread has not started. */
+  /** By shard; null = it has not joined the shard yet. */
   readonly facts?: readonly (NodeFacts | null)[];
   /** `Readiness.activeLeader` by shard. */
   readonly leaders?: readonly (string | null)[];
@@ -163,7 +163,7 @@ export class Heartbeats {
 
   #status(): Status {
     return {
-      facts: this.parts.owners.map(({ view }) => view.facts()).map((facts) => (facts.features ? facts : null)),
+      facts: this.readiness.map(({ facts }) => facts),
       leaders: this.readiness.map(({ activeLeader }) => activeLeader),
       reached: this.members.reached,
       unreached: this.members.unreached,

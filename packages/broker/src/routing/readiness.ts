@@ -5,7 +5,7 @@
  * - the shared log or another member shows that a leader is at work, and that leader does not respond to this member; or
  * - it reaches neither the shared log nor a majority of the members, which may well have a leader.
  */
-import type { ClusterReport, HealthReport, KnownNode } from '../engine/mod.ts';
+import type { ClusterReport, HealthReport, KnownNode, NodeFacts } from '../engine/mod.ts';
 import type { Members } from './members.ts';
 import type { ShardOwner } from './shard-owner.ts';
 import type { ShardTime } from './shard-time.ts';
@@ -36,6 +36,7 @@ export class Readiness {
   #servedMs = Number.NEGATIVE_INFINITY;
   #behindSinceMs = Number.POSITIVE_INFINITY;
   #leaderSequence = 0;
+  #hasJoined = false;
   #handedOverMs = Number.NEGATIVE_INFINITY;
   /** URL of the leader at the last tick. */
   #tickedLeader: string | undefined;
@@ -95,6 +96,13 @@ export class Readiness {
     if (owner.isSelf || owner.isCutOff || this.#time.nowMs() - this.#servedMs < unansweredMs) return;
     owner.view.stepDown('this broker is cut off from the other members');
     owner.cutOff();
+  }
+
+  /** What this member reports. Null until it has followed the shard, so it is not ready while it first copies or opens its data. */
+  get facts(): NodeFacts | null {
+    const { view } = this.#owner;
+    this.#hasJoined ||= view.owner !== null;
+    return this.#hasJoined ? view.facts() : null;
   }
 
   mayLead(url: string): boolean {
