@@ -9,6 +9,7 @@ import { accountHoldList } from '../readiness/holds.ts';
 import { allowance, allowedFromUs, changeRate, refund, spend } from '../readiness/rate-limiter.ts';
 import { grownFloat64, grownInt32, grownUint32 } from '../state/columns.ts';
 import { type Subscription, usPerSecond } from '../state/queue.ts';
+import type { AccountRules } from './account-settings.ts';
 import { AccountSweep } from './account-sweep.ts';
 import type { AccountTable } from './account-table.ts';
 import { FairShares } from './fair-shares.ts';
@@ -48,6 +49,8 @@ export class AccountLine {
   /** Rows that were taken and given back, usually with their blocks now in memory. */
   readonly returned: number[] = [];
   readonly #listener: LineListener;
+  /** Most accounts share one object of rules. If no hold limits it, the holds are not asked again. */
+  #rulesWithoutHolds: AccountRules | null = null;
 
   constructor(subscription: Subscription, table: AccountTable, links: ReadyLinks, listener: LineListener) {
     this.subscription = subscription;
@@ -136,15 +139,20 @@ export class AccountLine {
 
   /** Sets a deadline if a hold that time ends applies. */
   #countClaimable(account: number, leased: number, nowUs: number): number {
+    const rules = this.table.rulesOf(account);
     let claimable = this.ready.counts[account];
+    if (rules === this.#rulesWithoutHolds) return claimable;
+    let hasHolds = false;
     for (const hold of accountHoldList) {
       if (claimable <= 0) return 0;
       const room = hold.room(this, account, leased, nowUs);
+      hasHolds ||= Number.isFinite(room);
       // Room that grows with time would soon be out of date, so it counts only when there is none.
       if (hold.untilUs === undefined || room < 1) claimable = Math.min(claimable, room);
       if (hold.untilUs !== undefined && room < 1)
         this.#setDeadline(account, Math.max(nowUs + 1, hold.untilUs(this, account)));
     }
+    if (!hasHolds) this.#rulesWithoutHolds = rules;
     return Math.max(0, claimable);
   }
 

@@ -2,6 +2,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { ensureFilter } from '../links/routes.ts';
+import { hasLimits } from '../readiness/holds.ts';
 import { byPriority, type Labels, queuesWith } from '../readiness/labels.ts';
 import { isRateLimited } from '../readiness/rates.ts';
 import { taken } from '../readiness/ready-rows.ts';
@@ -170,10 +171,12 @@ class Pop {
   #claimReady(subscription: Subscription, width: number, runsMax: number): void {
     const { schedule } = this.#context;
     const response = this.#response;
-    while (response.hasRoom(runsMax, width)) {
+    // Only a limit can come to apply because of this pop.
+    const isLimited = hasLimits(subscription);
+    for (let isFirst = true; response.hasRoom(runsMax, width); isFirst = false) {
       // A shard with nothing to deliver must not borrow leases from the others.
       const isIdle = subscription.queue.spread > 1 && schedule.readyCount(subscription) === 0;
-      if (this.#isHeld(subscription, !this.#command.commitOnDelivery && !isIdle)) return;
+      if ((isFirst || isLimited) && this.#isHeld(subscription, !this.#command.commitOnDelivery && !isIdle)) return;
       const row = schedule.take(subscription);
       if (row === taken.unfinished) response.unfinished = true;
       if (row < 0) return;

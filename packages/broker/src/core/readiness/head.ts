@@ -39,6 +39,7 @@ export class Head {
   isRevisit = false;
   /** The message that the claim's attempts and wait belong to. It differs from `offset` if a revisit came since. */
   claimedOffset = 0;
+  isLeased = false;
   /** False: the group has neither a lease nor a message to get. */
   hasWork = false;
 
@@ -60,6 +61,7 @@ export class Head {
     this.row = row;
     this.claim = row < 0 ? -1 : cursors.claim[row];
     this.nowUs = nowUs;
+    this.isLeased = this.claim >= 0 && cursors.hasLiveLease(row, nowUs);
     this.isExact = isPlaced || (subscription.registered && subscription.mode === 'all');
     this.isRevisit = revisit >= 0;
     this.offset = this.isRevisit ? state.revisits.fromOf(revisit) : position;
@@ -77,10 +79,6 @@ export class Head {
     while (this.offset < end && due.isCancelledAt(partitions.pid[this.slot], this.offset)) this.offset++;
     this.hasWork = this.#findsWork();
     return this;
-  }
-
-  get isLeased(): boolean {
-    return this.claim >= 0 && this.state.cursors.hasLiveLease(this.row, this.nowUs);
   }
 
   #skipExpired(): void {

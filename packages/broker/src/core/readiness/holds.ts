@@ -19,7 +19,7 @@ interface Hold {
 
 /** Holds all partitions of a group. */
 export interface GroupHold extends Hold {
-  /** Partitions that it still lets the group claim. It applies below 1. */
+  /** Partitions that it still lets the group claim. It applies below 1. Infinity: the settings do not ask for this hold. */
   room(subscription: Subscription, nowUs: number, gate: LeaseGate): number;
   /** When waiting pops are woken, if time ends it. */
   untilUs?(subscription: Subscription): number;
@@ -73,7 +73,6 @@ export const accountHolds = {
   },
 } as const satisfies Record<string, AccountHold>;
 
-/** The lease is first: a cursor has the condition of the first hold that applies. */
 export const partitionHolds = {
   leased: { endedBy: 'ack', untilUs: (head) => (head.isLeased ? head.state.cursors.expiresAtUs[head.claim] + 1 : 0) },
   retrying: { endedBy: 'time', untilUs: (head) => (head.claim >= 0 && hasFailed(head) ? retryAtUs(head) : 0) },

@@ -763,6 +763,7 @@ export class Schedule implements StateObserver {
 
 /** The end of the first hold of its partition that applies to a head; 0 = none does. */
 function heldUntilUs(head: Head): number {
+  if (head.isLeased) return partitionHolds.leased.untilUs(head);
   for (const hold of partitionHoldList) {
     const untilUs = hold.untilUs(head);
     if (untilUs > head.nowUs) return untilUs;
