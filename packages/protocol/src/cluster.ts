@@ -31,6 +31,8 @@ export interface ClusterNodeRow {
   readonly mayLead: boolean;
   /** Why it is not replicating; null if it is. */
   readonly error: string | null;
+  /** Of a leader that reports a condition in its `/health`, such as memory pressure. */
+  readonly detail?: string;
 }
 
 /** A shard of a cluster, with its own log and leader. */

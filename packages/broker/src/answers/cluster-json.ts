@@ -31,6 +31,7 @@ function nodeJson(node: KnownNode, leader: string | null, isLocal: boolean): Jso
     host: { disk: { usedPct: Math.round(node.diskUsedShare * 100), writesRefused: node.isDiskFull } },
     mayLead: node.mayDecide,
     error: node.problem || null,
+    ...(node.detail && { detail: node.detail }),
   };
 }
 

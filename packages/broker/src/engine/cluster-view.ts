@@ -57,6 +57,8 @@ export interface NodeFacts extends ClusterNode {
   readonly shards?: number;
   /** Of a follower's data directory. Earlier releases do not send it. */
   readonly erasureAgeSeconds?: number;
+  /** Only of a leader: the `detail` of its health, if there is any. */
+  readonly detail?: string;
   /** Only of a leader with a bucket. */
   readonly tier?: TierReport;
   /** Changes of built-in tokens that it asks the leader to log. */

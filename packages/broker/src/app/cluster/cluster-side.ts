@@ -392,7 +392,7 @@ export class ClusterSide implements ClusterView {
   facts(): NodeFacts {
     const { folder } = this.#parts;
     const { store, epoch, isCutOff, refusal } = this.member;
-    const tier = this.#shard?.health().tier;
+    const { tier, detail } = this.#shard?.health() ?? {};
     return {
       ...this.self,
       version,
@@ -419,6 +419,7 @@ export class ClusterSide implements ClusterView {
       shards: this.#shards,
       erasureAgeSeconds: this.member.erasureAgeSeconds,
       ...(tier && { tier }),
+      ...(this.#isServing && detail && { detail }),
     };
   }
 

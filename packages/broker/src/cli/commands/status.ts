@@ -36,14 +36,17 @@ export function ofGroup({
   return [...failures, { concern: `no active consumers in ${place}: ${lag}`, command }];
 }
 
+/** The detail about tiered storage only refers to this command, which has alerts for it. */
+function isAlert(detail: string): boolean {
+  return detail !== '' && !detail.includes('lanemq status');
+}
+
 /** Whatever the shards that take writes report about themselves, such as a full disk, corrupt data or memory pressure. */
 function ofHealth({ status, detail = '', failingShards = [] }: Health): Concern[] {
   if (status !== 'healthy' && status !== 'partial') return [];
-  // Failing shards and tiered storage have alerts of their own.
+  // Failing shards have alerts of their own.
   const isNew = (text: string): boolean =>
-    text !== '' &&
-    !text.includes('lanemq status') &&
-    !failingShards.some(({ shard }) => text.startsWith(`shard ${shard}:`));
+    isAlert(text) && !failingShards.some(({ shard }) => text.startsWith(`shard ${shard}:`));
   return detail
     .split(/; (?=shard \d+:)/)
     .filter(isNew)
@@ -85,9 +88,10 @@ export function memberConcerns({ clusterId, members, shards = [] }: ClusterMembe
   if (clusterId === null) return [];
   const rows = [...members, ...shards.flatMap((shard) => shard.members)];
   const problems = new Map<string, string>();
-  for (const { nodeId, reachable, error } of rows) {
+  for (const { nodeId, reachable, error, local, detail = '' } of rows) {
     if (!reachable) problems.set(nodeId, 'is unreachable');
     else if (error !== null) problems.set(nodeId, `has a problem: ${error}`);
+    else if (!local && isAlert(detail)) problems.set(nodeId, `reports ${detail}`);
   }
   for (const { nodeId, mayLead } of members) if (!mayLead) problems.delete(nodeId);
   return [...problems].map(([node, problem]) => ({
