@@ -48,7 +48,7 @@ export interface Path<Transport> {
 }
 
 const retryMs = 100;
-/** An attempt that fails within this time counts as waiting. A longer one was a long poll. */
+/** An attempt that fails within this time counts as waiting. A longer one may have been a long poll. */
 const failedAttemptMs = 4000;
 
 export const cancelled: Refusal = { ok: false, code: 'retry', message: 'the request was cancelled' };
@@ -165,7 +165,8 @@ export class Delivery<Transport, Result> implements Dependent {
       return;
     }
     const tookMs = time.nowMs() - attempt.sinceMs;
-    if (this.#heldMs > 0 && attempt.to === owner.node?.url && tookMs < failedAttemptMs) this.#heldMs += tookMs;
+    const wasWaiting = tookMs < failedAttemptMs || (this.#work.isWrite && !this.#work.isLongPoll);
+    if (this.#heldMs > 0 && attempt.to === owner.node?.url && wasWaiting) this.#heldMs += tookMs;
     const retry = (withoutDedup: ReadonlySet<string> | null): void => {
       if (this.#isDone) return;
       if (isUncertain && !this.#work.isIdempotent(withoutDedup)) this.#unknown(cause);

@@ -102,6 +102,15 @@ describe('a delivery', () => {
     assert.deepEqual(results, ['no_leader']);
   });
 
+  it('stops to retry a write whose attempts all end in a long silence', async (t) => {
+    const { sinks, pass, results } = deliver(t, { isIdempotent: () => true });
+    for (let i = 0; i < 4; i++) {
+      await pass(6000);
+      sinks.at(-1)?.failed('unknown', 'silent');
+    }
+    assert.deepEqual(results, ['outcome_unknown']);
+  });
+
   for (const [how, owners, expected] of [
     ['lost its lease', ['b'], ['outcome_unknown']],
     ['released the shard', [null, 'b'], []],
