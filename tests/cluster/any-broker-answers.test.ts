@@ -348,11 +348,12 @@ describe('a cluster of three brokers', { skip: withoutNats }, () => {
     const events = moved.follow('p', { from: 'all' })[Symbol.asyncIterator]();
     await events.next();
     await owner.freeze();
-    const unknown = assert.rejects(moved.dlq().replay('none'), { outcomeUnknown: true }).catch((error) => error);
+    const refusal = { code: 'not_found', outcomeUnknown: false };
+    const retried = assert.rejects(moved.dlq().replay('none'), refusal).catch((error) => error);
     await moved.partition('p').push('after');
     assert.equal((await events.next()).value.payload, 'after');
     await events.return();
-    assert.equal(await unknown, undefined);
+    assert.equal(await retried, undefined);
     const queues = Array.from({ length: 12 }, (_, i) => `meanwhile-${i}`);
     for (const queue of queues) await sdk.ephemeral.push(queue, 1);
     const items = [{ queue: 'written', partition: 'woken', payload: 0 }];

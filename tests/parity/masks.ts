@@ -8,8 +8,12 @@ export const measurements =
 /** Members whose numbers depend on when the request is sent. */
 const timed = /(lag|age|uptime|took)_?(ms|seconds)$|timeLag$|^(lanesBefore|leaseMs)$/i;
 
+/** The key of a result holds a seeded hash, whose length varies. */
+const hashed = /^(keyBytes|kvBytes)$/;
+
 function maskText(text: string): string {
   return text
+    .replace(/\beyJ[\w-]+\.[\w-]+\.[\w-]+/g, '<token>')
     .replace(/(?<![\d.])0\.\d+\.\d+(?!\.?\d)/g, '<release>')
     .replace(/[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g, (id) => (/^(0{8}|1{8})-/.test(id) ? id : '<uuid>'))
     .replace(/(\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d UTC/g, '<time>')
@@ -32,7 +36,7 @@ const byJson = (a: unknown, b: unknown): number => (JSON.stringify(a) < JSON.str
 
 function maskValue(value: unknown, ignoresOrder: boolean, name = ''): unknown {
   if (typeof value === 'string') return maskText(value);
-  if (typeof value === 'number') return timed.test(name) || value > 1e12 ? '<number>' : value;
+  if (typeof value === 'number') return timed.test(name) || hashed.test(name) || value > 1e12 ? '<number>' : value;
   if (typeof value !== 'object' || value === null) return value;
   const ordered = <Item>(items: Item[]): Item[] => (ignoresOrder ? items.sort(byJson) : items);
   if (Array.isArray(value)) return ordered(value.map((item) => maskValue(item, ignoresOrder)));

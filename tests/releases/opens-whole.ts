@@ -11,7 +11,8 @@ export function opensWhole(name: string, shards: number, declare = test): void {
     const fixture = await openFixture(t, name);
     const folder = name.endsWith('-backup') ? `${fixture.folder}-restored` : fixture.folder;
     if (folder !== fixture.folder) {
-      const restore = ['restore', '--from', fixture.folder, '--data', folder];
+      // The backup's source is gone, so nothing else confirms its tokens.
+      const restore = ['restore', '--from', fixture.folder, '--data', folder, '--keep-tokens'];
       execFileSync(process.execPath, [...fixture.nodeArgs, brokerEntry, ...restore]);
     }
     const bucket = name.endsWith('-tiered') ? await openBucket(t, name) : undefined;
