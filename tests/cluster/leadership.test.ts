@@ -21,12 +21,18 @@ describe('leadership', { skip: withoutNats }, () => {
 
   const nameOf = (broker: BrokerProcess): string => `b${cluster.brokers.indexOf(broker) + 1}`;
 
+  /** Without an idempotency key, which would wait for the first seconds of the cluster to pass. */
+  async function ask({ operator }: BrokerProcess, method: string, path: string, json?: object): Promise<void> {
+    const { status, bytes } = await operator.request(method, `/api/v1/raft/${path}`, { json });
+    assert.equal(status, 200, bytes.toString());
+  }
+
   it('can be handed straight back, and a later shutdown names no successor', async () => {
     const first = await cluster.owner();
     const second = cluster.brokers.find((broker) => broker !== first) as BrokerProcess;
-    await cluster.command('hand-over', '--to', nameOf(second), '--url', first.url);
+    await ask(first, 'POST', 'hand-over', { to: nameOf(second) });
     assert.equal(await cluster.owner(), second);
-    await cluster.command('hand-over', '--to', nameOf(first), '--url', first.url);
+    await ask(first, 'POST', 'hand-over', { to: nameOf(first) });
     assert.equal(await cluster.owner(), first);
     await second.stop();
     await first.stop();
@@ -46,7 +52,7 @@ describe('leadership', { skip: withoutNats }, () => {
       return body.members.find(({ nodeId }) => nodeId === name)?.mayLead;
     };
     await cluster.ready();
-    await cluster.command('remove', name, '--url', leader.url);
+    await ask(leader, 'DELETE', `members/${name}`);
     await eventually(async () => (await mayLead()) === false, 60_000, 'the follower learns of its removal');
     await follower.stop();
     const isListedAsGone = async () => /cannot reach/.test(await cluster.command('status', '--url', leader.url));
