@@ -147,6 +147,7 @@ describe('delivery', () => {
   it('takes interim responses, and stores no part of a body as a result', async () => {
     const json = { 'content-type': 'application/json' };
     const cut = (response, headers) => response.writeHead(200, headers).write('12', () => response.destroy());
+    const unframed = 'HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n12';
     const responses = {
       continued: (response) => {
         response.writeContinue();
@@ -156,20 +157,27 @@ describe('delivery', () => {
       marked: (response) => response.writeHead(200, json).end('\ufeff2'),
       short: (response) => cut(response, { ...json, 'content-length': 5 }),
       chunked: (response) => cut(response, json),
+      // Without a length, only the way in which the connection ends tells whether the body is whole.
+      closed: ({ socket }) => socket.end(`${unframed}345`),
+      silent: ({ socket }) => socket.write(unframed),
+      folded: ({ socket }) => socket.end(unframed.replace('OK', 'OK\r\na: b\r\n c')),
       latin1: (response) => response.writeHead(200, json).end(Buffer.from('"é"', 'latin1')),
     };
     const queue = client.queue('q.partial');
     await queue.pushMany(Object.keys(responses).map((partition) => ({ partition, value: 1, transactionId: 't' })));
     respond = (response, { headers }) => responses[headers['lanemq-partition']](response);
-    const command = deliver(queue.name, '--keep-results');
+    const command = deliver(queue.name, '--keep-results', '--timeout', '3s');
     for (const name of Object.keys(responses)) {
       const { state, result } = await queue.partition(name).status('t', { wait: true });
-      assert.deepEqual([name, state, result], [name, 'completed', { continued: 1, marked: 2 }[name]]);
+      assert.deepEqual(
+        [name, state, result],
+        [name, 'completed', { continued: 1, marked: 2, closed: 12345, folded: 12 }[name]],
+      );
     }
     await command.stop();
     assert.deepEqual(
       requests.map(({ headers }) => headers['accept-encoding']),
-      Array(5).fill('identity'),
+      Array(8).fill('identity'),
     );
     assert.match(command.stderr, /not stored: the response broke off/);
   });

@@ -78,6 +78,8 @@ export class Endpoint {
     // The agent decides about TLS.
     const request = http.request(origin, {
       agent: this.#agent,
+      // Some servers fold long headers, which the strict parser refuses. No response is forwarded.
+      insecureHTTPParser: true,
       method: 'POST',
       path: (this.#route?.pathPrefix ?? '') + pathname + search,
       headers: Object.fromEntries(headers.filter(([, value]) => value !== undefined)),
@@ -85,7 +87,14 @@ export class Endpoint {
     let fail = (_: Error): void => {};
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
       fail = reject;
-      request.on('response', resolve).on('error', reject);
+      request.on('error', (error) => fail(error));
+      request.on('response', (response) => {
+        // Node would end a body that has no length normally, even after a reset or a timeout.
+        fail = (error) => {
+          if (!response.complete) response.destroy(error);
+        };
+        resolve(response);
+      });
       request.on('close', () => reject(new Error('the connection was closed')));
     });
     const abort = (reason: Error): void => {
