@@ -254,13 +254,18 @@ describe('connection settings', { skip: withoutPostgres(['postgres']) }, () => {
       [url('tls', 'sslmode=no-verify&schema=public&pgbouncer=true'), 'tls app TLS primary'],
       [url('app', 'ssl=0&options=-c+work_mem%3D2MB'), 'app app plain primary 2MB'],
       [url(`secret:${password.replace('/', '%2F')}`), 'secret app TLS primary'],
+      [`${url('tls', 'sslmode=require')}\r\n`, 'tls app TLS primary'],
       [`socket://app@${primary.socketDirectory}?db=postgres`, 'app postgres plain primary'],
       [`${primary.socketDirectory} postgres`, 'app postgres plain primary'],
       [`postgres://app@127.0.0.1:${standbyPort},127.0.0.1:${port}/app`, 'app app TLS primary'],
     ]) {
       assert.equal(await ours(text, { PGUSER: 'app' }), expected, text);
     }
-    await assert.rejects(ours(url('tls', 'ssl=1')), /certificate/);
+    for (const query of ['ssl=1', 'ssl=verify-full']) await assert.rejects(ours(url('tls', query)), /certificate/);
+    for (const query of ['ssl=require', 'ssl=true&sslmode=']) {
+      await assert.rejects(ours(`${standby.url()}?${query}`), /does not support SSL/);
+    }
+    await assert.rejects(ours(url('tls', 'ssl=yes')), /must be one of/);
     for (const text of [url('tls'), standby.url()]) {
       assert.equal((await withVariables({}, () => outboxStatus(text))).backlog, 0);
     }

@@ -59,7 +59,8 @@ export function parseConnectionString(text: string): Parameters {
     const [, credentials = '', directory, query] = socket;
     return parseConnectionString(`postgres://${credentials}/?host=${directory}&${query.replace(/\bdb=/, 'dbname=')}`);
   }
-  const url = urlPattern.exec(text);
+  // A secret that was made from a file often ends with a line break.
+  const url = urlPattern.exec(text.replace(/[\r\n]+$/, ''));
   return Object.fromEntries(url === null ? parsePairs(text) : parseUrl(url));
 }
 
@@ -97,15 +98,15 @@ export function withDefaults(given: Parameters): Parameters {
     irregularVariables[keyword] ?? `PG${keyword.replaceAll('_', '').toUpperCase()}`;
   const variables = Object.fromEntries(keywordsWithVariable.map((key) => [key, process.env[variableOf(key)]]));
   const service = given['service'] ?? variables['service'];
-  // The older ways to ask for TLS. `1`, `0` and `no-verify` are those of `pg`.
-  const modes: Parameters = { true: 'require', 1: 'verify-full', 0: 'disable', 'no-verify': 'no-verify' };
-  const sslmode = given['requiressl'] === '1' ? 'require' : modes[given['ssl'] ?? ''];
+  // The older ways to ask for TLS. `1` and `0` are those of `pg`, and some drivers give `ssl` a mode.
+  const modes: Parameters = { true: 'require', false: 'disable', 1: 'verify-full', 0: 'disable' };
+  const sslmode = given['requiressl'] === '1' ? 'require' : (modes[given['ssl'] ?? ''] ?? given['ssl']);
   const all: Parameters = {
     ...variables,
     ...(process.env['PGREQUIRESSL'] === '1' && !variables['sslmode'] && { sslmode: 'require' }),
     ...(service && readService(service)),
-    ...(sslmode && { sslmode }),
     ...given,
+    ...(sslmode && !given['sslmode'] && { sslmode }),
   };
   const user = all['user'] || systemUser().username;
   return { user, dbname: user, ...Object.fromEntries(Object.entries(all).filter(([, value]) => value)) };
