@@ -15,6 +15,9 @@ import { until } from '../e2e/clock.ts';
 import { buildRelease, mainOf } from '../install/release-build.ts';
 import { codeBlocks, killPrograms, Program } from './command.ts';
 
+const { Database } = await import(join(repositoryRoot, 'packages/broker/dist/connectors/outbox/database.js'));
+const { Store } = await import(join(repositoryRoot, 'packages/broker/dist/connectors/outbox/store.js'));
+
 const version1 = readFileSync(join(repositoryRoot, 'tests/releases/cf95fe0d-outbox.sql'), 'utf8');
 const tooDeep = '['.repeat(1001) + ']'.repeat(1001);
 
@@ -247,6 +250,39 @@ with psycopg.connect(sys.argv[1]) as db:
       assert.equal((await stored('long'))[0], ending === 'commit' ? '2' : '1');
     });
   }
+
+  it('does not scan the whole backlog because of one locked row', async (t) => {
+    await install();
+    await sql(series('n::text', 2100));
+    await open(`begin; delete from lanemq.outbox where partition = '1'`);
+    const database = new Database(url);
+    t.after(() => database.close());
+    const queries = t.mock.method(database, 'run');
+    const { rows, hasMore } = await new Store(database).readNew();
+    assert.deepEqual([rows[0].partition, hasMore, queries.mock.callCount()], ['2', true, 1]);
+  });
+
+  it('goes on while a long transaction keeps the deleted rows of a held partition', async () => {
+    await install();
+    await sql(`insert into lanemq.held (id, created_at, queue, partition, transaction_id, payload)
+      select -n, now(), '${name}', 'p', n, n from generate_series(1, 50000) n`);
+    await open('begin isolation level repeatable read; select');
+    await sql(`delete from lanemq.held; ${series("'p'", 2000)} ${call('free', 1)}`);
+    startRelay();
+    await statusHas('backlog', 0);
+    assert.deepEqual([await stored('free'), relay.stats.errors], [['1'], 0]);
+  });
+
+  it('lists the most refused partitions that have rows, and those that lack an entry', async () => {
+    await install();
+    await sql(`insert into lanemq.held_partitions (queue, partition, attempts) select 'q', n, n from generate_series(1, 400) n;
+      insert into lanemq.held (id, created_at, queue, partition, transaction_id, payload)
+      select n, now(), 'q', n, n, n from generate_series(1, 250) n`);
+    const listed = async () => (await outboxStatus(url)).refused.map(({ partition }) => partition);
+    assert.deepEqual(await listed(), numbers(250).slice(150).reverse());
+    await sql(`update lanemq.held set partition = 'renamed' where id > 2`);
+    assert.deepEqual(await listed(), ['2', '1', 'renamed']);
+  });
 
   it('keeps the order of a partition whose rows are locked while they are pushed', async (t) => {
     await install();

@@ -74,6 +74,12 @@ const precedesLockedRows = `coalesce(id < ((
     ) locked
   ) ->> ${partitionKey})::bigint, true)`;
 
+/** One lookup per partition, since each steps over the deleted rows that vacuum has not removed yet. */
+const heldPartitionsOfBatch = `select * from (select distinct queue, partition from batch offset 0) names where (
+    select true from lanemq.held h where (h.queue, h.partition) = (names.queue, names.partition)
+    order by h.queue, h.partition, h.id limit 1
+  )`;
+
 /** After a failover or restore, an ID alone may name another message. */
 function matching(quote: Quote, rows: readonly Row[]): string {
   const array = (field: 'id' | 'created'): string => quote(`{${rows.map((row) => row[field]).join()}}`);
@@ -143,21 +149,24 @@ export class Store {
   async readNew(): Promise<Batch> {
     const read = (condition: string) =>
       this.#read<{ is_free: Flag; is_held: Flag; has_next: Flag }>(
-        `is_free, has_next, (
-          select true from lanemq.held h where (h.queue, h.partition) = (m.queue, m.partition)
-          order by h.queue, h.partition, h.id limit 1
-        ) is not null as is_held`,
-        `select m.* from ${noDueTime}, lateral (
-          select id, queue, partition, created_at, due_at, ${texts}, ${isFree('outbox')} as is_free,
-            row_number() over w as place, sum(${rowBytes}) over w as bytes, lead(id) over w is not null as has_next
-          from lanemq.outbox r where ${condition}
-          window w as (order by id rows unbounded preceding) order by id limit ${batchRowsMax}
-        ) m where ${withinBudget}`,
+        'is_free, has_next, is_held',
+        `with batch as materialized (
+          select m.* from ${noDueTime}, lateral (
+            select id, queue, partition, created_at, due_at, ${texts}, ${isFree('outbox')} as is_free,
+              row_number() over w as place, sum(${rowBytes}) over w as bytes, lead(id) over w is not null as has_next
+            from lanemq.outbox r where ${condition}
+            window w as (order by id rows unbounded preceding) order by id limit ${batchRowsMax}
+          ) m where ${withinBudget}
+        )
+        select *, (queue, partition) in (${heldPartitionsOfBatch}) as is_held from batch`,
       );
     let all = await read('true');
-    // Rows that have to wait must not fill the batch.
-    if (all.at(-1)?.has_next === 't' && all.some((row) => row.is_free === 'f')) all = await read(precedesLockedRows);
-    const rows = beforeLockedRows(all);
+    let rows = beforeLockedRows(all);
+    // Rows that have to wait must not fill the batch. For a few of them, the scan of the table would cost more.
+    if (all.at(-1)?.has_next === 't' && rows.length < all.length / 2) {
+      all = await read(precedesLockedRows);
+      rows = beforeLockedRows(all);
+    }
     return {
       rows: rows.filter((row) => row.is_held === 'f'),
       blocked: rows.filter((row) => row.is_held === 't'),
