@@ -87,6 +87,8 @@ export class S3Mock {
   /** How far the server's clock is ahead. */
   clockOffsetMs = 0;
   ignoresRange = false;
+  /** Sends `100 Continue` before each response, although no request asks for it. */
+  sendsContinue = false;
   readonly origin: string;
   readonly #port: number;
   readonly #server: Server;
@@ -166,6 +168,7 @@ export class S3Mock {
       return send(response, { status: 501, code: 'NotImplemented' });
     }
     this.counts[method]++;
+    if (this.sendsContinue) response.writeContinue();
     const place = this.hasLatencyTail ? (this.counts.GET + this.counts.PUT + this.counts.DELETE) % 1000 : 1;
     const fault = this.#takeFault(method, key) ?? (place === 500 ? 'stall' : undefined);
     const latencyMs = place % 100 === 50 ? 2000 : this.latencyMs;

@@ -42,7 +42,7 @@ export const importTable: Readonly<Record<string, Part>> = {
   proxy: { parts: ['config'], packages: [], host: true },
   s3: {
     parts: ['ports', 'config', 'proxy'],
-    packages: ['@aws-sdk/credential-providers', 'aws4', 'undici'],
+    packages: ['@aws-sdk/credential-providers', 'aws4'],
     host: true,
   },
   routing: { parts: ['protocol', 'core', 'codec', 'ports', 'engine', 'answers'], ...pure },

@@ -1,5 +1,6 @@
-/** One HTTP request and its response, through undici's dispatcher: no streams, and no redirects. */
-import { type Dispatcher, util } from 'undici';
+/** One HTTP request and its response. Redirects are not followed. */
+import { pipeline } from 'node:stream';
+import type { Connections } from './connections.ts';
 
 export type ResponseHeaders = Readonly<Record<string, string | undefined>>;
 
@@ -15,7 +16,6 @@ export type BodySink = (chunk: Buffer) => boolean;
 
 export interface Exchange {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  readonly origin: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: AsyncIterable<Uint8Array> | null;
@@ -30,20 +30,15 @@ export interface Exchange {
 
 const textBytesMax = 16 * 1024;
 
-function readHeaders(raw: Buffer[]): ResponseHeaders {
-  return Object.fromEntries(Object.entries(util.parseHeaders(raw)).map(([name, value]) => [name, String(value)]));
-}
-
 /** Once it has settled, neither the sink nor the request body is used again. */
-export function exchange(dispatcher: Dispatcher, request: Exchange): Promise<S3Response> {
-  const { method, origin, path, signal, stallMs, limitMs } = request;
+export function exchange(connections: Connections, request: Exchange): Promise<S3Response> {
+  const { method, path, body, signal, stallMs, limitMs } = request;
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
+    const sent = connections.request(method, path, request.headers);
     let status = 0;
     let headers: ResponseHeaders = {};
     let text = '';
-    let sink: BodySink | null = null;
-    let abort: (() => void) | null = null;
     let isSettled = false;
 
     const settle = (error: unknown): void => {
@@ -57,7 +52,7 @@ export function exchange(dispatcher: Dispatcher, request: Exchange): Promise<S3R
     };
     const stop = (error: unknown): void => {
       settle(error);
-      abort?.();
+      sent.destroy();
     };
     const onAbort = (): void => stop(signal.reason);
     const stall = setTimeout(() => stop(new Error(`timed out after ${Math.round(stallMs)} ms of silence`)), stallMs);
@@ -65,40 +60,38 @@ export function exchange(dispatcher: Dispatcher, request: Exchange): Promise<S3R
     signal.addEventListener('abort', onAbort);
 
     async function* watched(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-      for await (const chunk of chunks) {
-        if (isSettled) return;
-        stall.refresh();
-        yield chunk;
+      try {
+        for await (const chunk of chunks) {
+          if (isSettled) return;
+          stall.refresh();
+          yield chunk;
+        }
+      } catch (error) {
+        stop(error);
       }
     }
 
-    // undici takes any async iterable, although its types do not say so.
-    const body = request.body && (watched(request.body) as unknown as Buffer);
-    dispatcher.dispatch(
-      { method, origin, path, headers: request.headers, body },
-      {
-        onConnect(abortRequest) {
-          abort = abortRequest;
-          if (isSettled) abortRequest();
-        },
-        onHeaders(code, raw) {
-          if (isSettled || code < 200) return true;
-          stall.refresh();
-          status = code;
-          headers = readHeaders(raw);
-          sink = request.sinkFor?.(status, headers) ?? null;
-          return true;
-        },
-        onData(chunk) {
-          if (isSettled) return true;
-          stall.refresh();
-          if (sink === null) text += chunk.toString('utf8', 0, textBytesMax);
-          if (sink === null ? text.length >= textBytesMax : !sink(chunk)) stop(null);
-          return true;
-        },
-        onComplete: () => settle(null),
-        onError: settle,
-      },
-    );
+    sent.on('error', settle).on('close', () => {
+      if (status === 0) settle(new Error('the connection was closed'));
+    });
+    sent.on('response', (response) => {
+      response.on('error', () => settle(new Error('the response broke off')));
+      if (isSettled) return;
+      stall.refresh();
+      status = response.statusCode ?? 0;
+      headers = Object.fromEntries(Object.entries(response.headers).map(([name, value]) => [name, String(value)]));
+      const sink = request.sinkFor?.(status, headers) ?? null;
+      response.on('data', (chunk: Buffer) => {
+        if (isSettled) return;
+        stall.refresh();
+        if (sink === null) text += chunk.toString('utf8', 0, textBytesMax);
+        if (sink === null ? text.length >= textBytesMax : !sink(chunk)) stop(null);
+      });
+      // A refusal can come before the end of an upload.
+      response.on('end', () => (sent.writableEnded ? settle(null) : stop(null)));
+    });
+    // The listeners above report every failure.
+    if (body === null) sent.end();
+    else pipeline(watched(body), sent, () => {});
   });
 }

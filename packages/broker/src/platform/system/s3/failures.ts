@@ -136,7 +136,8 @@ export function failureOfConnection(error: unknown): Failure {
   if (/CERT|^UNABLE_TO_(?:VERIFY|GET_ISSUER)/.test(code)) {
     return { fault: 'refused', text: `${text}; check the host, or name a private CA in NODE_EXTRA_CA_CERTS` };
   }
-  if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG') {
+  // The code is only EPROTO if the handshake fails during a write.
+  if (/wrong version number|packet length too long/.test(text)) {
     if (text.startsWith('through the proxy'))
       return { fault: 'refused', text: `${text}; check the scheme of both URLs` };
     return { fault: 'refused', text: 'the server does not use TLS on this port; check the scheme and port of the URL' };

@@ -1,10 +1,9 @@
 /** Sends signed requests to an S3-compatible server, and repeats those that fail. */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Dispatcher } from 'undici';
 import type { Environment, TierUrl } from '../../config/mod.ts';
 import { ObjectStoreError } from '../../ports/mod.ts';
-import { dispatcherFor } from './connections.ts';
+import { Connections } from './connections.ts';
 import { type CredentialSource, type Credentials, credentialSource } from './credentials.ts';
 import { type Exchange, exchange, type S3Response } from './exchange.ts';
 import { type Failure, failureOfConnection, failureOfResponse, printable } from './failures.ts';
@@ -67,17 +66,17 @@ export class S3Client {
   readonly limits: S3Limits;
   readonly credentials: CredentialSource;
   readonly #url: TierUrl;
-  readonly #pooled: Dispatcher;
+  readonly #pooled: Connections;
   /** For repeated reads: a new connection usually reaches another server. */
-  readonly #fresh: Dispatcher;
+  readonly #fresh: Connections;
   readonly #signer: Signer;
   readonly #closing = new AbortController();
 
   constructor(url: TierUrl, { credentialsFile, environment, limits, log }: S3Options) {
     this.#url = url;
     this.limits = { ...defaultLimits, ...limits };
-    this.#pooled = dispatcherFor(url.origin, environment, true, this.limits.stallMs);
-    this.#fresh = dispatcherFor(url.origin, environment, false, this.limits.stallMs);
+    this.#pooled = new Connections(url.origin, environment, true, this.limits.stallMs);
+    this.#fresh = new Connections(url.origin, environment, false, this.limits.stallMs);
     this.#signer = new Signer(url, environment, log);
     this.credentials = credentialSource(
       credentialsFile,
@@ -97,7 +96,8 @@ export class S3Client {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    await Promise.all([this.#pooled.destroy(), this.#fresh.destroy()]);
+    this.#pooled.close();
+    this.#fresh.close();
   }
 
   async call(call: Call): Promise<void> {
@@ -129,11 +129,11 @@ export class S3Client {
     if (limitMs <= 0) return { fault: 'unavailable', text: 'timed out' };
     const { region, clockOffsetMs } = this.#signer;
     const headers = this.#signer.sign(method, path, call.headers, credentials);
-    const request = { method, origin: this.#url.origin, path, headers, body: call.body?.() ?? null, sinkFor };
+    const request = { method, path, headers, body: call.body?.() ?? null, sinkFor };
     let response: S3Response;
     try {
-      const dispatcher = attempt > 1 && method === 'GET' ? this.#fresh : this.#pooled;
-      response = await exchange(dispatcher, { ...request, stallMs: call.stallMs(attempt), limitMs, signal });
+      const connections = attempt > 1 && method === 'GET' ? this.#fresh : this.#pooled;
+      response = await exchange(connections, { ...request, stallMs: call.stallMs(attempt), limitMs, signal });
     } catch (error) {
       if (signal.aborted || error instanceof SourceError) throw error;
       return failureOfConnection(error);

@@ -1,7 +1,7 @@
 /** Sends the AWS SDK's requests to STS and single sign-on. Its own handler ignores proxies and has no timeout. */
 import { Readable } from 'node:stream';
 import type { Environment } from '../../config/mod.ts';
-import { dispatcherFor } from './connections.ts';
+import { Connections } from './connections.ts';
 import { exchange } from './exchange.ts';
 import { queryText } from './listing.ts';
 
@@ -24,16 +24,15 @@ export function requestHandlerOf(environment: Environment, stallMs: number): Req
   return {
     async handle({ protocol, hostname, port, path, query = {}, method, headers, body }) {
       const origin = `${protocol}//${hostname}${port === undefined ? '' : `:${port}`}`;
-      const dispatcher = dispatcherFor(origin, environment, false, stallMs);
+      const connections = new Connections(origin, environment, false, stallMs);
       const chunks: Buffer[] = [];
       const keep = (chunk: Buffer): boolean => {
         chunks.push(Buffer.from(chunk));
         return true;
       };
       try {
-        const response = await exchange(dispatcher, {
+        const response = await exchange(connections, {
           method,
-          origin,
           path: path + queryText(query),
           headers,
           body: body ? Readable.from([Buffer.from(body)]) : null,
@@ -44,7 +43,7 @@ export function requestHandlerOf(environment: Environment, stallMs: number): Req
         });
         return { response: { statusCode: response.status, headers: response.headers, body: Readable.from(chunks) } };
       } finally {
-        await dispatcher.destroy();
+        connections.close();
       }
     },
   };

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
@@ -76,6 +78,24 @@ describe('a healthy bucket', () => {
       await assert.rejects(store.delete('../a'), { fault: 'refused', message: /invalid object key/ });
     }
     assert.deepEqual([[...mock.objects.keys()], mock.counts, logged], [['p/a'], { GET: 4, PUT: 4, DELETE: 6 }, []]);
+  });
+
+  it('may send 100 Continue unasked', async (t) => {
+    const { mock, store } = await setUp(t);
+    mock.sendsContinue = true;
+    for (const call of callsOf(store)) await call();
+    assert.deepEqual(mock.counts, { GET: 1, PUT: 1, DELETE: 1 });
+  });
+
+  it('may fold a header', async (t) => {
+    const response = 'HTTP/1.1 204 No Content\r\na: b\r\n c\r\n\r\n';
+    const server = createServer((socket) => socket.once('data', () => socket.end(response)));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => server.close());
+    const { open } = await setUp(t);
+    await assert.doesNotReject(
+      open({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/b` }).delete('a'),
+    );
   });
 
   it('runs 16 GETs at a time on reused connections, and a PUT beside them', async (t) => {
