@@ -251,6 +251,20 @@ with psycopg.connect(sys.argv[1]) as db:
     });
   }
 
+  it("relays other partitions while an open transaction deletes a held one's entry", async () => {
+    await install();
+    await sql(call('erased', tooDeep) + call('other', tooDeep));
+    startRelay();
+    await statusHas('heldMessages', 2);
+    const db = await open(`begin; delete from lanemq.held_partitions where partition = 'erased'`);
+    await sql(`${call('erased', 2)} ${call('free', 1)} update lanemq.held set payload = '1' where partition = 'other'`);
+    await statusHas('backlog', 2);
+    assert.deepEqual([await stored('free'), await stored('other'), relay.stats.errors], [['1'], ['1'], 0]);
+    await db.query(`update lanemq.held set payload = '1' where payload <> '2'; commit`);
+    await statusHas('backlog', 0);
+    assert.deepEqual(await stored('erased'), ['1', '2']);
+  });
+
   it('does not scan the whole backlog because of one locked row', async (t) => {
     await install();
     await sql(series('n::text', 2100));

@@ -63,8 +63,17 @@ const lock = 'select from lanemq.relay_lease for update;';
 
 /** False if another transaction has locked, updated or deleted the row `r`. Only a row with an `xmax` can be such a one. */
 const isFree = (table: string): string => `(r.xmax = '0' or ${tryLock(table)})`;
-const tryLock = (table: string): string =>
-  `(select true from lanemq.${table} same where same.id = r.id for update skip locked) is not null`;
+function tryLock(table: string): string {
+  const isSame =
+    table === 'held_partitions' ? '(same.queue, same.partition) = (r.queue, r.partition)' : 'same.id = r.id';
+  return `(select true from lanemq.${table} same where ${isSame} for update skip locked) is not null`;
+}
+
+/** False if another transaction has locked the entry of the partition `names` in `held_partitions`. */
+const mayWriteEntry = `coalesce((
+    select ${tryLock('held_partitions')} from lanemq.held_partitions r
+    where (r.queue, r.partition) = (names.queue, names.partition)
+  ), true)`;
 
 const partitionKey = `concat(length(queue), ' ', queue, partition)`;
 /** Scans the whole table, once. A join in place of the JSON object could get a quadratic plan. */
@@ -96,11 +105,16 @@ function storable(error: string, { queue, partition }: Row): string {
   return error.replace(/[^ -~]/gu, (character) => ((queue + partition).includes(character) ? character : '?'));
 }
 
-/** The partitions of rows, each once. They are looked up one by one, since the plan of a join depends on statistics. */
+/**
+ * The partitions of rows, each once, without those whose entry is locked. They are looked up one by one, since the plan of
+ * a join depends on statistics.
+ */
 function partitionsOf(quote: Quote, rows: readonly (Pick<Row, 'queue' | 'partition'> & { error?: string })[]): string {
   const records = rows.map(({ queue, partition, error }) => ({ queue, partition, error }));
-  return `(select distinct on (queue, partition) * from json_to_recordset(${quote(records)})
-    as r (queue text, partition text, error text)) given`;
+  return `(select * from (
+      select distinct on (queue, partition) * from json_to_recordset(${quote(records)})
+        as r (queue text, partition text, error text) offset 0
+    ) names where ${mayWriteEntry}) given`;
 }
 
 /** Backs off from a quarter of a second to 30 s. */
@@ -190,7 +204,8 @@ export class Store {
             delete from lanemq.outbox where id = any (array(select id from candidates where may_move)) returning *
           ),
           kept as (insert into lanemq.held select * from moved)
-        insert into lanemq.held_partitions (queue, partition) select distinct queue, partition from moved
+        insert into lanemq.held_partitions (queue, partition)
+          select * from (select distinct queue, partition from moved offset 0) names where ${mayWriteEntry}
           on conflict do nothing;
         ${recordRefusals(quote, refused)}`;
     });
@@ -217,7 +232,8 @@ export class Store {
     const all = await this.#read<{ is_free: Flag | null }>(
       'is_free',
       `with due as (
-          select queue, partition, retry_at from lanemq.held_partitions where retry_at <= now()
+          select queue, partition, retry_at from lanemq.held_partitions r
+          where retry_at <= now() and ${isFree('held_partitions')}
           order by retry_at limit ${retriedPartitionsMax}
         )
         select * from (
