@@ -54,6 +54,7 @@ const extended = [
   'packages/broker/tests/simulation/partitions/partitions.',
   'packages/broker/tests/simulation/planted-bugs',
   'packages/broker/tests/simulation/cluster/cluster-bugs',
+  'packages/broker/tests/simulation/network/network-bugs',
   'packages/broker/tests/simulation/shards/shards-bugs',
   'packages/broker/tests/simulation/shards/placements',
 ];

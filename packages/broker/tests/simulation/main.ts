@@ -7,6 +7,7 @@ import { parseArgs } from 'node:util';
 import { drawCluster } from './cluster/cluster-options.ts';
 import { runCluster } from './cluster/cluster-world.ts';
 import { LinksWorld } from './links/links-world.ts';
+import { drawNetwork, runNetwork } from './network/network-world.ts';
 import { drawShards } from './shards/shards-options.ts';
 import { runShards } from './shards/shards-world.ts';
 import { runWorld, type WorldReport } from './world.ts';
@@ -18,6 +19,7 @@ Runs the simulation with fresh seeds until a world fails or time is up.
 
 options
   --cluster          worlds of several brokers that share a log
+  --network          worlds of SDK clients and three brokers on a faulty network
   --shards           worlds of one broker with three shards
   --links            worlds with filtered groups, reading queues and links
   --seeds N          number of seeds (1000)
@@ -32,6 +34,7 @@ const { values } = parseArgs({
   options: {
     help: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
+    network: { type: 'boolean', default: false },
     shards: { type: 'boolean', default: false },
     links: { type: 'boolean', default: false },
     seeds: { type: 'string', default: '1000' },
@@ -131,6 +134,20 @@ const clusters: Kind = {
   },
 };
 
+const networks: Kind = {
+  option: '--network ',
+  describe: (seed) => JSON.stringify(drawNetwork(seed)),
+  play: async (seed) => {
+    const report = await runNetwork(drawNetwork(seed));
+    const count = (): void => {
+      const { steps, lateCopies, pauseMs, virtualMs } = report;
+      addAudited({ pushed: 0, delivered: 0, settled: 0 }, virtualMs);
+      if (values.verbose) say(`${seed} ${JSON.stringify({ steps, lateCopies, pauseMs, virtualMs })}`);
+    };
+    return { ...report, count };
+  },
+};
+
 const shards: Kind = {
   option: '--shards ',
   describe: (seed) => JSON.stringify(drawShards(seed)),
@@ -178,7 +195,7 @@ const brokers: Kind = {
   },
 };
 
-const kind = values.cluster ? clusters : values.shards ? shards : values.links ? links : brokers;
+const kind = [clusters, networks, shards, links].find(({ option }) => values[option.slice(2, -1)]) ?? brokers;
 
 function failed(seed: number, message: string, events: readonly string[]): void {
   for (const event of events) say(event);

@@ -4,10 +4,11 @@
  * operations never end, and nobody hears its answers.
  */
 
+import type { ClusterParts, ClusterSide } from '../../../src/app/cluster/cluster-side.ts';
 import { ClusterMember } from '../../../src/cluster/member.ts';
 import { createHasher, type Hasher } from '../../../src/codec/mod.ts';
 import type { BrokerIdentity } from '../../../src/core/mod.ts';
-import type { Siblings } from '../../../src/engine/mod.ts';
+import { allMembersHave, awaitsMembers, type Siblings } from '../../../src/engine/mod.ts';
 import type {
   Background,
   BuiltSnapshot,
@@ -83,6 +84,8 @@ export interface ProcessHost {
     diskOf(url: string): ReadableDisk;
     /** True when a connection to this URL is refused; missing = none is. */
     refuses?(url: string): boolean;
+    /** Builds the member as a real broker does, for a process that exchanges heartbeats. */
+    sideOf?(parts: Omit<ClusterParts, 'dataDisk'>): ClusterSide;
   };
   /** The machine's wall clock, microseconds; it may jump. */
   wallUs(): number;
@@ -116,6 +119,7 @@ export class SimulatedProcess {
   readonly member: ClusterMember | null;
   /** The way to the shared log. */
   readonly connection: SimulatedConnection | null;
+  #side: ClusterSide | null = null;
   #shard: Shard | null = null;
   #store: Store | null = null;
 
@@ -158,12 +162,12 @@ export class SimulatedProcess {
   }
 
   #memberOf(
-    { node, plain, diskOf, refuses }: NonNullable<ProcessHost['cluster']>,
+    { node, plain, diskOf, refuses, sideOf }: NonNullable<ProcessHost['cluster']>,
     shared: SharedLog,
     disk: Disk,
   ): ClusterMember {
     const host = this.#host;
-    return new ClusterMember({
+    const parts = {
       disk,
       folder: this.#folder,
       shared,
@@ -171,6 +175,16 @@ export class SimulatedProcess {
       clock: this.clock,
       scheduler: this.#scheduler,
       random: host.random,
+      beginsAs: null,
+      fatal: (error: Error) => this.#fatal(error),
+      log: (level: 'info' | 'warn' | 'error', text: string) => {
+        if (this.isAlive) host.log(level, `${node}: ${text}`);
+      },
+    };
+    this.#side = sideOf?.({ ...parts, shard: 0 }) ?? null;
+    if (this.#side !== null) return this.#side.member;
+    return new ClusterMember({
+      ...parts,
       options: {
         node,
         url: `http://${node}`,
@@ -179,16 +193,11 @@ export class SimulatedProcess {
         snapshotLogBytes: host.snapshotLogBytes,
         housekeeping: host.housekeeping ?? {},
       },
-      beginsAs: null,
       copyFolder: async (url, member) => copySimulatedFolder(disk, diskOf(url), member),
       refusesConnections: (url) =>
         new Promise((resolve) => this.#scheduler.after(1, () => resolve(refuses?.(url) === true))),
       mayClaim: () => true,
       maySort: () => true,
-      fatal: (error) => this.#fatal(error),
-      log: (level, text) => {
-        if (this.isAlive) host.log(level, `${node}: ${text}`);
-      },
     });
   }
 
@@ -216,6 +225,7 @@ export class SimulatedProcess {
   /** Opens the data folder and begins to serve. Rejects when it cannot be opened; then the process has ended. */
   async start(): Promise<void> {
     const host = this.#host;
+    const side = this.#side;
     try {
       this.#shard = new Shard(
         this.member === null ? await this.#open() : null,
@@ -228,6 +238,12 @@ export class SimulatedProcess {
           reopen: () => this.#open(),
           hasFollowers: this.member !== null,
           allMembersHave: () => host.allMembersHave?.() ?? true,
+          ...(side && {
+            replica: () => side.member.store?.state,
+            servingChanged: () => side.servingChanged(),
+            allMembersHave: (feature) => allMembersHave(side, feature),
+            awaitsMembers: () => awaitsMembers(side),
+          }),
           isDiskFull: () => this.#folder.isDiskFull(),
           siblings: host.siblings,
           diskUsedShare: () => this.#folder.diskUsedShare(),

@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { firstSeeds } from '../fixed-seeds.ts';
+import { drawNetwork, runNetwork } from './network-world.ts';
+
+describe('on a faulty network every SDK call succeeds, once and soon', () => {
+  for (const seed of firstSeeds(2, 50)) {
+    it(`seed ${seed}`, async () => {
+      const { failure, events } = await runNetwork(drawNetwork(seed));
+      assert.equal(failure, null, `${failure?.stack}\n${events.slice(-60).join('\n')}`);
+    });
+  }
+});

@@ -1,0 +1,91 @@
+/**
+ * Loops of SDK calls. Each loop is the only writer of its data and awaits every call, so it knows what each read must
+ * return: a write that is applied late or twice shows as another value.
+ */
+import assert from 'node:assert/strict';
+import type { LaneClient } from '@lanemq/client';
+
+export interface Loop {
+  /** The next write and its check. */
+  step(): Promise<void>;
+  /** Checks that the data is what the last step left. */
+  check(): Promise<void>;
+}
+
+const forever = { forever: true } as const;
+
+function register(client: LaneClient, key: string): Loop {
+  let value = 0;
+  let version = 0;
+  return {
+    step: async () => {
+      value++;
+      const result = await client.kv.put(
+        'registers',
+        key,
+        value,
+        value % 3 ? forever : { ...forever, expect: version },
+      );
+      assert.ok(result.applied, `the compare-and-set of ${value} was refused`);
+      version = result.version;
+    },
+    check: async () => assert.equal((await client.kv.get('registers', key)).value, value),
+  };
+}
+
+function counter(client: LaneClient, key: string): Loop {
+  let count = 0;
+  return {
+    step: async () => {
+      if (++count % 2) assert.equal((await client.kv.incr('counters', key, 1, forever)).value, count);
+      else await client.transaction().kv.incr('counters', key, 1, forever).commit();
+    },
+    check: async () => assert.equal((await client.kv.get('counters', key)).value, count),
+  };
+}
+
+function partition(client: LaneClient, name: string): Loop {
+  const queue = () => client.queue('orders');
+  let stored: number[] = [];
+  let steps = 0;
+  return {
+    step: async () => {
+      if (++steps % 3 === 0) {
+        await queue().partition(name).delete();
+        stored = [];
+      } else {
+        await queue().partition(name).push(steps);
+        stored.push(steps);
+      }
+    },
+    check: async () => {
+      const records = (await queue().fetch(name)).get(name)?.records ?? [];
+      assert.deepEqual(
+        records.map(({ payload }) => payload),
+        stored,
+      );
+    },
+  };
+}
+
+/** A fault may lose ephemeral messages, so only progress and order are checked. */
+function ephemeral(client: LaneClient, queue: string): Loop {
+  let pushed = 0;
+  return {
+    step: async () => {
+      for (;;) {
+        await client.ephemeral.push(queue, ++pushed);
+        const { messages } = await client.ephemeral.pop(queue, { batch: 100, commitOnDelivery: true });
+        if (messages.some(({ payload }) => payload === pushed)) return;
+      }
+    },
+    check: async () => undefined,
+  };
+}
+
+export const loops: Readonly<Record<string, (client: LaneClient, name: string) => Loop>> = {
+  register,
+  counter,
+  partition,
+  ephemeral,
+};
