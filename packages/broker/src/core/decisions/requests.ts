@@ -77,10 +77,11 @@ function ageRefusal(table: RequestTable, id: RequestId, { nowUs, timeMs }: Momen
   const { horizon } = table;
   const forgottenMs = horizon === null ? 0 : horizon.issuedMs;
   const nowMs = Math.max(timeMs, forgottenMs + 1);
-  const isOld = id.issuedMs <= Math.max(forgottenMs, timeMs - retentionMs);
+  const retainedMs = Math.min(retentionMs, Math.floor((nowUs - (horizon?.usedUs ?? 0)) / 1000));
+  // A broker does not date a request again, so a horizon in the future would refuse all its new ones.
+  const isOld = id.issuedMs <= (id.isInternal ? timeMs - retainedMs : Math.max(forgottenMs, timeMs - retentionMs));
   const isAhead = id.issuedMs > nowMs + limits.idempotencyAheadSecondsMax * 1000 && !id.isInternal;
   if (!isOld && !isAhead) return null;
-  const retainedMs = Math.min(retentionMs, Math.floor((nowUs - (horizon?.usedUs ?? 0)) / 1000));
   const fault = isOld ? 'too old to be recognised' : 'dated too far ahead';
   return expired(id, `the request is ${fault}: this copy of it was not applied`, { nowMs, retainedMs });
 }
@@ -161,8 +162,10 @@ export function decideAdoptedRequests(
 export function dueExpiry(table: RequestTable, nowUs: number, responsesUs = retentionUs): RequestsExpiredRecord | null {
   const keptUs = Math.min(responsesUs, retentionUs);
   const isFull = table.evictableBytes > limits.idempotencyBytesMax;
+  const hasTooManyResponses = table.pinnedResponseBytes > limits.idempotencyBytesMax;
   const isOverdue = nowUs - table.oldestUs > retentionUs * 1.1 || nowUs - table.oldestResponseUs > keptUs * 1.1;
-  if (!isFull && !isOverdue) return null;
+  if (!isFull && !hasTooManyResponses && !isOverdue) return null;
   const evictedBeforeUs = isFull ? table.medianUseUs() + 1 : 0;
-  return { beforeUs: nowUs - retentionUs, evictedBeforeUs, responsesBeforeUs: nowUs - keptUs };
+  const responsesBeforeUs = Math.max(nowUs - keptUs, hasTooManyResponses ? table.medianPinnedResponseUs() + 1 : 0);
+  return { beforeUs: nowUs - retentionUs, evictedBeforeUs, responsesBeforeUs };
 }

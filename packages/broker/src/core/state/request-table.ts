@@ -76,12 +76,18 @@ function bodyBytes({ results }: RequestEntry): number {
   return bytes;
 }
 
+function medianUseUs(entries: readonly RequestEntry[]): number {
+  return Float64Array.from(entries, ({ usedUs }) => usedUs).sort()[(entries.length - 1) >> 1];
+}
+
 export class RequestTable {
   readonly #entries = new Map<string, RequestEntry>();
   /** Null until the first request. */
   horizon: RequestHorizon | null = null;
   /** Estimated memory of the entries that are not pinned. */
   evictableBytes = 0;
+  /** Size of the responses of the pinned entries. */
+  pinnedResponseBytes = 0;
   /** Lower bounds of `agesFromUs`, and of `usedUs` among the entries with a response. */
   oldestUs = Number.POSITIVE_INFINITY;
   oldestResponseUs = Number.POSITIVE_INFINITY;
@@ -100,8 +106,12 @@ export class RequestTable {
 
   /** Half of the entries that are not pinned were last used at this stamp or before it. */
   medianUseUs(): number {
-    const stamps = [...this.all()].filter((entry) => !isPinned(entry)).map(({ usedUs }) => usedUs);
-    return Float64Array.from(stamps).sort()[(stamps.length - 1) >> 1];
+    return medianUseUs([...this.all()].filter((entry) => !isPinned(entry)));
+  }
+
+  /** The same for the pinned entries that have a response. */
+  medianPinnedResponseUs(): number {
+    return medianUseUs([...this.all()].filter((entry) => isPinned(entry) && bodyBytes(entry) > 0));
   }
 
   add(record: RequestRecord): void {
@@ -114,7 +124,8 @@ export class RequestTable {
       this.restore({ key, tenant, sequence, issuedMs, fingerprint, usedUs: stampUs, agesFromUs, results: [result] });
       return;
     }
-    if (!isPinned(entry)) this.evictableBytes -= requestEntryBytes + bodyBytes(entry);
+    if (isPinned(entry)) this.pinnedResponseBytes -= bodyBytes(entry);
+    else this.evictableBytes -= requestEntryBytes + bodyBytes(entry);
     const isSame = entry.sequence === sequence;
     entry.results = isSame ? [...entry.results.filter((other) => other.step !== step), result] : [result];
     entry.tenant = tenant;
@@ -134,6 +145,7 @@ export class RequestTable {
   expire({ beforeUs, evictedBeforeUs, responsesBeforeUs }: RequestsExpiredRecord): void {
     let { issuedMs, usedUs } = this.horizon ?? { issuedMs: 0, usedUs: 0 };
     this.evictableBytes = 0;
+    this.pinnedResponseBytes = 0;
     this.oldestUs = Number.POSITIVE_INFINITY;
     this.oldestResponseUs = Number.POSITIVE_INFINITY;
     for (const entry of this.#entries.values()) {
@@ -151,7 +163,8 @@ export class RequestTable {
 
   #count(entry: RequestEntry): void {
     const bytes = bodyBytes(entry);
-    if (!isPinned(entry)) this.evictableBytes += requestEntryBytes + bytes;
+    if (isPinned(entry)) this.pinnedResponseBytes += bytes;
+    else this.evictableBytes += requestEntryBytes + bytes;
     this.oldestUs = Math.min(this.oldestUs, entry.agesFromUs);
     if (bytes > 0) this.oldestResponseUs = Math.min(this.oldestResponseUs, entry.usedUs);
   }

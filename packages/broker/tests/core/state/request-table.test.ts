@@ -86,3 +86,38 @@ it('keeps one entry for a session, and none once it has expired', () => {
   table.expire(expiry);
   assert.deepEqual([table.count, table.evictableBytes, dueExpiry(table, (startMs + 2 * hourMs) * 1000)], [0, 0, null]);
 });
+
+it("accepts a broker's new keys after a clock that ran ahead was corrected, and refuses forgotten ones", () => {
+  const table = new RequestTable();
+  const momentOf = (ms: number, aheadMs = 0): Moment => ({ nowUs: ms * 1000, timeMs: ms + aheadMs });
+  const idOf = (issuedMs: number): RequestId => ({
+    ...plain,
+    key: `${issuedMs}`,
+    sequence: 1,
+    issuedMs,
+    isInternal: true,
+  });
+  assert.ok(offer(table, idOf(startMs + 100 * hourMs), momentOf(startMs, 100 * hourMs)));
+  const laterMs = startMs + hourMs;
+  const large = 'x'.repeat(limits.idempotentResponseBytesMax);
+  for (let n = 0; n < 20; n++) assert.ok(offer(table, idOf(laterMs + n), momentOf(laterMs + n), large));
+  assert.ok(table.count < 20);
+  for (let n = 0; n < 20; n++) assert.ok(!offer(table, idOf(laterMs + n), momentOf(laterMs + 20)));
+});
+
+for (const [title, fields] of Object.entries({
+  'plain keys': { sequence: 0, issuedMs: 0 },
+  'sessions whose clock is ahead': { sequence: 1, issuedMs: startMs + hourMs },
+})) {
+  it(`drops the oldest responses in a flood of ${title}, and keeps the keys`, () => {
+    const table = new RequestTable();
+    const idOf = (n: number): RequestId => ({ ...plain, ...fields, key: `key-${n}` });
+    const momentOf = (n: number): Moment => ({ nowUs: (startMs + n) * 1000, timeMs: startMs + n });
+    const body = 'x'.repeat(1_000_000);
+    for (let n = 0; n < 200; n++) assert.ok(offer(table, idOf(n), momentOf(n), body));
+    const kept = [...table.all()].filter(({ results }) => results[0].body === body);
+    assert.ok(kept.length * body.length <= limits.idempotencyBytesMax + body.length);
+    assert.equal(kept.at(-1)?.usedUs, momentOf(199).nowUs);
+    for (let n = 0; n < 200; n++) assert.ok(!offer(table, idOf(n), momentOf(200)));
+  });
+}
