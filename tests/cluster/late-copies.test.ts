@@ -113,6 +113,23 @@ describe('writes in a cluster', { skip: withoutNats }, () => {
     assert.equal((await client.queue(name).partition('p').push(1)).offset, calls);
   });
 
+  it("to an ephemeral queue fail if the queue's owner refuses their key", async () => {
+    const [, follower] = await roles();
+    // Most of the queues belong to a member other than the leader.
+    for (let n = 0; n < 12; n++) {
+      const queue = freshName('reset');
+      const send = (path: string, json: object) =>
+        follower.client.request('POST', `/api/v1/ephemeral/${path}`, { json, headers: { 'idempotency-key': queue } });
+      await send('push', { queue, messages: [{ payload: 1 }] });
+      const { status } = await send('reset', { queue });
+      const { body } = await follower.client.request<{ pending: number }>(
+        'GET',
+        `/api/v1/ephemeral/queues/${queue}/depth`,
+      );
+      assert.ok(status === 422 || (status === 200 && body.pending === 0), `${status} with ${body.pending} pending`);
+    }
+  });
+
   it('that hand over the leadership do so once for a key', async () => {
     const [leader, follower] = await roles();
     const handOver = (to: BrokerProcess, key: string) =>

@@ -1,7 +1,10 @@
 /** A shard as the holder of ephemeral queues in a cluster. These values are part of the peer protocol. */
 import type { EphemeralDrops, EphemeralQueueRow } from '@lanemq/protocol';
 
-/** Times are relative to the moment of the snapshot, since members have different clocks. */ import type { RequestId } from '../core/mod.ts';
+/** Times are relative to the moment of the snapshot, since members have different clocks. */ import type {
+  Refusal,
+  RequestId,
+} from '../core/mod.ts';
 
 export interface EphemeralSnapshot {
   readonly incarnation: string;
@@ -81,7 +84,7 @@ export interface EphemeralHolder {
   /** Serves the queue from now on. Of several copies the newest wins. Returns false if one was dropped for lack of memory. */
   adopt(given: EphemeralName & { readonly copies: readonly EphemeralCopy[] }): boolean;
   /** Resets or deletes the contents. Returns the number of dropped messages; null = the queue is not in memory. */
-  clear(clearing: EphemeralClearing): number | null;
+  clear(clearing: EphemeralClearing): number | null | Refusal;
   /** The tenant's queues in memory, and the bytes of all tenants. */
   rows(tenant: string): { readonly rows: EphemeralQueueRow[]; readonly bytes: number };
   /** Takes the use of the other members, and returns its own. Null = all queues belong to the leader. */

@@ -8,7 +8,7 @@
  */
 
 import { counted } from '@lanemq/protocol';
-import type { RequestId } from '../core/mod.ts';
+import type { Refusal, RequestId } from '../core/mod.ts';
 import type {
   EphemeralCopy,
   EphemeralDefinition,
@@ -50,7 +50,7 @@ export interface QueueChange extends QueuePlace {
 }
 
 /** `dropped` is null if the queue was not in memory. */
-export type Changed = 'refused' | { readonly dropped: number | null };
+export type Changed = 'refused' | { readonly dropped: number | null; readonly refusal?: Refusal };
 
 export type Taken = 'refused' | { readonly copy: EphemeralCopy | null };
 
@@ -151,7 +151,8 @@ export class EphemeralPlacement {
     if (number === null || !this.#claims.delete(key)) return 'refused';
     if (kind === 'configure') return { dropped: null };
     const clearing = { number, queue, request, isDeleted: kind === 'delete', leavesTombstone: this.#members.hasAbsent };
-    return { dropped: await this.#host.local(shard, 'clear', clearing) };
+    const outcome = await this.#host.local(shard, 'clear', clearing);
+    return outcome === null || typeof outcome === 'number' ? { dropped: outcome } : { dropped: null, refusal: outcome };
   }
 
   /** Another member claims the queue. */

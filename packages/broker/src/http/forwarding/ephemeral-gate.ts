@@ -184,7 +184,11 @@ class EphemeralRelay extends BodyExchange {
         ),
     };
     new Delivery(path, work, {
-      answered: ({ dropped }) => {
+      answered: ({ dropped, refusal }) => {
+        if (refusal !== undefined) {
+          this.failAs(refusal);
+          return;
+        }
         if (kind === 'reset') done.dropped += dropped ?? 0;
         if (kind === 'delete') done.deleted ||= dropped !== null;
         this.#amend(response, done);

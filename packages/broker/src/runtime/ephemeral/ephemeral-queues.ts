@@ -553,7 +553,7 @@ export class EphemeralQueues implements EphemeralEngine {
     this.#host.log().note({
       caller: reply.caller,
       encode: () => {
-        const dropped = this.clear({ number: tenant, queue: name, isDeleted: false }) ?? 0;
+        const dropped = this.#clear({ number: tenant, queue: name, isDeleted: false }) ?? 0;
         audit?.add('ephemeralMessages', -dropped);
         reply.encode({ dropped });
       },
@@ -785,9 +785,8 @@ export class EphemeralQueues implements EphemeralEngine {
     );
   }
 
-  clear(clearing: EphemeralClearing): number | null {
-    const dropped = this.once(clearing.request, clearing.number, () => this.#clear(clearing));
-    return typeof dropped === 'number' ? dropped : null;
+  clear(clearing: EphemeralClearing): number | null | Refusal {
+    return this.once(clearing.request, clearing.number, () => this.#clear(clearing));
   }
 
   #clear({ number, queue: name, isDeleted, leavesTombstone }: EphemeralClearing): number | null {
