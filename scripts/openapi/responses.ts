@@ -21,11 +21,15 @@ function errorResponse(status: number, isActionbase: boolean): object {
     facts.status === status && !isActionbase ? [`- \`${code}\`: ${facts.meaning}`] : [],
   );
   const retryAfter = { description: 'Seconds to wait before a retry.', schema: { type: 'integer' } };
+  const general = reference('ErrorBody');
+  const actionbase = reference('ErrorBodyV1');
+  // The errors of idempotency keys have the general format on every route.
+  const eitherFormat = [409, 422].includes(status) ? { anyOf: [actionbase, general] } : actionbase;
   return {
     description: [STATUS_CODES[status], ...codes].join('\n'),
     ...([429, 503, 507].includes(status) && { headers: { 'Retry-After': retryAfter } }),
     content: {
-      'application/json': { schema: reference(isActionbase ? 'ErrorBodyV1' : 'ErrorBody') },
+      'application/json': { schema: isActionbase ? eitherFormat : general },
       ...(status === 413 && { 'text/plain': text }),
     },
   };

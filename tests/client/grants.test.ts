@@ -228,6 +228,20 @@ it('issues only a subset of its rights, limited to partitions', async () => {
   }
 });
 
+it('keeps the idempotency keys of short-lived tokens apart, unless they have the same grants', async () => {
+  const issuer = clientFor(await tokenWith(['push:keyed'], 'backend'));
+  const responses: string[] = [];
+  for (const partition of ['ann', 'bob', 'ann']) {
+    const { token } = await issuer.issueToken({ grants: ['push:keyed'], partition });
+    const { status, headers } = await broker.client.request('POST', '/api/v1/push', {
+      json: { items: [{ queue: 'keyed', partition, payload: 1 }] },
+      headers: { authorization: `Bearer ${token}`, 'idempotency-key': 'first' },
+    });
+    responses.push(`${status} ${headers['idempotent-replayed']}`);
+  }
+  assert.deepEqual(responses, ['201 undefined', '201 undefined', '201 true']);
+});
+
 it('streams events to another origin with the token in the URL, until the issuer is revoked', async () => {
   const issuer = await tokenWith(['read:feed'], 'site');
   await admin.queue('feed').partition('p').push('hello');

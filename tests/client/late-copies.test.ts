@@ -263,6 +263,16 @@ describe('after a lost response', () => {
     assert.equal((await losing(() => client.queue(name).partition('p').delete())).messages, 2);
   });
 
+  for (const status of ['completed', 'failed', 'retry', 'dlq'] as const) {
+    it(`an ack with the status ${status} reports what it did`, async (t) => {
+      const { proxy, client, name } = await connect(t);
+      await lease(client, name);
+      proxy.once('drop-response');
+      const [{ success, dlq }] = (await client.ack(leased, status)).results;
+      assert.deepEqual({ success, dlq }, { success: true, dlq: status === 'dlq' });
+    });
+  }
+
   it('a buffer stores its messages once, although the outage outlasts its retries', async (t) => {
     const { proxy, client, name } = await connect(t);
     await client.queue(name).config({ dedupWindowSeconds: 0 }).create();
@@ -335,6 +345,16 @@ describe('a plain key', () => {
     await clock.advance(retentionMs);
     await until(async () => (await send(name, '/api/v1/kv', increment(name, 2))).status === 200, 'the key has expired');
     assert.equal(await value(other, name), 3);
+  });
+
+  it('of a batch is the same with quotes, and differs from every other key', async (t) => {
+    const { other, name } = await connect(t);
+    const transaction = { kv: increment(name) };
+    for (const key of [name, `"${name}"`])
+      await send(key, '/api/v1/transaction/batch', { transactions: [transaction] });
+    assert.equal(await value(other, name), 1);
+    await send(`${name}-0`, '/api/v1/transaction', transaction);
+    assert.equal(await value(other, name), 2);
   });
 
   it('applies concurrent copies once', async (t) => {

@@ -97,11 +97,19 @@ describe('a request with an idempotency key', { concurrency: true }, () => {
         if (first.status >= 300) faults.push(`${step.line} was refused: ${text}`);
         copies.push(send);
         const second = await send();
-        // An ack that names its lease is not recorded for a session. Its copy finds the lease ended, and changes nothing.
-        const isLeased = form === 'a session' && route.includes('/ack') && bytes?.includes(variables['lease'] ?? '$');
+        // An ack that completes leased messages is not recorded for a session. Its copy changes nothing.
+        const isLeased =
+          form === 'a session' &&
+          route.includes('/ack') &&
+          bytes?.includes(variables['lease'] ?? '$') &&
+          !/"(failed|dlq)"/.test(bytes.toString());
         const [before, after] = [first, second].map((response) => comparable(route, response));
         if (after !== before && !isLeased) faults.push(`${step.line}:\n  first ${before}\n  then  ${after}`);
         const isRecorded = !isLeased && !isSpread && !/ephemeral\/(push|ack)|v1\/push|\/batch$/.test(route);
+        if (isRecorded && form === 'a plain key' && bytes?.toString().startsWith('{')) {
+          const other = await client.request(method, target, { headers, bytes: Buffer.from(`${bytes} `) });
+          if (other.status !== 422) faults.push(`${step.line} with another body gave ${other.status}`);
+        }
         if (isRecorded && second.headers['idempotent-replayed'] !== 'true') faults.push(`${step.line} ran again`);
       }
       assert.deepEqual(faults, []);

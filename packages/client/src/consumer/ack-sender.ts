@@ -92,7 +92,8 @@ export class AckSender {
     const [{ group, callerRepeats }] = acks;
     const items = withFittingErrors(acks.map(({ item }) => item));
     const offsets = acks.map(({ offset }) => offset);
-    const hasKey = items.some(({ leaseId }) => !leaseId);
+    // Only an ack that completes leased messages has the same result when it is retried without a key.
+    const hasKey = items.some(({ leaseId, status }) => !leaseId || status !== 'completed');
     const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats, hasKey, ...options } as const;
     const withResults = hasResults(items);
     const list = () => (withResults ? `[${items.map(ackText).join(',')}]` : JSON.stringify(items));

@@ -20,6 +20,10 @@ export function keyTextOf(request: Pick<ClientRequest, 'rawHeaders' | 'idempoten
   return request.idempotencyKey ?? headerOf(request, idempotencyKeyHeader) ?? '';
 }
 
+function unquoted(key: string): string {
+  return key.replace(/^"(.*)"$/s, '$1');
+}
+
 function digestOf(...parts: readonly (string | Uint8Array)[]): Buffer {
   const hash = createHash('sha256');
   for (const part of parts) hash.update(part);
@@ -60,9 +64,11 @@ export function requestIdOf(call: Call, body?: Uint8Array): RequestId | null {
   const session = sessionForm.exec(key);
   if (session !== null) return Object.assign(sessionId(session), marks);
   // A scoped token may be in the hands of an end user, who must not use up the keys of others.
-  const owner = call.identity.grants === undefined ? null : call.identity.subject;
+  // Short-lived tokens all have the subject of their issuer, so only their grants tell them apart.
+  const { subject, grants } = call.identity;
+  const owner = grants === undefined ? null : [subject, grants.plain.partition, ...[...grants.plain.list].sort()];
   // The IETF draft quotes the key, and most clients do not. A hash of it is stored, since it may hold personal data.
-  const digest = digestOf(JSON.stringify([owner, key.replace(/^"(.*)"$/s, '$1')])).toString('base64url', 0, 16);
+  const digest = digestOf(JSON.stringify([owner, unquoted(key)])).toString('base64url', 0, 16);
   const fingerprint = Number(/;hash=(\d+)/.exec(flags)?.[1] ?? fingerprintOf(call, body)) >>> 0;
   return { key: digest, sequence: 0, issuedMs: 0, fingerprint, step: '', ...marks };
 }
@@ -74,5 +80,7 @@ export function requestNoteOf(call: Call, route: Route): RequestNote | null {
 
 /** The key of a part of a request that runs as a request of its own. `part` has only letters, digits and dashes. */
 export function partKey(text: string, part: string): string {
-  return text.replace(/;|$/, `-${part}$&`);
+  const [, key, flags] = anyForm.exec(text) as RegExpExecArray;
+  // An application may well use both `order` and `order-1` as keys.
+  return sessionForm.test(key) ? text.replace(';', `-${part};`) : `${unquoted(key)};lanemq-part=${part}${flags}`;
 }

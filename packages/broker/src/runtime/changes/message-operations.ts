@@ -5,6 +5,7 @@ import {
   AckDecider,
   type AckItems,
   type AckOutcome,
+  ackStatus,
   type Committed,
   decideExtend,
   type ExtendOutcome,
@@ -197,9 +198,7 @@ export class MessageOperations implements LargePushHost {
     const { context, tally } = this.#session;
     const groupBytes = utf8Length(group);
     const note = reply.caller.request;
-    // A seek or a deletion ends the lease, so a late copy of such an ack has no effect.
-    const isLeased = note !== undefined && !items.leaseStamps.subarray(0, items.count).includes(0);
-    if (isLeased && note.id.sequence > 0) note.ignore();
+    if (note !== undefined && note.id.sequence > 0 && completesLeases(items)) note.ignore();
     this.#session.submit(
       new SimpleOperation(() => {
         const refused = items.results === undefined ? null : resultsRefusal(this.#session);
@@ -286,4 +285,13 @@ export class MessageOperations implements LargePushHost {
     const { context } = this.#session;
     this.#session.submit(new SimpleOperation(() => decideExtend(context, leaseStamp, seconds), reply));
   }
+}
+
+/**
+ * Such an ack needs no idempotency key. A retry finds its messages completed and succeeds. A seek or a deletion ends the
+ * lease, so a late copy has no effect.
+ */
+function completesLeases({ count, leaseStamps, statuses }: AckItems): boolean {
+  for (let i = 0; i < count; i++) if (leaseStamps[i] === 0 || statuses[i] !== ackStatus.completed) return false;
+  return true;
 }
