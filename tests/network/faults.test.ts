@@ -10,7 +10,7 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, it } from 'node:test';
+import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { withoutNats } from '../cluster/nats-servers.ts';
@@ -50,13 +50,32 @@ const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 const pauseText = ({ ms, loop, withLeaderMs }: Pause): string =>
   `${seconds(ms)} (${loop}; ${seconds(withLeaderMs)} with a leader)`;
 
+/** The table of docs/operations/consistency.md. */
+function tableOf(results: ReadonlyMap<string, Result>): string {
+  const rows = scenarios
+    .filter(({ name }) => !name.includes(' + ') && results.has(name))
+    .map(({ name }) => {
+      const { durable, ephemeral } = results.get(name) as Result;
+      const combined = [...results].filter(([other]) => other.startsWith(`${name} + `));
+      const pauses = combined.flatMap(([, result]) => [result.durable.ms, result.ephemeral.ms]);
+      const cells = [durable.ms, ephemeral.ms, ...(pauses.length > 0 ? [Math.max(...pauses)] : [])].map(seconds);
+      return `| ${name[0].toUpperCase()}${name.slice(1)} | ${cells[0]} | ${cells[1]} | ${cells[2] ?? ''} |\n`;
+    });
+  return `| Fault | Pause | Ephemeral queues | With the leader also killed or frozen |\n|---|---|---|---|\n${rows.join('')}`;
+}
+
 describe('network faults', { skip, concurrency }, () => {
+  const results = new Map<string, Result>();
+  if (slow) after(() => process.stdout.write(tableOf(results)));
+
   for (const { name } of scenarios.filter((scenario) => selected.test(scenario.name))) {
     it(name, async (t) => {
       const folder = await mkdtemp(join(tmpdir(), 'lanemq-network-'));
       let isKept = true;
       try {
-        const { histories, durable, ephemeral, unreadyMs, errors } = await run(name, folder);
+        const result = await run(name, folder);
+        results.set(name, result);
+        const { histories, durable, ephemeral, unreadyMs, errors } = result;
         const unready = unreadyMs === null ? '' : `, 503 from /health after ${seconds(unreadyMs)}`;
         t.diagnostic(
           `${name}: pause ${pauseText(durable)}, ephemeral ${pauseText(ephemeral)}${unready}, errors ${JSON.stringify(errors)}`,
