@@ -1,5 +1,8 @@
 import type { Loop } from './load.ts';
 
+/** A client may get a response from a new leader before a poll of `/health` shows that leader. */
+const observationLagMs = 500;
+
 export interface Pause {
   /** The longest time in which a loop had no success. */
   readonly ms: number;
@@ -16,7 +19,8 @@ export function longestPause(loops: readonly Loop[], sinceMs: number, electedAtM
     let atMs = sinceMs;
     for (const endMs of successes.filter((ms) => ms > sinceMs)) {
       if (endMs - atMs > longest.ms) longest = { ms: endMs - atMs, loop: name, atMs };
-      withLeaderMs = Math.max(withLeaderMs, endMs - Math.max(atMs, ...electedAtMs.filter((ms) => ms < endMs)));
+      const elections = electedAtMs.filter((ms) => ms < endMs + observationLagMs);
+      withLeaderMs = Math.max(withLeaderMs, endMs - Math.max(atMs, ...elections));
       atMs = endMs;
     }
   }
