@@ -11,8 +11,8 @@ import { drawWorld } from './world-options.ts';
 /** Each seed that is divisible by this is run twice. */
 const twiceEvery = 3;
 
-/** Together these have every feature and every fault. The soak adds the first 200. */
-const seeds = new Set([1, 4, 6, 24, ...firstSeeds(0, 200)]);
+/** Together these have every feature and every fault. In 500 and 772, retention meets dead letters. The soak adds the first 200. */
+const seeds = new Set([1, 4, 6, 24, 500, 772, ...firstSeeds(0, 200)]);
 
 it('the seeds turn on every feature and every fault', () => {
   const switches = [...seeds].map(drawWorld).map(({ features, faults }) => ({ ...features, ...faults }));

@@ -261,6 +261,8 @@ export class Auditor {
     this.expected.changes.sequence = sequence;
     this.due.followClock(state);
     this.timers.followClock(state);
+    // A dead letter may allow a removal, and a removal may explain a dead letter.
+    this.deadLetters.takeOverExplained(moment);
     this.#retention.takeOverRemovals(state, nowUs);
     this.queues.takeOverCreated(moment, creating);
     this.deadLetters.takeOverGivenUp(moment);

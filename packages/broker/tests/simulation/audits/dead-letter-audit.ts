@@ -82,7 +82,12 @@ export class DeadLetterAudit {
     for (const row of state.deadLetters.all()) if (isGivenUp(row)) this.#takeOver(row, nowUs);
   }
 
-  #takeOver(row: GivenUpRow, nowUs: number): void {
+  /** The same, but it leaves those for later that the model cannot explain yet. */
+  takeOverExplained({ state, nowUs }: Moment): void {
+    for (const row of state.deadLetters.all()) if (isGivenUp(row)) this.#takeOver(row, nowUs, true);
+  }
+
+  #takeOver(row: GivenUpRow, nowUs: number, mayWait = false): void {
     const { changes, deadLetters, partitions } = this.#host.expected;
     // A group that was moved back gives the same record up again: its newer row takes the place of the earlier one.
     const known = deadLetters.get(deadLetterKey(row.pid, row.group, row.offset));
@@ -92,6 +97,7 @@ export class DeadLetterAudit {
     const cursors = this.#host.positions.candidates(partition, row.group, row.stampUs);
     const conflation = partition.queue.subscriptions.get(row.group)?.conflation === true;
     const after = givenUp(cursors, row, conflation, row.stampUs);
+    if (mayWait && after.length === 0) return;
     ensure(
       after.length > 0,
       `${row.group} may not give up offset ${row.offset} of pid ${row.pid} at ${row.stampUs}: "${row.error}" with ${JSON.stringify(cursors)}, now ${nowUs}`,

@@ -134,7 +134,9 @@ export function objection(
   const again = nextAgain(cursor, facts.nowUs);
   if (delivery.isRedriven !== (again?.isLetter === true)) return 'only a dead letter that came back is called that';
   if (again === null) return ordinaryObjection(partition, cursor, delivery, facts, false);
-  if (waitsUntilUs(partition.queue, cursor) > facts.nowUs && !cursor.isAgain) return 'the partition waits for a retry';
+  // A record that retention has removed holds nothing back.
+  const mayWait = !cursor.isAgain && cursor.committed + 1 >= partition.logStart;
+  if (mayWait && waitsUntilUs(partition.queue, cursor) > facts.nowUs) return 'the partition waits for a retry';
   const [first] = delivery.records;
   if (first.offset < again.from) return `offset ${again.from} comes again`;
   if (first.offset > firstLeft(partition, again, facts.nowUs)) return 'something is left of what comes again';
