@@ -4,6 +4,7 @@ import { encodeFrame, type Frame, frameKind } from '../../../src/cluster/frame.t
 import { OwnerLog, ownerLimits } from '../../../src/cluster/owner-log.ts';
 import type { Hasher } from '../../../src/codec/mod.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
+import { LeaseGrace } from '../../../src/runtime/changes/lease-grace.ts';
 import type { Owner } from '../../../src/storage/folder/membership.ts';
 import { SoloLog } from '../../../src/storage/log/solo-log.ts';
 import { SimulatedConnection } from '../host/simulated-shared-log.ts';
@@ -217,14 +218,21 @@ export const clusterBugs: Readonly<Record<string, ClusterBug>> = {
   'a new owner goes by the clock of its own machine': {
     seeds: [2],
     world: shortWorld('kills', { workers: 3 }),
-    plant: () =>
-      replaced(
+    plant: () => {
+      const restoreClock = replaced(
         SystemClock.prototype,
         'takeOver',
         () =>
           function (this: SystemClock, stampUs, known) {
             this.startAt(stampUs, known);
           },
-      ),
+      );
+      // The grace period would outlast the short leases of this world, and hide the jump.
+      const restoreGrace = replaced(LeaseGrace, 'begin', () => () => undefined);
+      return () => {
+        restoreClock();
+        restoreGrace();
+      };
+    },
   },
 };
