@@ -38,8 +38,6 @@ export class Connections {
     // The agent decides about TLS.
     return http.request(this.#origin, {
       agent: this.#agent,
-      // Some servers fold long headers, which the strict parser refuses. No response is forwarded.
-      insecureHTTPParser: true,
       method,
       path: (this.#route?.pathPrefix ?? '') + path,
       headers: { ...headers, ...this.#route?.headers },

@@ -62,9 +62,11 @@ export class Download {
 
   /** For a 2xx response. Null if the buffer is full. */
   check(response: S3Response): Failure | null {
-    if (this.#next >= this.#end) return null;
     const { status, headers } = response;
     const extent = extentOf(status, headers);
+    if (extent !== null && this.#next > extent.end)
+      return { fault: 'unavailable', text: 'the response is longer than its Content-Range' };
+    if (this.#next >= this.#end) return null;
     if (extent !== null && extent.end === extent.objectSize && extent.start <= this.#start && extent.end < this.#end) {
       return { fault: 'missing', text: `the object has ${extent.objectSize} bytes, but ${this.#end} are needed` };
     }

@@ -79,6 +79,7 @@ export function exchange(connections: Connections, request: Exchange): Promise<S
       if (isSettled) return;
       stall.refresh();
       status = response.statusCode ?? 0;
+      if (status < 200) return stop(new Error(`HTTP ${status} is not a final response`));
       headers = Object.fromEntries(Object.entries(response.headers).map(([name, value]) => [name, String(value)]));
       const sink = request.sinkFor?.(status, headers) ?? null;
       response.on('data', (chunk: Buffer) => {

@@ -87,17 +87,6 @@ describe('a healthy bucket', () => {
     assert.deepEqual(mock.counts, { GET: 1, PUT: 1, DELETE: 1 });
   });
 
-  it('may fold a header', async (t) => {
-    const response = 'HTTP/1.1 204 No Content\r\na: b\r\n c\r\n\r\n';
-    const server = createServer((socket) => socket.once('data', () => socket.end(response)));
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    t.after(() => server.close());
-    const { open } = await setUp(t);
-    await assert.doesNotReject(
-      open({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/b` }).delete('a'),
-    );
-  });
-
   it('runs 16 GETs at a time on reused connections, and a PUT beside them', async (t) => {
     const { mock, store } = await setUp(t);
     let release = (): void => undefined;
@@ -394,4 +383,27 @@ it('close ends running, pausing and waiting calls, and refuses later ones', asyn
   await store.close();
   await Promise.all(running);
   for (const call of callsOf(store)) await assert.rejects(call(), closed);
+});
+
+it('takes no response with faulty framing for a whole one', async (t) => {
+  let response = '';
+  const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end(response)));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  const { open } = await setUp(t);
+  const store = open({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/b`, limits: { attempts: 1 } });
+  const head = 'HTTP/1.1 206 OK\r\nconnection: close\r\ncontent-range: bytes 0-4/5\r\ntransfer-encoding: chunked';
+  const target = Buffer.alloc(5);
+  response = `${head}\r\n\r\n5\r\n12345\r\n0\r\n\r\n`;
+  await store.get('a', target, 0);
+  assert.equal(target.toString(), '12345');
+  for (response of [
+    `${head}\r\n\r\n5\r\n123\r\n0\r\n\r\n`,
+    `${head}\r\ncontent-length: 5\r\n\r\n5\r\n12345\r\n0\r\n\r\n`,
+    `${head}, identity\r\n\r\n5\r\n12345\r\n0\r\n\r\n`,
+  ]) {
+    await assert.rejects(store.get('a', target, 0), { fault: 'unavailable' }, response);
+  }
+  response = 'HTTP/1.1 101 Switching Protocols\r\n\r\n';
+  await assert.rejects(store.delete('a'), { fault: 'unavailable' });
 });
