@@ -148,6 +148,7 @@ describe('delivery', () => {
     const json = { 'content-type': 'application/json' };
     const cut = (response, headers) => response.writeHead(200, headers).write('12', () => response.destroy());
     const unframed = 'HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n12';
+    const sized = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 5\r\ntransfer-encoding: ';
     const responses = {
       continued: (response) => {
         response.writeContinue();
@@ -161,6 +162,9 @@ describe('delivery', () => {
       closed: ({ socket }) => socket.end(`${unframed}345`),
       silent: ({ socket }) => socket.write(unframed),
       folded: ({ socket }) => socket.end(unframed.replace('OK', 'OK\r\na: b\r\n c')),
+      // Two headers disagree about where the body ends.
+      twoLengths: ({ socket }) => socket.end(`${sized}chunked\r\n\r\n2\r\n12\r\n0\r\n\r\n`),
+      identity: ({ socket }) => socket.end(`${sized}identity\r\n\r\n12`),
       latin1: (response) => response.writeHead(200, json).end(Buffer.from('"é"', 'latin1')),
     };
     const queue = client.queue('q.partial');
@@ -177,7 +181,7 @@ describe('delivery', () => {
     await command.stop();
     assert.deepEqual(
       requests.map(({ headers }) => headers['accept-encoding']),
-      Array(8).fill('identity'),
+      Object.keys(responses).map(() => 'identity'),
     );
     assert.match(command.stderr, /not stored: the response broke off/);
   });

@@ -141,12 +141,17 @@ export class Endpoint {
   }
 }
 
-async function readStart(response: AsyncIterable<Buffer>): Promise<Pick<EndpointResponse, 'body' | 'truncation'>> {
+/** The lenient parser accepts headers that leave open where the body ends. */
+function isAmbiguous({ 'transfer-encoding': coding, 'content-length': length }: IncomingHttpHeaders): boolean {
+  return coding !== undefined && (length !== undefined || coding.toLowerCase() !== 'chunked');
+}
+
+async function readStart(response: IncomingMessage): Promise<Pick<EndpointResponse, 'body' | 'truncation'>> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  let truncation: string | null = null;
+  let truncation = isAmbiguous(response.headers) ? 'the length of the response is ambiguous' : null;
   try {
-    for await (const chunk of response) {
+    for await (const chunk of response as AsyncIterable<Buffer>) {
       chunks.push(chunk);
       bytes += chunk.length;
       if (bytes <= responseBytesMax) continue;
