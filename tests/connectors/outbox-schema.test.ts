@@ -411,6 +411,26 @@ with psycopg.connect(sys.argv[1]) as db:
     }
   });
 
+  it('warns that a dump which was restored without its privileges lets other roles publish', async () => {
+    const warningsOfRelay = async () => {
+      const warnings = [];
+      const logger = { info: () => {}, warn: (text) => warnings.push(text), error: () => {} };
+      relay = new OutboxRelay({ broker: broker.url, databaseUrl: url, logger });
+      await until(() => relay.stats.isActive, 'the relay is active');
+      await relay.stop();
+      return warnings.filter((text) => text.includes('PUBLIC'));
+    };
+    await install();
+    const dump = await new Program([postgresProgram('pg_dump'), '--no-acl', url]).output();
+    await install('select');
+    assert.equal(await psql(dump), '');
+    assert.equal(await canPush('reporter'), true);
+    const warnings = await warningsOfRelay();
+    assert.equal(warnings.length, 1);
+    await sql(/`(revoke .*)`/.exec(warnings[0])[1]);
+    assert.deepEqual([await canPush('app'), await canPush('reporter'), await warningsOfRelay()], [true, false, []]);
+  });
+
   it('reports row security that hides rows, and works with a policy that shows all', async () => {
     await install();
     await sql(call('p', 1));

@@ -40,6 +40,15 @@ const filteredTables = `select string_agg(distinct 'lanemq.' || relname, ', ')
         and exists (select from unnest(polroles) r where case when r = 0 then true else pg_has_role(r, 'usage') end)
     ) is not true`;
 
+/** The overloads that run as their owner. The others call these with the rights of the caller. */
+const publicPushFunctions = `select from pg_catalog.pg_proc
+  where proname = 'push' and pronamespace = 'lanemq'::regnamespace and prosecdef
+    and has_function_privilege('public', oid, 'execute')`;
+
+const publicPushWarning =
+  'PUBLIC may execute lanemq.push, as after a restore without privileges, so read-only roles can publish. Grant ' +
+  'EXECUTE to the roles that publish or relay, then run `revoke all on all functions in schema lanemq from public`';
+
 /** Does not wait for the server, which may be frozen. */
 function disconnect(client: Client): void {
   client.end().catch(() => {});
@@ -87,10 +96,14 @@ export class Database {
     }
   }
 
-  /** Rejects unless the schema is installed, in a version that this code reads, and all its rows are visible. */
-  async checkSchema(): Promise<void> {
-    const [{ version, filtered }] = await this.run<{ version: string; filtered: string | null }>(
-      () => `select lanemq.schema_version() as version, (${filteredTables}) as filtered`,
+  /**
+   * Rejects unless the schema is installed, in a version that this code reads, and all its rows are visible. Resolves
+   * with a warning about its privileges, or null.
+   */
+  async checkSchema(): Promise<string | null> {
+    const [{ version, filtered, open }] = await this.run<{ version: string; filtered: string | null; open: string }>(
+      () => `select lanemq.schema_version() as version, (${filteredTables}) as filtered,
+        exists (${publicPushFunctions}) as open`,
     ).catch((error: NodeJS.ErrnoException) => {
       if (!missingCodes.includes(error.code)) throw error;
       throw new Error('the outbox is not installed: apply the output of `lanemq outbox schema`');
@@ -98,8 +111,13 @@ export class Database {
     if (Number(version) > schemaVersion) {
       throw new Error(`the outbox has schema version ${version}, not ${schemaVersion}: upgrade LaneMQ`);
     }
-    if (filtered === null) return;
-    throw new Error(`row security hides rows of ${filtered}: give this role BYPASSRLS, or a policy with USING (true)`);
+    if (filtered !== null) {
+      throw new Error(
+        `row security hides rows of ${filtered}: give this role BYPASSRLS, or a policy with USING (true)`,
+      );
+    }
+    // Version 1 relies on that privilege, and its upgrade revokes it.
+    return open === 't' && Number(version) > 1 ? publicPushWarning : null;
   }
 
   close(): void {

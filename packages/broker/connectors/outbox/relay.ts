@@ -86,6 +86,7 @@ export class OutboxRelay {
   #client: LaneClient;
   #wasForbidden = false;
   #hasConnected = false;
+  #schemaWarning: string | null = null;
   #activeUntilMs = 0;
   #yieldsUntilMs = 0;
   #failingSinceMs: number | null = null;
@@ -165,7 +166,10 @@ export class OutboxRelay {
   }
 
   async #renewLease(): Promise<number> {
-    await this.#database.checkSchema();
+    const schemaWarning = await this.#database.checkSchema();
+    if (schemaWarning !== null && schemaWarning !== this.#schemaWarning)
+      this.#logger?.warn(`lanemq outbox: ${schemaWarning}`);
+    this.#schemaWarning = schemaWarning;
     const [askedAtMs, wasActive] = [performance.now(), this.#isActive];
     if (this.#failingSinceMs !== null && askedAtMs - this.#failingSinceMs > leaseMs) {
       this.#failingSinceMs = null;
