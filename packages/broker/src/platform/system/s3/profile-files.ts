@@ -11,10 +11,13 @@ export interface Profile {
   readonly configPath: string;
 }
 
-/** `none`: the profile is absent, or names no credentials. `keys`: those of the credentials file are used as they are. */
+/** `none`: the profile is absent, or names no complete source. `keys`: those of the credentials file are used as they are. */
 export type ProfileKind = 'none' | 'keys' | 'role from variables' | 'other';
 
-const sourceSettings = /^(aws_access_key_id|role_arn|credential_process|login_session|sso_\w+)$/;
+const sourceSettings = /^(credential_process|login_session|sso_\w+)$/;
+
+const hasKeys = (settings: ReadonlyMap<string, string>): boolean =>
+  ['aws_access_key_id', 'aws_secret_access_key'].every((name) => settings.get(name));
 
 function homeOfUser(): string {
   try {
@@ -63,6 +66,7 @@ export function kindOf({ name, credentialsPath, configPath }: Profile): ProfileK
   const all = new Map([...config, ...credentials]);
   if (all.has('role_arn') && all.get('credential_source') === 'Environment') return 'role from variables';
   if (all.has('role_arn') && (all.has('source_profile') || all.has('credential_source'))) return 'other';
-  if (credentials.has('aws_access_key_id')) return 'keys';
+  if (hasKeys(credentials)) return 'keys';
+  if (hasKeys(all) || (all.has('role_arn') && all.has('web_identity_token_file'))) return 'other';
   return [...all.keys()].some((setting) => sourceSettings.test(setting)) ? 'other' : 'none';
 }

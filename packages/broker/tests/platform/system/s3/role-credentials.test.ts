@@ -135,6 +135,17 @@ describe('roles', () => {
       }),
       /WebIdentityToken=jwt-of-the-pod/,
     ],
+    'web identity, beside a role without a source': [
+      () => ({ ...webIdentity(), AWS_CONFIG_FILE: saved('config', `[default]\nrole_arn=${role}`) }),
+      /WebIdentityToken=jwt-of-the-pod/,
+    ],
+    'web identity, beside keys that are left empty': [
+      () => ({
+        ...webIdentity(),
+        AWS_SHARED_CREDENTIALS_FILE: saved('empty', '[default]\naws_access_key_id=\naws_secret_access_key='),
+      }),
+      /WebIdentityToken=jwt-of-the-pod/,
+    ],
     'single sign-on': [
       singleSignOn,
       /^\/federation\/credentials\?(?=.*account_id=123456789012)(?=.*role_name=Queue%2BAdmin)/,
