@@ -49,7 +49,7 @@ describe('delivery', () => {
   const env = () => ({ LANEMQ_URL: broker.url, LANEMQ_TOKEN: token });
   const deliver = (queue, ...args) => {
     requests = [];
-    const flags = ['--to', `http://user:p%40ss@${origin}/fn?code=hidden`, '--secret-file', join(folder, 'secret')];
+    const flags = ['--to', `http://user:p%40ss%E4@${origin}/fn?code=hidden`, '--secret-file', join(folder, 'secret')];
     return lanemq(['deliver', queue, ...flags, '--metrics-port', '0', ...args], env());
   };
   const received = (count) => until(async () => requests.length >= count, `${count} requests arrive`);
@@ -102,7 +102,7 @@ describe('delivery', () => {
     for (const { path, headers } of requests) {
       assert.deepEqual(
         [path, headers.authorization, headers['lanemq-queue'], headers['lanemq-partition']],
-        ['/fn?code=hidden', `Basic ${btoa('user:p@ss')}`, 'q%20%C3%A9', encodeURIComponent(partition)],
+        ['/fn?code=hidden', `Basic ${btoa('user:p@ss\xe4')}`, 'q%20%C3%A9', encodeURIComponent(partition)],
       );
       assert.deepEqual([headers.cookie, headers['x-forged']], [undefined, undefined]);
     }

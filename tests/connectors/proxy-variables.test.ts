@@ -49,6 +49,11 @@ it('uses a proxy when curl does', async (t) => {
   }
 });
 
+it('sends the bytes of a password as they are, also if they are not UTF-8', () => {
+  const { headers } = proxyFor(new URL('https://a.example'), { HTTPS_PROXY: 'u:%E4ä%2541%@proxy' });
+  assert.equal(headers['proxy-authorization'], `Basic ${btoa('u:\xe4\xc3\xa4%41%')}`);
+});
+
 it('also takes ports, wildcards and IPv6 ranges in NO_PROXY, and knows the default ports', () => {
   const portsOf = (url, HTTPS_PROXY, NO_PROXY) => proxyFor(new URL(url), { HTTPS_PROXY, NO_PROXY })?.ports;
   for (const list of ['a.example:443', '*.example'])

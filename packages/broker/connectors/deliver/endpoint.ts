@@ -5,7 +5,6 @@
 import http, { type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import type { Socket } from 'node:net';
-import { unescape as percentDecode } from 'node:querystring';
 import type { Message } from '@lanemq/client';
 import type { Signer } from './signer.ts';
 
@@ -58,7 +57,9 @@ export class Endpoint {
     this.#signer = signer;
     this.#url = new URL(url);
     const { protocol, username, password } = this.#url;
-    const credentials = Buffer.from(percentDecode(`${username}:${password}`)).toString('base64');
+    const credentials = btoa(
+      `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number(`0x${hex}`))),
+    );
     this.#authorization = username + password === '' ? undefined : `Basic ${credentials}`;
     const route = routeTo(this.#url);
     this.#route = route;

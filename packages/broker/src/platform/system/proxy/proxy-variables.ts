@@ -1,6 +1,5 @@
 /** Which proxy the environment names for a URL, by the rules of curl. */
 import { BlockList, isIP } from 'node:net';
-import { unescape as percentDecode } from 'node:querystring';
 import type { Environment } from '../../config/mod.ts';
 
 export interface ProxyServer {
@@ -55,7 +54,9 @@ export function proxyFor(url: URL, environment: Environment): ProxyServer | null
   const proxy = new URL(text);
   const { protocol, hostname, username, password } = proxy;
   const usesTls = protocol === 'https:';
-  const credentials = Buffer.from(percentDecode(`${username}:${password}`)).toString('base64');
+  const credentials = btoa(
+    `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number(`0x${hex}`))),
+  );
   return {
     variable,
     usesTls,
