@@ -144,6 +144,31 @@ describe('delivery', () => {
     assert.deepEqual(['seconds', 'date', 'later', 'endless', 'redirected'].map(from), [2, 2, 1, 1, 1]);
   });
 
+  it('goes on with a late new token while an earlier request still runs', async () => {
+    const LANEMQ_TOKEN_FILE = join(folder, 'token');
+    const issue = async (name) => writeFile(LANEMQ_TOKEN_FILE, await createToken(name, '--grant', 'consume:q*'));
+    await issue('expiring');
+    const queue = client.queue('q.token');
+    const responses = [];
+    [requests, respond] = [[], (response) => responses.push(response)];
+    const args = ['deliver', queue.name, '--to', `http://${origin}`, '--timeout', '1h', '--metrics-port', '0'];
+    const command = lanemq(args, { LANEMQ_URL: broker.url, LANEMQ_TOKEN_FILE });
+    await queue.partition('slow').push(1, { transactionId: 't' });
+    await received(1);
+    await lanemq(['token', 'revoke', '--data', broker.dataFolder, '--token', 'expiring']).output();
+    await command.printed(/waiting for a new token/);
+    await issue('late');
+    await queue.partition('other').push(2);
+    await received(2);
+    for (const response of responses) response.end();
+    assert.equal((await queue.partition('slow').status('t', { wait: true })).state, 'completed');
+    await command.stop();
+    assert.deepEqual(
+      requests.map(({ body }) => body),
+      ['1', '2'],
+    );
+  });
+
   it('takes interim responses, and stores no part of a body as a result', async () => {
     const json = { 'content-type': 'application/json' };
     const cut = (response, headers) => response.writeHead(200, headers).write('12', () => response.destroy());

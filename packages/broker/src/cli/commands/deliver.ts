@@ -2,6 +2,7 @@
 
 import { LaneClient, type LaneError } from '@lanemq/client';
 import { type Call, callCommand, clientOf, groupFlag, queueOperand } from '../call.ts';
+import type { Target } from '../profiles.ts';
 import { rotatingFiles } from '../rotating-file.ts';
 import { runService, serviceFlags } from '../service.ts';
 import { type Given, UsageError } from '../values.ts';
@@ -11,6 +12,24 @@ const healthTimeoutMs = 2000;
 const secretRereadMs = 1000;
 /** For the acks of the last requests. */
 const closeTimeoutMillis = 2000;
+
+/**
+ * Fails for as long as the broker refuses the token in the file. The client retries that, whereas a 401 would stop the
+ * consumer until its slowest request has ended.
+ */
+function checkedToken(target: Target): Target['token'] | (() => Promise<string>) {
+  const read = target.token;
+  if (typeof read !== 'function') return read;
+  return async () => {
+    const token = read();
+    await clientOf({ ...target, token }, healthTimeoutMs)
+      .admin.whoAmI()
+      .catch(({ status, message }: LaneError) => {
+        if (status === 401) throw new Error(`${message}; waiting for a new token`);
+      });
+    return token;
+  };
+}
 
 function consumerOf(client: LaneClient, given: Given) {
   const [group, from, where] = [given.text('--group'), given.text('--from'), given.text('--where')];
@@ -55,7 +74,7 @@ async function run(call: Call): Promise<undefined> {
     });
     const client = new LaneClient({
       url: target.url,
-      bearerToken: target.token,
+      bearerToken: checkedToken(target),
       handleSignals: false,
       closeTimeoutMillis,
     });
