@@ -64,6 +64,7 @@ const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
 
 /** Files that repeat the assertions of another with other settings or older data. */
 const soakOnly = [
+  'tests/cluster/mixed-heartbeats',
   'tests/cluster/faults-on-shards',
   'tests/cluster/transaction-batches',
   'tests/crash/spread-state',
