@@ -130,15 +130,18 @@ describe('delivery', () => {
       date: afterDeferral(503, new Date().toUTCString()),
       later: afterDeferral(503, new Date(Date.now() + 3_600_000).toUTCString()),
       endless: (response) => response.write('x'.repeat(100_000)),
+      malformed: ({ socket }) => socket.end('HTTP/1.1 200 OK\r\na : b\r\nLaneMQ-Dead-Letter:\r\n true\r\n\r\n'),
+      unfinished: ({ socket }) => socket.end('HTTP/1.1 200 OK\r\na : b\r\n'),
     };
     const from = (name) => requests.filter(({ headers }) => headers['lanemq-partition'] === name).length;
     respond = (response, { headers: { 'lanemq-partition': name } }) => responses[name](response, from(name));
     await queue.pushMany(Object.keys(responses).map((partition) => ({ partition, value: 1 })));
     const command = deliver('q-responses', '--timeout', '1h');
-    const { reset, ...errors } = await deadLetters('q-responses', 4);
-    assert.match(reset, /no response from the endpoint/);
+    const { reset, unfinished, malformed, ...errors } = await deadLetters('q-responses', 6);
+    for (const error of [reset, unfinished]) assert.match(error, /no response from the endpoint/);
+    assert.equal(malformed, 'HTTP 200');
     assert.deepEqual(errors, { failed: `HTTP 500: oops${'x'.repeat(496)}`, redirected: 'HTTP 307', busy: 'HTTP 429' });
-    const counts = /"acked"} 3\n.*"deferred"} 3\n.*"dead_lettered"} 0\n.*"nacked"} 4\n/;
+    const counts = /"acked"} 3\n.*"deferred"} 3\n.*"dead_lettered"} 1\n.*"nacked"} 5\n/;
     await until(async () => counts.test((await command.get('/metrics')).text), 'the deferred messages are acked');
     await command.stop();
     assert.deepEqual(['seconds', 'date', 'later', 'endless', 'redirected'].map(from), [2, 2, 1, 1, 1]);
@@ -174,6 +177,7 @@ describe('delivery', () => {
     const cut = (response, headers) => response.writeHead(200, headers).write('12', () => response.destroy());
     const unframed = 'HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n12';
     const sized = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 5\r\ntransfer-encoding: ';
+    const chunked = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n';
     const responses = {
       continued: (response) => {
         response.writeContinue();
@@ -187,6 +191,9 @@ describe('delivery', () => {
       closed: ({ socket }) => socket.end(`${unframed}345`),
       silent: ({ socket }) => socket.write(unframed),
       folded: ({ socket }) => socket.end(unframed.replace('OK', 'OK\r\na: b\r\n c')),
+      spaced: ({ socket }) => socket.end(`HTTP/1.1 100 Continue\r\n\r\n${unframed.replace('OK', 'OK\r\na : b')}`),
+      shortChunk: ({ socket }) => socket.end(`${chunked}5\r\n123\r\n0\r\n\r\n`),
+      unendedChunk: ({ socket }) => socket.end(`${chunked}2\r\n120\r\n\r\n`),
       // Two headers disagree about where the body ends.
       twoLengths: ({ socket }) => socket.end(`${sized}chunked\r\n\r\n2\r\n12\r\n0\r\n\r\n`),
       identity: ({ socket }) => socket.end(`${sized}identity\r\n\r\n12`),
@@ -198,10 +205,7 @@ describe('delivery', () => {
     const command = deliver(queue.name, '--keep-results', '--timeout', '3s');
     for (const name of Object.keys(responses)) {
       const { state, result } = await queue.partition(name).status('t', { wait: true });
-      assert.deepEqual(
-        [name, state, result],
-        [name, 'completed', { continued: 1, marked: 2, closed: 12345, folded: 12 }[name]],
-      );
+      assert.deepEqual([name, state, result], [name, 'completed', { continued: 1, marked: 2, closed: 12345 }[name]]);
     }
     await command.stop();
     assert.deepEqual(
@@ -209,6 +213,7 @@ describe('delivery', () => {
       Object.keys(responses).map(() => 'identity'),
     );
     assert.match(command.stderr, /not stored: the response broke off/);
+    assert.match(command.stderr, /not stored: the response is malformed/);
   });
 
   it('keeps the partition of a request that outlasts --grace leased until its timeout', async () => {

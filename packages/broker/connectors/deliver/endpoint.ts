@@ -6,6 +6,7 @@ import http, { type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import https from 'node:https';
 import type { Socket } from 'node:net';
 import type { Message } from '@lanemq/client';
+import { type ResponseHead, recordHead } from './response-head.ts';
 import type { Signer } from './signer.ts';
 
 /** The way through a proxy. */
@@ -25,9 +26,7 @@ export interface EndpointOptions {
   readonly routeTo: (url: URL) => Route | null;
 }
 
-export interface EndpointResponse {
-  readonly status: number;
-  readonly headers: IncomingHttpHeaders;
+export interface EndpointResponse extends ResponseHead {
   /** The first 64 KiB, or what arrived before the body broke off. */
   readonly body: Buffer;
   /** Why the body is only a part; null if it is whole. */
@@ -79,12 +78,12 @@ export class Endpoint {
     // The agent decides about TLS.
     const request = http.request(origin, {
       agent: this.#agent,
-      // Some servers fold long headers, which the strict parser refuses. No response is forwarded.
-      insecureHTTPParser: true,
+      insecureHTTPParser: false,
       method: 'POST',
       path: (this.#route?.pathPrefix ?? '') + pathname + search,
       headers: Object.fromEntries(headers.filter(([, value]) => value !== undefined)),
     });
+    const receivedHead = recordHead(request);
     let fail = (_: Error): void => {};
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
       fail = reject;
@@ -112,6 +111,10 @@ export class Endpoint {
       request.end(body);
       const response = await responded;
       return { status: response.statusCode ?? 0, headers: response.headers, ...(await readStart(response)) };
+    } catch (error) {
+      const head = receivedHead();
+      if (head === null) throw error;
+      return { ...head, body: Buffer.alloc(0), truncation: 'the response is malformed' };
     } finally {
       clearTimeout(timer);
       signal.removeEventListener('abort', onSignal);
@@ -142,7 +145,7 @@ export class Endpoint {
   }
 }
 
-/** The lenient parser accepts headers that leave open where the body ends. */
+/** The parser accepts some headers that leave open where the body ends. */
 function isAmbiguous({ 'transfer-encoding': coding, 'content-length': length }: IncomingHttpHeaders): boolean {
   return coding !== undefined && (length !== undefined || coding.toLowerCase() !== 'chunked');
 }
