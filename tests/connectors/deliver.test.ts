@@ -130,7 +130,7 @@ describe('delivery', () => {
       date: afterDeferral(503, new Date().toUTCString()),
       later: afterDeferral(503, new Date(Date.now() + 3_600_000).toUTCString()),
       endless: (response) => response.write('x'.repeat(100_000)),
-      malformed: ({ socket }) => socket.end('HTTP/1.1 200 OK\r\na : b\r\nLaneMQ-Dead-Letter:\r\n true\r\n\r\n'),
+      malformed: ({ socket }) => socket.end('HTTP/1.1 200 OK\r\na b\r\nLaneMQ-Dead-Letter:\r\n true\r\n\r\n'),
       unfinished: ({ socket }) => socket.end('HTTP/1.1 200 OK\r\na : b\r\n'),
     };
     const from = (name) => requests.filter(({ headers }) => headers['lanemq-partition'] === name).length;
@@ -192,6 +192,10 @@ describe('delivery', () => {
       silent: ({ socket }) => socket.write(unframed),
       folded: ({ socket }) => socket.end(unframed.replace('OK', 'OK\r\na: b\r\n c')),
       spaced: ({ socket }) => socket.end(`HTTP/1.1 100 Continue\r\n\r\n${unframed.replace('OK', 'OK\r\na : b')}`),
+      split: ({ socket }) => {
+        socket.write('HTTP/1.0 200 OK\r\na : b\r\n');
+        setTimeout(() => socket.end(unframed.replace(/.*\r\n/, '')), 100);
+      },
       shortChunk: ({ socket }) => socket.end(`${chunked}5\r\n123\r\n0\r\n\r\n`),
       unendedChunk: ({ socket }) => socket.end(`${chunked}2\r\n120\r\n\r\n`),
       // Two headers disagree about where the body ends.
@@ -199,13 +203,14 @@ describe('delivery', () => {
       identity: ({ socket }) => socket.end(`${sized}identity\r\n\r\n12`),
       latin1: (response) => response.writeHead(200, json).end(Buffer.from('"é"', 'latin1')),
     };
+    const results = { continued: 1, marked: 2, closed: 12345, folded: 12, spaced: 12, split: 12 };
     const queue = client.queue('q.partial');
     await queue.pushMany(Object.keys(responses).map((partition) => ({ partition, value: 1, transactionId: 't' })));
     respond = (response, { headers }) => responses[headers['lanemq-partition']](response);
     const command = deliver(queue.name, '--keep-results', '--timeout', '3s');
     for (const name of Object.keys(responses)) {
       const { state, result } = await queue.partition(name).status('t', { wait: true });
-      assert.deepEqual([name, state, result], [name, 'completed', { continued: 1, marked: 2, closed: 12345 }[name]]);
+      assert.deepEqual([name, state, result], [name, 'completed', results[name]]);
     }
     await command.stop();
     assert.deepEqual(

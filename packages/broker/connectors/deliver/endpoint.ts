@@ -6,7 +6,7 @@ import http, { type IncomingHttpHeaders, type IncomingMessage } from 'node:http'
 import https from 'node:https';
 import type { Socket } from 'node:net';
 import type { Message } from '@lanemq/client';
-import { type ResponseHead, recordHead } from './response-head.ts';
+import { normalizeHead, type ResponseHead } from './response-head.ts';
 import type { Signer } from './signer.ts';
 
 /** The way through a proxy. */
@@ -83,7 +83,7 @@ export class Endpoint {
       path: (this.#route?.pathPrefix ?? '') + pathname + search,
       headers: Object.fromEntries(headers.filter(([, value]) => value !== undefined)),
     });
-    const receivedHead = recordHead(request);
+    const receivedHead = normalizeHead(request);
     let fail = (_: Error): void => {};
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
       fail = reject;
