@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { after, before, describe, it, test } from 'node:test';
+import { after, before, describe, it, type TestContext, test } from 'node:test';
 import { LaneClient, LaneError, type LockLossReason, Queen, TransactionError } from '@lanemq/client';
 import type { LockOperationBody } from '@lanemq/protocol';
 import { freshName } from '../e2e/broker-client.ts';
@@ -20,6 +20,35 @@ const ttl = { ttl: '30s' } as const;
 function hasCode(code: string): (error: unknown) => boolean {
   return (error) => error instanceof LaneError && error.code === code;
 }
+
+describe('a grant that arrives after its lifetime, as in a failover,', () => {
+  const grant = (token: number) => ({ acquired: true, slot: 0, token, guard: {} });
+
+  /** Runs a function with a lock. The first `lateCount` responses take longer than the lock's lifetime. */
+  async function runWith(t: TestContext, lateCount: number, results: readonly object[]): Promise<unknown> {
+    const now = performance.now.bind(performance);
+    let count = 0;
+    t.mock.method(performance, 'now', () => now() + Math.min(count, lateCount) * 3_600_000);
+    await using server = await ScriptedServer.start((_seen, response) =>
+      answer(response, 200, { results: [results[Math.min(count++, results.length - 1)]] }),
+    );
+    await using client = new LaneClient(server.url);
+    return await client.lock('a', { ttl: '1h' }).run(({ token }) => token);
+  }
+
+  it('does not start the work beside the next holder', async (t) => {
+    assert.deepEqual(await runWith(t, 1, [grant(1), { acquired: false }]), { acquired: false });
+  });
+
+  it('is asked for again', async (t) => {
+    const results = [grant(1), { ...grant(1), already: true }, { ...grant(2), renewed: true }];
+    assert.deepEqual(await runWith(t, 1, results), { acquired: true, value: 2 });
+  });
+
+  it('ends in an error if every response is that late', async (t) => {
+    await assert.rejects(runWith(t, Number.POSITIVE_INFINITY, [grant(1)]), hasCode('deadline'));
+  });
+});
 
 // B-SDK-LCK-1
 describe('a call about locks', () => {

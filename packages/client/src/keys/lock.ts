@@ -58,6 +58,8 @@ const answerMillis = 10_000;
 /** Time until a renewal that failed is tried again: this part of the lifetime, and at most a second. */
 const againShare = 0.1;
 const againMillisMax = 1000;
+/** Grants that may arrive after their lifetime before an acquire gives up. */
+const lateGrantsMax = 3;
 
 /** A slot that the handle holds. Times are those of `performance.now()`. */
 interface Hold extends LockGrant {
@@ -215,6 +217,7 @@ export class Lock {
     warnOfUnknownOptions(this.#locks.log, 'lock.acquire', options);
     const endMs = performance.now() + (wait === undefined ? 0 : durationMillis('wait', wait));
     const { retryMinMs = 100, retryMaxMs = 1000 } = this.#options;
+    let lateGrants = 0;
     for (let pauseMillis = retryMinMs; !this.held; pauseMillis = Math.min(pauseMillis * 1.5, retryMaxMs)) {
       const sentAtMs = performance.now();
       // When a slot came free during the wait is not known: a short wait leaves most of the lifetime in any case.
@@ -227,8 +230,14 @@ export class Lock {
         const renewal = lockOperation.renew(name, { token: result.token, slot: result.slot, ttlSeconds, owner });
         const grant = result.already ? ((await this.#locks.one(renewal, { signal })) as LockRenewResult) : result;
         if (!('token' in grant)) continue;
-        this.#take(grant, sentAtMs);
-        return true;
+        if (performance.now() < sentAtMs + ttlSeconds * 1000) {
+          this.#take(grant, sentAtMs);
+          return true;
+        }
+        // A failover can delay the response until the lock has expired and has another holder.
+        if (++lateGrants < lateGrantsMax) continue;
+        const message = `the lock ${name} was not acquired: responses take longer than its lifetime of ${ttlSeconds} s`;
+        throw new LaneError({ code: 'deadline', message });
       }
       const nowMs = performance.now();
       if (nowMs >= endMs) return false;
