@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { LaneClient, type LaneClientOptions, Queen } from '@lanemq/client';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { answer, type Script, ScriptedServer } from './scripted-server.ts';
+import { VirtualTime } from './virtual-time.ts';
 
 const stored: Script = (seen, response) => {
   if (seen.path.startsWith('/api/v1/pop')) {
@@ -108,6 +109,35 @@ test('a frozen address is not tried again while another responds', async () => {
     for (let i = 0; i < 2; i++) await client.queue('q').push(1);
     const pushes = servers.map(({ seen }) => seen.filter(({ path }) => path.startsWith('/api/v1/push')).length);
     assert.deepEqual(pushes, [1, 6]);
+  });
+});
+
+const cutOff: Script = (_seen, response) =>
+  answer(response, 503, { error: 'this broker is cut off from the leader: nothing was done', code: 'no_leader' });
+
+test('a call that waits for a leader is retried often enough to find one within three seconds', async () => {
+  using time = new VirtualTime();
+  const sentMs: number[] = [];
+  const electing: Script = (seen, response, number) => {
+    sentMs.push(time.elapsedMs);
+    (time.elapsedMs < 20_000 ? cutOff : stored)(seen, response, number);
+  };
+  await using server = await ScriptedServer.start(electing);
+  await using client = new LaneClient({ url: server.url, logger: null });
+  await time.during(client.queue('q').push(1));
+  assert.equal(Math.max(...sentMs.slice(1).map((ms, i) => ms - sentMs[i])), 2000);
+});
+
+test('an error does not say that nothing was done if an earlier response was lost', async () => {
+  let pushes = 0;
+  const losing: Script = (seen, response, number) => {
+    if (seen.path.startsWith('/api/v1/push') && pushes++ === 0) response.destroy();
+    else cutOff(seen, response, number);
+  };
+  await withServers([losing], { retryAttempts: 2, logger: null }, async (client) => {
+    const message = /cut off from the leader: an earlier attempt may have been applied$/;
+    await assert.rejects(client.queue('q').push(1), { code: 'no_leader', outcomeUnknown: true, message });
+    await assert.rejects(client.queue('q').push(1), { outcomeUnknown: false, message: /nothing was done$/ });
   });
 });
 

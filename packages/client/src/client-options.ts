@@ -36,7 +36,8 @@ export interface LaneClientOptions {
    */
   readonly retryAttempts?: number;
   /**
-   * Pause in milliseconds before the second try; doubles up to 30,000, or 5,000 without `retryAttempts`. Default 1,000.
+   * Pause in milliseconds before the second try; doubles up to 30,000. Without `retryAttempts` the limit is 5,000, or
+   * 2,000 while a cluster has no leader. Default 1,000.
    */
   readonly retryDelayMillis?: number;
   /** How calls are repeated after status 429. */

@@ -134,7 +134,12 @@ export class LaneError extends Error {
 /** The same error for a call of which an earlier try may have been done. */
 export function afterLostAnswer(error: LaneError): LaneError {
   if (error.outcomeUnknown) return error;
-  const { code, message, status, retryAfterSeconds, results } = error;
+  const { code, status, retryAfterSeconds, results } = error;
+  // The broker's text is true only of the last attempt.
+  const message = error.message.replace(
+    /nothing was (?:done|changed|stored)/i,
+    'an earlier attempt may have been applied',
+  );
   return new LaneError({ code, message, status, retryAfterSeconds, results, outcomeUnknown: true, cause: error });
 }
 

@@ -130,6 +130,8 @@ const retryDelayMillisMax = 30_000;
  */
 const patienceMillis = 30_000;
 const patientDelayMillisMax = 5000;
+/** The longest pause once a broker has said that it has no leader, so that a new one is found soon. */
+const leaderlessDelayMillisMax = 2000;
 const probeTimeoutMillis = 2000;
 const keyProbeTimeoutMillis = 5000;
 /** Shorter than the keep-alive timeout of any server. */
@@ -273,6 +275,7 @@ export class Transport {
     // null: as many tries as begin within `patienceMillis`.
     const attempts = call.attempts ?? this.#settings.retryAttempts ?? (isPatient ? null : fewAttempts);
     let startedAtMs = performance.now();
+    let delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
     let failedRounds = 0;
     let refusals = 0;
     let isRenewed = false;
@@ -321,6 +324,7 @@ export class Transport {
         const isAnswerless = error.code !== 'no_token' && !lacksBucket;
         if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
         if (call.repeatable === false && error.outcomeUnknown && !key?.isStrict) throw error;
+        if (attempts === null && error.code === 'no_leader') delayMillisMax = leaderlessDelayMillisMax;
         at += 1;
         // A member that responds, as during an election, will be ready sooner than a frozen one.
         while (error.status !== 0 && candidates[at]?.isFrozen) at += 1;
@@ -329,7 +333,6 @@ export class Transport {
         if (failedRounds === 0 && call.waiting === true && error.code !== 'deadline') startedAtMs = performance.now();
         failedRounds += 1;
         if (failedRounds >= (attempts ?? Number.POSITIVE_INFINITY)) throw error;
-        const delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
         const pauseMillis = this.#failurePauseMillis(failedRounds, error.retryAfterSeconds, delayMillisMax);
         if (attempts === null && failedRounds >= fewAttempts) {
           if (performance.now() + pauseMillis > startedAtMs + patienceMillis) throw error;
