@@ -14,6 +14,8 @@ export const replacedLogLimits = {
   checkMs: 250,
   /** Time that running members have to halt a new log before its first leader claims it. */
   firstClaimMs: 1500,
+  /** Positions at which a halt is offered at once. The last comes first, so that usually only one is taken. */
+  positions: 128,
   /** An older log holds data of its own, and a forgotten directory must not stop it. */
   ageMsMax: 86_400_000,
 } as const;
@@ -54,7 +56,10 @@ export class ReplacedLog {
         { kind: frameKind.halt, history, epoch: 0, number: 0, body: encodeFacts({ reason }) },
         plain,
       );
-      await shared.append((await shared.ends()).last, halt);
+      const { last } = await shared.ends();
+      // A busy leader moves the end meanwhile. An append without a condition could arrive late, in a recovered log.
+      const { positions } = replacedLogLimits;
+      await Promise.any(Array.from({ length: positions }, (_, i) => shared.append(last + positions - 1 - i, halt)));
       this.problem = reason;
       log('error', `the cluster is halted: ${reason}`);
     }
