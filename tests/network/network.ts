@@ -5,7 +5,9 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, type SpawnOptions, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { networkInterfaces } from 'node:os';
+import { readFileSync } from 'node:fs';
+import { networkInterfaces, tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 export const hostNames = ['a', 'b', 'c'] as const;
@@ -38,12 +40,21 @@ export const addressOf = (party: Party): string => `10.0.0.${numberOf(party)}`;
 /** A second address, which no fault affects. */
 export const observerAddressOf = (party: Party): string => `10.0.1.${numberOf(party)}`;
 
+/** The new mount namespace has copies of the volumes of other tests, which would keep them busy after their unmount. */
+function releaseTestVolumes(): void {
+  for (const line of readFileSync('/proc/self/mounts', 'utf8').split('\n')) {
+    const [, target = ''] = line.split(' ');
+    if (target.startsWith(join(tmpdir(), 'lanemq-'))) spawnSync('umount', ['--lazy', target]);
+  }
+}
+
 export class Network {
   /** A process in each namespace. */
   readonly #pids = new Map<Party, number>([['client', process.pid]]);
 
   static async create(): Promise<Network> {
     assert.deepEqual([process.pid, networkInterfaces()], [1, {}], 'this process must run in new namespaces');
+    releaseTestVolumes();
     const network = new Network();
     await network.#run('client', ['ip', 'link', 'add', 'eth0', 'type', 'bridge']);
     await network.#configure('client');
