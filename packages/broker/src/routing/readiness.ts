@@ -67,15 +67,19 @@ export class Readiness {
     }
     if (isSilent && node !== null) this.#owner.silent();
     const { sharedLog } = view.facts();
-    if (sharedLog === 'receiving' ? isSilent : sharedLog === 'unreachable' && !this.#members.reachesMajority)
-      this.#cutOff();
+    // After a hand-over, a member does not read the shared log until it has opened its data again, which can take long.
+    const mayMissLeader = sharedLog === 'unreachable' || this.#hasHandedOver;
+    if (sharedLog === 'receiving' ? isSilent : mayMissLeader && !this.#members.reachesMajority) this.#cutOff();
+  }
+
+  get #hasHandedOver(): boolean {
+    return this.#time.nowMs() - this.#handedOverMs < handOverEveryMs;
   }
 
   /** A leader that keeps its lease in the shared log is of no use to members that cannot reach it. */
   #handOverIfUnreachable(): void {
-    const nowMs = this.#time.nowMs();
-    if (!this.#members.isUnreachable || nowMs - this.#handedOverMs < handOverEveryMs) return;
-    this.#handedOverMs = nowMs;
+    if (!this.#members.isUnreachable || this.#hasHandedOver) return;
+    this.#handedOverMs = this.#time.nowMs();
     // If no other member takes over, this one leads again.
     this.#owner.view.handOver('').catch(() => undefined);
   }

@@ -166,6 +166,17 @@ for (const links of [
   });
 }
 
+it('a leader that was cut off refuses requests while it opens its data after the hand-over', async () => {
+  const { b, pass, sever, elect, ready } = await startCluster();
+  sever('ab', 'ba', 'bc', 'cb');
+  await pass(detectionMs + heartbeatMs);
+  b.view.decidesHere = false;
+  b.facts.sharedLog = undefined;
+  elect('a', ['a', 'c']);
+  await pass(2000);
+  assert.deepEqual([ready(), b.owner.holdMs], ['ac', 0]);
+});
+
 it('a returning member never costs another one its ephemeral queues, in whichever order its links recover', async () => {
   for (const order of ['ab ba ac ca', 'ab ba ca ac', 'ca ab ba ac', 'ac ab ba ca', 'ba ca ab ac']) {
     const { c, pass, sever, heal, placements } = await startCluster();
