@@ -90,6 +90,15 @@ const withoutUnused = {
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]socket-dispatcher\.js$/ }, () => ({
       contents: 'export const socketDispatcher = undefined',
     }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]host-fetch\.js$/ }, () => ({
+      contents: 'export function hostFetch() { throw new Error("a browser cannot set Host") }',
+    }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]node-dispatch\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(
+        'export function fastFetch',
+        'export { plainFetch as fastFetch }; function unused',
+      ),
+    }));
   },
 };
 
