@@ -16,8 +16,13 @@ export interface SalvagedState {
   readonly address: LogAddress;
 }
 
-/** Records of pushes, pops and acks. The digest of the state covers their offsets and positions. */
-const digestedTypes: readonly number[] = [recordType.block, recordType.partition, recordType.cursor];
+/** Records of pushes, pops and acks. The digest of the state covers their offsets and positions, and the size of their idempotency keys. */
+const digestedTypes: readonly number[] = [
+  recordType.block,
+  recordType.partition,
+  recordType.cursor,
+  recordType.request,
+];
 
 /** The header of a damaged entry whose structure is intact, and whose damage is explained by a block with a bad checksum. */
 function entryWithDamagedPayload(piece: Piece, hasher: Hasher): StoredEntry | undefined {
