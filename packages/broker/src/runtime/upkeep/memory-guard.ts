@@ -35,6 +35,9 @@ export interface GuardedShard {
   log(level: 'info' | 'warn', text: string): void;
 }
 
+/** How long a refused request keeps the pressure reported. */
+const refusalShownUs = 60_000_000;
+
 export class MemoryGuard implements MemoryGate {
   /** Why growth is refused; '' = it is not. Public, so it names no queue. */
   detail = '';
@@ -51,6 +54,7 @@ export class MemoryGuard implements MemoryGate {
   /** Searched at most once between two checks. */
   #emptyPartitions: readonly EmptyPartitions[] | null = null;
   #allowance = 0;
+  #refused = { heapBytes: 0, tableBytes: 0, atUs: 0 };
   #collected = { atUs: 0, tookUs: 0, heapBytes: 0, heapItems: 0 };
 
   constructor(memory: Memory, shard: GuardedShard) {
@@ -72,8 +76,10 @@ export class MemoryGuard implements MemoryGate {
     this.#allowance -= heapBytes + tableBytes;
     if (this.#allowance < 0) {
       this.#measure(heapBytes, tableBytes);
-      if (this.#ratio(heapBytes, tableBytes) > (isForConsumer ? levels.consumerReserve : levels.full))
+      if (this.#ratio(heapBytes, tableBytes) > (isForConsumer ? levels.consumerReserve : levels.full)) {
+        this.#refused = { heapBytes, tableBytes, atUs: this.#shard.elapsedUs() };
         return this.#refuse(heapBytes);
+      }
       this.#allowance -= heapBytes + tableBytes;
     }
     this.#liveHeap += heapBytes;
@@ -86,9 +92,15 @@ export class MemoryGuard implements MemoryGate {
     this.#emptyPartitions = null;
     if (this.usedRatio > levels.full) this.#refuse(0);
     this.#isExhausted = this.#stateBytes > this.#memory.stateLimitBytes * levels.exhausted;
-    if (this.detail === '' || this.usedRatio > levels.relieved) return;
+    if (this.detail === '' || this.usedRatio > levels.relieved || this.#wouldRefuseAgain) return;
     this.detail = '';
     this.#shard.log('info', 'memory pressure has ended');
+  }
+
+  /** A table that has to grow can block every new partition, although little memory is in use. */
+  get #wouldRefuseAgain(): boolean {
+    const { heapBytes, tableBytes, atUs } = this.#refused;
+    return this.#shard.elapsedUs() - atUs < refusalShownUs && this.#ratio(heapBytes, tableBytes) > levels.full;
   }
 
   #ratio(heapBytes: number, tableBytes: number): number {

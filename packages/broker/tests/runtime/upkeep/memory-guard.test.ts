@@ -89,3 +89,13 @@ it('names only a queue of the tenant that is refused, also beyond the reserve', 
     assert.deepEqual(messages.map(named), [expected, expected, undefined]);
   }
 });
+
+it('reports pressure for a minute after a refusal, although little memory is in use', () => {
+  const { host, guard } = guarded();
+  assert.equal(guard.admit(0, 5000 * miB)?.code, 'memory_pressure');
+  guard.check();
+  assert.match(guard.detail, /^memory pressure/);
+  host.nowUs += 60_000_000;
+  guard.check();
+  assert.equal(guard.detail, '');
+});
