@@ -1,6 +1,6 @@
 /** Credentials in files that are replaced while a command runs. */
 import { readFileSync, statSync } from 'node:fs';
-import { decodeText } from '../platform/config/mod.ts';
+import { decodeText, reloading } from '../platform/config/mod.ts';
 import { UsageError } from './values.ts';
 
 /** @param name the flag or variable. The path is not quoted, in case it is the secret itself. @throws UsageError */
@@ -30,24 +30,16 @@ export function rotatingFiles<Value>(
 ): () => Value {
   const entries = Object.entries(files);
   let texts = Object.fromEntries(entries.map(([name, path]) => [name, readText(name, path)]));
-  let value = parse(texts);
+  const initial = parse(texts);
   // A pipe can be read only once.
   const regular = entries.filter(([, path]) => statSync(path, { throwIfNoEntry: false })?.isFile() !== false);
-  let readAtMs = performance.now();
-  let lastProblem = '';
-  return () => {
-    if (performance.now() - readAtMs < rereadMs) return value;
-    readAtMs = performance.now();
-    try {
-      const next = { ...texts, ...Object.fromEntries(regular.map(([name, path]) => [name, readText(name, path)])) };
-      if (regular.some(([name]) => next[name] !== texts[name])) value = parse(next);
-      texts = next;
-      lastProblem = '';
-    } catch (error) {
-      const { message } = error as Error;
-      if (message !== lastProblem) warn(`warning: ${message}; the previous content stays in use`);
-      lastProblem = message;
-    }
+  const reload = (current: Value): Value => {
+    const next = { ...texts, ...Object.fromEntries(regular.map(([name, path]) => [name, readText(name, path)])) };
+    const value = regular.some(([name]) => next[name] !== texts[name]) ? parse(next) : current;
+    texts = next;
     return value;
   };
+  return reloading(initial, reload, rereadMs, (message) =>
+    warn(`warning: ${message}; the previous content stays in use`),
+  );
 }

@@ -1,5 +1,7 @@
 /** The CAs and the client certificate of outgoing TLS connections. */
+
 import { readFileSync } from 'node:fs';
+import { reloading } from '../../platform/config/mod.ts';
 import { certificateOf, certificatesOf, UnusableCertificate } from './certificate-files.ts';
 
 /** PEM files. Without `ca`, Node's CAs are trusted. */
@@ -31,20 +33,6 @@ function load({ ca, cert, key }: ClientTlsPaths): ClientTls {
 
 /** Throws if a file is invalid. The returned function picks up rotated files, and keeps the last valid ones. */
 export function openClientTls(paths: ClientTlsPaths, log: (level: 'warn', text: string) => void): () => ClientTls {
-  let current = load(paths);
-  let loadedMs = performance.now();
-  let problem = '';
-  return () => {
-    if (performance.now() - loadedMs < cacheMs) return current;
-    loadedMs = performance.now();
-    try {
-      current = load(paths);
-      problem = '';
-    } catch (error) {
-      const { message } = error as Error;
-      if (message !== problem) log('warn', `outgoing connections keep their old TLS files: ${message}`);
-      problem = message;
-    }
-    return current;
-  };
+  const warn = (message: string): void => log('warn', `outgoing connections keep their old TLS files: ${message}`);
+  return reloading(load(paths), () => load(paths), cacheMs, warn);
 }

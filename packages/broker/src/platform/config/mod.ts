@@ -14,6 +14,7 @@ export {
   secretVariables,
 } from './parse.ts';
 export { redactCredentials, redactUrls } from './redact.ts';
+export { reloading } from './reloading.ts';
 export { optionsHelp, optionsMarkdown } from './tables.ts';
 export { decodeLines, decodeText, EncodingError } from './text-input.ts';
 export { type ParsedTierUrl, parseTierUrl, type TierUrl } from './tier-url.ts';
