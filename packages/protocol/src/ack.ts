@@ -71,6 +71,8 @@ export interface ProgressBody {
 export interface ProgressResult {
   /** As in the message's status. */
   readonly progressVersion: number;
+  /** Present if the message was cancelled, so that the worker can stop. */
+  readonly cancelled?: true;
 }
 
 /** The body of a lease extension. */
@@ -97,6 +99,8 @@ export interface ExtendResult {
   readonly leaseMs?: number;
   /** Partitions that are still leased. Not every broker sends it. */
   readonly partitionIds?: readonly string[];
+  /** The cancelled messages under the lease, so that the worker can stop them. Absent if there are none. */
+  readonly cancelled?: readonly { readonly partitionId: string; readonly offset: number }[];
   /** Why nothing was extended. */
   readonly error?: string;
 }

@@ -14,7 +14,7 @@ export interface EffectiveOption {
 type Effects = Partial<Record<QueueOptionName, readonly [value: unknown, note: string]>>;
 
 export function effectiveOptions(options: QueueOptions, setOptions: readonly string[]): EffectiveOption[] {
-  const { retrySchedule = [], retryPolicy } = options;
+  const { retrySchedule = [], retryPolicy, forgetAfterSeconds = 0 } = options;
   const isAlwaysBackoff = retryPolicy === 'backoff' || retrySchedule.length > 0;
   const byPolicy = (backoff: number, immediate: number) =>
     [
@@ -37,6 +37,12 @@ export function effectiveOptions(options: QueueOptions, setOptions: readonly str
   for (const name of ['retentionSeconds', 'completedRetentionSeconds'] as const) {
     if (options[name] > 0 && !options.retentionEnabled)
       overridden[name] = [0, `${options[name]} once retentionEnabled is true`];
+  }
+  if (forgetAfterSeconds > 0) {
+    const implied = 'implied by forgetAfterSeconds';
+    if (!options.retentionEnabled || options.completedRetentionSeconds === 0)
+      overridden.completedRetentionSeconds = [forgetAfterSeconds, implied];
+    if (forgetAfterSeconds < options.dedupWindowSeconds) unlessSet.dedupWindowSeconds = [forgetAfterSeconds, implied];
   }
   if (options.deadLetterQueue !== options.dlqAfterMaxRetries) {
     const name = options.deadLetterQueue ? 'dlqAfterMaxRetries' : 'deadLetterQueue';

@@ -89,7 +89,7 @@ export interface DeliveryStatus {
   /** `__QUEUE_MODE__` for consumers without a group. */
   readonly group: string;
   readonly state: MessageState;
-  /** True for `completed`, `dead`, `cancelled` and `unknown`. A wait that times out returns false. */
+  /** True for `completed`, `dead`, `cancelled` and `unknown`. A wait that times out returns false, also with `waitIfUnknown`. */
   readonly final: boolean;
   /** Offset in the partition; null for `unknown`, and if only the result is left. */
   readonly offset: number | null;

@@ -56,6 +56,10 @@ const rules: readonly Rule[] = [
     retentionEnabled && longest > 0 && retentionSeconds >= longest
       ? `retentionSeconds (${retentionSeconds} s) has no effect: messages are deleted after maxWaitTimeSeconds (${longest} s); make it shorter`
       : null,
+  ({ forgetAfterSeconds: forget = 0, dedupWindowSeconds: window }) =>
+    forget > 0 && window > Math.max(forget, queueOptionTable.dedupWindowSeconds.default)
+      ? `dedupWindowSeconds (${window} s) is longer than forgetAfterSeconds (${forget} s): partitions stay in memory for ${window} s`
+      : null,
   heldTooLong('delayedProcessing'),
   heldTooLong('windowBuffer'),
   ({ windowBuffer, leaseTime }) =>

@@ -219,6 +219,15 @@ export const queueOptionTable = {
       'Delete a partition that has been empty for this long, is past its deduplication window, and has no dead ' +
       "letters, timers or stream state; 0 = the broker's cleanup period.",
   },
+  forgetAfterSeconds: {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    max: secondsMax,
+    meaning:
+      'Forget a job this long after every group has finished it: its message, result, deduplication key and ' +
+      'partition. Dead letters stay; 0 = off.',
+  },
   accountSeparator: {
     type: 'text',
     default: '',
@@ -262,6 +271,7 @@ export const sparseQueueOptions = [
   'retrySchedule',
   'maxPerSecondPerPartition',
   'partitionIdleSeconds',
+  'forgetAfterSeconds',
   'accountSeparator',
   ...accountLimitOptions,
 ] as const;

@@ -6,6 +6,8 @@ interface StatusQuery extends Q.ByGroup {
   waitMs?: number;
   /** The wait also ends once `progressVersion` is higher than this. Start with 0. */
   progressAfter?: number;
+  /** A missing message is not final, so `waitMs` also waits for it to be pushed. */
+  waitIfUnknown?: boolean;
 }
 
 export interface Partitions {

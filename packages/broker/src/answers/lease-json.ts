@@ -16,6 +16,9 @@ export function extendJson(leaseId: string, outcome: ExtendOutcome, times: Times
     lease_expires_at: expiresAt,
     leaseMs: Math.floor(outcome.leaseUs / 1000),
     partitionIds: outcome.pids.map(String),
+    ...(outcome.cancelled && {
+      cancelled: outcome.cancelled.map(({ pid, offset }) => ({ partitionId: String(pid), offset })),
+    }),
     ...(success ? {} : { error: 'no live lease with this id: it has expired, or its messages are acked' }),
   };
 }

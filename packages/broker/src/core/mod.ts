@@ -95,7 +95,7 @@ export {
   readKvChanges,
   watchedPlace,
 } from './decisions/kv-watch.ts';
-export { decideExtend, extendAfterOutage, handBack } from './decisions/lease.ts';
+export { decideExtend, extendAfterOutage, handBack, leasedFrom } from './decisions/lease.ts';
 export {
   decideLocks,
   type LockAcquireOperation,

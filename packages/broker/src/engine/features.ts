@@ -40,6 +40,8 @@ export const features = [
   'ephemeral-members',
   // Honours idempotency keys, and reads the records `request` and `requestsExpired`.
   'idempotency',
+  // Applies the queue option `forgetAfterSeconds`.
+  'forget-after',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -86,6 +86,7 @@ const expiringOptions = [
   'retentionEnabled',
   'retentionSeconds',
   'completedRetentionSeconds',
+  'forgetAfterSeconds',
   'partitionIdleSeconds',
 ] as const;
 const deadLetterOptions = ['deadLetterQueue', 'dlqAfterMaxRetries'] as const;

@@ -93,8 +93,11 @@ export function decideConfigure(context: DecisionContext, sent: ConfigureCommand
   const unfit = accountOptionsRefusal(context, existing, options as unknown as QueueOptions, isReading);
   if (unfit !== null) return unfit;
   const isFirstSeparator = options['accountSeparator'] !== undefined && !existing?.accountSeparator;
-  const isNew = sparseQueueOptions.some((name) => options[name] !== undefined && existing?.options[name] === undefined);
-  const tooEarly = isNew ? controlsRefusal(context) : null;
+  const added = sparseQueueOptions.filter(
+    (name) => options[name] !== undefined && existing?.options[name] === undefined,
+  );
+  const feature = added.includes('forgetAfterSeconds') ? 'forget-after' : 'partition-controls';
+  const tooEarly = added.length > 0 ? controlsRefusal(context, feature) : null;
   if (tooEarly !== null) return tooEarly;
   const groups = isMadeAnew ? named.subscriptions.map((each) => each.record()) : [];
   if (isMadeAnew) journal.queueDeleted({ number: named.number });

@@ -154,8 +154,11 @@ export function nameRefusal(
 }
 
 /** Refuses what an older member of the cluster could not read from the log, or would not enforce as the leader. */
-export function controlsRefusal({ fanOut }: DecisionContext): Refusal | null {
-  if (fanOut?.requireFeature('partition-controls') !== false) return null;
+export function controlsRefusal(
+  { fanOut }: DecisionContext,
+  feature: 'partition-controls' | 'forget-after' = 'partition-controls',
+): Refusal | null {
+  if (fanOut?.requireFeature(feature) !== false) return null;
   return { ok: false, code: 'retry', message: 'this needs every member of the cluster to be upgraded' };
 }
 

@@ -4,6 +4,8 @@ import { limits } from '@lanemq/protocol';
 import { isReachable } from '../grants.ts';
 import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
+import type { BrokerState } from '../state/broker-state.ts';
+import { claimBit } from '../state/cursor-table.ts';
 import { type Queue, usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import type { ExtendOutcome } from './outcomes.ts';
@@ -12,12 +14,22 @@ import { enterRevisit, writeCursor } from './revisit.ts';
 
 const record = new CursorRecord();
 
+/** Offset of the first kept record under the lease of a cursor. */
+export function leasedFrom({ cursors, partitions, revisits }: BrokerState, row: number): number {
+  const slot = cursors.slot[row];
+  if ((cursors.claimFlags[cursors.claim[row]] & claimBit.revisits) !== 0) {
+    return revisits.fromOf(revisits.next(cursors.subscription[row], partitions.pid[slot]));
+  }
+  return Math.max(cursors.committed[row] + 1, partitions.logStart[slot]);
+}
+
 /** Every live lease under an id gets a later end, but none an earlier one, and none beyond the queue's maxLeaseSeconds. */
 export function decideExtend(context: DecisionContext, leaseStamp: number, seconds: number): ExtendOutcome {
   const { state, journal, nowUs } = context;
   const { cursors, partitions } = state;
   const askedUs = nowUs + Math.min(Math.max(1, seconds), limits.leaseSecondsMax) * usPerSecond;
   const pids: number[] = [];
+  const cancelled: { pid: number; offset: number }[] = [];
   let earliestUs = 0;
   for (let row = leaseStamp > 0 ? cursors.firstOfLease(leaseStamp) : -1; row >= 0; ) {
     const next = cursors.nextOfLease[cursors.claim[row]];
@@ -31,11 +43,24 @@ export function decideExtend(context: DecisionContext, leaseStamp: number, secon
         journal.cursor(record);
       }
       pids.push(pid);
+      if (state.due.cancelled > 0) {
+        state.due.cancelledIn(pid, leasedFrom(state, row), record.leaseEnd, (offset) =>
+          cancelled.push({ pid, offset }),
+        );
+      }
       earliestUs = earliestUs === 0 ? record.expiresAtUs : Math.min(earliestUs, record.expiresAtUs);
     }
     row = next;
   }
-  return { ok: true, renewed: pids.length, expiresAtUs: earliestUs, leaseUs: Math.max(0, earliestUs - nowUs), pids };
+  const leaseUs = Math.max(0, earliestUs - nowUs);
+  return {
+    ok: true,
+    renewed: pids.length,
+    expiresAtUs: earliestUs,
+    leaseUs,
+    pids,
+    ...(cancelled.length > 0 && { cancelled }),
+  };
 }
 
 /**

@@ -146,4 +146,6 @@ export interface ExtendOutcome {
   readonly leaseUs: number;
   /** Pids of the partitions under the lease. */
   readonly pids: readonly number[];
+  /** Cancelled messages under the lease; missing if there are none. */
+  readonly cancelled?: readonly { readonly pid: number; readonly offset: number }[];
 }

@@ -3,6 +3,7 @@
  *
  *   retentionSeconds            older appends, consumed or not       } when retentionEnabled
  *   completedRetentionSeconds   older appends all groups consumed    }
+ *   forgetAfterSeconds          the same, and the last append only that long after it was consumed
  *   maxWaitTimeSeconds          older appends, leased or not
  *
  * Offsets never change: a removal moves the start of the partition. Records of dead letters stay readable.
@@ -31,13 +32,20 @@ export interface ExpiryRule {
 
 const rule: ExpiryRule = { ageBeforeUs: 0, completedBeforeUs: 0, completedThrough: -1, completedUntilUs: 0 };
 
-export function expiryRule(state: BrokerState, queue: Queue, slot: number, nowUs: number): Readonly<ExpiryRule> {
+export function expiryRule(
+  { state, schedule, nowUs }: DecisionContext,
+  queue: Queue,
+  slot: number,
+): Readonly<ExpiryRule> {
   rule.ageBeforeUs = state.timeline.expiredBefore(queue.ageUs, nowUs);
   rule.completedBeforeUs = state.timeline.expiredBefore(queue.completedUs, nowUs);
   rule.completedThrough = -1;
   rule.completedUntilUs = Number.POSITIVE_INFINITY;
   if (queue.completedUs > 0) {
     rule.completedUntilUs = Math.min(completedRule(state, slot).completedUntilUs, heldSinceUs(state, queue, slot));
+    if (schedule.expiry.finishedUs(queue, slot) > rule.completedBeforeUs) {
+      rule.completedThrough = Math.min(rule.completedThrough, state.partitions.nextOffset[slot] - 2);
+    }
   }
   return rule;
 }
@@ -115,11 +123,11 @@ export interface Trim {
  * removed.
  */
 export function decideTrim(context: DecisionContext, trim: Trim): boolean {
-  const { state, journal, nowUs } = context;
+  const { state, journal } = context;
   const { partitions } = state;
   const slot = state.slotOf(trim.pid);
   if (slot < 0 || partitions.logStart[slot] !== trim.from) return false;
-  const by = expiryRule(state, state.queueOfSlot(slot), slot, nowUs);
+  const by = expiryRule(context, state.queueOfSlot(slot), slot);
   // Appends that expired by age stay expired. But a group may have moved back, and options may have changed.
   if (!isExpired(by, trim.lastStampUs, trim.to - 1)) return false;
   const whole = trim.to === partitions.nextOffset[slot];
@@ -138,9 +146,9 @@ export function decideTrim(context: DecisionContext, trim: Trim): boolean {
 
 /** Removes all records of a partition if all have expired. True when they were removed. */
 export function decideTrimWhole(context: DecisionContext, queue: Queue, slot: number): boolean {
-  const { state, journal, nowUs } = context;
+  const { state, journal } = context;
   const { partitions } = state;
-  if (!isWhollyExpired(expiryRule(state, queue, slot, nowUs), state, slot)) return false;
+  if (!isWhollyExpired(expiryRule(context, queue, slot), state, slot)) return false;
   journal.logStart({
     pid: partitions.pid[slot],
     logStart: partitions.nextOffset[slot],
@@ -166,7 +174,7 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
   if (state.links.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.pausedPartitions.has(partitions.pid[slot])) return false;
   const queue = state.queueOfSlot(slot);
-  if (queue.idleUs > 0 && isAwaited(state, queue, slot, nowUs)) return false;
+  if (queue.keptEmptyUs(0) > 0 && isAwaited(state, queue, slot, nowUs)) return false;
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     if (cursors.memoStamp[row] > sinceUs) return false;
     const subscription = state.subscriptionOf(row);

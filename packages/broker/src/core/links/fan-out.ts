@@ -16,7 +16,7 @@ export interface PlannedLinks {
   emit(): void;
 }
 
-type GatedFeature = 'links' | 'bracket-paths' | 'partition-controls' | 'cancelled-groups' | 'accounts';
+type GatedFeature = 'links' | 'bracket-paths' | 'partition-controls' | 'cancelled-groups' | 'accounts' | 'forget-after';
 
 export interface FanOut {
   /** False while a member of the cluster lacks the feature. */

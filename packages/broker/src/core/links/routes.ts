@@ -1,11 +1,11 @@
 /** Decisions that create and change reading queues and filtered groups. */
 
-import { type FilterCondition, filterLimits, filterText, type QueueOptions } from '@lanemq/protocol';
+import { type FilterCondition, filterLimits, filterText, isDefaultOption, type QueueOptions } from '@lanemq/protocol';
 import { type DecisionContext, findQueue } from '../decisions/decision.ts';
 import type { Refusal } from '../decisions/outcomes.ts';
 import { tooManyRefusal } from '../decisions/quota.ts';
 import { isKnown } from '../grants.ts';
-import { defaultOptions, type Queue, usPerSecond } from '../state/queue.ts';
+import { type Queue, usPerSecond } from '../state/queue.ts';
 import { bracketPathRefusal, writeRoute } from './bracket-routes.ts';
 import type { Conditions, RouteRecord, RouteSource } from './link-records.ts';
 
@@ -62,12 +62,13 @@ function levels(first: readonly Queue[], step: (queue: Queue) => Queue[]): (read
 
 /** The storage options of a reading queue: it keeps a link for as long as any source could keep the payload. */
 function inheritedFrom(sources: readonly Queue[]) {
-  const longest = (limit: 'ageUs' | 'completedUs'): number =>
+  const longest = (limit: 'ageUs' | 'completedUs' | 'forgetUs'): number =>
     sources.some((each) => each[limit] === 0) ? 0 : Math.max(0, ...sources.map((each) => each[limit])) / usPerSecond;
   return {
     retentionEnabled: longest('ageUs') + longest('completedUs') > 0,
     retentionSeconds: longest('ageUs'),
     completedRetentionSeconds: longest('completedUs'),
+    forgetAfterSeconds: longest('forgetUs'),
     maxWaitTimeSeconds: 0,
     dedupWindowSeconds: Math.max(0, ...sources.map(({ options }) => options.dedupWindowSeconds)),
     encryptionEnabled: sources.some(({ options }) => options.encryptionEnabled),
@@ -80,7 +81,8 @@ function passOnOptions({ journal }: DecisionContext, changed: Queue): void {
   for (const queue of levels([changed], readingQueuesOf).flat()) {
     if (queue.route === null) continue;
     const inherited = inheritedFrom(sourcesOf(queue));
-    const options = { ...queue.options, ...inherited };
+    const { forgetAfterSeconds, ...others } = { ...queue.options, ...inherited };
+    const options = forgetAfterSeconds > 0 ? { ...queue.options, ...inherited } : others;
     const setOptions = queue.setOptions.filter((name) => !(name in inherited));
     if (JSON.stringify(options) !== JSON.stringify(queue.options))
       journal.queue({ ...queue.record(), options, setOptions });
@@ -227,8 +229,8 @@ function optionsRefusal({ options }: RouteCommand, sources: readonly Queue[]): R
   const inherited = inheritedFrom(sources);
   for (const name of Object.keys(inherited) as (keyof typeof inherited)[]) {
     // Clients send defaults unasked, and forms send back what they were shown.
-    const value = options[name] ?? defaultOptions[name];
-    if (value === defaultOptions[name] || value === inherited[name]) continue;
+    const value = options[name] ?? undefined;
+    if (isDefaultOption(name, value) || value === inherited[name]) continue;
     return refusal('reading_queue', `${name} cannot be set on a reading queue: set it on the sources`);
   }
   return null;

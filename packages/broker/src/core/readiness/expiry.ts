@@ -8,7 +8,7 @@
  * are filed by a walk through the queues, in slices.
  */
 import type { BrokerState } from '../state/broker-state.ts';
-import { grownInt32, grownUint8 } from '../state/columns.ts';
+import { grownFloat64, grownInt32, grownUint8 } from '../state/columns.ts';
 import type { Queue } from '../state/queue.ts';
 import { Heap } from './heap.ts';
 
@@ -16,6 +16,8 @@ import { Heap } from './heap.ts';
 const passedMax = 5000;
 /** Doubling from here meets neither the heap's steps nor those of the partition table. */
 const slotsAtFirst = 80;
+/** The log has the start of a job's lease, but not the time of its ack. After a restart, a job is taken to have run this long. */
+const assumedRunUs = 3_600_000_000;
 
 export class Expiry {
   readonly #state: BrokerState;
@@ -23,6 +25,9 @@ export class Expiry {
   heapPlace = new Int32Array(slotsAtFirst);
   /** 1 = the slot is due again when one of its cursors moves. */
   #waits = new Uint8Array(slotsAtFirst);
+  /** When a cursor of the slot last changed, in queues with `forgetAfterSeconds`; 0 = not since the start. */
+  #changedUs = new Float64Array(0);
+  #startedUs = 0;
   readonly #deadlines: Heap;
   /** Queues whose slots are still to be filed, each with the position of the next slot. */
   readonly #walks = new Map<Queue, number>();
@@ -41,7 +46,8 @@ export class Expiry {
   }
 
   /** Starts to file all partitions anew, as after a start. */
-  rebuild(): void {
+  rebuild(nowUs: number): void {
+    this.#startedUs ||= nowUs;
     for (const queue of this.#state.queueByNumber.values()) this.#walks.set(queue, 0);
   }
 
@@ -110,6 +116,18 @@ export class Expiry {
     this.#set(slot, untilUs);
   }
 
+  /** When the groups last worked on the partition, if `forgetAfterSeconds` counts from then; otherwise 0. */
+  finishedUs(queue: Queue, slot: number): number {
+    if (queue.forgetUs === 0) return 0;
+    if (slot < this.#changedUs.length && this.#changedUs[slot] > 0) return this.#changedUs[slot];
+    const { partitions, cursors } = this.#state;
+    let leasedUs = 0;
+    for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
+      leasedUs = Math.max(leasedUs, cursors.memoStamp[row]);
+    }
+    return leasedUs === 0 ? 0 : Math.max(leasedUs, Math.min(leasedUs + assumedRunUs, this.#startedUs));
+  }
+
   #set(slot: number, untilUs: number): void {
     if (untilUs > 0) this.#deadlines.set(slot, untilUs);
     else this.#deadlines.clear(slot);
@@ -129,6 +147,13 @@ export class Expiry {
     const { partitions } = this.#state;
     if (partitions.oldestStampUs(slot) !== partitions.lastStampUs[slot]) return;
     if (queue.ageUs > 0 || queue.completedUs > 0 || this.heapPlace[slot] > 0) this.file(queue, slot);
+  }
+
+  cursorChanged(slot: number, nowUs: number): void {
+    this.cursorMoved(slot);
+    if (this.#state.queueOfSlot(slot).forgetUs === 0) return;
+    if (slot >= this.#changedUs.length) this.#changedUs = grownFloat64(this.#changedUs, 2 * slot + slotsAtFirst);
+    this.#changedUs[slot] = nowUs;
   }
 
   cursorMoved(slot: number): void {
@@ -153,6 +178,7 @@ export class Expiry {
   }
 
   slotRemoved(slot: number): void {
+    if (slot < this.#changedUs.length) this.#changedUs[slot] = 0;
     if (slot >= this.heapPlace.length) return;
     this.#waits[slot] = 0;
     this.#deadlines.clear(slot);

@@ -102,7 +102,10 @@ export class Schedule implements StateObserver {
   readonly damage = new Map<number, DamagedRecords & { readonly sinceUs: number }>();
   watcher: LaneWatcher | null = null;
   /** Told when a message of a partition may have reached a final state. */
-  statusWaiters: { slotChanged(slot: number, isRemoved: boolean): void } | null = null;
+  statusWaiters: {
+    slotChanged(slot: number, isRemoved: boolean): void;
+    appended(queue: Queue, slot: number): void;
+  } | null = null;
 
   /** @param cleanupUs microseconds that an empty partition is kept; 0 = for ever. */
   constructor(state: BrokerState, places: BlockPlaces, listener: ReadyListener, cleanupUs = 0) {
@@ -131,7 +134,7 @@ export class Schedule implements StateObserver {
     for (let row = 0; row < this.#cursors.rowLimit; row++) {
       this.evaluate(row);
     }
-    this.expiry.rebuild();
+    this.expiry.rebuild(this.nowUs);
   }
 
   lineOf({ number }: Subscription): ReadyRows {
@@ -581,6 +584,7 @@ export class Schedule implements StateObserver {
   blockAppended(queue: Queue, slot: number, bytes: Uint8Array, view: DataView, at: number, count: number): void {
     this.#places.blockAppended(queue, slot, bytes, view, at);
     this.watcher?.appended(queue, slot, count);
+    this.statusWaiters?.appended(queue, slot);
     this.expiry.appended(queue, slot);
     this.accounts.countMessages(queue, slot, count);
     const cursors = this.#cursors;
@@ -665,7 +669,7 @@ export class Schedule implements StateObserver {
 
   clockCorrected(): void {
     // The times at which records expire are worked out anew in slices; the groups that wait for a date at once.
-    this.expiry.rebuild();
+    this.expiry.rebuild(this.nowUs);
     const { due } = this.#state;
     let pid = 0;
     for (const row of due.all()) {
@@ -683,7 +687,7 @@ export class Schedule implements StateObserver {
   cursorChanged(row: number, consumed: number): void {
     this.watcher?.cursorChanged(row, consumed);
     this.statusWaiters?.slotChanged(this.#cursors.slot[row], false);
-    this.expiry.cursorMoved(this.#cursors.slot[row]);
+    this.expiry.cursorChanged(this.#cursors.slot[row], this.nowUs);
     this.evaluate(row);
   }
 

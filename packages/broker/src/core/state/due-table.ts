@@ -147,14 +147,16 @@ export class DueTable {
     return Math.max(kept, from - 1);
   }
 
-  /** Number of cancelled records of the partition from `from` to `to`, both included. */
-  cancelledIn(pid: number, from: number, to: number): number {
+  /** Number of cancelled records of the partition from `from` to `to`, both included. `visit` gets their offsets. */
+  cancelledIn(pid: number, from: number, to: number, visit?: (offset: number) => void): number {
     let count = 0;
     this.#pid[probe] = pid;
     this.#offset[probe] = from;
     this.#byPlace.forEachFrom(probe, (row) => {
       if (this.#pid[row] !== pid || this.#offset[row] > to) return false;
-      if (this.isCancelled(row)) count++;
+      if (!this.isCancelled(row)) return true;
+      count++;
+      visit?.(this.#offset[row]);
       return true;
     });
     return count;

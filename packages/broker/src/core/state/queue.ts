@@ -112,6 +112,8 @@ export class Queue {
   forcesBackoff = false;
   /** `partitionIdleSeconds`; 0 = off. */
   idleUs = 0;
+  /** `forgetAfterSeconds`; 0 = off. */
+  forgetUs = 0;
   /** Shards over which the partitions are spread; 0 = this shard has them all. */
   spread = 0;
   /** Unfinished records that the queue may hold; 0 = no bound. */
@@ -156,7 +158,7 @@ export class Queue {
    * `expiry`, for removing records.
    */
   set(record: QueueRecord): { holds: boolean; expiry: boolean } {
-    const { windowUs, delayUs, ageUs, completedUs, deliveriesMax, partitionRate } = this;
+    const { windowUs, delayUs, ageUs, completedUs, forgetUs, deliveriesMax, partitionRate } = this;
     const keptEmptyUs = this.keptEmptyUs(0);
     const { retryDelay } = this.options;
     const boundsDeliveries = this.isSet('maxDeliveries');
@@ -171,7 +173,9 @@ export class Queue {
     this.setOptions = record.setOptions;
     this.windowUs = options.windowBuffer * usPerSecond;
     this.delayUs = options.delayedProcessing * usPerSecond;
+    this.forgetUs = (options.forgetAfterSeconds ?? 0) * usPerSecond;
     this.dedupUs = options.dedupWindowSeconds * usPerSecond;
+    if (this.forgetUs > 0 && !this.isSet('dedupWindowSeconds')) this.dedupUs = Math.min(this.dedupUs, this.forgetUs);
     // The contract stores a ttl without effect unless a client set it: its default is not meant as a limit.
     const ttlUs = this.isSet('ttl') ? options.ttl * usPerSecond : 0;
     // Records of early logs lack these options.
@@ -190,7 +194,8 @@ export class Queue {
     this.holds = this.windowUs > 0 || this.delayUs > 0;
     const retentionUs = options.retentionEnabled ? options.retentionSeconds * usPerSecond : 0;
     this.ageUs = shorter(retentionUs, options.maxWaitTimeSeconds * usPerSecond);
-    this.completedUs = options.retentionEnabled ? options.completedRetentionSeconds * usPerSecond : 0;
+    this.completedUs =
+      (options.retentionEnabled ? options.completedRetentionSeconds * usPerSecond : 0) || this.forgetUs;
     this.lifetimeUs = shorter(ttlUs, this.ageUs);
     return {
       holds:
@@ -201,13 +206,18 @@ export class Queue {
         retryDelay !== options.retryDelay ||
         deliveriesMax !== this.deliveriesMax ||
         boundsDeliveries !== this.isSet('maxDeliveries'),
-      expiry: ageUs !== this.ageUs || completedUs !== this.completedUs || keptEmptyUs !== this.keptEmptyUs(0),
+      expiry:
+        ageUs !== this.ageUs ||
+        completedUs !== this.completedUs ||
+        forgetUs !== this.forgetUs ||
+        keptEmptyUs !== this.keptEmptyUs(0),
     };
   }
 
   /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */
   keptEmptyUs(cleanupUs: number): number {
-    return this.idleUs > 0 ? Math.max(this.idleUs, this.dedupUs) : cleanupUs;
+    const idleUs = this.idleUs || this.forgetUs;
+    return idleUs > 0 ? Math.max(idleUs, this.dedupUs) : cleanupUs;
   }
 
   overrideRate(record: PartitionRateRecord): void {

@@ -11,6 +11,7 @@ import {
   idIndexMax,
   idText,
   isGone,
+  leasedFrom,
   messageKeyOf,
   namesakeIn,
   parseId,
@@ -19,13 +20,7 @@ import {
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
-import {
-  accountHoldsOn,
-  type GroupStanding,
-  groupHoldsOn,
-  leasedFrom,
-  standingOf,
-} from '../../runtime/reads/group-standing.ts';
+import { accountHoldsOn, type GroupStanding, groupHoldsOn, standingOf } from '../../runtime/reads/group-standing.ts';
 import type { ReadPace } from '../../runtime/reads/read-pace.ts';
 import type { RecordView } from '../../runtime/reads/record-view.ts';
 import { viewRecord } from '../../runtime/reads/record-view.ts';

@@ -7,6 +7,7 @@ import {
   firstInLine,
   idLookup,
   isListed,
+  leasedFrom,
   type NeedsLoad,
   namesakeIn,
   needsLoad,
@@ -22,7 +23,7 @@ import { filterView } from '../../runtime/links/route-views.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { comparedPerRow, type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
-import { leasedFrom, readersOf, triedSince } from '../../runtime/reads/group-standing.ts';
+import { readersOf, triedSince } from '../../runtime/reads/group-standing.ts';
 import { type BlockFacts, byTrouble, viewStanding } from './lane-standing.ts';
 import { findHeld, isInTrouble, searchedHoldOn, unattended } from './stuck-lanes.ts';
 import type {

@@ -13,7 +13,6 @@ import { BadBody, BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
 import { ok } from '../../http/exchange/read-route.ts';
 import * as operations from './operations.ts';
-import { isFinal } from './status.ts';
 import type { MessageName, PartitionName } from './views.ts';
 
 /** An empty name is refused rather than taken for `Default`: it is usually a variable that was not set. */
@@ -75,6 +74,7 @@ export const messageStatus = endpoint({
     group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup,
     waitMs: Math.min(Math.max(query.integer('waitMs') ?? 0, 0), limits.statusWaitMsMax),
     progressAfter: query.integer('progressAfter'),
+    waitIfUnknown: query.flag('waitIfUnknown'),
   }),
   operation: operations.messageStatus,
   respond: ({ nextDeliveryUs, progress, result, ...view }, { queue, partition, group }, { times }) => {
@@ -84,7 +84,6 @@ export const messageStatus = endpoint({
       partition,
       group,
       ...view,
-      final: isFinal(view.state),
       nextDeliveryAt,
     } satisfies DeliveryStatus);
     const texts = `${progress ? `,"progress":${progress}` : ''}${result ? `,"result":${result}` : ''}`;

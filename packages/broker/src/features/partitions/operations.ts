@@ -28,8 +28,8 @@ export const cancelMessage: Operation<MessageName, MessageCancellation> = {
 
 export const messageStatus: Operation<StatusRequest, StatusView> = {
   run(session, request, reply) {
-    const read = new StatusRead(session, request, reply);
-    withMessage(session, request, reply, (message) => read.start(message));
+    const read = new StatusRead(session, request, reply, (next) => withMessage(session, request, reply, next));
+    read.search();
     return () => read.cancel();
   },
 };

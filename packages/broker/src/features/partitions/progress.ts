@@ -1,9 +1,8 @@
 /** Stores the progress that the holder of a lease reports for one of its messages. */
 import type { ProgressResult } from '@lanemq/protocol';
-import { isReachable, type Refusal } from '../../core/mod.ts';
+import { isReachable, leasedFrom, type Refusal } from '../../core/mod.ts';
 import { progressKey, resultsRefusal, writeResult } from '../../runtime/changes/result-keys.ts';
 import type { Session } from '../../runtime/loop/session.ts';
-import { leasedFrom } from '../../runtime/reads/group-standing.ts';
 import type { ProgressRequest } from './views.ts';
 
 export function decideProgress(session: Session, request: ProgressRequest): ProgressResult | Refusal {
@@ -23,7 +22,7 @@ export function decideProgress(session: Session, request: ProgressRequest): Prog
     const written = writeResult(session, subscription, key, request);
     if (typeof written !== 'number') return written;
     session.parkedStatuses.progressed(slot);
-    return { progressVersion: written };
+    return { progressVersion: written, ...(state.due.isCancelledAt(pid, offset) && { cancelled: true }) };
   }
   return { ok: false, code: 'conflict', message: 'the lease is invalid or expired, or does not hold this message' };
 }

@@ -11,6 +11,7 @@ import {
   type Refusal,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
+import { slotOfName } from '../../runtime/changes/names.ts';
 import { progressKey, readResult, resultKey } from '../../runtime/changes/result-keys.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -24,6 +25,11 @@ import type { StatusRequest, StatusView } from './views.ts';
 
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
 const backfillPollUs = 200_000;
+/** Least time between two searches for an awaited message, while other messages are pushed to its partition. */
+const searchIntervalUs = 200_000;
+
+type MessageView = Omit<StatusView, 'final'>;
+type Search = (next: (message: Found | null) => void) => void;
 
 const undecryptable: Refusal = {
   ok: false,
@@ -31,9 +37,9 @@ const undecryptable: Refusal = {
   message: 'the result is encrypted, and the broker has no key or another one: start it with LANEMQ_ENCRYPTION_KEY',
 };
 
-const unknown: StatusView = { state: 'unknown', offset: null, attempts: null, lastError: null, nextDeliveryUs: 0 };
+const unknown: MessageView = { state: 'unknown', offset: null, attempts: null, lastError: null, nextDeliveryUs: 0 };
 
-export function isFinal(state: MessageState): boolean {
+function isFinal(state: MessageState): boolean {
   return state === 'completed' || state === 'dead' || state === 'cancelled' || state === 'unknown';
 }
 
@@ -45,6 +51,11 @@ export class StatusRead implements WaitingStatus {
   readonly #request: StatusRequest;
   readonly #reply: Reply<StatusView>;
   readonly #wait: Wait<WaitingStatus>;
+  readonly #search: Search;
+  /** The end of the partition before the last search for an awaited message; '' = it did not exist. */
+  #searchedEnd = '';
+  #nextSearchUs = 0;
+  #searchesAgain = false;
   #message: Found | null = null;
   #origin: OriginPlace | undefined;
   /** The message as the group reads it: its link, for a filtered group. */
@@ -52,7 +63,8 @@ export class StatusRead implements WaitingStatus {
   /** The message was seen ahead of the cursor, so the group gets it, wherever the group began. */
   #wasAhead = false;
 
-  constructor(session: Session, request: StatusRequest, reply: Reply<StatusView>) {
+  constructor(session: Session, request: StatusRequest, reply: Reply<StatusView>, search: Search) {
+    this.#search = search;
     this.#session = session;
     this.#request = request;
     this.#reply = reply;
@@ -60,9 +72,18 @@ export class StatusRead implements WaitingStatus {
     this.#wait = new Wait(session, session.parkedStatuses, this, request.waitMs);
   }
 
-  start(message: Found | null): void {
-    this.#message = message;
-    this.#session.submit(this);
+  /** Searches for the message, and then submits this read. */
+  search(): void {
+    this.#search((message) => {
+      if (this.#searchesAgain) this.#nextSearchUs = this.#session.host.clock.nowUs() + searchIntervalUs;
+      this.#searchesAgain = false;
+      this.#message = message;
+      this.#session.submit(this);
+    });
+  }
+
+  get awaited(): StatusRequest | null {
+    return this.#message === null ? this.#request : null;
   }
 
   get followsProgress(): boolean {
@@ -75,7 +96,8 @@ export class StatusRead implements WaitingStatus {
   }
 
   release(failure: Refusal | null): void {
-    this.#reply.send(failure ?? this.facts.refusal);
+    if (failure === null && this.#searchesAgain) this.search();
+    else this.#reply.send(failure ?? this.facts.refusal);
   }
 
   decide(): 'done' | 'parked' | 'needs-load' {
@@ -88,10 +110,33 @@ export class StatusRead implements WaitingStatus {
       this.facts.refusal = view;
       return 'done';
     }
+    if (this.#request.waitIfUnknown && this.#message === null && view.state === 'unknown') return this.#awaitPush();
+    const final = isFinal(view.state);
     const hasProgressed = (view.progressVersion ?? 0) > (this.#request.progressAfter ?? Number.POSITIVE_INFINITY);
     const untilUs = this.#copy ? undefined : context.nowUs + backfillPollUs;
-    if (isFinal(view.state) || hasProgressed || !this.#wait.park(untilUs)) {
-      this.#reply.encode(view);
+    if (final || hasProgressed || !this.#wait.park(untilUs)) {
+      this.#reply.encode({ ...view, final });
+      return 'done';
+    }
+    access.end(this.facts);
+    return 'parked';
+  }
+
+  /** Searches again if the partition has grown since the last search. Otherwise waits until it does. */
+  #awaitPush(): 'done' | 'parked' {
+    const session = this.#session;
+    const { context, state, access } = session;
+    const queue = findQueue(context, this.#request.queue);
+    const slot = queue === undefined ? -1 : slotOfName(session, queue, this.#request.partition);
+    const end = slot < 0 ? '' : `${state.partitions.pid[slot]}.${state.partitions.nextOffset[slot]}`;
+    const hasGrown = end !== this.#searchedEnd;
+    if (hasGrown && context.nowUs >= this.#nextSearchUs) {
+      this.#searchedEnd = end;
+      this.#searchesAgain = true;
+      return 'done';
+    }
+    if (!this.#wait.park(hasGrown ? this.#nextSearchUs : undefined)) {
+      this.#reply.encode({ ...unknown, final: false });
       return 'done';
     }
     access.end(this.facts);
@@ -111,7 +156,7 @@ export class StatusRead implements WaitingStatus {
   }
 
   /** A result outlives its message, and then tells that the message was completed. */
-  #withResults(view: StatusView): StatusView | Refusal {
+  #withResults(view: MessageView): MessageView | Refusal {
     const session = this.#session;
     const { queue, partition, group, id } = this.#request;
     const subscription = findQueue(session.context, queue)?.forGroup(group).subscription(group);
@@ -133,7 +178,7 @@ export class StatusRead implements WaitingStatus {
   }
 
   /** Undefined = something must be loaded. */
-  #view(): StatusView | undefined {
+  #view(): MessageView | undefined {
     const { context, state } = this.#session;
     const message = this.#message;
     const queue = findQueue(context, this.#request.queue)?.forGroup(this.#request.group);
@@ -165,7 +210,7 @@ export class StatusRead implements WaitingStatus {
     return view === unknown ? view : { ...view, offset };
   }
 
-  #viewOf(message: Located, origin: OriginPlace): StatusView {
+  #viewOf(message: Located, origin: OriginPlace): MessageView {
     const { pid, offset, stampUs } = message;
     const { state, schedule, context } = this.#session;
     const { cursors, partitions, due } = state;
@@ -202,7 +247,7 @@ export class StatusRead implements WaitingStatus {
   }
 }
 
-function deadView({ offset, error, retryCount }: DeadLetterRecord): StatusView {
+function deadView({ offset, error, retryCount }: DeadLetterRecord): MessageView {
   // The broker's text for lost leases has the number of deliveries, which the dead letter does not.
   const attempts = error.startsWith('delivered ') ? null : retryCount + 1;
   return { state: 'dead', offset, attempts, lastError: error, nextDeliveryUs: 0 };

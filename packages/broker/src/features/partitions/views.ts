@@ -25,6 +25,8 @@ export interface StatusRequest extends MessageName {
   readonly waitMs: number;
   /** A wait also ends at a progress report with a higher version; null = it does not. */
   readonly progressAfter: number | null;
+  /** A missing message is awaited. */
+  readonly waitIfUnknown: boolean;
 }
 
 export interface ProgressRequest {
@@ -37,7 +39,10 @@ export interface ProgressRequest {
 }
 
 /** `nextDeliveryUs`: a stamp; 0 = not known. `progress` and `result` are JSON texts. */
-export type StatusView = Pick<DeliveryStatus, 'state' | 'offset' | 'attempts' | 'lastError' | 'progressVersion'> & {
+export type StatusView = Pick<
+  DeliveryStatus,
+  'state' | 'final' | 'offset' | 'attempts' | 'lastError' | 'progressVersion'
+> & {
   readonly progress?: string;
   readonly result?: string;
   readonly nextDeliveryUs: number;

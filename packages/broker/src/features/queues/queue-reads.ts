@@ -4,6 +4,7 @@ import {
   type BrokerState,
   defaultGroup,
   isListed,
+  leasedFrom,
   namesakeIn,
   type Queue,
   type Schedule,
@@ -14,7 +15,7 @@ import type { PartitionPage } from '../../engine/mod.ts';
 import { filterView } from '../../runtime/links/route-views.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
 import { walkStepRows } from '../../runtime/loop/walk.ts';
-import { boundsOf, groupHoldsOn, leasedFrom, readersOf, standingOf } from '../../runtime/reads/group-standing.ts';
+import { boundsOf, groupHoldsOn, readersOf, standingOf } from '../../runtime/reads/group-standing.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { partitionId, queueId, walkSlots } from '../../runtime/reads/sight.ts';
 import { countMessages, countsOf } from './message-counts.ts';

@@ -129,6 +129,7 @@ const expiringOptions = [
   'retentionEnabled',
   'retentionSeconds',
   'completedRetentionSeconds',
+  'forgetAfterSeconds',
 ] as const;
 
 /** Throws for a body that names a partition, and would expire the messages of all. */

@@ -79,7 +79,8 @@ export function writeResult(
   }
   const planned = new PlannedKeys();
   const place = kvPlace(context.tenant, key.namespace, key.key);
-  const version = planned.write(context, key, place, `[${pid},${offset},${stored}]`, context.nowUs + ttlSeconds * 1e6);
+  const ttlUs = Math.min(ttlSeconds * 1e6, queue.forgetUs || Number.POSITIVE_INFINITY);
+  const version = planned.write(context, key, place, `[${pid},${offset},${stored}]`, context.nowUs + ttlUs);
   const overQuota = keysQuotaRefusal(context, planned);
   if (overQuota !== null) return overQuota;
   emitKv(context, planned);

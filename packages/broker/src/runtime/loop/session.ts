@@ -103,7 +103,7 @@ export class Session {
   readonly parkedFetches: FetchWaiters;
   readonly parkedPolls = new PollWaiters();
   readonly parkedWatches = new KeyWatchers();
-  readonly parkedStatuses = new StatusWaiters();
+  readonly parkedStatuses = new StatusWaiters((slot) => this.state.partitions.nameText(slot));
   readonly parkedLocks = new LockLines(this);
   readonly keyWrites: KeyWrites;
 

@@ -12,6 +12,7 @@ import {
   groupHolds,
   Head,
   kindsIn,
+  leasedFrom,
   partitionHolds,
   popHolds,
   rateAllowance,
@@ -113,15 +114,6 @@ export function holdsOn({ schedule, state }: Session, head: Head): HoldKind[] {
     ...kindsIn(partitionHolds, (hold) => hold.untilUs(head) > nowUs),
     ...kindsIn(popHolds, ({ condition }) => row >= 0 && state.cursors.readiness[row] === condition),
   ];
-}
-
-/** Offset of the first kept record under the lease of a cursor. */
-export function leasedFrom({ cursors, partitions, revisits }: BrokerState, row: number): number {
-  const slot = cursors.slot[row];
-  if ((cursors.claimFlags[cursors.claim[row]] & claimBit.revisits) !== 0) {
-    return revisits.fromOf(revisits.next(cursors.subscription[row], partitions.pid[slot]));
-  }
-  return Math.max(cursors.committed[row] + 1, partitions.logStart[slot]);
 }
 
 /**

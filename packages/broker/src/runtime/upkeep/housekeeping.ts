@@ -225,7 +225,7 @@ export class Housekeeping {
       else {
         const records = partitions.nextOffset[slot] - partitions.logStart[slot];
         if (decideTrimWhole(context, queue, slot)) this.counts.expiredRecords += records;
-        else if (mayTrim(expiryRule(this.#state, queue, slot, context.nowUs), this.#state, slot)) {
+        else if (mayTrim(expiryRule(context, queue, slot), this.#state, slot)) {
           partly.push({ queue, slot, pid: partitions.pid[slot] });
         } else this.#putAside(queue, slot);
       }
@@ -259,8 +259,13 @@ export class Housekeeping {
     const { expiry } = this.#host.schedule;
     const oldestUs = this.#state.partitions.oldestStampUs(slot);
     const { nowUs } = this.#host.context;
-    const overdueUs = this.#state.timeline.expiredBefore(queue.completedUs, nowUs) - oldestUs;
+    const { timeline } = this.#state;
+    const expiredUs = timeline.expiredBefore(queue.completedUs, nowUs);
+    const overdueUs = expiredUs - oldestUs;
+    const finishedUs = expiry.finishedUs(queue, slot);
     if (overdueUs <= 0) expiry.file(queue, slot);
+    else if (finishedUs > expiredUs)
+      expiry.waitForGroups(queue, slot, timeline.expiresAt(finishedUs, queue.completedUs));
     else if (queue.linkHolds.length + queue.readers.length === 0) expiry.waitForGroups(queue, slot);
     // Acks in other queues do not wake the partition, so it is polled, less often the longer it is held.
     else expiry.waitForGroups(queue, slot, nowUs + Math.min(Math.ceil(overdueUs / 4), troubleUs));
@@ -310,7 +315,7 @@ export class Housekeeping {
       const place = index.find(slot, pid, to) ?? (await this.#load(slot, pid, to));
       if (place === undefined) return 'trouble';
       const { stampUs, count, length } = place;
-      const by = expiryRule(this.#state, queue, slot, this.#host.context.nowUs);
+      const by = expiryRule(this.#host.context, queue, slot);
       if (!isExpired(by, stampUs, to + count - 1)) {
         return to === from ? 'none' : { slot, pid, from, to, lastStampUs, bytes, keptSinceUs: stampUs, isCut: false };
       }
