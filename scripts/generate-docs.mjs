@@ -11,6 +11,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { withApiReference } from '../dist/scripts/openapi/mod.js';
+import { declaredParametersSource, declaredRoutes, narrowingNames } from '../dist/scripts/openapi/scopes.js';
 import { signaturesSource } from '../dist/scripts/signatures/mod.js';
 import { routes } from '../packages/broker/dist/src/app/routes.js';
 import { flagText, meaningText, operandsText } from '../packages/broker/dist/src/cli/arguments.js';
@@ -342,9 +343,12 @@ for (const path of ['README.md', 'packages/client/README.md', ...manual.filter((
     .replace(/(?<=\.\/lanemq-(?:client-)?|newTag: )\d+\.\d+\.\d+/g, version);
 }
 
+const reference = withApiReference(pages, routes, version);
+const declared = declaredRoutes(JSON.parse(reference['packages/broker/openapi.json']));
 const files = {
-  ...withApiReference(pages, routes, version),
-  'packages/client/src/arguments/signatures.ts': signaturesSource(),
+  ...reference,
+  'packages/broker/src/http/declared-parameters.ts': declaredParametersSource(declared),
+  'packages/client/src/arguments/signatures.ts': signaturesSource(narrowingNames(declared)),
 };
 const stale = Object.entries(files).filter(([path, text]) => current(path) !== text);
 for (const [path, text] of stale) {

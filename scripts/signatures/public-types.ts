@@ -72,7 +72,7 @@ class Reader {
       .getPropertiesOfType(checker.getDeclaredTypeOfSymbol(owner))
       .filter((method) => isPublic(method) && isOwn(method))
       .map((method) => this.#method(method.name, this.#signatures(this.#typeOf(method), SignatureKind.Call)))
-      .filter(({ overloads }) => overloads.flat().length > 0);
+      .filter(({ name, overloads }) => overloads.flat().length > 0 || destructiveMethod.test(name));
   }
 
   constructorOf(owner: TypeSymbol): Method {
@@ -158,6 +158,10 @@ class Reader {
     return this.#checker.getTypeOfSymbol(symbol) as Type;
   }
 }
+
+/** Methods that destroy, skip or release something. tests/client/narrowing.test.ts finds those that are missing. */
+export const destructiveMethod =
+  /^(delete|remove|purge|reset|cancel|redrive|resume|try|handOver|rateLimit|updateConsumerGroup)|^(enable|disable|batch)$/;
 
 /** By the name of the class. Of constructors, only that of `LaneClient`: the other clients take its first parameter. */
 export function readPublicMethods(): Record<string, Method[]> {

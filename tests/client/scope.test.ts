@@ -168,6 +168,11 @@ test('options and missing values that would widen a call are refused', async () 
     () => queue.dlq().redrive({ dryRun: true }),
     () => queue.limit(1).commitOnDelivery().pop(),
     () => queue.partition('alice').group('g').where('data.n', '=', 1).replaceFilter(),
+    ...['g', 'new'].map((group) => () => {
+      const place = queue.partition('alice').group(group).where('data.n', '=', 1);
+      return client.transaction().seek(place, 3).commit();
+    }),
+    () => client.transaction().commit({ dryRun: true }),
     () => client.admin.deleteConsumerGroupForQueue('g', null),
     () => queue.group('').dlq().purge(),
     () => queue.group('g').dlq('').redrive(),
@@ -236,18 +241,17 @@ test("a timer call on a partition does not reach another partition's timer", asy
   assert.equal((await client.timers.cancel(queue, 'of-bob')).cancelled, true);
 });
 
-test('Queen acts on the whole queue, and warns even without a logger', async (t) => {
+test('Queen configures the whole queue with a warning, and deletes no more than it names', async (t) => {
   const warn = mock.method(console, 'warn', () => {});
   t.after(() => warn.mock.restore());
   await using queen = new Queen({ url: broker.url });
   const queue = queen.queue(freshName('scope'));
   assert.equal((await queue.partition('alice').configure({ maxWaitTimeSeconds: 1 })).options.maxWaitTimeSeconds, 1);
-  assert.equal((await queue.group('g').delete()).deleted, true);
-  await assert.rejects(queen.admin.getQueue(queue.name), { code: 'not_found' });
+  await assert.rejects(queue.group('g').delete(), /delete\(\) cannot honour group\(\): it deletes the whole queue/);
+  assert.equal((await queue.delete()).deleted, true);
   const lines = warn.mock.calls.map((call) => call.arguments[0]);
-  assert.equal(lines.length, 2);
+  assert.equal(lines.length, 1);
   assert.match(lines[0], /cannot honour partition\(\): maxWaitTimeSeconds can delete messages/);
-  assert.match(lines[1], /delete\(\) cannot honour group\(\): it deletes the whole queue/);
 });
 
 test('a replay by ID leaves a dead letter of another partition, group or queue', async () => {

@@ -244,7 +244,7 @@ describe('queue/v1', () => {
       ['GET', `${poll}?waitMs=-1`, undefined, 400, 'waitMs must be in 0..30000'],
       ['GET', `${poll}?longs=number`, undefined, 400, 'longs must be'],
       ['DELETE', commit, undefined, 400, 'offset is required'],
-      ['DELETE', `${commit}?offset=`, undefined, 400, 'offset is required'],
+      ['DELETE', `${commit}?offset=`, undefined, 400, 'offset is empty'],
       ['DELETE', `${commit}?offset=1&offset=2`, undefined, 400, 'given twice'],
       ['DELETE', `${commit}?offset=1&watermark=x`, undefined, 400, 'watermark'],
       ['DELETE', `${commit}?offset=1&id=x`, undefined, 400, 'id must be the id of a message'],

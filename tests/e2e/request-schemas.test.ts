@@ -31,7 +31,7 @@ const cases: readonly (readonly [string, unknown, string])[] = [
   ['fetch/offsets', { entries: [{ queue }] }, '400 bad_request timestamp must be'],
   ['partitions/changed', { entries: [[]] }, '400 bad_request an entry must be an object'],
   ['dlq/x/replay', { queue: ' ' }, '400 bad_request queue must not be empty'],
-  ['dlq/redrive', { queue, dryRun: true, from: '', destination: { other: 1 } }, '200'],
+  ['dlq/redrive', { queue, dryRun: true, from: null, destination: { other: 1 } }, '200'],
   ['due/1/x', { dueAt: null }, '400 bad_request dueAt must be'],
   ['traces', { ...trace, eventType: 'e', type: 1, names: queue }, '201'],
   ['traces', { ...trace, worker: 'é'.repeat(5000) }, '400 name_too_long worker has 10000 bytes'],

@@ -116,11 +116,11 @@ describe('warnings', () => {
     assert.equal(await push({ payload: { partiton: 1 }, headers: { partiton: '1' } }), undefined);
   });
 
-  it('name what an ack says and nobody understands, in the log too when a message counts as completed', async () => {
+  it('name what an ack says and nobody understands, an unknown status in the log too', async () => {
     const ack = { transactionId: 't', partitionId: '1', leaseId: null, error: null };
     const acks = (...acknowledgments: object[]) =>
       warningOf('/api/v1/ack/batch', { consumerGroup: null, acknowledgments });
-    assert.match((await acks({ ...ack, status: 'fail' }, ack)) ?? '', /^the status "fail" is none of .* completed/);
+    assert.match((await acks({ ...ack, status: 'fail' }, ack)) ?? '', /^the status "fail" is none of .* as failed$/);
     assert.match((await warningOf('/api/v1/ack', { ...ack, status: false })) ?? '', /^the status false is none of/);
     assert.match(
       (await acks({ ...ack, state: 'failed' })) ?? '',

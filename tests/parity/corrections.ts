@@ -26,6 +26,11 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'A field beside the operations of a lock call gets a warning',
+    request: /^POST \S+\/locks \[unknown member\]/,
+    accepts: /^\/headers\/lanemq-warning: was absent/,
+  },
+  {
     reason: 'A group without members says when a worker would get none of its lag',
     request: /^GET \S+\/consumer-groups(\?| |$)/,
     accepts: /^\/body\/\d+\/lagIsHeld: was absent/,

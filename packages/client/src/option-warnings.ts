@@ -101,8 +101,6 @@ export function warnOfUnknownOptions(log: Log, owner: OptionsOwner, options: obj
   const known = optionNames[owner];
   for (const name in options) {
     if (known.includes(name) || Reflect.get(options, name) === undefined) continue;
-    if (owner === 'kv.delete' && (name === 'dryRun' || name === 'partition'))
-      throw badArgument(`kv.delete() has no option ${name}. Nothing was changed`);
     const closest = closestName(name, known);
     const hint = closest === undefined ? `its options are ${known.join(', ')}` : `did you mean ${closest}?`;
     log.warnOnce('option.unknown', `${owner} ignores the option ${name}: ${hint}`, { option: name });

@@ -32,7 +32,11 @@ export interface Tenants {
   /** Deletes a tenant with all its data. */
   deleteTenant: {
     route: 'DELETE resources/tenant';
-    query: { tenant?: string };
+    query: {
+      tenant?: string;
+      /** An alias of `tenant`. */
+      tenantId?: string;
+    };
     body?: { tenant?: string };
     200: P.TenantDeletion;
   };

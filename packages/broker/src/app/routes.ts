@@ -155,7 +155,7 @@ import { setMaintenance, showMaintenance } from '../http/operators/maintenance-r
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
-import { bodyRoute, endless, hashed, narrowedBy, noted, reading, route, traffic } from '../http/route-row.ts';
+import { additive, bodyRoute, endless, hashed, noted, reading, route, traffic } from '../http/route-row.ts';
 import * as rules from './grant-rules.ts';
 
 const databases = '/graph/v3/databases';
@@ -173,14 +173,14 @@ const delayedTargets = {
 } as const;
 
 export const routes: readonly Route[] = [
-  inBody(rules.pushed, traffic(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push))),
+  inBody(rules.pushed, traffic(additive(bodyRoute('POST', '/api/v1/push', 'write-only', 'body', push)))),
   guarded(rules.namespacePop, traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
   byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
-  byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease))),
-  byId('consume', traffic(bodyRoute('POST', '/api/v1/lease/*/progress', 'read-write', 'id', reportProgress))),
+  byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease)))),
+  byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/progress', 'read-write', 'id', reportProgress)))),
   inBody(
     rules.transaction,
     traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),
@@ -196,20 +196,14 @@ export const routes: readonly Route[] = [
   ),
   filtered('read', route('GET', queues, 'read-only', 'all', listQueues)),
   inPath('read', route('GET', `${queues}/*`, 'read-only', 'all', queueDetail)),
-  inPath(
-    'manage',
-    narrowedBy(['dryRun'], noted('queue.delete', route('DELETE', `${queues}/*`, 'admin', deletedQueue, deleteQueue))),
-  ),
+  inPath('manage', noted('queue.delete', route('DELETE', `${queues}/*`, 'admin', deletedQueue, deleteQueue))),
   inPath('read', route('GET', `${queues}/*/depth`, 'read-only', 'all', queueDepth)),
   inPath('read', route('GET', `${queues}/*/sizes`, 'read-only', 'all', queueSizes)),
   inPath('manage', noted('queue.pause', bodyRoute('POST', `${queues}/*/pause`, 'read-write', 'all', pause('queue')))),
   inPath('manage', noted('queue.resume', route('POST', `${queues}/*/resume`, 'read-write', 'all', resume('queue')))),
   inPath(
     'manage',
-    narrowedBy(
-      ['dryRun'],
-      noted('partition.delete', route('DELETE', `${queues}/*/partitions/*`, 'admin', 'partition', deletePartition)),
-    ),
+    noted('partition.delete', route('DELETE', `${queues}/*/partitions/*`, 'admin', 'partition', deletePartition)),
   ),
   inPath(
     'manage',
@@ -254,27 +248,18 @@ export const routes: readonly Route[] = [
     'manage',
     noted('account.resume', route('POST', `${account}/resume`, 'read-write', accountShard, resumeAccount)),
   ),
-  inPath(
-    'manage',
-    narrowedBy(['dryRun'], noted('account.delete', route('DELETE', account, 'admin', accountShard, deleteAccount))),
-  ),
+  inPath('manage', noted('account.delete', route('DELETE', account, 'admin', accountShard, deleteAccount))),
 
   filtered('read', route('GET', groups, 'read-only', 'all', listGroups)),
   filtered('read', route('GET', `${groups}/lagging`, 'read-only', 'all', listLagging)),
   inBody(rules.entries, bodyRoute('POST', `${groups}/positions`, 'read-only', 'all', readPositions)),
   filtered('read', route('GET', `${groups}/*`, 'read-only', 'all', describeGroup)),
-  filtered(
-    'manage',
-    narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*`, 'admin', 'all', deleteGroup))),
-  ),
+  filtered('manage', noted('group.delete', route('DELETE', `${groups}/*`, 'admin', 'all', deleteGroup))),
   inBody(
     rules.subscription,
     noted('group.seek', bodyRoute('POST', `${groups}/*/subscription`, 'read-write', 'all', startGroupFrom)),
   ),
-  inPath(
-    'manage',
-    narrowedBy(['dryRun'], noted('group.delete', route('DELETE', `${groups}/*/queues/*`, 'admin', 'all', deleteGroup))),
-  ),
+  inPath('manage', noted('group.delete', route('DELETE', `${groups}/*/queues/*`, 'admin', 'all', deleteGroup))),
   inPath('manage', noted('group.seek', bodyRoute('POST', `${groups}/*/queues/*/seek`, 'read-write', 'all', seekGroup))),
   inPath(
     'manage',
@@ -334,19 +319,10 @@ export const routes: readonly Route[] = [
     noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
   ),
   filtered('read', route('GET', '/api/v1/dlq', 'read-only', 'all', listDeadLetters)),
-  inQuery(
-    'manage',
-    narrowedBy(
-      ['queue', 'consumerGroup', 'partition', 'dryRun'],
-      noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters)),
-    ),
-  ),
+  inQuery('manage', noted('deadLetter.purge', route('DELETE', '/api/v1/dlq', 'admin', 'all', purgeDeadLetters))),
   inBody(
     rules.replayed,
-    narrowedBy(
-      ['queue', 'consumerGroup', 'partition'],
-      noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
-    ),
+    noted('deadLetter.replay', bodyRoute('POST', '/api/v1/dlq/*/replay', 'read-write', 'id', replay)),
   ),
   inBody(
     rules.redriven,
@@ -369,7 +345,7 @@ export const routes: readonly Route[] = [
 
   inBody(
     rules.queueField('push'),
-    hashed('push', traffic(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral))),
+    hashed('push', traffic(additive(bodyRoute('POST', `${ephemeral}/push`, 'write-only', 'tenant', pushEphemeral)))),
   ),
   inQuery('consume', hashed('query', traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral)))),
   inBody(
@@ -427,10 +403,7 @@ export const routes: readonly Route[] = [
   filtered('read', route('GET', '/api/v1/timers', 'read-only', 'all', listAllTimers)),
   inPath('read', route('GET', '/api/v1/timers/*', 'read-only', 'all', listTimers)),
   inPath('read', route('GET', '/api/v1/timers/*/**', 'read-only', timerShard, peekTimer)),
-  guarded(
-    rules.cancelledTimer,
-    narrowedBy(['partition'], traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
-  ),
+  guarded(rules.cancelledTimer, traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
 
   inBody(
     rules.streamQuery,
@@ -443,10 +416,13 @@ export const routes: readonly Route[] = [
   ),
   byId('consume', bodyRoute('POST', '/streams/v1/state/get', 'read-only', streamShard, readStreamState)),
   byId('consume', bodyRoute('POST', '/streams/v1/state/partitions', 'read-only', stateShards, listStatePartitions)),
-  byId('consume', traffic(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions))),
+  byId(
+    'consume',
+    traffic(additive(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions))),
+  ),
   inBody(rules.streamCycle, traffic(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle))),
 
-  inBody(rules.traced, traffic(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace))),
+  inBody(rules.traced, traffic(additive(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace)))),
   filtered('read', route('GET', '/api/v1/traces/names', 'read-only', 'all', traceNames)),
   // Must precede the traces of a message, whose path matches too.
   filtered('read', route('GET', '/api/v1/traces/by-name/*', 'read-only', 'all', tracesByName)),
@@ -498,7 +474,7 @@ export const routes: readonly Route[] = [
 
   inBody(
     rules.queueField('manage'),
-    noted('queue.create', bodyRoute('POST', edgeQueues, 'read-write', 'tenant', createQueue)),
+    noted('queue.create', additive(bodyRoute('POST', edgeQueues, 'read-write', 'tenant', createQueue))),
   ),
   filtered('read', route('GET', edgeQueues, 'read-only', 'tenant', listEdgeQueues)),
   inPath('read', route('GET', `${edgeQueues}/*`, 'read-only', 'tenant', getQueue)),
@@ -513,7 +489,7 @@ export const routes: readonly Route[] = [
   ),
   inPath('read', route('GET', `${edgeQueues}/*/partitions`, 'read-only', 'tenant', getPartitions)),
   inPath('read', route('GET', `${edgeQueues}/*/depth`, 'read-only', 'tenant', getDepth)),
-  inPath('push', traffic(bodyRoute('POST', `${edgeQueues}/*/messages`, 'write-only', 'tenant', enqueue))),
+  inPath('push', traffic(additive(bodyRoute('POST', `${edgeQueues}/*/messages`, 'write-only', 'tenant', enqueue)))),
   inPath('manage', noted('queue.purge', route('DELETE', `${edgeQueues}/*/messages`, 'admin', 'tenant', purgeQueue))),
   inPath('read', route('GET', `${edgeQueues}/*/partitions/*/poll`, 'read-only', 'tenant', pollQueue)),
   inPath(
@@ -521,18 +497,18 @@ export const routes: readonly Route[] = [
     traffic(route('DELETE', `${edgeQueues}/*/partitions/*/messages`, 'read-write', 'tenant', commitQueue)),
   ),
 
-  noted('database.create', bodyRoute('POST', databases, 'read-write', 'tenant', createDatabase)),
+  noted('database.create', additive(bodyRoute('POST', databases, 'read-write', 'tenant', createDatabase))),
   route('GET', databases, 'read-only', 'tenant', listDatabases),
   route('GET', `${databases}/*`, 'read-only', 'tenant', getDatabase),
   noted('database.change', bodyRoute('PUT', `${databases}/*`, 'read-write', 'tenant', changeDatabase)),
   noted('database.delete', route('DELETE', `${databases}/*`, 'admin', 'tenant', deleteDatabase)),
-  noted('table.create', bodyRoute('POST', tables, 'read-write', 'tenant', createTable)),
+  noted('table.create', additive(bodyRoute('POST', tables, 'read-write', 'tenant', createTable))),
   route('GET', tables, 'read-only', 'tenant', listTables),
   route('GET', `${tables}/*`, 'read-only', 'tenant', getTable),
   noted('table.change', bodyRoute('PUT', `${tables}/*`, 'read-write', 'tenant', changeTable)),
   noted('table.delete', route('DELETE', `${tables}/*`, 'admin', 'tenant', deleteTable)),
-  traffic(bodyRoute('POST', edges, 'write-only', 'tenant', insertEdges)),
-  traffic(bodyRoute('POST', `${edges}/sync`, 'write-only', 'tenant', insertEdges)),
+  traffic(additive(bodyRoute('POST', edges, 'write-only', 'tenant', insertEdges))),
+  traffic(additive(bodyRoute('POST', `${edges}/sync`, 'write-only', 'tenant', insertEdges))),
   route('GET', `${edges}/scan/*`, 'read-only', 'tenant', scanEdges),
   traffic(route('DELETE', `${edges}/scan/*`, 'read-write', 'tenant', scanDelete)),
   route('POST', `${edges}/get`, 'read-only', 'tenant', refuseLookUp),

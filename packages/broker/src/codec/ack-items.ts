@@ -38,7 +38,7 @@ export type ScannedAck =
       readonly items: AckItems;
       /** Names of ignored fields, as JSON texts without their quotes; the first few. */
       readonly unread: readonly string[];
-      /** Unknown values of `status`, as JSON texts; the first few. Such a status counts as completed. */
+      /** Unknown values of `status`, as JSON texts; the first few. See `meansFailure`. */
       readonly unknownStatuses: readonly string[];
     }
   /** `message` is for people and begins with `bad ack body:`. */
@@ -89,6 +89,15 @@ const statusWords = [
   { word: asciiBytes('retry'), status: ackStatus.retry },
   { word: asciiBytes('dlq'), status: ackStatus.dlq },
 ] as const;
+
+/** By the Queen MQ API an unknown status completes its message. These words fail it instead, because it would be lost. */
+const failureWords =
+  /fail|err|nack|reject|dead|dlq|retr(y|ie)|requeue|exception|time.?out|abort|invalid|fatal|crash|unsucc|unhandled|^"?(false|ko|not?)\b/i;
+
+/** @param status a word, with or without quotes */
+export function meansFailure(status: string): boolean {
+  return !/^[[{]/.test(status) && failureWords.test(status);
+}
 
 /** An item while it is read. Texts are positions in the body, or behind its end in the appended bytes. */
 interface OpenItem {
@@ -355,7 +364,8 @@ export class AckScan {
         item.status = status;
         return;
       }
-    }
+      if (meansFailure(textOf(bytes, at, at + end - start))) item.status = ackStatus.failed;
+    } else if (meansFailure(textOf(this.scanner.bytes, from, to))) item.status = ackStatus.failed;
     this.unknownStatuses.note(this.scanner.bytes, from, to);
   }
 

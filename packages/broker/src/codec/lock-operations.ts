@@ -48,19 +48,19 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Reads the body of `POST /api/v1/locks`, which must be valid UTF-8. */
 export function scanLocksBody(body: Uint8Array): ScannedLocks {
   try {
-    const list = listOf(body);
+    const { list, beside } = listOf(body);
     const operations = list.map(operationOf);
     checkCall(operations);
     const unread = new Set(list.flatMap((fields) => Object.keys(fields).filter((name) => !knownFields.has(name))));
-    return { ok: true, operations, waitMs: waitOf(list), unread: [...unread] };
+    return { ok: true, operations, waitMs: waitOf(list), unread: [...beside, ...unread] };
   } catch (error) {
     if (error instanceof Fault) return { ok: false, reason: error.reason, message: error.message };
     throw error;
   }
 }
 
-/** An array of operations, or an object that has it as `operations`. */
-function listOf(body: Uint8Array): readonly Fields[] {
+/** An array of operations, or an object that has it as `operations`, with the names of its other fields. */
+function listOf(body: Uint8Array): { list: readonly Fields[]; beside: readonly string[] } {
   const fault = checkJson(body, limits.jsonDepthMax) ?? findDoubledKey(body, limits.jsonDepthMax);
   if (fault !== undefined) throw new Fault('locks_bad_body', fault.message);
   const value: unknown = JSON.parse(textOf(body, 0, body.length));
@@ -73,7 +73,7 @@ function listOf(body: Uint8Array): readonly Fields[] {
     const text = `the call has ${list.length} operations, at most ${limits.lockOperationsMax} are allowed`;
     throw new Fault('locks_too_many_ops', text);
   }
-  return list;
+  return { list, beside: isObject(value) ? Object.keys(value).filter((name) => name !== 'operations') : [] };
 }
 
 function isObject(value: unknown): value is Fields {

@@ -1,5 +1,5 @@
 export { isBinaryAck, scanBinaryAck } from './ack-binary.ts';
-export { ackFields, hashAckItems, type ScannedAck, scanAckBody } from './ack-items.ts';
+export { ackFields, hashAckItems, meansFailure, type ScannedAck, scanAckBody } from './ack-items.ts';
 export { scanKvScope, scanStreamAddress, scanTimerPartitions } from './address-scan.ts';
 export { decodeBase64, encodeBase64 } from './base64.ts';
 export type { BinaryTools } from './binary-reader.ts';

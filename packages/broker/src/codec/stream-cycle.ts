@@ -236,6 +236,7 @@ function ackCallOf(acknowledgments: string, group: string, identity: BrokerIdent
 
 function cycleOf(body: Uint8Array, identity: BrokerIdentity): StreamCycle {
   const fields = new CycleFields(body);
+  if (fields.flag('dryRun', false)) throw fault('nothing was changed: a cycle has no dryRun');
   const queryId = fields.text('query_id');
   if (queryId === null) throw fault('query_id is missing: registering the query gives it');
   const partitionId = fields.text('partition_id');

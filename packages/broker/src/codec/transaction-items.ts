@@ -47,7 +47,9 @@ export type ScannedTransaction =
       readonly items: TransactionItems;
       /** Names of ignored fields, as JSON texts without their quotes; the first few. */
       readonly unread: readonly string[];
-      /** Unknown values of `status`, as JSON texts; the first few. Such a status counts as completed. */
+      /** Those of operations on keys, timers and positions. */
+      readonly unreadOfOthers: readonly string[];
+      /** Unknown values of `status`, as JSON texts; the first few. */
       readonly unknownStatuses: readonly string[];
     }
   /** `isShape`: the body is none of a transaction; false: it is, and something in it is not accepted. */
@@ -175,7 +177,8 @@ class TransactionScan {
     const pushes = this.#pushes.end();
     const acks = this.#groups.map((_, call) => this.#acks[call].take());
     for (const scan of this.#acks) scan.end();
-    const unread = distinct(this.#unread.take(), this.#unreadOfOthers);
+    const unreadOfOthers = this.#unreadOfOthers;
+    const unread = distinct(this.#unread.take(), unreadOfOthers);
     this.#unreadOfOthers = noTexts;
     this.#scanner.close();
     const order = this.#order.slice(0, this.#count);
@@ -210,6 +213,7 @@ class TransactionScan {
         order,
       },
       unread: acks.reduce((all, ack) => distinct(all, ack.unread), distinct(unread, pushes.unread)),
+      unreadOfOthers,
       unknownStatuses: acks.reduce((all, ack) => distinct(all, ack.unknownStatuses), noTexts),
     };
   }

@@ -29,8 +29,8 @@ export interface Call extends Visit {
   readonly caller: Caller;
   /** Set when this thread routes the request by its shard map. */
   routed?: Routed;
-  /** The rule of the route. Set only for a scoped token. */
-  grant?: GrantRule | undefined;
+  /** Set once the caller is admitted to it. */
+  route?: Route | undefined;
 }
 
 /** Answers the call, at once or later. `body` is the schema with which it validates the request. */
@@ -78,8 +78,8 @@ export interface Route {
   readonly ephemeral?: 'query' | 'path' | 'push' | 'ack' | 'configure' | 'reset' | 'delete' | 'list';
   /** True: the answer is a stream of events. */
   readonly isEndless?: boolean;
-  /** The query parameters that narrow the change. Others of that kind are refused: see ignored-scope.ts. */
-  readonly scopes?: readonly string[];
+  /** Other changes refuse a narrowing parameter that they would ignore: see ignored-scope.ts. */
+  readonly isAdditive?: boolean;
   readonly handler: Handler;
 }
 

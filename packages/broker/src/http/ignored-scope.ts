@@ -1,40 +1,89 @@
-/** Finds a parameter or field that was meant to narrow a change, on a route that would ignore it and change everything. */
+/** Finds a parameter or field that was meant to narrow a change, on a route that would ignore it and change more. */
 import type { Route } from './call.ts';
+import { narrowingNames, queryParameters } from './declared-parameters.ts';
+import { BadBody } from './exchange/bad-input.ts';
 import { announcedBytes, unwantedBytesMax } from './exchange/broker-request.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
 
-const scopeName = /^(partition|lane|queue|(consumer)?group|dryrun)(name|id)?s?$/;
-/** A deletion waits no longer than this for its body. */
+/** A route that reads no body waits no longer than this for one. */
 const bodyWaitMs = 1000;
 const uncheckedBody =
   'nothing was changed: this route reads no body, and the one sent was too late or too long to check';
+const committingPop = /(?:^|&)(?:autoAck|commitOnDelivery)=true/;
+/** On a pop, an empty group is the default group. Queen MQ's clients send the labels of a queue with every pop. */
+const harmlessInPop = (name: string, isRead: boolean): boolean =>
+  name === 'namespace' || name === 'task' || (isRead && /group$/i.test(name));
 
-function isScope(name: string): boolean {
-  return scopeName.test(name.toLowerCase().replace(/[-_]/g, ''));
+/** The same for `account`, `Accounts[]` and `account_id`. */
+function stemOf(name: string): string {
+  return name
+    .toLowerCase()
+    .replace(/[^a-z]/g, '')
+    .replace(/(?<=.)(name|id)?s?$/, '');
+}
+
+const narrowingStems = new Set(narrowingNames.map(stemOf));
+
+export function isNarrowing(name: string): boolean {
+  return narrowingStems.has(stemOf(name));
+}
+
+export function isDryRun(name: string): boolean {
+  return stemOf(name) === 'dryrun';
+}
+
+/** True if the route can destroy, skip or release something. */
+export function isDestructive({ audit, isAdditive }: Route): boolean {
+  return audit !== 'reading' && isAdditive !== true;
 }
 
 /** The reason to refuse the request; null if there is none. */
-export function ignoredScope({ audit, method, scopes = [] }: Route, query: string): string | null {
-  if (query === '' || audit === 'reading' || (audit === 'traffic' && method !== 'DELETE')) return null;
+export function ignoredScope(route: Route, query: string): string | null {
+  const isPop = route.method === 'GET';
+  if (query === '' || !isDestructive(route) || (isPop && !committingPop.test(query))) return null;
+  const declared = queryParameters[`${route.method} ${route.path.replace('**', '*')}`] ?? [];
   for (const [name, value] of new URLSearchParams(query)) {
-    if (!isScope(name)) continue;
-    if (!scopes.includes(name)) {
-      const known = scopes.length === 0 ? '' : ` (it has ${scopes.join(', ')})`;
-      return `nothing was changed: this route has no query parameter ${name}${known}`;
-    }
-    if (value === '' && (name === 'partition' || name === 'consumerGroup')) return emptyScope(name);
+    const isRead = declared.includes(name);
+    if ((isRead && value !== '') || !isNarrowing(name) || (isPop && harmlessInPop(name, isRead))) continue;
+    if (isRead) return emptyScope(name);
+    const scopes = declared.filter(isNarrowing);
+    const known = scopes.length === 0 ? '' : ` (it has ${scopes.join(', ')})`;
+    return `nothing was changed: this route has no query parameter ${name}${known}`;
   }
   return null;
 }
 
-export function emptyScope(name: string): string {
-  return `nothing was changed: ${name} is empty. To mean all, omit it`;
+function emptyScope(name: string): string {
+  return `nothing was changed: ${name} is empty. Give it a value, or omit it`;
 }
 
-/** Checks the body of a deletion that takes none, and resolves like `ignoredScope`. Null if there is nothing to check. */
+/** The reason to refuse a body with these unread fields; null if there is none. */
+export function ignoredField(unread: readonly string[], narrows = isNarrowing): string | null {
+  const name = unread.find(narrows);
+  return name === undefined ? null : `nothing was changed: this request would ignore the field ${name}`;
+}
+
+/** Null and false narrow nothing, nor does a field that only repeats a name in the URL. */
+export function narrowingField(fields: readonly (readonly [string, unknown])[], url = ''): string | undefined {
+  const isInUrl = (value: unknown): boolean =>
+    typeof value === 'string' &&
+    value !== '' &&
+    url.split(/[/?&=]/).some((part) => part === value || part === encodeURIComponent(value));
+  return fields.find(([name, value]) => value !== null && value !== false && isNarrowing(name) && !isInUrl(value))?.[0];
+}
+
+/** Throws BadBody for a validated body with a narrowing field that was ignored, or is empty. */
+export function refuseWideBody(sent: object, ignored: readonly (readonly [string, unknown])[], url?: string): void {
+  const name = narrowingField(ignored, url);
+  if (name !== undefined) throw new BadBody(ignoredField([name]) as string);
+  const empty = Object.entries(sent).find(([each, value]) => value === '' && narrowingNames.includes(each));
+  if (empty !== undefined) throw new BadBody(emptyScope(empty[0]));
+}
+
+/** Checks the body of a change that takes none, and resolves like `ignoredScope`. Null if there is nothing to check. */
 export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<string | null> | string | null {
   const { incoming, wholeBody, url = '' } = request;
-  if (route.method !== 'DELETE' || route.takesBody || request.awaitsContinue) return null;
+  if (route.method === 'GET' || route.takesBody || !isDestructive(route) || request.awaitsContinue) return null;
   if (announcedBytes(request) === 0) return null;
   if (incoming === null) return wholeBody === null ? null : bodyRefusal([wholeBody], url);
   return new Promise((resolve) => {
@@ -54,17 +103,11 @@ export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<
 }
 
 function bodyRefusal(chunks: readonly Uint8Array[], url: string): string | null {
-  const name = scopeField(Buffer.concat(chunks).toString(), url);
-  return name === undefined ? null : `nothing was changed: this route reads no body, so it would ignore ${name}`;
-}
-
-/** A field that only repeats a name in the URL narrows nothing. */
-function scopeField(text: string, url: string): string | undefined {
   try {
-    const named = url.split(/[/?&=]/).map(decodeURIComponent);
-    const fields = Object.entries(JSON.parse(text));
-    return fields.find(([name, value]) => isScope(name) && value && !named.includes(value as string))?.[0];
+    const name = narrowingField(Object.entries(JSON.parse(Buffer.concat(chunks).toString())), url);
+    return name === undefined ? null : `nothing was changed: this route reads no body, so it would ignore ${name}`;
   } catch {
-    return undefined;
+    // A body that is not JSON names no field.
+    return null;
   }
 }

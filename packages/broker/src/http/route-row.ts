@@ -44,8 +44,9 @@ export function reading(row: OpenRow): Route {
   return { ...row, audit: 'reading' };
 }
 
-export function narrowedBy(scopes: readonly string[], row: Route): Route {
-  return { ...row, scopes };
+/** The route only adds something or keeps it alive, so a parameter that it ignores cannot make it destroy more. */
+export function additive(row: OpenRow): OpenRow {
+  return { ...row, isAdditive: true };
 }
 
 export function hashed(ephemeral: NonNullable<Route['ephemeral']>, row: Route): Route {

@@ -218,7 +218,7 @@ export class Services {
     return this.#lastCallStampUs;
   }
 
-  /** Logs an ack with an unknown status, at most once a minute: a client that ignores warnings loses messages by it. */
+  /** Logs an ack with an unknown status, at most once a minute: most clients ignore warnings. */
   tellUnknownStatus(group: string, warning: string): void {
     this.tellSeldom('unknown status', `an ack of the group ${JSON.stringify(group)}: ${warning}`);
   }

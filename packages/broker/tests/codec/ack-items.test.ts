@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { hashAckItems, scanAckBody } from '../../src/codec/ack-items.ts';
 import { createHasher } from '../../src/codec/hasher.ts';
 import { findDoubledKey } from '../../src/codec/json-text.ts';
+import { meansFailure } from '../../src/codec/mod.ts';
 import { type AckItems, ackStatus } from '../../src/core/decisions/commands.ts';
 import { type IdParts, idText, parseId, partitionIdIndex, queueIdIndex } from '../../src/core/ids.ts';
 import { defaultGroup } from '../../src/core/mod.ts';
@@ -50,10 +51,11 @@ function leaseStamp(value: unknown): number {
     : -1;
 }
 
-function statusOf(word: string, isUnhandled: boolean): number {
+function statusOf(word: string, isUnhandled: boolean, sent: unknown): number {
   if (word === 'retry' && isUnhandled) return ackStatus.unhandled;
   const words: Record<string, number> = { failed: ackStatus.failed, retry: ackStatus.retry, dlq: ackStatus.dlq };
-  return Object.hasOwn(words, word) ? words[word] : ackStatus.completed;
+  if (Object.hasOwn(words, word)) return words[word];
+  return sent === false || (typeof sent === 'string' && meansFailure(sent)) ? ackStatus.failed : ackStatus.completed;
 }
 
 function itemMeaning(value: unknown): Item {
@@ -70,7 +72,7 @@ function itemMeaning(value: unknown): Item {
     id: typeof id === 'string' && !/\p{Surrogate}/u.test(id) ? id : '',
     pid: isPid ? Number(pid) : -1,
     leaseStamp: leaseStamp(own('leaseId')),
-    status: statusOf(word, isUnhandled),
+    status: statusOf(word, isUnhandled, own('status')),
     error: typeof error === 'string' ? cut(error) : null,
   };
 }
@@ -362,13 +364,15 @@ describe('an item', () => {
     }
   });
 
-  it('is completed unless its status is one of the other three, in whatever case', () => {
+  it('is completed unless its status is one of the other three, in whatever case, or means failure', () => {
     for (const [status, expected] of [
       ['FaILED', ackStatus.failed],
       ['retry', ackStatus.retry],
       ['DLQ', ackStatus.dlq],
       ['Completed', ackStatus.completed],
       ['unknown', ackStatus.completed],
+      ['Error', ackStatus.failed],
+      [false, ackStatus.failed],
       // These characters differ from the expected ones in the bit that separates upper from lower case.
       ['d\u004cq', ackStatus.dlq],
       ['\u0044,q', ackStatus.completed],

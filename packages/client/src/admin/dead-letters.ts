@@ -72,6 +72,8 @@ interface PageSettings {
   readonly error: string | null;
   readonly from: string | null;
   readonly to: string | null;
+  /** The setting that got null or undefined. */
+  readonly missing?: string | undefined;
 }
 
 type Selection = Pick<PageSettings, 'error' | 'from' | 'to'> & {
@@ -201,6 +203,7 @@ export class DeadLetterQueue<T = unknown> {
    */
   async replay(id: string, target: ReplayTarget = {}): Promise<ReplayResult> {
     const { partition, group } = this.#settings;
+    if (group === '') refuseWidening('replay() got an empty group, which would match all');
     const scope = { queue: this.#queue || null, partition, consumerGroup: group || null };
     const path = `/api/v1/dlq/${pathSegment(id)}/replay${partition || group ? queryOf(scope) : ''}`;
     const isElsewhere = (target.queue ?? this.#queue) !== this.#queue;
@@ -273,27 +276,25 @@ export class DeadLetterQueue<T = unknown> {
 
   #refusePage(call: string, effect: string): void {
     if ((this.#page.limit ?? this.#settings.limit) === null && this.#page.offset === 0) return;
-    refuseWidening(this.#context, `${call} cannot honour limit() and offset(): ${effect}`);
+    refuseWidening(`${call} cannot honour limit() and offset(): ${effect}`);
   }
 
   async #selection(call: string, isDestructive: boolean): Promise<Selection> {
-    const { error, from, to } = this.#page;
+    const { error, from, to, missing } = this.#page;
     const { group, partition, namespace, task } = this.#settings;
     const queue = this.#queue;
     if (queue === '' && (namespace ?? task) !== null)
       throw badArgument(`${call} needs the name of a queue, not a label`);
-    if (isDestructive && [error, from, to].includes(undefined as never)) {
-      refuseWidening(this.#context, `${call} got undefined in error(), from() or to(), which would match everything`);
-    }
-    if (isDestructive && group === '')
-      refuseWidening(this.#context, `${call} got an empty group, which would match all`);
+    if (isDestructive && missing) refuseWidening(`${call} got no value in ${missing}(), which would match everything`);
+    if (isDestructive && group === '') refuseWidening(`${call} got an empty group, which would match all`);
     const effect = 'it applies to dead letters whether they match or not';
     await checkGroupFilter(this.#context, queue, this.#settings, { call, effect, isDestructive });
     return { queue, consumerGroup: group || null, partition, error, from, to };
   }
 
   #with(changes: Partial<PageSettings>): DeadLetterQueue<T> {
-    const page = { ...this.#page, ...changes };
+    const [[name, value]] = Object.entries(changes);
+    const page = { ...this.#page, ...changes, ...(value == null && { missing: name }) };
     return new DeadLetterQueue<T>(this.#context, this.#queue, this.#settings, this.#schema, page);
   }
 }

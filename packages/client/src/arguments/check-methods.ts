@@ -3,10 +3,12 @@ import { badArgument } from '../transport/answers.ts';
 import { described, readArgument, type Shape } from './read-argument.ts';
 
 /**
- * By method: its parameters, and the type of its result if that delivers errors later. The name of a parameter that may
- * be undefined or null ends in `?`.
+ * By method: its parameters, the type of its result if that delivers errors later, and for a destructive method the
+ * options that it must not ignore. The name of a parameter that may be undefined or null ends in `?`.
  */
-export type Signatures = Readonly<Record<string, readonly [Readonly<Record<string, Shape>>, string?]>>;
+export type Signatures = Readonly<
+  Record<string, readonly [Readonly<Record<string, Shape>>, (string | undefined)?, (readonly string[])?]>
+>;
 
 type Method = (this: unknown, ...values: unknown[]) => unknown;
 type Operation = new (run: () => Promise<never>) => unknown;
@@ -17,13 +19,15 @@ export function checkMethods(
   signatures: Signatures,
   operations: Readonly<Record<string, Operation>> = {},
 ): void {
-  for (const [name, [declared, result]] of Object.entries(signatures)) {
+  for (const [name, [declared, result, narrowing]] of Object.entries(signatures)) {
     const method: Method = Reflect.get(prototype, name);
     const readers = Object.entries(declared).map(([key, shape]) => readerOf(`${name}()`, key, shape, result));
+    const shapes = Object.values(declared);
     const { [name]: checked } = {
       [name](this: unknown, ...values: unknown[]): unknown {
         try {
           for (let at = 0; at < readers.length; at++) values[at] = readers[at](values[at]);
+          if (narrowing !== undefined) refuseIgnoredOptions(name, values, shapes, narrowing);
         } catch (error) {
           if (result === undefined) throw error;
           if (result in operations) return new operations[result](() => Promise.reject(error));
@@ -33,6 +37,26 @@ export function checkMethods(
       },
     };
     Object.defineProperty(prototype, name, { value: checked, writable: true, configurable: true });
+  }
+}
+
+/** Checks the last parameter, and any argument after it. @throws LaneError `bad_argument` */
+function refuseIgnoredOptions(
+  method: string,
+  values: readonly unknown[],
+  shapes: readonly Shape[],
+  narrowing: readonly string[],
+): void {
+  for (let at = Math.max(0, shapes.length - 1); at < values.length; at++) {
+    const options = values[at];
+    const fields = at < shapes.length ? (shapes[at] as Exclude<Shape, string>).fields : {};
+    if (fields === undefined || typeof options !== 'object' || options === null) continue;
+    for (const name of narrowing) {
+      const value = Object.hasOwn(options, name) ? Reflect.get(options, name) : undefined;
+      if (value === undefined || (name in fields && value !== null)) continue;
+      const fault = name in fields ? `got null for ${name}: give it a value, or omit it` : `has no option ${name}`;
+      throw badArgument(`${method}() ${fault}. Nothing was changed`);
+    }
   }
 }
 

@@ -2,6 +2,8 @@
 import type { Signatures } from './check-methods.ts';
 import type { Shape } from './read-argument.ts';
 
+const narrowing = ['account', 'action', 'after', 'before', 'consumerGroup', 'database', 'direction', 'dryRun', 'error', 'expect', 'filters', 'from', 'group', 'hostname', 'id', 'index', 'key', 'lane', 'leaseId', 'limit', 'max', 'messageId', 'minLagSeconds', 'name', 'namespace', 'node', 'offset', 'outcome', 'overridden', 'partition', 'partitionId', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'status', 'subject', 'table', 'task', 'tenant', 'tenantId', 'text', 'timerKey', 'timestamp', 'to', 'toBeginning', 'toEnd', 'transactionId', 'until', 'watermark', 'where', 'workerId'];
+
 export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'number', maxPerSecond: 'number', maxSize: 'number', priority: 'number', weight: 'number' } };
 export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
 export const PartitionDeleteOptionsShape: Shape = { fields: { dryRun: 'boolean', force: 'boolean' } };
@@ -33,7 +35,7 @@ export const PushItemShape: Shape = { fields: { payload: 'any', data: 'any', tra
 export const BufferOptionsShape: Shape = { fields: { messageCount: 'Infinity number', timeMillis: 'Infinity number', maxSize: 'Infinity number', retryDelayMillis: 'number' } };
 export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number', result: 'any', resultTtl: 'string' } };
 export const PushOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', signal: { has: ['addEventListener'] } } };
-export const PushEntryShape: Shape = { fields: { partition: 'string', value: 'any', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
+export const PushEntryShape: Shape = { fields: { value: 'any', partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const ReadFromOptionsShape: Shape = { fields: { partitionBy: 'string', start: 'string' } };
 export const ResultOptionsShape: Shape = { fields: { ttl: 'string', asText: 'boolean' } };
 export const ConfigureSettingsShape: Shape = { fields: { mode: 'string' } };
@@ -58,7 +60,8 @@ export const CommitOptionsShape: Shape = { fields: { onDuplicate: 'string', sign
 export const AccountCalls = {
   configure: [{ settings: AccountChangesShape }, 'Promise'],
   pause: [{ 'terms?': PauseTermsShape }, 'Promise'],
-  delete: [{ 'options?': PartitionDeleteOptionsShape }, 'Promise'],
+  resume: [{}, 'Promise', narrowing],
+  delete: [{ 'options?': PartitionDeleteOptionsShape }, 'Promise', narrowing],
 } satisfies Signatures;
 
 export const Admin = {
@@ -74,14 +77,14 @@ export const Admin = {
   getDeadLetterText: [{ options: DeadLetterShape }, 'Promise'],
   getDeadLetterCauses: [{ queue: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   giveUp: [{ group: 'string', queue: 'string', partition: 'string', body: GiveUpBodyShape }, 'Promise'],
-  tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise'],
-  tryAllNow: [{ group: 'string', queue: 'string' }, 'Promise'],
+  tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise', narrowing],
+  tryAllNow: [{ group: 'string', queue: 'string' }, 'Promise', narrowing],
   countSeek: [{ group: 'string', queue: 'string', target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: 'string', timestamp: 'Date string', offset: 'number' } }, 'partition?': 'string' }, 'Promise'],
   countQueueDeletion: [{ queue: 'string' }, 'Promise'],
   countGroupDeletion: [{ group: 'string', 'queue?': 'string' }, 'Promise'],
   listLocks: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   listStreams: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
-  deleteStream: [{ name: 'string' }, 'Promise'],
+  deleteStream: [{ name: 'string' }, 'Promise', narrowing],
   getGroupProgress: [{ group: 'string', queue: 'string' }, 'Promise'],
   listQueuesV1: [{ namespace: 'string' }, 'Promise'],
   peekV1: [{ namespace: 'string', queue: 'string', partition: 'number', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
@@ -93,15 +96,15 @@ export const Admin = {
   getQueueDepth: [{ name: 'string', 'group?': 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   listMessages: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise'],
-  deleteMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise'],
+  deleteMessage: [{ partitionId: 'string', transactionId: 'string' }, 'Promise', narrowing],
   retryMessage: [{ partitionId: 'string', transactionId: 'string', 'options?': { fields: { toAllGroups: 'boolean' } } }, 'Promise'],
   peek: [{ queue: 'string', partition: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTenant: [{ 'tenant?': 'string' }, 'Promise'],
   listTenants: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   setQuota: [{ quota: QuotaBodyShape }, 'Promise'],
-  deleteTenant: [{ tenant: 'string' }, 'Promise'],
-  handOver: [{ 'to?': 'string', 'shard?': 'number' }, 'Promise'],
-  removeClusterMember: [{ node: 'string' }, 'Promise'],
+  deleteTenant: [{ tenant: 'string' }, 'Promise', narrowing],
+  handOver: [{ 'to?': 'string', 'shard?': 'number' }, 'Promise', narrowing],
+  removeClusterMember: [{ node: 'string' }, 'Promise', narrowing],
   getAuditLog: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTracesByName: [{ name: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getTraceNames: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
@@ -121,12 +124,12 @@ export const Admin = {
   listConsumerGroups: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getConsumerGroup: [{ group: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getLaggingConsumers: [{ 'minLagSeconds?': 'number' }, 'Promise'],
-  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise'],
-  deleteConsumerGroupForQueue: [{ group: 'string', queue: 'string', 'deleteMetadata?': 'boolean' }, 'Promise'],
-  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise'],
+  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
+  deleteConsumerGroupForQueue: [{ group: 'string', queue: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
+  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', narrowing],
   seekConsumerGroup: [{ group: 'string', queue: 'string', target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: 'string', timestamp: 'Date string', offset: 'number' } } }, 'Promise'],
   getRedrive: [{ id: 'string' }, 'Promise'],
-  cancelRedrive: [{ id: 'string' }, 'Promise'],
+  cancelRedrive: [{ id: 'string' }, 'Promise', narrowing],
   listKeys: [{ namespace: { or: 'string', fields: { name: 'string', queue: 'string', partition: 'string' } }, 'selection?': KeySelectionShape }, 'Promise'],
 } satisfies Signatures;
 
@@ -135,10 +138,10 @@ export const BrokerClient = {
   v1: [{ namespace: 'string' }],
   lock: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
   semaphore: [{ name: 'string', limit: 'number', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
-  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', result: 'any', resultTtl: 'string' } } }, 'Promise'],
+  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', result: 'any', resultTtl: 'string' } } }, 'Promise', ['dryRun']],
   renew: [{ lease: { or: 'string', list: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'seconds?': 'number' }, 'Promise'],
-  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise'],
-  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise'],
+  deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
+  updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', narrowing],
 } satisfies Signatures;
 
 export const CallbackOperation = {
@@ -158,18 +161,19 @@ export const DeadLetterQueue = {
   from: [{ time: 'string' }],
   to: [{ time: 'string' }],
   replay: [{ id: 'string', 'target?': ReplayTargetShape }, 'Promise'],
+  purge: [{}, 'Promise', narrowing],
   countRedrive: [{ 'options?': RedriveOptionsShape }, 'Promise'],
-  redrive: [{ 'options?': RedriveOptionsShape }, 'Promise'],
+  redrive: [{ 'options?': RedriveOptionsShape }, 'Promise', narrowing],
 } satisfies Signatures;
 
 export const Ephemeral = {
   configure: [{ queue: 'string', 'options?': EphemeralOptionsShape }, 'Promise'],
-  reset: [{ queue: 'string' }, 'Promise'],
-  delete: [{ queue: 'string' }, 'Promise'],
+  reset: [{ queue: 'string' }, 'Promise', narrowing],
+  delete: [{ queue: 'string' }, 'Promise', narrowing],
   push: [{ queue: 'string', messages: 'any', 'options?': EphemeralPushOptionsShape }, 'Promise'],
   flush: [{ 'queue?': 'string', 'options?': { fields: { partition: 'string' } } }, 'Promise'],
   pop: [{ queue: 'string', 'options?': EphemeralPopOptionsShape }, 'Promise'],
-  ack: [{ queue: 'string', messages: { or: 'string', list: { or: 'string', fields: { id: 'string', status: 'boolean string', error: 'string' } }, fields: { id: 'string', status: 'boolean string', error: 'string' } }, 'options?': EphemeralAckOptionsShape }, 'Promise'],
+  ack: [{ queue: 'string', messages: { or: 'string', list: { or: 'string', fields: { id: 'string', status: 'boolean string', error: 'string' } }, fields: { id: 'string', status: 'boolean string', error: 'string' } }, 'options?': EphemeralAckOptionsShape }, 'Promise', ['dryRun']],
   depth: [{ queue: 'string', 'options?': { fields: { group: 'string' } } }, 'Promise'],
   follow: [{ queue: 'string', 'options?': EphemeralFollowOptionsShape }, 'AsyncGenerator'],
 } satisfies Signatures;
@@ -183,7 +187,7 @@ export const KeyValue = {
   put: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', expect: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   putIfAbsent: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   once: [{ ns: 'string', key: 'string', options: { fields: { ttlSeconds: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
-  delete: [{ ns: 'string', key: 'string', 'options?': KvConditionShape }, 'Promise'],
+  delete: [{ ns: 'string', key: 'string', 'options?': KvConditionShape }, 'Promise', narrowing],
   incr: [{ ns: 'string', key: 'string', delta: 'number', options: { fields: { ttlSeconds: 'number', min: 'number', max: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   watch: [{ ns: 'string', watched: { fields: { key: 'string', prefix: 'string' } }, 'options?': { fields: { signal: { has: ['addEventListener'] } } } }, 'AsyncGenerator'],
   run: [{ operations: { list: KvOperationBodyShape } }, 'Promise'],
@@ -202,9 +206,9 @@ export const Lock = {
 export const Locks = {
   acquire: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', limit: 'number', ttlSeconds: 'number' } } }, 'Promise'],
   renew: [{ name: 'string', options: { fields: { ttl: 'string', token: 'number', slot: 'number', owner: 'string', ttlSeconds: 'number' } } }, 'Promise'],
-  release: [{ name: 'string', slot: LockSlotShape }, 'Promise'],
+  release: [{ name: 'string', slot: LockSlotShape }, 'Promise', ['dryRun']],
   get: [{ name: 'string' }, 'Promise'],
-  batch: [{ operations: { list: LockOperationBodyShape } }, 'Promise'],
+  batch: [{ operations: { list: LockOperationBodyShape } }, 'Promise', narrowing],
 } satisfies Signatures;
 
 export const NamespaceV1 = {
@@ -233,11 +237,11 @@ export const QueenQueue = {
 
 export const QueenTransaction = {
   once: [{ ns: 'string', key: 'string', options: { fields: { ttlSeconds: 'number', required: 'boolean', value: 'any', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
-  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'options?': QueenAckContextShape }],
+  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'options?': QueenAckContextShape }, undefined, ['dryRun']],
   guard: [{ lock: { has: ['acquire'] } }],
   queue: [{ name: 'string' }],
   timer: [{ queue: 'string' }],
-  commit: [{ 'options?': CallOptionsShape }, 'Promise'],
+  commit: [{ 'options?': CallOptionsShape }, 'Promise', ['dryRun']],
 } satisfies Signatures;
 
 export const QueenTransactionQueue = {
@@ -248,7 +252,7 @@ export const QueenTransactionQueue = {
 export const QueueBuilder = {
   push: [{ value: 'any', 'options?': PushOptionsShape }, 'PushOperation'],
   pushMany: [{ entries: { list: PushEntryShape }, 'callOptions?': CallOptionsShape }, 'PushOperation'],
-  pushTexts: [{ entries: { list: { fields: { partition: 'string', value: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } } }, 'callOptions?': CallOptionsShape }, 'PushOperation'],
+  pushTexts: [{ entries: { list: { fields: { value: 'string', partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } } }, 'callOptions?': CallOptionsShape }, 'PushOperation'],
   buffer: [{ 'options?': BufferOptionsShape }],
   commitOnDelivery: [{ 'on?': 'boolean' }],
 } satisfies Signatures;
@@ -263,7 +267,7 @@ export const QueueCalls = {
   subscriptionMode: [{ mode: 'string' }],
   subscriptionFrom: [{ time: 'string' }],
   conflation: [{ 'on?': 'boolean' }],
-  batch: [{ count: 'number' }],
+  batch: [{ count: 'number' }, undefined, narrowing],
   partitions: [{ count: 'number' }],
   autopilot: [{ 'on?': 'boolean' }],
   wait: [{ on: 'boolean' }],
@@ -277,7 +281,7 @@ export const QueueCalls = {
   keepResults: [{ 'options?': ResultOptionsShape }],
   renewLease: [{ 'on?': 'boolean', 'intervalMillis?': 'number' }],
   configure: [{ 'options?': { fields: { accountSeparator: 'string', completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', forgetAfterSeconds: 'number', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxLeasedPartitionsPerAccount: 'number', maxPerSecond: 'number', maxPerSecondPerAccount: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxSizePerAccount: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } }, 'settings?': ConfigureSettingsShape }, 'Promise'],
-  delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation'],
+  delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation', narrowing],
   pop: [{ 'options?': CallOptionsShape }, 'Promise'],
   popResult: [{ 'options?': CallOptionsShape }, 'Promise'],
   consume: [{ handler: 'function', 'options?': ConsumeOptionsShape }, 'ConsumeOperation'],
@@ -289,11 +293,12 @@ export const QueueCalls = {
   dlq: [{ 'group?': 'string' }],
   seek: [{ target: { fields: { toEnd: 'boolean', toBeginning: 'boolean', until: 'Date string', afterwards: 'string', timestamp: 'Date string', offset: 'number' } } }, 'Promise'],
   pause: [{ 'terms?': PauseTermsShape }, 'Promise'],
+  resume: [{}, 'Promise', narrowing],
   due: [{ 'filter?': DueFilterShape }, 'Promise'],
   moveDue: [{ id: 'string', time: { fields: { delayMs: 'number', dueAt: 'number string' } } }, 'Promise'],
-  cancelDue: [{ id: 'string' }, 'Promise'],
-  cancel: [{ id: 'string' }, 'CallbackOperation'],
-  rateLimit: [{ 'perSecond?': 'number' }, 'CallbackOperation'],
+  cancelDue: [{ id: 'string' }, 'Promise', narrowing],
+  cancel: [{ id: 'string' }, 'CallbackOperation', narrowing],
+  rateLimit: [{ 'perSecond?': 'number' }, 'CallbackOperation', narrowing],
   status: [{ id: 'string', 'options?': StatusOptionsShape }, 'CallbackOperation'],
   account: [{ name: 'string' }],
   accounts: [{ 'query?': AccountsQueryShape }, 'Promise'],
@@ -304,10 +309,14 @@ export const QueueV1 = {
   ensure: [{ 'settings?': QueueV1SettingsShape }, 'Promise'],
   describe: [{ 'options?': CallOptionsShape }, 'Promise'],
   partitions: [{ 'options?': CallOptionsShape }, 'Promise'],
+  enable: [{}, 'Promise', narrowing],
+  disable: [{}, 'Promise', narrowing],
+  delete: [{}, 'Promise', narrowing],
+  purge: [{}, 'Promise', narrowing],
   depth: [{ 'options?': CallOptionsShape }, 'Promise'],
   enqueue: [{ items: { list: EnqueueItemShape, fields: { key: 'string', seq: 'bigint number', value: 'any', dedupId: 'string' } } }, 'Promise'],
   poll: [{ partition: 'number', 'options?': PollOptionsShape }, 'Promise'],
-  commit: [{ partition: 'number', options: CommitPositionShape }, 'Promise'],
+  commit: [{ partition: 'number', options: CommitPositionShape }, 'Promise', ['dryRun']],
   consume: [{ handler: 'function', 'options?': ConsumeV1OptionsShape }, 'Promise'],
 } satisfies Signatures;
 
@@ -330,6 +339,7 @@ export const Stream = {
 } satisfies Signatures;
 
 export const TimerBuilder = {
+  cancel: [{}, 'Promise', narrowing],
   list: [{ 'page?': { fields: { after: 'string', limit: 'number' } } }, 'Promise'],
   key: [{ key: 'string' }],
   partition: [{ partition: 'string' }],
@@ -342,7 +352,7 @@ export const TimerBuilder = {
 
 export const Timers = {
   schedule: [{ queue: { has: ['account'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }, 'Promise'],
-  cancel: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise'],
+  cancel: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise', narrowing],
   get: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise'],
   list: [{ queue: { has: ['account'] } }, 'AsyncGenerator'],
   count: [{ queue: { has: ['account'] }, 'prefix?': 'string' }, 'Promise'],
@@ -350,13 +360,13 @@ export const Timers = {
 } satisfies Signatures;
 
 export const Transaction = {
-  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': AckContextShape }],
+  ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': AckContextShape }, undefined, ['dryRun']],
   push: [{ queue: { has: ['account'] }, value: 'any', 'options?': MessageOptionsShape }],
   link: [{ queue: { has: ['account'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' } }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
   seek: [{ queue: { has: ['account'] }, offset: 'number' }],
   whileLeased: [{ message: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } } }],
   guard: [{ lock: { has: ['acquire'] } }],
-  commit: [{ 'options?': CommitOptionsShape }, 'Promise'],
+  commit: [{ 'options?': CommitOptionsShape }, 'Promise', ['dryRun']],
 } satisfies Signatures;
 
 export const TransactionKeys = {
@@ -365,12 +375,13 @@ export const TransactionKeys = {
   getMany: [{ ns: 'string', keys: { list: 'string' } }],
   put: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', expect: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
   putIfAbsent: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
-  delete: [{ ns: 'string', key: 'string', 'options?': { fields: { expect: 'number', required: 'boolean' } } }],
+  delete: [{ ns: 'string', key: 'string', 'options?': { fields: { expect: 'number', required: 'boolean' } } }, undefined, narrowing],
   incr: [{ ns: 'string', key: 'string', delta: 'number', options: { fields: { ttlSeconds: 'number', min: 'number', max: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
   check: [{ ns: 'string', key: 'string', options: { fields: { expect: 'number', required: 'boolean' } } }],
 } satisfies Signatures;
 
 export const TransactionTimerBuilder = {
+  cancel: [{}, undefined, narrowing],
   key: [{ key: 'string' }],
   partition: [{ partition: 'string' }],
   delayMs: [{ delayMs: 'number' }],
@@ -382,7 +393,7 @@ export const TransactionTimerBuilder = {
 
 export const TransactionTimers = {
   schedule: [{ queue: { has: ['account'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }],
-  cancel: [{ queue: { has: ['account'] }, key: 'string' }],
+  cancel: [{ queue: { has: ['account'] }, key: 'string' }, undefined, narrowing],
 } satisfies Signatures;
 
 export const WindowedStream = {

@@ -6,7 +6,7 @@ import * as signatures from '../arguments/signatures.ts';
 import { durationMillis } from '../duration.ts';
 import { newTransactionId } from '../producer/transaction-id.ts';
 import { base64Of, cancelTimer, checkKey, listTimers, peekTimer, sendTimers } from '../queues/timers.ts';
-import { badArgument } from '../transport/answers.ts';
+import { badArgument, checkName } from '../transport/answers.ts';
 import { jsonOf, snapshot } from '../transport/snapshot.ts';
 import type { Transport } from '../transport/transport.ts';
 
@@ -121,6 +121,13 @@ abstract class TimerFactsBuilder<Self> {
     throw badArgument('a timer needs its key: client.timer(queue).key(…)');
   }
 
+  /** @internal The partition to which a cancellation is limited; null = any. */
+  protected cancelledIn(): string | null {
+    if (!('partition' in this.facts)) return null;
+    checkName('the partition of a timer', this.facts.partition);
+    return this.facts.partition as string;
+  }
+
   /** @internal */
   protected scheduled(): TimerOperationBody {
     const { queue, partition, delayMs, payload, headers, txn = newTransactionId() } = this.facts;
@@ -183,7 +190,7 @@ export class TimerBuilder extends TimerFactsBuilder<TimerBuilder> {
       this.facts.queue,
       this.named(),
       this.facts.txn ?? null,
-      this.facts.partition ?? null,
+      this.cancelledIn(),
     );
   }
 
@@ -246,13 +253,14 @@ export class TransactionTimerBuilder<Owner> extends TimerFactsBuilder<Transactio
    * await client.transaction().ack(message).timer('reminders').key('order-1').cancel().commit();
    */
   cancel(): Owner {
-    const { queue, txn, partition } = this.facts;
+    const { queue, txn } = this.facts;
+    const partition = this.cancelledIn();
     return this.#add({
       op: 'cancel',
       queue,
       timerKey: this.named(),
       ...(txn === undefined ? {} : { txn }),
-      ...(partition === undefined ? {} : { partition }),
+      ...(partition === null ? {} : { partition }),
     });
   }
 }

@@ -9,7 +9,7 @@ import type { ClientContext } from '../context.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { refuseUnknownOptions, warnOfUnknownOptions } from '../option-warnings.ts';
 import type { CallOptions } from '../queues/queue-calls.ts';
-import { arrayIn, objectIn, pathSegment, queryOf } from '../transport/answers.ts';
+import { arrayIn, checkName, objectIn, pathSegment, queryOf } from '../transport/answers.ts';
 import { hasNoMessages, waitInQuery } from '../transport/long-poll.ts';
 import type { Answer, Call } from '../transport/transport.ts';
 import { longIn, longText } from './longs.ts';
@@ -360,6 +360,7 @@ export class QueueV1<T = unknown> {
    * if (page.offset !== null) await parcels.commit(0, { offset: page.offset, watermark: page.watermark });
    */
   async commit(partition: number, { offset, watermark, id }: CommitPosition): Promise<number> {
+    if (id !== undefined) checkName('the id of a commit', id);
     const query = queryOf({ offset: longText('offset', offset), watermark, id });
     const answer = await this.#call('DELETE', `/partitions/${partition}/messages${query}`);
     return objectIn<Json.CommittedV1>(answer).committed;

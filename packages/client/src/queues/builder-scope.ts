@@ -12,7 +12,7 @@ import type { QueueSettings } from './queue-calls.ts';
 /** Whether a builder method has changed its setting. */
 const isSet = {
   partition: ({ partition }) => partition !== null,
-  group: ({ group }) => group !== null,
+  group: (settings) => namedGroup(settings) !== null,
   where: ({ where }) => where !== null,
   limit: ({ limit }) => limit !== null,
   idleMillis: ({ idleMillis }) => idleMillis !== null,
@@ -24,6 +24,11 @@ const isSet = {
   partitions: ({ partitions }) => partitions !== null,
 } satisfies Record<string, (settings: QueueSettings) => boolean>;
 
+/** Empty if `group()` got no name, which `Queen` accepts for its pops. */
+export function namedGroup({ group, isGroupMissing }: QueueSettings): string | null {
+  return group ?? (isGroupMissing ? '' : null);
+}
+
 export type BuilderSetting = keyof typeof isSet;
 
 export interface ScopeRule {
@@ -33,6 +38,8 @@ export interface ScopeRule {
   /** What the call does instead, or what to use: completes "… cannot honour partition(): ". */
   readonly effect: string;
   readonly isDestructive?: boolean;
+  /** Applications of `queen-mq` make this call on purpose, so `Queen` only warns. */
+  readonly isQueenIdiom?: boolean;
 }
 
 /** @throws LaneError `bad_argument` when the call is destructive and the builder has a setting that it ignores. */
@@ -40,14 +47,14 @@ export function checkScope(context: ClientContext, settings: QueueSettings, rule
   const ignored = rule.ignores.filter((name) => isSet[name](settings));
   if (ignored.length === 0) return;
   const text = `${rule.call} cannot honour ${ignored.map((name) => `${name}()`).join(' and ')}: ${rule.effect}`;
-  if (rule.isDestructive) refuseWidening(context, text);
-  else context.log.warnOnce('setting.ignored', text);
+  if (!rule.isDestructive) context.log.warnOnce('setting.ignored', text);
+  else if (rule.isQueenIdiom && !context.conventions.isOutspoken) context.log.alert('call.widened', text);
+  else refuseWidening(text);
 }
 
-/** @throws LaneError `bad_argument`. `Queen` only warns, because `queen-mq` makes such calls. */
-export function refuseWidening({ conventions, log }: ClientContext, text: string): void {
-  if (conventions.isOutspoken) throw badArgument(`${text}. Nothing was changed`);
-  log.alert('call.widened', text);
+/** @throws LaneError `bad_argument` */
+export function refuseWidening(text: string): never {
+  throw badArgument(`${text}. Nothing was changed`);
 }
 
 /** A call on a group honours `where()` only if that is the group's own filter. `missing`: the builder has a filter, and its group does not exist yet. */

@@ -16,6 +16,7 @@ import {
   PushOperation,
 } from '../producer/push.ts';
 import { badArgument } from '../transport/answers.ts';
+import { checkGroupFilter, refuseWidening } from './builder-scope.ts';
 import { type BufferedPush, type CallOptions, type Mode, QueueCalls } from './queue-calls.ts';
 import type { StandardSchema } from './schema.ts';
 
@@ -172,6 +173,16 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
     const { partition, group } = this.settings;
     if (partition !== null && group !== null) return { queue: this.name, partition, consumerGroup: group };
     throw badArgument('a position needs a partition and a group: client.queue(…).partition(…).group(…)');
+  }
+
+  /** @internal Rejects unless `where()` is the filter of an existing group. Null without `where()`. */
+  positionCheck(): (() => Promise<void>) | null {
+    if (this.settings.where === null) return null;
+    const rule = { call: 'transaction().seek()', effect: 'it moves the whole group', isDestructive: true };
+    return async () => {
+      if ((await checkGroupFilter(this.context, this.name, this.settings, rule)) === 'missing')
+        refuseWidening(`${rule.call} cannot create a group with its filter: pop first`);
+    };
   }
 
   #outgoing(value: In, options: MessageOptions): OutgoingItem {

@@ -66,7 +66,7 @@ import { type OutgoingItem, PushOperation, runPush, validateOutgoing } from '../
 import { badArgument, checkName, objectIn, pathSegment, shown } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
 import { AccountCalls, listAccounts } from './account-calls.ts';
-import { checkGroupFilter, checkScope, deletingOptions, type ScopeRule } from './builder-scope.ts';
+import { checkGroupFilter, checkScope, deletingOptions, namedGroup, type ScopeRule } from './builder-scope.ts';
 import type { FieldValue, FilterField, FilterTest, QueueOf, ReadFromOptions, SourcePayload } from './filter-types.ts';
 import { seekNewFilteredGroup } from './filtered-seek.ts';
 import { filtersUnsupported, requireFilters, withConditions, withNormalPaths } from './filters.ts';
@@ -130,6 +130,8 @@ export interface QueueSettings extends PopSettings, ConsumeSettings {
   /** True: `partition` is `Default` only because the given name was empty. */
   readonly isPartitionEmpty: boolean;
   readonly group: string | null;
+  /** `group()` got null or undefined. */
+  readonly isGroupMissing: boolean;
   readonly namespace: string | null;
   readonly task: string | null;
   readonly options: QueueOptionChanges & ReadingOptions;
@@ -149,6 +151,7 @@ function initialSettings({ autopilotDefault: autopilot, conventions }: ClientCon
     partition: null,
     isPartitionEmpty: false,
     group: null,
+    isGroupMissing: false,
     namespace: null,
     task: null,
     options: noOptions,
@@ -249,7 +252,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    */
   group(name: string): this {
     if (this.context.conventions.isOutspoken) checkName('the name of a group', name);
-    return this.changed({ group: name ?? null });
+    return this.changed({ group: name ?? null, isGroupMissing: name == null });
   }
 
   /**
@@ -666,7 +669,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     warnOfUnknownOptions(this.context.log, 'pop', options);
     const { limit, batch, commitOnDelivery } = this.settings;
     if (limit !== null && (batch <= 0 || batch > limit)) {
-      this.checkScope({ call: 'pop()', ignores: ['limit'], effect: 'use batch()', isDestructive: commitOnDelivery });
+      const rule = { call: 'pop()', effect: 'use batch()', isDestructive: commitOnDelivery, isQueenIdiom: true };
+      this.checkScope({ ...rule, ignores: ['limit'] });
     }
     this.#warnOfUnsentConfig();
     await checkStart(this.context, this.#target(), this.settings, signal);
@@ -821,7 +825,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * const { total } = await client.queue('orders').dlq('billing').get();
    */
   dlq(group?: string): DeadLetterQueue<Out> {
-    const settings = { ...this.settings, group: group ?? this.settings.group };
+    const settings = { ...this.settings, group: group ?? namedGroup(this.settings) ?? (group === null ? '' : null) };
     return new DeadLetterQueue<Out>(this.context, this.name, settings, this.schema);
   }
 
@@ -838,7 +842,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     const { group, partition } = this.settings;
     if (group === null) throw badArgument('a seek needs a group: call group(name) first');
     const sent = snapshot(target);
-    if ((await this.#checkGroupFilter('seek()', true)) === 'missing') {
+    if ((await this.#checkGroupFilter('seek()')) === 'missing') {
       return await seekNewFilteredGroup(this.context, { ...this.#target(), group }, this.settings, sent);
     }
     return await seekGroup(this.context, group, this.name, partition, sent);
@@ -857,8 +861,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    */
   async pause(terms: PauseTerms = {}): Promise<PauseResult> {
     const sent = snapshot(terms);
-    await this.#checkGroupFilter('pause()', false);
-    return await setPaused(this.context.transport, this.#target(), sent);
+    await this.#checkGroupFilter('pause()');
+    return await setPaused(this.context.transport, { ...this.#target(), group: namedGroup(this.settings) }, sent);
   }
 
   /**
@@ -868,8 +872,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * await client.queue('orders').partition('customer-42').resume();
    */
   async resume(): Promise<PauseResult> {
-    await this.#checkGroupFilter('resume()', false);
-    return await setPaused(this.context.transport, this.#target(), null);
+    await this.#checkGroupFilter('resume()');
+    return await setPaused(this.context.transport, { ...this.#target(), group: namedGroup(this.settings) }, null);
   }
 
   /**
@@ -899,7 +903,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * await orders.moveDue(id, { delayMs: 1000 });
    */
   async moveDue(id: string, time: DueTime): Promise<DueChange> {
-    this.checkScope({ call: 'moveDue()', ignores: ['group'], effect: everyGroup });
+    this.checkScope({ call: 'moveDue()', ignores: ['group', 'where'], effect: everyGroup, isDestructive: true });
     return await changeDue(this.context.transport, this.name, this.settings.partition, id, time);
   }
 
@@ -986,7 +990,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   account(name: string): AccountCalls {
     checkName('an account', name);
     this.#checkAccountScope('account()');
-    return new AccountCalls(this.context, this.name, name, this.settings.group);
+    return new AccountCalls(this.context, this.name, name, namedGroup(this.settings));
   }
 
   /**
@@ -1013,7 +1017,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /** `effect`: why the call cannot honour a group or filter; null if it can. Unlike older calls, these refuse in `Queen` too. */
   #partitionCalls(call: string, effect: string | null): PartitionCalls {
-    const { partition, isPartitionEmpty, group, where } = this.settings;
+    const { partition, isPartitionEmpty, where } = this.settings;
+    const group = namedGroup(this.settings);
     if (partition === null || isPartitionEmpty)
       throw badArgument(`${call} needs partition() with a name that is not empty`);
     const ignored = Object.entries({ group, where }).flatMap(([name, value]) => (value === null ? [] : `${name}()`));
@@ -1084,8 +1089,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
     checkScope(this.context, this.settings, rule);
   }
 
-  #checkGroupFilter(call: string, isDestructive: boolean): Promise<'missing' | null> {
-    return checkGroupFilter(this.context, this.name, this.settings, { call, effect: everyMessage, isDestructive });
+  #checkGroupFilter(call: string): Promise<'missing' | null> {
+    const rule = { call, effect: everyMessage, isDestructive: true };
+    return checkGroupFilter(this.context, this.name, this.settings, rule);
   }
 
   #warnOfUnsentConfig(): void {
@@ -1108,6 +1114,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       ignores: options.from == null ? ['partition', 'group', 'where'] : ['partition', 'group'],
       effect: `${deleting.length > 0 ? `${deleting.join(' and ')} can delete messages, and ` : ''}options apply to all of ${this.name}`,
       isDestructive: deleting.length > 0,
+      isQueenIdiom: true,
     });
     this.context.said.add(`configured ${this.name}`);
     const filter = options.from != null && where !== null ? { where } : {};

@@ -97,6 +97,12 @@ function partitionOf<In>(queue: AnyQueue<In>): string | null {
   return partition === '' ? 'Default' : partition;
 }
 
+function cancelledIn<In>(queue: AnyQueue<In>): string | null {
+  const effect = 'a timer pushes for every group';
+  queue.checkScope({ call: 'timers.cancel()', ignores: ['group', 'where'], effect, isDestructive: true });
+  return partitionOf(queue);
+}
+
 function timeFields(time: TimerTime): Partial<TimerOperationBody> {
   const given = ['delay', 'delayMs', 'every', 'cron'].filter((name) => Object.hasOwn(time ?? {}, name));
   const hasDate = Object.hasOwn(time ?? {}, 'dueAt');
@@ -275,7 +281,7 @@ export class Timers {
   cancel<In>(queue: AnyQueue<In>, key: string): Promise<CancelledTimer>;
   async cancel<In>(queue: AnyQueue<In>, key: string, options?: object): Promise<CancelledTimer> {
     refuseUnknownOptions('cancel', options);
-    const { ok, txn } = await cancelTimer(this.#transport, queue.name, key, null, partitionOf(queue));
+    const { ok, txn } = await cancelTimer(this.#transport, queue.name, key, null, cancelledIn(queue));
     return { cancelled: ok, ...(ok && txn !== undefined ? { transactionId: txn } : {}) };
   }
 
@@ -368,7 +374,7 @@ export class TransactionTimers<Owner> {
   cancel<In>(queue: AnyQueue<In>, key: string, options?: object): Owner {
     refuseUnknownOptions('cancel', options);
     checkKey(key);
-    const partition = partitionOf(queue);
+    const partition = cancelledIn(queue);
     return this.#add({ op: 'cancel', queue: queue.name, timerKey: key, ...(partition === null ? {} : { partition }) });
   }
 }

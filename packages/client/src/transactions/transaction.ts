@@ -95,6 +95,7 @@ export class TransactionOperations {
   readonly #timers: TimerOperationBody[] = [];
   readonly #scheduled: NewTimer[] = [];
   readonly #positions: TransactionPosition[] = [];
+  readonly #positionChecks: (() => Promise<void>)[] = [];
   readonly #requiredLeases = new Set<string>();
   #mayBeDone = false;
 
@@ -164,7 +165,8 @@ export class TransactionOperations {
     this.#guards.push(lock);
   }
 
-  seek(position: TransactionPosition): void {
+  seek(position: TransactionPosition, check: (() => Promise<void>) | null): void {
+    if (check !== null) this.#positionChecks.push(check);
     this.#positions.push(position);
   }
 
@@ -190,6 +192,7 @@ export class TransactionOperations {
     for (const { outgoing, schema } of [...pushed, ...this.#scheduled]) {
       if (schema !== null) await validateOutgoing(transport, schema, outgoing);
     }
+    for (const check of this.#positionChecks) await check();
     const outgoing = pushed.map((operation) => operation.outgoing);
     const acks = this.#acks();
     const leases = acks.map(({ leaseId }) => this.#context.leases.find(leaseId));
@@ -419,7 +422,7 @@ export class Transaction {
    * await client.transaction().seek(rates, 3).push(client.queue('reports'), { orders: 3 }).commit();
    */
   seek<In, Out, Modes extends Mode>(queue: QueueBuilder<In, Out, Modes>, offset: number): this {
-    this.#operations.seek({ ...queue.groupPlace(), offset });
+    this.#operations.seek({ ...queue.groupPlace(), offset }, queue.positionCheck());
     return this;
   }
 

@@ -25,7 +25,6 @@ import { withBody } from '../../http/exchange/json-exchange.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
 import type { Answer } from '../../http/exchange/read-route.ts';
 import { errorAnswer, jsonAnswer, ok, readParameters, replyWith } from '../../http/exchange/read-route.ts';
-import { emptyScope } from '../../http/ignored-scope.ts';
 import { readLetterFilter } from './http.ts';
 import { noDeadLetterJson, redriveJson, replayJson, replayRefusalJson } from './http-json.ts';
 import * as operations from './operations.ts';
@@ -165,9 +164,7 @@ const redriveBody = field.object(
   { message: 'the body must be a JSON object: queue is required', unknown: (name) => `a redrive has no field ${name}` },
 );
 
-export const redrive = withBody(redriveBody, redriveOptions, (exchange, body, sent) => {
-  const empty = ['partition', 'consumerGroup'].find((name) => sent[name] === '');
-  if (empty !== undefined) throw new BadBody(emptyScope(empty));
+export const redrive = withBody(redriveBody, redriveOptions, (exchange, body) => {
   const { dryRun, destination, toAllGroups, consumerGroup: group, from, to, ...rest } = body;
   const { supervisor, times } = exchange.services;
   const [fromUs, toUs] = [from, to].map((us) => (us === null ? null : times.stampFrom(us)));

@@ -6,6 +6,7 @@ import { BadBody } from '../../http/exchange/bad-input.ts';
 import { kvErrors } from '../../http/exchange/error-format.ts';
 import { clamped, ok } from '../../http/exchange/read-route.ts';
 import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
+import { ignoredField } from '../../http/ignored-scope.ts';
 import { lockPageJson, lockResultsJson } from './http-json.ts';
 import { heldLocks, runLocks } from './operations.ts';
 
@@ -17,6 +18,8 @@ export const runLockOperations = endpoint({
   admission: 'waiting',
   input: ({ body, exchange }) => {
     if (!body.ok) throw new BadBody(body.message, { reason: body.reason });
+    const ignored = body.operations.some(({ op }) => op === 'release') && ignoredField(body.unread);
+    if (ignored) throw new BadBody(ignored, { reason: 'locks_bad_body' });
     exchange.warnings = unreadWarnings(body.unread, lockFields);
     return body;
   },

@@ -8,7 +8,7 @@ import { type EndpointRequest, endpoint } from '../../http/endpoint.ts';
 import { withBody } from '../../http/exchange/json-exchange.ts';
 import { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { errorAnswer, ok, readPage, readPartitionPage, replyWith } from '../../http/exchange/read-route.ts';
-import { configureBody, forShards, ignoredNames, refusePartitionExpiry } from '../../http/operators/configure-body.ts';
+import { configureBody, forShards, ignoredNames, refuseWideOptions } from '../../http/operators/configure-body.ts';
 import { readingChange } from '../../http/operators/reading-options.ts';
 import {
   configuredJson,
@@ -35,7 +35,7 @@ export const configure = withBody(configureBody, bodyOptions, (exchange, body, s
   }
   const request = { ...body.request, ...(Object.keys(reading).length > 0 && { reading }) };
   const { options, supervisor } = exchange.services;
-  if (options.isQueenMode !== true) refusePartitionExpiry(request, sent);
+  refuseWideOptions(request, sent, options.isQueenMode === true);
   // Only the coordinator may spread a queue. A broker of release 0.2 bypasses it, and sends no epoch.
   const shards = exchange.caller.epoch === 0 ? 1 : options.shards;
   const warnings = ignoredNames(sent);

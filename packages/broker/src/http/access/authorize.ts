@@ -40,16 +40,16 @@ export function entryRefusal(identity: Identity, { access, grant }: Route, visit
 
 /** Checks the names in a parsed body. False: the request has been refused. */
 export function authorizeBody(exchange: Exchange, body: unknown): boolean {
-  const { grant, identity } = exchange.call;
-  const missing = identity.grants && grant?.body?.(body as never, identity.grants);
+  const { route, identity } = exchange.call;
+  const missing = identity.grants && route?.grant?.body?.(body as never, identity.grants);
   if (!missing) return true;
   refuseAccess(exchange, scopeDenied(missing));
   return false;
 }
 
 /** What lists and IDs reach in the shard; undefined = all of the tenant. */
-export function scopeOf({ identity: { grants }, grant }: Call): GrantScope | undefined {
-  return grants && { grants, action: grant?.action ?? 'manage', missed: null };
+export function scopeOf({ identity: { grants }, route }: Call): GrantScope | undefined {
+  return grants && { grants, action: route?.grant?.action ?? 'manage', missed: null };
 }
 
 export function scopedCaller(call: Call, known: Caller): Caller {

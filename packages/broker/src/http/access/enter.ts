@@ -18,7 +18,7 @@ import { handleForTenant } from './tenancy.ts';
 
 /** A call for which nobody was identified: for refusals, and for routes that are open to everybody. */
 export function anonymousCall({ services, request, response, names, query }: Visit): Call {
-  return { services, request, response, identity: anonymous, caller: defaultCaller, names, query, grant: undefined };
+  return { services, request, response, identity: anonymous, caller: defaultCaller, names, query, route: undefined };
 }
 
 export function enter(visit: Visit, route: Route): void {
@@ -51,7 +51,7 @@ function admit(visit: Visit, route: Route, identified: Identity | Refusal): void
   const refusal = isKnown ? entryRefusal(identified, route, visit) : identified;
   const identity = isKnown ? identified : anonymous;
   const { services, request, response, names, query } = visit;
-  const call: Call = { services, request, response, identity, caller: defaultCaller, names, query, grant: undefined };
+  const call: Call = { services, request, response, identity, caller: defaultCaller, names, query, route: undefined };
   if (refusal === null) handleForTenant(call, route);
   else if (!isPublicPath(visit)) refuseAccess(exchangeByPath(call), refusal);
   else if (!routesPublicly(visit, route)) route.handler(anonymousCall(visit));

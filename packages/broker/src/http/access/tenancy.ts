@@ -71,7 +71,7 @@ function mayStore({ method, access }: Route): boolean {
 export function runForTenant(call: Call, route: Route, known: Caller, name: string): void {
   const { cluster, placement, tenantTurns } = call.services;
   const { epoch } = call.request;
-  if (call.identity.grants !== undefined) call.grant = route.grant;
+  call.route = route;
   if (route.ephemeral !== undefined && cluster?.ephemeral.takes(call, route, known, name)) return;
   const isFenced = epoch !== undefined && route.target !== 'tenant';
   const caller =

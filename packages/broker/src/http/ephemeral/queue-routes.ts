@@ -25,6 +25,7 @@ import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts
 import { isObject } from '../exchange/small-body.ts';
 import { unknownName } from '../exchange/unknown-names.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
+import { ignoredField, isDryRun } from '../ignored-scope.ts';
 import { BadEphemeralRequest, ephemeralName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
 
@@ -71,7 +72,10 @@ const ackBody = field.object({
 export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   const acks = readAcks(body.acks);
   // A misspelt status would complete the message.
-  const unknown = unknownName((body.acks as object[]).flatMap(Object.keys), ['id', 'status', 'error']);
+  const names = (body.acks as object[]).flatMap(Object.keys);
+  const unknown = unknownName(names, ['id', 'status', 'error']);
+  const ignored = unknown === null ? null : ignoredField(names, isDryRun);
+  if (ignored !== null) throw new BadBody(ignored);
   if (unknown !== null) exchange.warnings = [...exchange.warnings, `the field ${unknown} is ignored`];
   const { caller } = exchange;
   const { ephemeral } = exchange.services.engine;
@@ -97,20 +101,14 @@ export const configureEphemeral = withBody(configureBody, bodyOptions, (exchange
 });
 
 /** POST /api/v1/ephemeral/reset */
-export const resetEphemeral = withBody(
-  field.object({ queue: ephemeralName }),
-  bodyOptions,
-  (exchange, { queue }, sent) => {
-    const scope = ['partition', 'group', 'dryRun'].find((name) => sent[name]);
-    if (scope !== undefined) throw new BadBody(`a reset empties the whole queue, and has no field ${scope}`);
-    const { engine, supervisor } = exchange.services;
-    supervisor.handedOver(exchange);
-    engine.ephemeral.reset(
-      queue,
-      replyWith(exchange, (outcome: Omit<EphemeralReset, 'queue'>) => jsonAnswer(200, { queue, ...outcome })),
-    );
-  },
-);
+export const resetEphemeral = withBody(field.object({ queue: ephemeralName }), bodyOptions, (exchange, { queue }) => {
+  const { engine, supervisor } = exchange.services;
+  supervisor.handedOver(exchange);
+  engine.ephemeral.reset(
+    queue,
+    replyWith(exchange, (outcome: Omit<EphemeralReset, 'queue'>) => jsonAnswer(200, { queue, ...outcome })),
+  );
+});
 
 /** DELETE /api/v1/ephemeral/queue/{queue} */
 export function deleteEphemeral(call: Call): void {

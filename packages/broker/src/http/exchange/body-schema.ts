@@ -28,23 +28,29 @@ interface ObjectOptions {
 
 const warningsMax = 5;
 /** Null outside of `noteIgnored`. Valibot gives a schema no other way to report what is not an error. */
-let warnings: string[] | null = null;
+let ignored: IgnoredFields | null = null;
 
-/** Runs a parser, and returns its result with warnings about the first few fields that it ignored. */
-export function noteIgnored<Body>(parse: () => Body): [Body, readonly string[]] {
-  const noted: string[] = [];
-  warnings = noted;
+interface IgnoredFields {
+  /** About the first few. */
+  readonly warnings: string[];
+  readonly fields: [name: string, value: unknown][];
+}
+
+/** Runs a parser, and returns its result with the fields that it ignored. */
+export function noteIgnored<Body>(parse: () => Body): [Body, IgnoredFields] {
+  const noted: IgnoredFields = { warnings: [], fields: [] };
+  ignored = noted;
   try {
     return [parse(), noted];
   } finally {
-    warnings = null;
+    ignored = null;
   }
 }
 
 function warnOfIgnored(sent: JsonObject, known: readonly string[], aliases: readonly string[]): void {
   for (const name in sent) {
-    if (warnings === null || warnings.length === warningsMax) return;
-    if (!known.includes(name) && !aliases.includes(name)) warnings.push(...unreadWarnings([name], known));
+    if (ignored === null || known.includes(name) || aliases.includes(name)) continue;
+    if (ignored.fields.push([name, sent[name]]) <= warningsMax) ignored.warnings.push(...unreadWarnings([name], known));
   }
 }
 

@@ -4,6 +4,7 @@ import type { ErrorCode } from '@lanemq/protocol';
 import * as v from 'valibot';
 import { authorizeBody } from '../access/authorize.ts';
 import type { Call, Handler } from '../call.ts';
+import { isDestructive, refuseWideBody } from '../ignored-scope.ts';
 import { BadBody } from './bad-input.ts';
 import { noteIgnored } from './body-schema.ts';
 import type { ClientRequest } from './client-request.ts';
@@ -90,8 +91,12 @@ export function withBody<Body>(
 ): Handler {
   const validated = (exchange: Exchange, bytes: Uint8Array): void => {
     const sent = bytes.length === 0 ? undefined : (parseJson(bytes) ?? null);
-    const [body, warnings] = noteIgnored(() => parseBody(schema, sent));
-    if (options.reportsUnknown !== true) exchange.warnings = warnings;
+    const [body, ignored] = noteIgnored(() => parseBody(schema, sent));
+    if (options.reportsUnknown !== true) {
+      const { route, request } = exchange.call;
+      if (route !== undefined && isDestructive(route)) refuseWideBody(sent ?? {}, ignored.fields, request.url);
+      exchange.warnings = ignored.warnings;
+    }
     if (authorizeBody(exchange, body)) run(exchange, body, (sent ?? {}) as JsonObject);
   };
   return Object.assign((call: Call) => new JsonExchange(call, options, validated).start(), { body: schema });

@@ -52,7 +52,7 @@ export class EphemeralGate {
       return pinned !== undefined;
     }
     if (isForwarded && headerOf(request, forLeaderName) !== undefined) return false;
-    if (call.identity.grants !== undefined) call.grant = route.grant;
+    call.route = route;
     if (pinned === undefined && route.ephemeral !== 'path' && route.ephemeral !== 'query') {
       new EphemeralRelay(call, route, home, this.#member).start();
       return true;
@@ -134,7 +134,7 @@ class EphemeralRelay extends BodyExchange {
 
   /** Null = the handler will reject the request. */
   #allowedQueue(body: Uint8Array): string | null {
-    const { grant, identity } = this.call;
+    const { identity } = this.call;
     const start = Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1', 0, leadingBytes);
     const leading = identity.grants === undefined ? leadingQueue.exec(start)?.[1] : undefined;
     if (isName(leading)) return leading;
@@ -143,7 +143,7 @@ class EphemeralRelay extends BodyExchange {
     if (!isObject(sent) || !isName(sent['queue'])) return null;
     const names = { queue: sent['queue'], partition: isPush ? (sent['partition'] ?? 'Default') : undefined };
     if (isPush && !isName(names.partition)) return null;
-    return identity.grants && grant?.body?.(names as never, identity.grants) ? null : names.queue;
+    return identity.grants && this.#route.grant?.body?.(names as never, identity.grants) ? null : names.queue;
   }
 
   /** Responds with the leader's headers and another body. */

@@ -2,7 +2,7 @@
 
 import { binaryForms } from '@lanemq/protocol';
 import { writeAckAnswer, writeAckCounts, writeAcked } from '../../answers/mod.ts';
-import { ackFields, isBinaryAck, type ScannedAck } from '../../codec/mod.ts';
+import { ackFields, isBinaryAck, meansFailure, type ScannedAck } from '../../codec/mod.ts';
 import type { AckItems, AckOutcome, Refusal } from '../../core/mod.ts';
 import { type Reply, resultsNotUpgraded } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
@@ -14,12 +14,11 @@ import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanAck } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { hasOlderMember } from '../forwarding/result-gate.ts';
+import { ignoredField, isDryRun } from '../ignored-scope.ts';
 
 export function statusWarning(status: string): string {
-  return (
-    `the status ${status} is none of completed, failed, retry and dlq: it counts as completed, and the message is ` +
-    'not redelivered'
-  );
+  const effect = meansFailure(status) ? 'failed' : 'completed, and the message is not redelivered';
+  return `the status ${status} is none of completed, failed, retry and dlq: it counts as ${effect}`;
 }
 
 const noAnswer = new Uint8Array(0);
@@ -60,6 +59,11 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
     const { placement, supervisor, traffic } = this.services;
     if (!scanned.ok) {
       this.failBody(scanned.message);
+      return;
+    }
+    const ignored = ignoredField(scanned.unread, isDryRun);
+    if (ignored !== null) {
+      this.failBody(ignored);
       return;
     }
     if (scanned.items.results !== undefined && hasOlderMember(this.services)) {

@@ -18,6 +18,7 @@ import { WholeRequest } from '../exchange/whole-request.ts';
 import { type BatchForward, batchForward } from '../forwarding/batch-forward.ts';
 import { forwardedHeaders, staleName } from '../forwarding/headers.ts';
 import { allTaken, LinkedResponse } from '../forwarding/linked-response.ts';
+import { ignoredField, isDryRun } from '../ignored-scope.ts';
 import { runWhole } from '../router.ts';
 
 const responsesStart = '{"responses":[';
@@ -72,6 +73,11 @@ class BatchExchange extends SmallBodyExchange {
     const batch = splitTransactionBatch(body);
     if (!batch.ok) {
       this.badBody(batch.message);
+      return;
+    }
+    const ignored = ignoredField(batch.unread, isDryRun);
+    if (ignored !== null) {
+      this.badBody(ignored);
       return;
     }
     this.#left = batch.transactions.length;

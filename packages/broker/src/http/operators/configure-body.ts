@@ -13,6 +13,7 @@ import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { isObject, type JsonObject, type Unread } from '../exchange/small-body.ts';
 import { withHint } from '../exchange/unknown-names.ts';
+import { isDryRun, narrowingField } from '../ignored-scope.ts';
 import { readingEntries } from './reading-options.ts';
 
 /** Most ignored names of one body that are reported. */
@@ -130,14 +131,28 @@ const expiringOptions = [
   'retentionSeconds',
   'completedRetentionSeconds',
   'forgetAfterSeconds',
+  'partitionIdleSeconds',
 ] as const;
 
-/** Throws for a body that names a partition, and would expire the messages of all. */
-export function refusePartitionExpiry({ options }: ConfigureRequest, sent: JsonObject): void {
-  const name = expiringOptions.find((each) => options[each]);
-  const nested = sent['options'];
-  if (name === undefined || !(sent['partition'] || (isObject(nested) && nested['partition']))) return;
-  throw new BadBody(`nothing was changed: ${name} would apply to the whole queue, not to one partition`);
+/**
+ * Throws for a dry run, and for a body that names a part of the queue and would expire the messages of all.
+ *
+ * @param allowsPartition as Queen MQ does
+ */
+export function refuseWideOptions({ options }: ConfigureRequest, sent: JsonObject, allowsPartition: boolean): void {
+  const nested = isObject(sent['options']) ? sent['options'] : null;
+  const isRead = (name: string, isOption: boolean): boolean =>
+    (bodyFields as readonly string[]).includes(name) || (isOption && optionNames.includes(name));
+  const unread = [
+    ...Object.entries(sent).filter(([name]) => !isRead(name, nested === null)),
+    ...Object.entries(nested ?? {}).filter(([name]) => !isRead(name, true)),
+  ].filter(([name]) => !(allowsPartition && name === 'partition'));
+  const expiring = expiringOptions.find((each) => options[each]);
+  const name = narrowingField(expiring === undefined ? unread.filter(([each]) => isDryRun(each)) : unread);
+  if (name === undefined) return;
+  throw new BadBody(
+    `nothing was changed: ${expiring ?? 'the options'} would apply to the whole queue, whatever ${name} says`,
+  );
 }
 
 /** True when the body asks for a spread queue. */
