@@ -1,0 +1,45 @@
+"""A fair, ordered task queue on the LaneMQ broker. Start with `App`."""
+
+from ._app import App, Limits, Queue
+from ._client import Client, ClientOptions, Entry, Push, Pushed, Status, Transaction
+from ._consumer import Consumer
+from ._credentials import TLS
+from ._errors import DeadLetter, JobFailed, LaneError, RetryLater
+from ._jobs import Job, JobRef, Updates
+from ._message import Message
+from ._task import Enqueuer, PreparedJob, Task, TaskOptions
+from ._values import Duration
+from ._worker import Worker
+
+__all__ = [
+    "TLS",
+    "App",
+    "Client",
+    "ClientOptions",
+    "Consumer",
+    "DeadLetter",
+    "Duration",
+    "Enqueuer",
+    "Entry",
+    "Job",
+    "JobFailed",
+    "JobRef",
+    "LaneError",
+    "Limits",
+    "Message",
+    "PreparedJob",
+    "Push",
+    "Pushed",
+    "Queue",
+    "RetryLater",
+    "Status",
+    "Task",
+    "TaskOptions",
+    "Transaction",
+    "Updates",
+    "Worker",
+]
+
+# Dead letters and tracebacks name an exception by its module.
+for _exception in (DeadLetter, JobFailed, LaneError, RetryLater):
+    _exception.__module__ = __name__

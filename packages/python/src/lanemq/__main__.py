@@ -1,0 +1,62 @@
+"""`python -m lanemq worker MODULE:APP`."""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import logging
+import sys
+
+from ._app import App
+from ._errors import LaneError
+from ._worker import LOG_FORMAT, Worker
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="python -m lanemq")
+    worker = parser.add_subparsers(required=True, metavar="worker").add_parser(
+        "worker",
+        help="run the tasks of an app",
+        description="Runs the tasks of an app until SIGTERM or SIGINT. A second signal stops it at once.",
+        argument_default=argparse.SUPPRESS,
+    )
+    add = worker.add_argument
+    add("app", metavar="MODULE:APP", help="the App, such as myapp.tasks:app")
+    add("--concurrency", type=int, metavar="N", help="jobs at a time (default 10)")
+    add("--queues", type=lambda names: names.split(","), metavar="A,B", help="default: every queue that has tasks")
+    add("--grace", metavar="TIME", help="how long running jobs may go on after a signal (default 25s)")
+    add("--unknown-task-wait", metavar="TIME", help="how long a job waits for a worker that has its task (default 15m)")
+    add("--health-port", type=int, metavar="PORT", help="serve /health on this port")
+    add("--health-host", metavar="ADDRESS", help="default 127.0.0.1")
+    levels = ["debug", "info", "warning", "error"]
+    add("--log-level", choices=levels, default="info", help="unless the app configures logging (default info)")
+    return parser
+
+
+def main() -> None:
+    parser = _parser()
+    options = vars(parser.parse_args())
+    module_name, _, name = options.pop("app").partition(":")
+    try:
+        module = importlib.import_module(module_name)
+    except ModuleNotFoundError as error:
+        if not f"{module_name}.".startswith(f"{error.name}."):
+            raise
+        parser.error(f"there is no module {module_name!r} in the current directory or on the Python path")
+    app = getattr(module, name or "app", None)
+    if not isinstance(app, App):
+        parser.error(f"{module_name} has no lanemq.App named {name or 'app'!r}")
+    logging.basicConfig(level=options.pop("log_level").upper(), format=LOG_FORMAT)
+    try:
+        worker = Worker(app, **options)
+    except (TypeError, ValueError) as error:
+        parser.error(str(error))
+    try:
+        worker.run()
+    except (LaneError, OSError, ValueError):
+        # The worker has logged it.
+        sys.exit(1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,106 @@
+"""Sends a consumer's acks. One request travels at a time, so acks keep their order, and quick ones share a request."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from ._errors import LaneError
+from ._message import Ack, Message
+from ._runtime import log, runtime, until
+from ._transport import Request, Transport
+from ._values import with_field
+
+# Below the default body limit of common proxies.
+_REQUEST_BYTES_MAX = 900_000
+# A broker extends its leases after an outage, so an ack can succeed long after the lease should have ended.
+_RETRY_SECONDS = 600
+
+
+class _Entry(NamedTuple):
+    text: bytes
+    message: Message
+    ack: Ack
+    on_response: Callable[[bool], None]
+    added_at: float
+
+
+class Acks:
+    def __init__(self, transport: Transport, group: str, on_sent: Callable[[], None]) -> None:
+        self._transport = transport
+        self._group = group
+        self._on_sent = on_sent
+        self._entries: deque[_Entry] = deque()
+        self._sender: asyncio.Task[None] | None = None
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    @property
+    def is_lagging(self) -> bool:
+        """More work would only add to what a crash repeats."""
+        entries = self._entries
+        return len(entries) > 1000 or (len(entries) > 0 and time.monotonic() - entries[0].added_at > 1)
+
+    def add(self, message: Message, ack: Ack, result_ttl: int, on_response: Callable[[bool], None]) -> None:
+        self._entries.append(_Entry(ack.encode(message, result_ttl), message, ack, on_response, time.monotonic()))
+        if self._sender is None:
+            self._sender = runtime().spawn(self._send_all())
+
+    async def flush_before(self, message: Message) -> None:
+        """Waits for the acks of earlier messages in the partition, whose results a later ack would drop."""
+        partition = message._wire["partitionId"]
+        await until(lambda: all(each.message._wire["partitionId"] != partition for each in self._entries), 30)
+
+    def close(self) -> None:
+        if self._sender is not None:
+            log.error("%d acks did not reach the broker, so their messages will be delivered again", len(self))
+            self._sender.cancel()
+
+    async def _send_all(self) -> None:
+        try:
+            while self._entries:
+                batch: list[_Entry] = []
+                size = 0
+                for entry in self._entries:
+                    size += len(entry.text) + 1
+                    if size > _REQUEST_BYTES_MAX and batch:
+                        break
+                    batch.append(entry)
+                for entry, row in zip(batch, await self._send(batch), strict=True):
+                    self._entries.popleft()
+                    _report(entry.message, entry.ack, row)
+                    entry.on_response(row["success"])
+                self._on_sent()
+        finally:
+            self._sender = None
+
+    async def _send(self, batch: list[_Entry]) -> list[dict[str, Any]]:
+        items = b"[%s]" % b",".join(entry.text for entry in batch)
+        body = with_field({"consumerGroup": self._group}, "acknowledgments", items)
+        while True:
+            try:
+                rows = await self._transport.send(Request("POST", "/api/v1/ack/batch", body, is_background=True))
+                if isinstance(rows, list) and len(rows) == len(batch):
+                    return rows
+                raise LaneError("the response to an ack has the wrong form", "bad_response")
+            except LaneError as error:
+                if not error.retriable or time.monotonic() - batch[0].added_at > _RETRY_SECONDS:
+                    return [{"success": False, "error": str(error)}] * len(batch)
+                await asyncio.sleep(error.retry_after or 0.25)
+
+
+def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:
+    if not row["success"] and ack.status != "retry":
+        log.warning("the ack of %s failed, so it may run again: %s", message, row["error"])
+    if row.get("resultError") not in (None, "the message was cancelled"):
+        log.error("the result of %s was not stored: %s", message, row["resultError"])
+    if ack.status in ("failed", "dlq"):
+        reason = str(ack.error).partition("\n")[0] if ack.exception else ack.error
+        if row.get("dlq"):
+            log.error("%s was dead-lettered: %s", message, reason, exc_info=ack.exception)
+        else:
+            log.warning("%s failed in attempt %d: %s", message, message.attempt, reason, exc_info=ack.exception)

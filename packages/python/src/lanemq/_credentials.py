@@ -1,0 +1,81 @@
+"""Bearer tokens and TLS settings."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import os
+import re
+import ssl
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeAlias
+
+from ._errors import LaneError
+
+TokenSource: TypeAlias = str | os.PathLike[str] | Callable[[], str | Awaitable[str]]
+"""A token, the `Path` of a file with one, or a function. The last two are read again when the broker refuses it."""
+
+
+class Token:
+    def __init__(self, source: TokenSource | None) -> None:
+        if source is None:
+            file = os.environ.get("LANEMQ_TOKEN_FILE")
+            source = os.environ.get("LANEMQ_TOKEN") or (Path(file) if file else None)
+        self._read = Path(source).read_text if isinstance(source, os.PathLike) else source
+        self._lock = asyncio.Lock()
+        self.held = _checked(source) if isinstance(source, str) else None
+
+    async def current(self, timeout: float) -> str | None:
+        if self.held is None and callable(self._read):
+            try:
+                async with asyncio.timeout(timeout), self._lock:
+                    if self.held is None:
+                        token = await asyncio.to_thread(self._read)
+                        self.held = _checked(await token if inspect.isawaitable(token) else token)
+            except Exception as error:
+                raise LaneError(f"the token could not be read: {error!r}", "no_token") from error
+        return self.held
+
+    def refused(self, token: str | None) -> bool:
+        """Returns whether another token can be tried."""
+        if callable(self._read) and self.held == token:
+            self.held = None
+        return callable(self._read)
+
+
+def _checked(token: object) -> str:
+    if not isinstance(token, str) or not re.fullmatch(r"[!-~]+", token.strip()):
+        raise ValueError("a token must be a non-empty string of printable ASCII characters")
+    return token.strip()
+
+
+@dataclass(frozen=True, kw_only=True)
+class TLS:
+    """PEM files. They default to `LANEMQ_CLIENT_CA`, `LANEMQ_CLIENT_CERT` and `LANEMQ_CLIENT_KEY`."""
+
+    ca: str | os.PathLike[str] | None = None
+    cert: str | os.PathLike[str] | None = None
+    key: str | os.PathLike[str] | None = None
+
+    def _file(self, name: str) -> str | os.PathLike[str] | None:
+        return getattr(self, name) or os.environ.get(f"LANEMQ_CLIENT_{name.upper()}") or None
+
+    def _context(self) -> ssl.SSLContext:
+        try:
+            context = ssl.create_default_context(cafile=self._file("ca"))
+            self._load_certificate(context)
+        except OSError as error:
+            files = ", ".join(str(file) for name in ("ca", "cert", "key") if (file := self._file(name)))
+            raise ValueError(f"the TLS files cannot be used ({files}): {error}") from error
+        return context
+
+    def _load_certificate(self, context: ssl.SSLContext) -> None:
+        if cert := self._file("cert"):
+            context.load_cert_chain(cert, self._file("key"), password="")
+
+    def _reload_certificate(self, context: ssl.SSLContext) -> None:
+        with contextlib.suppress(OSError):
+            self._load_certificate(context)

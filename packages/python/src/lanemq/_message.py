@@ -1,0 +1,202 @@
+"""A delivered message, the handler that processes it, and the ack that results."""
+
+from __future__ import annotations
+
+import asyncio
+import traceback
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, nullcontext
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+
+from ._errors import DeadLetter, RetryLater
+from ._runtime import log
+from ._values import to_json, with_field
+
+if TYPE_CHECKING:
+    from ._acks import Acks
+
+RunIn: TypeAlias = Literal["loop", "thread", "process"]
+StopReason: TypeAlias = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
+
+DEFAULT_GROUP = "__QUEUE_MODE__"
+_RESULT_BYTES_MAX = 64 * 1024
+_PROGRESS_BYTES_MAX = 8 * 1024
+_ERROR_BYTES_MAX = 4096
+_DELAY_SECONDS_MAX = 366 * 86_400
+
+
+class Message:
+    """A message under a lease."""
+
+    _stop_reason: StopReason | None = None
+    _has_seen_stop = False
+    _began_at: float | None = None
+    _acks: Acks | None = None
+    _is_in_transaction = False
+    _is_acked_by_handler = False
+
+    def __init__(self, queue: str, wire: dict[str, Any], on_progress: Callable[[Message, bytes], None]) -> None:
+        self.queue = queue
+        self._wire = wire
+        self._on_progress = on_progress
+
+    @property
+    def data(self) -> Any:
+        return self._wire["data"]
+
+    @property
+    def partition(self) -> str:
+        return str(self._wire["partition"])
+
+    @property
+    def key(self) -> str:
+        """The deduplication key (`transactionId`)."""
+        return str(self._wire["transactionId"])
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        return self._wire.get("headers") or {}
+
+    @property
+    def attempt(self) -> int:
+        """Counts deliveries from 1, including those after `RetryLater` or a lost lease."""
+        return int(self._wire["deliveryAttempt"])
+
+    @property
+    def cancelled(self) -> bool:
+        """True after a cancellation, a timeout, a lost lease or the end of the grace time. Check it in threads."""
+        if self._stop_reason is not None:
+            self._has_seen_stop = True
+        return self._has_seen_stop
+
+    def progress(self, value: Any) -> None:
+        """Reports progress as JSON of up to 8 KiB. It never blocks or raises, and the latest value wins."""
+        try:
+            self._on_progress(self, _within(to_json(value), _PROGRESS_BYTES_MAX))
+        except Exception as error:
+            log.warning("the progress of %s was not stored: %s", self, error)
+
+    def __repr__(self) -> str:
+        return f"message {self.key!r} in partition {self.partition!r} of queue {self.queue!r}"
+
+
+def _within(text: bytes, limit: int) -> bytes:
+    if len(text) > limit:
+        raise ValueError(f"it has {len(text)} bytes of JSON, and the limit is {limit}")
+    return text
+
+
+@dataclass(slots=True)
+class Ack:
+    status: Literal["completed", "failed", "retry", "dlq"]
+    error: str | None = None
+    delay: float | None = None
+    result: bytes | None = None
+    is_unhandled: bool = False
+    """No handler has seen the message, so the delivery does not count."""
+    exception: BaseException | None = None
+
+    @staticmethod
+    def of(error: BaseException) -> Ack:
+        if isinstance(error, RetryLater):
+            return Ack("retry", str(error), error.delay)
+        return Ack("dlq" if isinstance(error, DeadLetter) else "failed", _describe(error), exception=error)
+
+    def encode(self, message: Message, result_ttl: int, **more: str) -> bytes:
+        wire = message._wire
+        item = {
+            "transactionId": wire["transactionId"],
+            "partitionId": wire["partitionId"],
+            "leaseId": wire["leaseId"],
+            "status": self.status,
+            **more,
+        }
+        if self.error is not None:
+            item["error"] = _utf8(self.error)[:_ERROR_BYTES_MAX].decode(errors="ignore")
+        if self.delay is not None:
+            item["delayMs"] = round(min(self.delay, _DELAY_SECONDS_MAX) * 1000)
+        if self.is_unhandled:
+            item["unhandled"] = True
+        if self.result is not None:
+            item["resultTtlSeconds"] = result_ttl
+        return with_field(item, "result", self.result)
+
+
+def _utf8(text: str) -> bytes:
+    return text.encode(errors="backslashreplace")
+
+
+def _describe(error: BaseException) -> str:
+    """The exception comes first, for lists of dead letters. A long traceback keeps its end."""
+    described = traceback.TracebackException.from_exception(error)
+    kind = type(error)
+    name = kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
+    head = _utf8(f"{name}: {described}")[:500] + b"\n\n"
+    stack = b"".join(_utf8(part)[:1000].rstrip() + b"\n" for part in described.format())
+    return (head + stack[len(head) - _ERROR_BYTES_MAX :]).decode(errors="ignore")
+
+
+Hook: TypeAlias = Callable[[Any], AbstractContextManager[object]]
+
+
+class Handler:
+    """What a consumer runs for a message. `run` and `arun` turn every outcome into an ack."""
+
+    timeout: float | None = None
+
+    def __init__(self, function: Callable[..., Any], name: str, run_in: RunIn, hooks: Sequence[Hook]) -> None:
+        self.function = function
+        self.name = name
+        self.run_in = run_in
+        self.hooks = hooks
+
+    def call(self, message: Message) -> Any:
+        return self.function(message)
+
+    def encode_result(self, value: Any) -> bytes:
+        return to_json(value)
+
+    async def on_failure(self, message: Message, ack: Ack) -> Ack:
+        """Applies a retry policy other than the queue's."""
+        return ack
+
+    def run(self, message: Message) -> Ack:
+        value = None
+        try:
+            with self._hooks_around(message):
+                value = self.call(message)
+                if asyncio.iscoroutine(value):
+                    value = asyncio.run(value)
+        except BaseException as error:
+            return Ack.of(error)
+        return self._completed(message, value)
+
+    async def arun(self, message: Message) -> Ack:
+        value = None
+        try:
+            with self._hooks_around(message):
+                value = await self.call(message)
+        except BaseException as error:
+            return Ack.of(error)
+        return self._completed(message, value)
+
+    def _hooks_around(self, message: Message) -> AbstractContextManager[object, bool | None]:
+        if not self.hooks:
+            return _NO_HOOKS
+        with ExitStack() as stack:
+            for hook in self.hooks:
+                stack.enter_context(hook(message))
+            return stack.pop_all()
+
+    def _completed(self, message: Message, value: Any) -> Ack:
+        """The work is done, so an unusable result must not make it run again."""
+        try:
+            result = None if value is None else _within(self.encode_result(value), _RESULT_BYTES_MAX)
+        except BaseException as error:
+            log.error("the result of %s was not stored: %s", message, error)
+            result = None
+        return Ack("completed", result=result)
+
+
+_NO_HOOKS = nullcontext()

@@ -1,0 +1,143 @@
+"""Runs tasks in child processes, which can be killed. Parent and child exchange lines of JSON.
+
+A child is a fresh interpreter, since forking a process with threads is unsafe. It is reused, a job at a time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import os
+import signal
+import socket
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+from ._executors import OnDone
+from ._message import Ack, Handler, Message
+from ._runtime import runtime
+
+_LINE_BYTES_MAX = 1024 * 1024
+
+
+def import_path(function: Callable[..., Any]) -> dict[str, str | None]:
+    """How a child finds the task of a function."""
+    module = sys.modules[function.__module__]
+    name = module.__spec__.name if module.__spec__ else None
+    file = getattr(module, "__file__", None)
+    if "<locals>" in function.__qualname__ or not (name or file):
+        raise TypeError(f"{function.__qualname__} runs in a process, so it must be defined at the top of a module")
+    return {"module": name, "file": file, "function": function.__qualname__}
+
+
+class _Child:
+    def __init__(
+        self,
+        process: asyncio.subprocess.Process,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        lifeline: int,
+    ) -> None:
+        self.process = process
+        self.reader = reader
+        self.writer = writer
+        self._lifeline = lifeline
+        self.ended = runtime().spawn(self._reap())
+
+    @staticmethod
+    async def start() -> _Child:
+        ours, theirs = socket.socketpair()
+        # The child's process group ends when this pipe is closed, also by the death of the worker.
+        watched, lifeline = os.pipe()
+        try:
+            settings = {"socket": theirs.fileno(), "lifeline": watched, "logLevel": logging.getLogger().level}
+            process = await asyncio.create_subprocess_exec(
+                sys.executable,
+                "-c",
+                f"import sys; sys.path[:] = {sys.path!r}; from lanemq._child import main; main({settings!r})",
+                stdin=asyncio.subprocess.DEVNULL,
+                pass_fds=(theirs.fileno(), watched),
+                start_new_session=True,
+            )
+        except BaseException:
+            ours.close()
+            os.close(lifeline)
+            raise
+        finally:
+            theirs.close()
+            os.close(watched)
+        return _Child(process, *await asyncio.open_connection(sock=ours, limit=_LINE_BYTES_MAX), lifeline)
+
+    def kill(self) -> None:
+        """Also kills the programs that the task has started."""
+        if not self.ended.done():
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self.process.pid, signal.SIGKILL)
+
+    async def _reap(self) -> int:
+        code = await self.process.wait()
+        self.kill()
+        self.writer.close()
+        os.close(self._lifeline)
+        return code
+
+
+class ProcessExecutor:
+    def __init__(self, on_done: OnDone) -> None:
+        self._on_done = on_done
+        self._idle: list[_Child] = []
+        self._busy: dict[Message, _Child] = {}
+
+    def start(self, handler: Handler, message: Message) -> None:
+        runtime().spawn(self._run(handler, message))
+
+    def interrupt(self, message: Message) -> None:
+        if message in self._busy:
+            self._busy[message].kill()
+
+    def close(self) -> None:
+        for child in self._idle:
+            child.kill()
+
+    async def _run(self, handler: Handler, message: Message) -> None:
+        try:
+            self._idle = [child for child in self._idle if not child.ended.done()]
+            child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
+            ack = await self._converse(child, handler, message) if message._stop_reason is None else None
+            if ack is None or message._stop_reason is not None:
+                child.kill()
+                code = await child.ended
+                how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
+                ack = ack or Ack("failed", f"ChildProcessError: the task's process {how}")
+            else:
+                self._idle.append(child)
+        except Exception as error:
+            self.interrupt(message)
+            ack = Ack.of(error)
+        self._busy.pop(message, None)
+        self._on_done(message, ack)
+
+    async def _converse(self, child: _Child, handler: Handler, message: Message) -> Ack | None:
+        """None: the child has ended."""
+        request = {"task": import_path(handler.function), "queue": message.queue, "message": message._wire}
+        try:
+            line = json.dumps(request).encode()
+        except TypeError:
+            return Ack("dlq", "invalid arguments: they are nested too deeply, or hold too long a number")
+        child.writer.write(line + b"\n")
+        with contextlib.suppress(ConnectionError):
+            while (line := await child.reader.readline()).endswith(b"\n"):
+                match json.loads(line):
+                    case ["began"]:
+                        message._began_at = time.monotonic()
+                    case ["progress", value]:
+                        message._on_progress(message, value.encode())
+                    case ["ack", status, error, delay, result]:
+                        return Ack(status, error, delay, result and result.encode())
+        # The exit code is lost if the child is killed while it exits.
+        await asyncio.wait([child.ended], timeout=1)
+        return None

@@ -1,0 +1,152 @@
+"""The thread that does all network I/O of a process.
+
+It has an event loop of its own, so that leases are renewed while the application's loop is blocked, and synchronous
+code can use the asynchronous implementation.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import contextlib
+import functools
+import logging
+import os
+import threading
+from collections import deque
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+import aiohttp
+
+log = logging.getLogger("lanemq")
+
+P = ParamSpec("P")
+S = TypeVar("S")
+T = TypeVar("T")
+
+
+class Runtime:
+    def __init__(self) -> None:
+        self.pid = os.getpid()
+        self.loop = asyncio.new_event_loop()
+        self.mailbox = Mailbox(self.loop)
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._session: aiohttp.ClientSession | None = None
+        self._thread = threading.Thread(target=self._run, name="lanemq-io", daemon=True)
+        self._thread.start()
+        atexit.register(self._close)
+
+    def _run(self) -> None:
+        # After a fork this frame is never released, so the child's garbage collector cannot close the connections that
+        # it shares with its parent.
+        self.loop.run_forever()
+
+    @property
+    def is_current(self) -> bool:
+        return threading.get_ident() == self._thread.ident
+
+    @property
+    def session(self) -> aiohttp.ClientSession:
+        if self._session is None:
+            self._session = aiohttp.ClientSession(
+                connector=aiohttp.TCPConnector(limit=0),
+                cookie_jar=aiohttp.DummyCookieJar(),
+                timeout=aiohttp.ClientTimeout(sock_connect=10),
+                skip_auto_headers=("Accept", "Accept-Encoding"),
+            )
+        return self._session
+
+    def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+        return asyncio.run_coroutine_threadsafe(work, self.loop)
+
+    def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Starts a background task from the I/O thread. The loop itself keeps only weak references to tasks."""
+        task = self.loop.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    def _close(self) -> None:
+        if self.pid == os.getpid() and self._session is not None:
+            with contextlib.suppress(TimeoutError):
+                self.submit(self._session.close()).result(1)
+
+
+class Mailbox:
+    """Like `call_soon_threadsafe`, but wakes the loop once for all calls that are posted before it runs."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._calls: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
+        self._is_scheduled = False
+
+    def post(self, call: Callable[..., object], *args: Any) -> None:
+        self._calls.append((call, args))
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self._loop.call_soon_threadsafe(self._deliver)
+
+    def _deliver(self) -> None:
+        self._is_scheduled = False
+        for _ in range(len(self._calls)):
+            call, args = self._calls.popleft()
+            try:
+                call(*args)
+            except Exception:
+                log.exception("internal error")
+
+
+_runtime: Runtime | None = None
+# One lock per process, because a fork can copy a lock that is held.
+_locks: dict[int, threading.Lock] = {}
+
+
+def runtime() -> Runtime:
+    """Starts the thread on first use. Compares process IDs, because uWSGI forks without running Python's fork hooks."""
+    global _runtime
+    pid = os.getpid()
+    if _runtime is None or _runtime.pid != pid:
+        with _locks.setdefault(pid, threading.Lock()):
+            if _runtime is None or _runtime.pid != pid:
+                _runtime = Runtime()
+    return _runtime
+
+
+async def on_io_thread(work: Coroutine[Any, Any, T]) -> T:
+    io = runtime()
+    return await (work if io.is_current else asyncio.wrap_future(io.submit(work)))
+
+
+def wait_for(work: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine on the I/O thread, and blocks until it ends."""
+    io = runtime()
+    if io.is_current:
+        work.close()
+        raise RuntimeError("a blocking LaneMQ call cannot run on LaneMQ's I/O thread")
+    future = io.submit(work)
+    try:
+        return future.result()
+    except BaseException:
+        future.cancel()
+        raise
+
+
+def blocking(method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[S, P], T]:
+    """Makes the synchronous form of an asynchronous method."""
+
+    @functools.wraps(method)
+    def call(self: S, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wait_for(method(self, *args, **kwargs))
+
+    call.__name__ = method.__name__.removeprefix("a")
+    return call
+
+
+async def until(condition: Callable[[], object], timeout: float) -> None:
+    """Polls a condition for at most `timeout` seconds."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout
+    while not condition() and loop.time() < deadline:
+        await asyncio.sleep(0.01)

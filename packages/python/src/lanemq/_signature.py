@@ -1,0 +1,76 @@
+"""Checks and converts the arguments and the result of a task, by its type annotations."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable
+from functools import cached_property
+from typing import Any, NotRequired, get_type_hints
+
+import pydantic_core
+from pydantic import PydanticUserError, TypeAdapter, with_config
+from typing_extensions import TypedDict
+
+from ._jobs import Job
+from ._values import JSON_CONFIG, to_json
+
+
+def parameters_of(function: Callable[..., Any]) -> dict[str, inspect.Parameter]:
+    """Does not evaluate annotations, which may name classes that are defined later."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return dict(inspect.signature(function, annotation_format=Format.STRING).parameters)
+    else:
+        return dict(inspect.signature(function).parameters)
+
+
+class Signature:
+    def __init__(self, function: Callable[..., Any], name: str) -> None:
+        self._hints = get_type_hints(function, include_extras=True)
+        parameters = list(parameters_of(function).values())
+        self.takes_job = bool(parameters) and self._hints.get(parameters[0].name) is Job
+        parameters = parameters[self.takes_job :]
+        self._signature = inspect.Signature(parameters)
+        self.defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
+        fields = {each.name: self._hints.get(each.name, Any) for each in parameters}
+        fields |= {optional: NotRequired[fields[optional]] for optional in self.defaults}
+        arguments = TypedDict(name, fields)  # type: ignore[misc]
+        self._arguments: TypeAdapter[Any] = TypeAdapter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments))
+
+    def check(self) -> None:
+        """Raises if Pydantic cannot handle a type. Only a worker needs the type of the result at once."""
+        self._arguments.rebuild()
+        self._result.rebuild()
+
+    def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        named: dict[str, Any] = self._arguments.validate_python(self._signature.bind(*args, **kwargs).arguments)
+        return named
+
+    def encode_arguments(self, named: dict[str, Any]) -> bytes:
+        return to_json(named, self._arguments)
+
+    def decode_arguments(self, data: Any) -> dict[str, Any]:
+        named: dict[str, Any] = _from_parsed_json(self._arguments, data)
+        return named
+
+    @cached_property
+    def _result(self) -> TypeAdapter[Any]:
+        returned = self._hints.get("return", Any)
+        try:
+            return TypeAdapter(returned, config=JSON_CONFIG)
+        except PydanticUserError:
+            # Models and dataclasses have their own configuration.
+            return TypeAdapter(returned)
+
+    def encode_result(self, value: Any) -> bytes:
+        return to_json(self._result.validate_python(value), self._result)
+
+    def decode_result(self, data: Any) -> Any:
+        return _from_parsed_json(self._result, data)
+
+
+def _from_parsed_json(adapter: TypeAdapter[Any], data: Any) -> Any:
+    """Strict types accept a string for a datetime or UUID only if the input is JSON text."""
+    return adapter.validate_json(pydantic_core.to_json(data))

@@ -1,0 +1,254 @@
+"""A task: how its jobs are enqueued, and how a worker runs and retries them."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import inspect
+import json
+import random
+import re
+import string
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
+
+from pydantic import PydanticUserError
+
+from . import _outbox
+from ._client import EncodedJson, Push, new_key
+from ._errors import DeadLetter, LaneError
+from ._jobs import OUTBOX_HEADER, SEPARATOR, JobAddress, JobRef, escape_account
+from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
+from ._runtime import wait_for
+from ._signature import Signature, parameters_of
+from ._transport import Request
+from ._values import Duration, check_options, path, seconds
+
+if TYPE_CHECKING:
+    from ._app import Queue
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+DEFAULT_RETRIES = 20
+# A longer key is hashed for the name of a partition, which is limited.
+_KEY_IN_PARTITION_MAX = 64
+
+
+class TaskOptions(TypedDict, total=False):
+    name: str
+    """Identifies the task in its queue. Default: the function's name."""
+    account: str
+    """A format string over the arguments, such as `{customer}`. Accounts share the workers fairly."""
+    lane: str
+    """Likewise. The jobs of one account and lane run one at a time, in order, whatever their task."""
+    retries: int
+    """Default: 20, which takes about a quarter of an hour."""
+    backoff: Duration
+    """The delay before the first retry, which then doubles. Default: 1 s."""
+    max_backoff: Duration
+    """Default: a minute, or `backoff` if that is longer."""
+    timeout: Duration
+    """Default: none."""
+    run_in: Literal["thread", "process"]
+    """Default: the event loop for `async def`, and otherwise a thread."""
+
+
+def template_fields(template: str | None) -> set[str]:
+    """The arguments that a format string uses."""
+    names = (name for _, name, _, _ in string.Formatter().parse(template or "") if name is not None)
+    return {re.split(r"[.\[]", name)[0] for name in names}
+
+
+class Task(Generic[P, R]):
+    """A function with `@queue.task`. Calling it runs the function directly."""
+
+    def __init__(self, queue: Queue, function: Callable[..., Any], **options: Unpack[TaskOptions]) -> None:
+        check_options(options, TaskOptions.__annotations__)
+        functools.update_wrapper(self, function, updated=())
+        self.queue = queue
+        self.function = function
+        self.name = options.get("name") or function.__name__
+        self._handler = TaskHandler(self, options)
+        self._templates = {"account": options.get("account"), "lane": options.get("lane")}
+        parameters = parameters_of(function)
+        for each in parameters.values():
+            if each.kind not in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY):
+                raise TypeError(f"task {self.name!r}: arguments are sent by name, so it cannot have {each}")
+        if unknown := set().union(*map(template_fields, self._templates.values())) - set(parameters):
+            raise ValueError(f"task {self.name!r} has no argument {min(unknown)!r} for its account or lane")
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"task {self.name!r} cannot be a generator")
+
+    @functools.cached_property
+    def _signature(self) -> Signature:
+        return Signature(self.function, self.name)
+
+    def _check(self, *, is_cron: bool) -> None:
+        """Finds at the start of a worker what would otherwise fail every job."""
+        try:
+            self._signature.check()
+            if is_cron:
+                self._signature.bind((), {})
+        except (NameError, TypeError, PydanticUserError) as error:
+            raise TypeError(f"task {self.name!r} cannot run: {error}") from error
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        return self.function(*args, **kwargs)
+
+    def __repr__(self) -> str:
+        return f"<Task {self.name!r} of queue {self.queue.name!r}>"
+
+    def using(
+        self,
+        database: object = None,
+        *,
+        key: str | None = None,
+        delay: Duration | datetime | None = None,
+        account: str | None = None,
+        lane: str | None = None,
+    ) -> Enqueuer[P, R]:
+        """Sets options for `enqueue`.
+
+        With `database`, the job is written to the outbox in that transaction. It is a SQLAlchemy session or connection,
+        a psycopg or asyncpg connection, or a Django connection or its alias. A second job of this task with the same
+        `key`, account and lane is dropped. A `delay` also holds back the later jobs of the lane.
+        """
+        return Enqueuer(self, database, key, delay, account, lane)
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        """Checks the arguments, and returns once the job is durable."""
+        return self.using().enqueue(*args, **kwargs)
+
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        return await self.using().aenqueue(*args, **kwargs)
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob[R]:
+        """Builds a job for `app.enqueue_many` or a broker transaction."""
+        return self.using().prepare(*args, **kwargs)
+
+    def job(self, job_id: str) -> JobRef[R]:
+        """Like `app.job`, but the result has this task's type."""
+        return self._ref(self.queue.app.job(job_id)._address)
+
+    def _ref(self, address: JobAddress) -> JobRef[R]:
+        return JobRef(self.queue.app.client, address, self._signature.decode_result)
+
+    def _format(self, option: str, named: dict[str, Any]) -> str | None:
+        template = self._templates[option]
+        return None if template is None else template.format_map(self._signature.defaults | named)
+
+
+class PreparedJob(Push, Generic[R]):
+    ref: JobRef[R]
+
+
+@dataclass(frozen=True, slots=True)
+class Enqueuer(Generic[P, R]):
+    """A task with the options of `using`."""
+
+    _task: Task[P, R]
+    _database: object
+    _key: str | None
+    _delay: Duration | datetime | None
+    _account: str | None
+    _lane: str | None
+
+    def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        job, client = self._build(args, kwargs), self._task.queue.app.client
+        if self._database is None:
+            wait_for(client.apush_many([job]))
+        else:
+            with client._send_span({job.queue}) as trace_headers:
+                _outbox.write(self._database, job, trace_headers)
+        return job.ref
+
+    async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
+        job, client = self._build(args, kwargs), self._task.queue.app.client
+        if self._database is None:
+            await client.apush_many([job])
+        else:
+            with client._send_span({job.queue}) as trace_headers:
+                await _outbox.awrite(self._database, job, trace_headers)
+        return job.ref
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob[R]:
+        if self._database is not None:
+            raise TypeError("a prepared job goes straight to the broker: call enqueue for each job of a transaction")
+        return self._build(args, kwargs)
+
+    def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> PreparedJob[R]:
+        task = self._task
+        named = task._signature.bind(args, kwargs)
+        payload = b'{"task":%s,"args":%s}' % (json.dumps(task.name).encode(), task._signature.encode_arguments(named))
+        if self._key == "":
+            raise ValueError("a deduplication key cannot be empty")
+        key = new_key() if self._key is None else f"{task.name}{SEPARATOR}{self._key}"
+        account = task._format("account", named) if self._account is None else self._account
+        lane = task._format("lane", named) if self._lane is None else self._lane
+        if lane is None:
+            lane = key if len(key) <= _KEY_IN_PARTITION_MAX else hashlib.sha256(key.encode()).hexdigest()
+        until = 0 if self._database is None else int(time.time()) + task.queue._forget_seconds
+        address = JobAddress(task.queue.name, f"{escape_account(account)}{SEPARATOR}{lane}", key, until)
+        job: PreparedJob[R] = PreparedJob(
+            address.queue,
+            EncodedJson(payload),
+            partition=address.partition,
+            key=key,
+            delay=self._delay,
+            headers={OUTBOX_HEADER: str(until)} if until else None,
+        )
+        job.ref = task._ref(address)
+        return job
+
+
+class TaskHandler(Handler):
+    def __init__(self, task: Task[..., Any], options: TaskOptions) -> None:
+        if options.get("run_in", "thread") not in ("thread", "process"):
+            raise ValueError(f"run_in must be 'thread' or 'process', got {options['run_in']!r}")
+        default: RunIn = "loop" if inspect.iscoroutinefunction(task.function) else "thread"
+        super().__init__(task.function, task.name, options.get("run_in", default), task.queue.app._hooks)
+        self.task = task
+        self.timeout = seconds(options["timeout"]) if "timeout" in options else None
+        self.retries = options.get("retries", DEFAULT_RETRIES)
+        self._backoff = seconds(options.get("backoff", 1))
+        self._max_backoff = seconds(options.get("max_backoff", max(60, self._backoff)))
+        if not isinstance(self.retries, int) or self.retries < 0 or self.timeout == 0:
+            raise ValueError(f"task {task.name!r}: retries must be a whole number from 0, and a timeout above 0")
+
+    def call(self, message: Message) -> Any:
+        signature = self.task._signature
+        try:
+            named = signature.decode_arguments(message.data.get("args", {}))
+        except ValueError as error:
+            raise DeadLetter(f"invalid arguments: {error}") from None
+        return self.function(message, **named) if signature.takes_job else self.function(**named)
+
+    def encode_result(self, value: Any) -> bytes:
+        return self.task._signature.encode_result(value)
+
+    async def on_failure(self, message: Message, ack: Ack) -> Ack:
+        failures = await self._earlier_failures(message)
+        if failures >= self.retries:
+            return replace(ack, status="dlq")
+        delay = min(self._max_backoff, self._backoff * 2 ** min(failures, 64))
+        return replace(ack, delay=delay * random.uniform(0.75, 1))
+
+    async def _earlier_failures(self, message: Message) -> int:
+        """`attempt` also counts deliveries that use no retry, so the broker is asked."""
+        if message.attempt == 1 or self.retries == 0:
+            return 0
+        route = path(
+            "resources/queues/{}/partitions/{}/peek?limit=1&group={}", message.queue, message.partition, DEFAULT_GROUP
+        )
+        try:
+            response = await self.task.queue.app.client._transport.send(
+                Request("GET", route, timeout=5, is_background=True)
+            )
+            return int(response["groups"][0]["retryCount"])
+        except (LaneError, LookupError):
+            # In doubt the job is retried. The queue's own limit still applies.
+            return min(message.attempt, self.retries) - 1

@@ -1,0 +1,292 @@
+"""Sends a request, and retries it by the rules of the TypeScript SDK.
+
+After a 5xx or a broken connection the next address is tried at once; when all have failed, a growing pause follows.
+After a 429 the same address is tried again. Other 4xx are final. Every write has an idempotency key, so that the broker
+applies it once however many copies arrive.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import random
+import secrets
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+import aiohttp
+from yarl import URL
+
+from ._addresses import Address, Addresses
+from ._credentials import TLS, Token, TokenSource
+from ._errors import LaneError
+from ._runtime import log, on_io_thread, runtime
+from ._values import from_json
+
+TEST_BROKER = "LANEMQ_TEST_BROKER"
+"""Holds `URL TOKEN`. The pytest plugin sets it, and it overrides the settings of every client."""
+
+_CONCURRENT_CALLS_MAX = 64
+_REFUSALS_MAX = 10
+_WARNINGS_MAX = 100
+
+
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    url: str | Sequence[str] | None
+    token: TokenSource | None = field(repr=False)
+    tls: TLS
+    headers: Mapping[str, str] = field(repr=False)
+    timeout: float
+    retry_for: float
+
+
+@dataclass(slots=True)
+class Request:
+    method: str
+    path: str
+    body: bytes | None = None
+    wait: float = 0
+    """How long the broker may hold a long poll."""
+    timeout: float | None = None
+    is_background: bool = False
+    """A consumer's own request. It needs no key, and gets one try per address, because the consumer repeats it."""
+    is_repeatable: bool = True
+    """False: after a lost response, it is retried only if the broker honours idempotency keys."""
+
+    def __str__(self) -> str:
+        return f"{self.method} {self.path.partition('?')[0]}"
+
+
+class Transport:
+    """Reads the environment on first use, and starts afresh after a fork."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._scope: object = None
+        self._connection: _Connection | None = None
+
+    async def send(self, request: Request) -> Any:
+        """Returns the parsed body of a 2xx response."""
+        return await on_io_thread(self._send(request))
+
+    async def _send(self, request: Request) -> Any:
+        test_broker = os.environ.get(TEST_BROKER)
+        scope = (runtime(), test_broker)
+        if self._connection is None or self._scope != scope:
+            self._connection, self._scope = _Connection(self._settings, test_broker), scope
+        return await self._connection.send(request)
+
+
+@dataclass(slots=True)
+class _Session:
+    """Numbers the requests of one caller at a time, so that the broker can tell a late copy from a new request."""
+
+    key: str = field(default_factory=lambda: secrets.token_urlsafe(12))
+    sequence: int = 0
+
+
+@dataclass(slots=True)
+class _Tries:
+    session: _Session | None
+    issued_at: float
+    started_at: float = field(default_factory=time.monotonic)
+    started_on: float = field(default_factory=time.time)
+    is_strict: bool = False
+    has_lost_response: bool = False
+
+    def key(self) -> str | None:
+        if self.session is None:
+            return None
+        text = f"{self.session.key};seq={self.session.sequence};at={max(0, int(self.issued_at * 1000))}"
+        return f"{text};strict" if self.is_strict else text
+
+
+class _Connection:
+    def __init__(self, settings: Settings, test_broker: str | None) -> None:
+        url, token = test_broker.split() if test_broker else (settings.url, settings.token)
+        if url is None:
+            url = os.environ.get("LANEMQ_URL") or "http://127.0.0.1:6632"
+        urls = url.split(",") if isinstance(url, str) else url
+        self._settings = settings
+        self._addresses = Addresses(urls, self._probe)
+        self._token = Token(token)
+        self._tls = settings.tls._context() if any("https:" in each.lower() for each in urls) else None
+        self._calls = asyncio.Semaphore(_CONCURRENT_CALLS_MAX)
+        self._sessions: list[_Session] = []
+        self._clock_offset = 0.0
+        self._honours_keys = False
+        self._probe_keys_at = 0.0
+        self._warnings: set[str] = set()
+
+    async def send(self, request: Request) -> Any:
+        async with contextlib.nullcontext() if request.is_background or request.wait else self._calls:
+            session = None
+            if request.method != "GET" and not request.is_background:
+                session = self._sessions.pop() if self._sessions else _Session()
+                session.sequence += 1
+            tries = _Tries(session, time.time() + self._clock_offset)
+            try:
+                return await self._retry(request, tries)
+            except LaneError as error:
+                # A recorded error is the outcome of every copy.
+                if tries.has_lost_response and not (tries.is_strict and error.body.get("isRecorded")):
+                    error.outcome_unknown = True
+                    if session is not None:
+                        error.add_note("The request may have taken effect.")
+                raise
+            finally:
+                # The next request reuses the session, which makes the broker refuse a late copy of this one.
+                if session is not None:
+                    self._sessions.append(session)
+
+    async def _retry(self, request: Request, tries: _Tries) -> Any:
+        deadline = None
+        rounds = refusals = redates = 0
+        is_token_new = False
+        candidates = self._addresses.in_order()
+        while True:
+            address, token = candidates[0], None
+            try:
+                token = await self._token.current(self._settings.timeout)
+                if not tries.has_lost_response:
+                    if not request.is_repeatable:
+                        await self._probe_keys(address, token)
+                    tries.is_strict = self._honours_keys
+                body, _ = await self._send_once(request, address, token, tries.key())
+                address.is_down = False
+                return body
+            except LaneError as error:
+                if error.status == 401 and not is_token_new and self._token.refused(token):
+                    is_token_new = True
+                    continue
+                is_token_new = False
+                if error.code == "request_expired":
+                    redates += 1
+                    if redates <= 3 and self._redate(tries, error.body):
+                        continue
+                    raise LaneError(str(error), "outcome_unknown", 503) from error
+                tries.has_lost_response |= error.outcome_unknown
+                is_unsafe = error.outcome_unknown and not request.is_repeatable and not tries.is_strict
+                if not error.retriable or is_unsafe or is_stored_in_part(error):
+                    raise
+                if error.status == 429:
+                    refusals += 1
+                    pause = min(30, 0.25 * 2**refusals) if error.retry_after is None else error.retry_after
+                else:
+                    if error.code not in ("no_token", "tier_unavailable"):
+                        self._addresses.failed(address, error)
+                        # A member that responds, as during an election, will be ready sooner than a frozen one.
+                        candidates = [each for each in candidates[1:] if not (error.status and each.is_frozen)]
+                        if candidates:
+                            continue
+                    rounds += 1
+                    pause = max(min(2 if error.code == "no_leader" else 5, 0.05 * 2**rounds), error.retry_after or 0)
+                    candidates = self._addresses.in_order()
+                # The time that a long poll was parked does not count.
+                deadline = (
+                    deadline or (time.monotonic() if request.wait else tries.started_at) + self._settings.retry_for
+                )
+                if request.is_background or refusals >= _REFUSALS_MAX or time.monotonic() + pause > deadline:
+                    raise
+                if rounds + refusals == 5:
+                    log.warning("%s is being retried: %s", request, error)
+                await asyncio.sleep(pause * random.uniform(1, 1.2))
+
+    def _redate(self, tries: _Tries, facts: Mapping[str, Any]) -> bool:
+        """Adopts the broker's clock. False if an earlier copy may have been applied and forgotten since."""
+        if "nowMs" not in facts:
+            return False
+        tries.issued_at = facts["nowMs"] / 1000
+        self._clock_offset = tries.issued_at - time.time()
+        # The monotonic clock stands still while the host is suspended.
+        age = max(time.monotonic() - tries.started_at, time.time() - tries.started_on)
+        return not tries.has_lost_response or age * 1000 < facts["retainedMs"]
+
+    async def _probe_keys(self, address: Address, token: str | None) -> None:
+        """Older brokers ignore idempotency keys, and a proxy may drop them."""
+        if self._honours_keys or time.monotonic() < self._probe_keys_at:
+            return
+        try:
+            _, headers = await self._send_once(Request("GET", "/api/v1/raft/liveness"), address, token, "probe")
+            self._honours_keys = headers.get("Idempotency-Key") == "honoured"
+        except LaneError as error:
+            error.outcome_unknown = False
+            if error.retriable or error.status == 401:
+                raise
+        self._probe_keys_at = time.monotonic() + 60
+
+    async def _probe(self, address: Address, path: str) -> int | None:
+        try:
+            await self._send_once(Request("GET", path, timeout=1), address, self._token.held, None)
+        except LaneError as error:
+            return error.status or None
+        return 200
+
+    async def _send_once(
+        self, request: Request, address: Address, token: str | None, key: str | None
+    ) -> tuple[Any, Mapping[str, str]]:
+        headers = {"Content-Type": "application/json", **self._settings.headers}
+        if token is not None:
+            headers["Authorization"] = f"Bearer {token}"
+        if key is not None:
+            headers["Idempotency-Key"] = key
+        timeout = asyncio.timeout((request.timeout or self._settings.timeout) + request.wait)
+        try:
+            async with timeout:
+                address.requests.add(timeout)
+                self._addresses.watch(address)
+                async with runtime().session.request(
+                    request.method,
+                    URL(address.url + request.path, encoded=True),
+                    data=request.body,
+                    headers=headers,
+                    ssl=self._tls or True,
+                    allow_redirects=False,
+                ) as response:
+                    address.heard_at, address.is_frozen = time.monotonic(), False
+                    text = await response.read()
+        except (aiohttp.ClientError, OSError) as cause:
+            if self._tls is not None:
+                self._settings.tls._reload_certificate(self._tls)
+            error = LaneError(f"no response to {request} from {address.url}: {str(cause) or 'timed out'}", "network")
+            error.outcome_unknown = not isinstance(cause, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
+            raise error from cause
+        finally:
+            address.requests.discard(timeout)
+        warning = response.headers.get("LaneMQ-Warning")
+        if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
+            self._warnings.add(warning)
+            log.warning("broker warning for %s: %s", request, warning)
+        return _read(request, response.status, response.headers, text), response.headers
+
+
+def _read(request: Request, status: int, headers: Mapping[str, str], text: bytes) -> Any:
+    try:
+        body = from_json(text) if text else None
+    except ValueError:
+        body = None
+        if status < 300:
+            raise LaneError(
+                f"the response to {request} is not JSON: is this a broker?", "bad_response", status
+            ) from None
+    if status < 300:
+        return body
+    facts = body if isinstance(body, dict) else {}
+    facts["isRecorded"] = "Idempotent-Replayed" in headers
+    reason = facts.get("detail") or facts.get("error") or text[:500].decode(errors="replace")
+    if status < 400:
+        reason = f"it is redirected to {headers.get('Location')}: use that address"
+    code = facts.get("code") or ("body_too_large" if status == 413 else "http_error")
+    error = LaneError(f"{request} failed with status {status}: {reason}", code, status, facts)
+    with contextlib.suppress(KeyError, ValueError):
+        error.retry_after = max(0.0, float(headers["Retry-After"]))
+    raise error
+
+
+def is_stored_in_part(error: LaneError) -> bool:
+    """Only some shards took a push. Its key cannot complete it, so the rest needs a new request."""
+    return any(row.get("status") in ("queued", "duplicate") for row in error.body.get("results") or ())

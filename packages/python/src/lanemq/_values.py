@@ -1,0 +1,125 @@
+"""Durations, names in URLs, and JSON."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta
+from decimal import Decimal
+from functools import cache
+from typing import Any, TypeAlias
+from urllib.parse import quote
+
+from pydantic import ConfigDict, TypeAdapter
+
+Duration: TypeAlias = float | str | timedelta
+"""Seconds, a `timedelta`, or a string such as `250ms`, `15m` or `1h30m`."""
+
+JSON_CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
+
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
+_PART = r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d|w)\s*"
+
+
+def seconds(duration: Duration, *, clamp: bool = False) -> float:
+    """With `clamp`, a negative duration counts as zero."""
+    if isinstance(duration, timedelta):
+        value = duration.total_seconds()
+    elif not isinstance(duration, str):
+        value = float(duration)
+    elif re.fullmatch(f"(?:{_PART})+", duration):
+        value = sum(float(count) * _UNITS[unit] for count, unit in re.findall(_PART, duration))
+    else:
+        value = float(duration) if re.fullmatch(r"\d+(\.\d+)?", duration) else math.nan
+    if not math.isfinite(value) or (value < 0 and not clamp):
+        raise ValueError(f"{duration!r} is not a duration: use seconds, a timedelta, or a string such as '1h30m'")
+    return max(0.0, value)
+
+
+def whole_seconds(duration: Duration) -> int:
+    return math.ceil(seconds(duration))
+
+
+def timing(delay: Duration | datetime | None) -> dict[str, int]:
+    """The fields that delay a message."""
+    if delay is None:
+        return {}
+    if not isinstance(delay, datetime):
+        return {"delayMs": math.ceil(seconds(delay) * 1000)}
+    if delay.utcoffset() is None:
+        raise ValueError(f"{delay!r} needs a time zone")
+    return {"dueAt": math.ceil(delay.timestamp() * 1000)}
+
+
+def check_options(given: Collection[str], known: Collection[str]) -> None:
+    if unknown := set(given) - set(known):
+        raise TypeError(f"unknown option {min(unknown)!r}: the options are {', '.join(known)}")
+
+
+def path(template: str, *names: str) -> str:
+    """Fills the `{}` of an API path with percent-encoded names."""
+    if not all(isinstance(name, str) and name for name in names):
+        raise ValueError(f"names must be non-empty strings, got {names!r}")
+    return "/api/v1/" + template.format(*(quote(name, safe="") for name in names))
+
+
+@cache
+def _any_adapter() -> TypeAdapter[Any]:
+    return TypeAdapter(Any, config=JSON_CONFIG)
+
+
+def to_json(value: Any, adapter: TypeAdapter[Any] | None = None) -> bytes:
+    """Raises ValueError for what JSON cannot express, including NaN and infinity."""
+    adapter = adapter or _any_adapter()
+    text = adapter.dump_json(value, by_alias=True, round_trip=True, warnings="error")
+    # A model with its own configuration writes NaN as null.
+    if b"null" in text or b"NaN" in text or b"Infinity" in text:
+        _check_finite(adapter.dump_python(value))
+    return text
+
+
+def _check_finite(value: Any) -> None:
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, list | tuple | set | frozenset):
+        for item in value:
+            _check_finite(item)
+    elif isinstance(value, float | Decimal) and not Decimal(value).is_finite():
+        raise ValueError(f"JSON cannot express {value!r}")
+
+
+def with_field(fields: Mapping[str, Any], name: str, value: bytes | None) -> bytes:
+    """Encodes a non-empty object, and adds a field whose value is JSON already."""
+    text = json.dumps(fields).encode()
+    return text if value is None else b'%s,"%s":%s}' % (text[:-1], name.encode(), value)
+
+
+class Unreadable:
+    """Stands for a part of a payload that is too deeply nested, or too long a number, for Python's JSON parser."""
+
+
+_TOKEN = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"|[\[\]{}]|-?\d[\d.eE+-]{4000,}')
+_DEPTH_MAX = 200
+
+
+def from_json(text: bytes) -> Any:
+    """One payload that the parser refuses must not make the other messages of a response unreadable."""
+    try:
+        return json.loads(text)
+    except (RecursionError, ValueError):
+        pass
+    parts, copied, depth = [], 0, 0
+    for token in _TOKEN.finditer(text):
+        first = token[0][:1]
+        if first == b'"':
+            continue
+        depth += first in b"[{"
+        if (first in b"[{" and depth == _DEPTH_MAX) or (first not in b"[]{}" and depth < _DEPTH_MAX):
+            parts += [text[copied : token.start()], b"NaN"]
+            copied = token.end()
+        elif first in b"]}" and depth == _DEPTH_MAX:
+            copied = token.end()
+        depth -= first in b"]}"
+    return json.loads(b"".join([*parts, text[copied:]]), parse_constant=lambda _: Unreadable())

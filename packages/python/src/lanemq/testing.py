@@ -1,0 +1,234 @@
+"""The pytest plugin. Its `lanemq` fixture gives a test an empty tenant on a real broker, which starts once per run."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import functools
+import hmac
+import importlib
+import json
+import os
+import re
+import secrets
+import shlex
+import shutil
+import subprocess
+import time
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from urllib.parse import urlencode
+
+import pytest
+
+from ._app import App, Queue
+from ._client import Client
+from ._leases import Lane
+from ._message import DEFAULT_GROUP, Ack, Message
+from ._runtime import on_io_thread
+from ._transport import TEST_BROKER
+from ._values import Duration, path, seconds
+from ._worker import Worker
+
+__all__ = ["Drained", "LaneMQ", "broker_command"]
+
+_START_SECONDS = 120
+
+
+def broker_command() -> list[str]:
+    """The command that runs the CLI: `LANEMQ_COMMAND`, that of `lanemq-server`, or `lanemq` on the PATH."""
+    if given := os.environ.get("LANEMQ_COMMAND"):
+        return shlex.split(given)
+    with contextlib.suppress(ModuleNotFoundError):
+        return list(importlib.import_module("lanemq_server").command())
+    if found := shutil.which("lanemq"):
+        return [found]
+    raise RuntimeError("no broker was found: install lanemq-server, put lanemq on the PATH, or set LANEMQ_COMMAND")
+
+
+def _environment(**own: str) -> dict[str, str]:
+    """The developer's own settings must not reach the test's broker, nor point its relay at another."""
+    return {
+        name: value for name, value in os.environ.items() if not name.startswith(("LANEMQ_", "JWT_", "QUEEN_"))
+    } | own
+
+
+@contextlib.contextmanager
+def _running(arguments: list[str], environment: dict[str, str], log_file: Path) -> Iterator[subprocess.Popen[bytes]]:
+    with log_file.open("wb") as output:
+        process = subprocess.Popen(
+            [*broker_command(), *arguments], env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+        )
+    try:
+        yield process
+    finally:
+        process.terminate()
+        try:
+            process.wait(10)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+
+
+@dataclass(frozen=True)
+class _Broker:
+    url: str
+    secret: str
+    directory: Path
+
+    def token(self, tenant: str) -> str:
+        def encode(part: bytes) -> bytes:
+            return base64.urlsafe_b64encode(part).rstrip(b"=")
+
+        # The expiry is fixed, because a test may freeze the clock.
+        claims = {"sub": "pytest", "role": "admin", "tenant": tenant, "exp": 2**32}
+        signed = encode(b'{"alg":"HS256"}') + b"." + encode(json.dumps(claims).encode())
+        return (signed + b"." + encode(hmac.digest(self.secret.encode(), signed, "sha256"))).decode()
+
+
+@dataclass(frozen=True)
+class Drained:
+    """`retried` counts the runs that failed or raised `RetryLater`. `errors` has the text of each dead letter."""
+
+    completed: int
+    retried: int
+    dead: int
+    errors: list[str]
+
+
+class _DrainingWorker(Worker):
+    def __init__(self, app: App, concurrency: int) -> None:
+        super().__init__(app, concurrency=concurrency, grace=0, unknown_task_wait=0)
+        self._fetcher.long_poll_seconds = 0.02
+        self.counts: Counter[str] = Counter()
+        self.errors: list[str] = []
+
+    async def _declare(self, queue: Queue) -> None:
+        """Leaves out cron jobs, which would make a test depend on the time of day."""
+        self._result_ttls[queue.name] = await queue._apply_options()
+
+    def _ack(self, lane: Lane, message: Message, ack: Ack) -> None:
+        if not ack.is_unhandled:
+            self.counts[ack.status] += 1
+        if ack.status == "dlq":
+            self.errors.append(str(ack.error))
+        super()._ack(lane, message, replace(ack, delay=0) if ack.status in ("failed", "retry") else ack)
+
+    async def activity(self) -> int | None:
+        """A number that changes with each job; None while there is work."""
+        return self.counts.total() if self._is_ready and not self._leases else None
+
+
+class LaneMQ:
+    """While a test has this fixture, every client and app of the process and its children uses the test's tenant."""
+
+    def __init__(self, broker: _Broker, stack: contextlib.ExitStack) -> None:
+        self.url = broker.url
+        self.token = broker.token(f"test-{secrets.token_hex(8)}")
+        self.client = Client()
+        self._directory = broker.directory
+        self._stack = stack
+        self._relays: dict[str, tuple[subprocess.Popen[bytes], Path]] = {}
+
+    def drain(self, app: App, *, delayed: bool = False, concurrency: int = 1, timeout: Duration = 30) -> Drained:
+        """Runs the app's jobs, and those that they enqueue, until none is left. Retries do not wait for their backoff.
+
+        Jobs that were enqueued with a delay run only with `delayed`. Raises TimeoutError after `timeout`.
+        """
+        return asyncio.run(self.adrain(app, delayed=delayed, concurrency=concurrency, timeout=timeout))
+
+    async def adrain(self, app: App, *, delayed: bool = False, concurrency: int = 1, timeout: Duration = 30) -> Drained:
+        """Like `drain`, but runs coroutine tasks in the test's own event loop."""
+        deadline = time.monotonic() + seconds(timeout)
+        async with _DrainingWorker(app, concurrency) as worker:
+            while not worker._is_stopping:
+                before = await on_io_thread(worker.activity())
+                is_idle = before is not None and await self._is_empty(list(worker._queues), delayed)
+                if is_idle and before == await on_io_thread(worker.activity()):
+                    break
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"jobs are left after {seconds(timeout):g} s; so far: {dict(worker.counts)}")
+                await asyncio.sleep(0.01)
+        counts = worker.counts
+        return Drained(counts["completed"], counts["failed"] + counts["retry"], counts["dlq"], worker.errors)
+
+    async def _is_empty(self, queues: list[str], delayed: bool) -> bool:
+        for database_url, (relay, log_file) in self._relays.items():
+            if relay.poll() is not None:
+                raise RuntimeError(f"the relay has ended:\n{log_file.read_text()}")
+            status = json.loads(
+                await asyncio.to_thread(_cli, "outbox", "status", "-o", "json", DATABASE_URL=database_url)
+            )
+            if status["backlog"]:
+                return False
+        for queue in queues:
+            if delayed:
+                due = await self.client.arequest("GET", f"/api/v1/due?{urlencode({'queue': queue})}")
+                for message in due["messages"]:
+                    route = path(
+                        "due/queues/{}/partitions/{}/{}", queue, message["partition"], message["transactionId"]
+                    )
+                    await self.client.arequest("POST", route, {"delayMs": 0})
+                if due["messages"]:
+                    return False
+            route = path("resources/queues/{}/depth?partitionsLimit=1&group={}", queue, DEFAULT_GROUP)
+            depth = await self.client.arequest("GET", route)
+            if depth["ready"] or depth["processing"]:
+                return False
+        return True
+
+    def outbox_schema(self) -> str:
+        """The SQL that creates the outbox, as one statement."""
+        return _outbox_schema()
+
+    def relay(self, database_url: str) -> None:
+        """Runs the relay until the test ends; `drain` then also waits for the outbox. SQLAlchemy's URLs work too."""
+        database_url = re.sub(r"^(postgres(?:ql)?)\+\w+://", r"\1://", database_url)
+        if database_url not in self._relays:
+            environment = _environment(DATABASE_URL=database_url, LANEMQ_URL=self.url, LANEMQ_TOKEN=self.token)
+            log_file = self._directory / f"relay-{secrets.token_hex(4)}.log"
+            relay = self._stack.enter_context(_running(["outbox", "relay"], environment, log_file))
+            self._relays[database_url] = (relay, log_file)
+
+
+def _cli(*arguments: str, **variables: str) -> str:
+    ran = subprocess.run([*broker_command(), *arguments], env=_environment(**variables), capture_output=True, text=True)
+    if ran.returncode != 0 and not ran.stdout:
+        raise RuntimeError(f"lanemq {' '.join(arguments)} failed: {ran.stderr}")
+    return ran.stdout
+
+
+@functools.cache
+def _outbox_schema() -> str:
+    return _cli("outbox", "schema")
+
+
+@pytest.fixture(scope="session")
+def _lanemq_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[_Broker]:
+    directory = tmp_path_factory.mktemp("lanemq")
+    secret = secrets.token_urlsafe(32)
+    log_file = directory / "broker.log"
+    arguments = ["serve", "--port", "0", "--data", str(directory / "data"), "--auth", "tokens"]
+    arguments += ["--segment-bytes", "1MiB", "--disk-full-share", "1", "--max-tenants", "1000000"]
+    with _running(arguments, _environment(LANEMQ_JWT_SECRET=secret), log_file) as process:
+        deadline = time.monotonic() + _START_SECONDS
+        while not (found := re.search(r"listening on (http://\S+) ", log_file.read_text())):
+            if process.poll() is not None or time.monotonic() > deadline:
+                raise RuntimeError(f"the broker did not start:\n{log_file.read_text()}")
+            time.sleep(0.02)
+        yield _Broker(found[1], secret, directory)
+    shutil.rmtree(directory / "data", ignore_errors=True)
+
+
+@pytest.fixture
+def lanemq(_lanemq_broker: _Broker) -> Iterator[LaneMQ]:
+    """An empty tenant on a real broker."""
+    with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as stack:
+        fixture = LaneMQ(_lanemq_broker, stack)
+        patch.setenv(TEST_BROKER, f"{fixture.url} {fixture.token}")
+        patch.setenv("LANEMQ_URL", fixture.url)
+        patch.setenv("LANEMQ_TOKEN", fixture.token)
+        yield fixture

@@ -1,0 +1,41 @@
+import contextlib
+import os
+import shlex
+
+import pytest
+from servers import ROOT, postgres
+
+from lanemq import App
+
+for name in [name for name in os.environ if name.startswith("LANEMQ_") and name != "LANEMQ_COMMAND"]:
+    del os.environ[name]
+os.environ.setdefault("LANEMQ_COMMAND", shlex.join(["node", str(ROOT / "bin/lanemq.js")]))
+
+
+@pytest.fixture
+def own():
+    """Closes a process or server at the end of the test."""
+    with contextlib.ExitStack() as stack:
+        yield lambda thing: stack.enter_context(contextlib.closing(thing))
+
+
+@pytest.fixture
+def app(lanemq):
+    return App()
+
+
+@pytest.fixture(scope="session")
+def _postgres():
+    with postgres() as url:
+        yield url
+
+
+@pytest.fixture
+def database(_postgres, lanemq):
+    """The URL of a database with an empty outbox."""
+    import psycopg
+
+    with psycopg.connect(_postgres, autocommit=True) as connection:
+        connection.execute("drop schema if exists lanemq cascade")
+        connection.execute(lanemq.outbox_schema())
+    return _postgres

@@ -1,0 +1,156 @@
+"""Real servers and worker programs for the tests, all on loopback."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from lanemq.testing import broker_command
+
+ROOT = Path(__file__).parents[3]
+PROGRAMS = Path(__file__).parent / "programs"
+
+
+def until(condition: Callable[[], object], describe: Callable[[], object] = lambda: ""):
+    deadline = time.monotonic() + 60
+    while not (found := condition()):
+        assert time.monotonic() < deadline, f"timed out\n{describe()}"
+        time.sleep(0.01)
+    return found
+
+
+def free_port() -> int:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return listener.getsockname()[1]
+
+
+def is_running(pid: int) -> bool:
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+    return False
+
+
+def cli(*arguments: object) -> str:
+    return subprocess.check_output([*broker_command(), *map(str, arguments)], text=True).strip()
+
+
+class Process:
+    def __init__(self, command: list, env: dict[str, str] | None = None, **options) -> None:
+        self._output = tempfile.NamedTemporaryFile("a", prefix="lanemq-test-")  # noqa: SIM115
+        self._process = subprocess.Popen(
+            list(map(str, command)), env=os.environ | (env or {}), stdout=self._output, stderr=self._output, **options
+        )
+
+    def output(self) -> str:
+        return Path(self._output.name).read_text()
+
+    def wait_for(self, pattern: str) -> re.Match:
+        def search():
+            has_ended = self.exit_code is not None
+            found = re.search(pattern, self.output())
+            assert found or not has_ended, self.output()
+            return found
+
+        return until(search, self.output)
+
+    @property
+    def exit_code(self) -> int | None:
+        return self._process.poll()
+
+    def signal(self, number: int) -> None:
+        self._process.send_signal(number)
+
+    def wait(self) -> int:
+        return self._process.wait(60)
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def close(self) -> None:
+        self.kill()
+        self._output.close()
+
+
+class Broker(Process):
+    def __init__(self, data: Path, *options: object, port: int = 0) -> None:
+        defaults = ["--segment-bytes", "1MiB", "--disk-full-share", "1"]
+        super().__init__([*broker_command(), "serve", "--data", data, "--port", port, *defaults, *options])
+        self.data = data
+
+    @property
+    def url(self) -> str:
+        return self.wait_for(r"listening on (\S+) ")[1]
+
+
+class WorkerProgram(Process):
+    """`programs/worker.py` or `programs/worker.mjs`, which have the same tasks, and print events as lines of JSON."""
+
+    def __init__(self, language: str, *, concurrency: int = 4, grace: float = 25, env: dict[str, str] | None = None):
+        if language == "python":
+            command = [sys.executable, "-m", "lanemq", "worker", "worker:app", "--concurrency", concurrency]
+            command += ["--grace", grace]
+        else:
+            command = ["node", "worker.mjs", concurrency, grace]
+        super().__init__(command, env, cwd=PROGRAMS)
+
+    def events(self, kind: str) -> list[dict]:
+        events = map(json.loads, re.findall(r'^(\{"event".*)\n', self.output(), re.MULTILINE))
+        return [event for event in events if event["event"] == kind]
+
+    def jobs(self, kind: str) -> list[int]:
+        return [event["n"] for event in self.events(kind)]
+
+    def wait_until(self, kind: str, n: int) -> None:
+        until(lambda: n in self.jobs(kind), self.output)
+
+
+@contextlib.contextmanager
+def postgres() -> Iterator[str]:
+    """Yields the URL of a database."""
+    debian = ":".join(glob.glob("/usr/lib/postgresql/*/bin"))
+    program = shutil.which("postgres", path=f"{os.environ['PATH']}:{debian}")
+    assert program, "PostgreSQL is not on the PATH"
+    programs = Path(program).resolve().parent
+    # The server refuses to run as root.
+    account = {"user": 65534, "group": 65534} if os.getuid() == 0 else {}
+    with tempfile.TemporaryDirectory(prefix="lanemq-postgres-") as directory:
+        if account:
+            shutil.chown(directory, **account)
+        initdb = [
+            programs / "initdb",
+            "-D",
+            "data",
+            "-U",
+            "app",
+            "-A",
+            "trust",
+            "-E",
+            "UTF8",
+            "--locale",
+            "C",
+            "--no-sync",
+        ]
+        subprocess.run(initdb, cwd=directory, check=True, capture_output=True, **account)
+        port = free_port()
+        command = [programs / "postgres", "-D", "data", "-p", port, "-h", "127.0.0.1", "-k", directory, "-F"]
+        with contextlib.closing(Process(command, cwd=directory, **account)) as server:
+            try:
+                server.wait_for("ready to accept connections")
+                yield f"postgresql://app@127.0.0.1:{port}/postgres"
+            finally:
+                server.signal(signal.SIGQUIT)
+                server.wait()
