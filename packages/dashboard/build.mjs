@@ -67,7 +67,7 @@ const writeFiles = {
   },
 };
 
-/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, acks, transactions, argument checks, parts of its pops, and its HTTP client for Node. */
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, push buffer, acks, transactions, argument checks, parts of its pops, and its HTTP client for Node. */
 const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
@@ -86,6 +86,10 @@ const withoutUnused = {
     builder.onLoad({ filter: /client[\\/]dist[\\/]consumer[\\/](start-check|binary-pop)\.js$/ }, () => ({
       contents:
         'function unused() { throw new Error("the dashboard does not pop") } export { unused as checkStart, unused as readPopped }',
+    }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]producer[\\/]buffer\.js$/ }, ({ path }) => ({
+      contents: `${readFileSync(path, 'utf8').replace('new MessageBuffer(', 'unused(')}
+        function unused() { throw new Error("the dashboard buffers no pushes") }`,
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]socket-dispatcher\.js$/ }, () => ({
       contents: 'export const socketDispatcher = undefined',

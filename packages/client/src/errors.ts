@@ -65,7 +65,7 @@ export interface LaneErrorFacts {
   readonly retryAfterSeconds?: number | null;
   /** Whether the broker may have done what the call asked for; found by `code`, `status` and `cause` when absent. */
   readonly outcomeUnknown?: boolean;
-  /** Results per item, with `items_refused` only. */
+  /** Results per item, of a push that was stored in part. */
   readonly results?: readonly PushResult[];
   /** Findings of the schema, with `bad_payload` only. */
   readonly issues?: readonly SchemaIssue[];
@@ -98,7 +98,7 @@ export class LaneError extends Error {
   readonly outcomeUnknown: boolean;
   /** Seconds the broker asked to wait before the next try; null when it did not. */
   readonly retryAfterSeconds: number | null;
-  /** The broker's result per item, in input order; only with the code `items_refused`, otherwise empty. */
+  /** Of a push that was stored in part: the result per item, in input order. Otherwise empty. */
   readonly results: readonly PushResult[];
   /** Findings of the schema, with the code `bad_payload`; otherwise empty. */
   readonly issues: readonly SchemaIssue[];

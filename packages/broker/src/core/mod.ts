@@ -125,7 +125,7 @@ export {
   type PushOutcome,
   type Refusal,
   resultIgnored,
-} from './decisions/outcomes.ts';
+type FullAccount } from './decisions/outcomes.ts';
 export {
   decideEndedPauses,
   decidePauseAccount,

@@ -13,7 +13,6 @@ import {
   shardOfPartition,
 } from '../core/mod.ts';
 import type { Caller, Engine, Reply } from '../engine/mod.ts';
-import { largePushItems } from '../engine/mod.ts';
 import { type Called, isRefused } from './called.ts';
 import { isUncertain, partlyApplied } from './idempotence.ts';
 import { answerWith } from './operation.ts';
@@ -166,14 +165,15 @@ async function distribute<Items, Outcome extends PushOutcome | AckOutcome>(
     }),
   );
   if (outcomes.length === 1) return outcomes[0];
-  const parts = portions.map(({ places }, i) => ({ places, outcome: outcomes[i] as Outcome }));
-  // A part that was split again may itself be stored in part, and its results do not fit the request.
-  const refusals = (outcomes as unknown[])
-    .filter(isRefused)
-    .map(({ partial, ...refusal }): Refusal => (partial ? { ...refusal, code: 'outcome_unknown' } : refusal));
-  const refusal = refusals.find(isUncertain) ?? refusals.at(0);
-  if (refusal === undefined) return join(parts);
-  const done = parts.filter((_, i) => !isRefused(outcomes[i]));
+  // A refused part may itself be stored in part.
+  const done = portions.flatMap(({ places }, i) => {
+    const result: Outcome | Refusal = outcomes[i];
+    const outcome = (isRefused(result) ? result.partial : result) as Outcome | undefined;
+    return outcome === undefined ? [] : [{ places, outcome }];
+  });
+  const refusals = (outcomes as unknown[]).filter(isRefused);
+  const refusal = refusals.find(hidesOutcome) ?? refusals.at(0);
+  if (refusal === undefined) return join(done);
   return done.length === 0 ? refusal : partlyRefused(refusal, join(done));
 }
 
@@ -186,8 +186,11 @@ function answer<Outcome>(reply: Reply<Outcome>, result: Called<Outcome>): void {
 function partlyRefused(refusal: Refusal, done: PushOutcome | AckOutcome): Refusal {
   const partly = partlyApplied(refusal, 'send the whole request again, with the same transactionIds');
   // The results would show the items of an unknown attempt as not stored.
-  const hasResults = 'statuses' in done && done.count <= largePushItems && !isUncertain(refusal);
-  return hasResults ? { ...partly, partial: done } : partly;
+  return 'statuses' in done && !hidesOutcome(refusal) ? { ...partly, partial: done } : partly;
+}
+
+function hidesOutcome(refusal: Refusal): boolean {
+  return isUncertain(refusal) && refusal.partial === undefined;
 }
 
 function soleOf(shards: Uint8Array | Refusal): number | null {

@@ -19,6 +19,7 @@ import { errorText, type Log } from '../log.ts';
 import { type AsyncContext, currentContext, sharedContext } from '../transport/async-context.ts';
 import { isAboutContent } from '../transport/merger.ts';
 import { abortedError, closedError, isOutage, pause } from '../transport/transport.ts';
+import { FullAccounts, fullAccountOf } from './full-accounts.ts';
 import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
 
 /** Options of a buffer. Numbers of 0 or less count as not given. */
@@ -54,6 +55,8 @@ interface Entry {
   /** Of the push, for its callbacks. */
   readonly context: AsyncContext;
   readonly addedAtMs: number;
+  /** The number of entries that were added before it. */
+  readonly sequence: number;
 }
 
 type Limits = Required<BufferOptions>;
@@ -180,18 +183,18 @@ class MessageBuffer {
   readonly #send: Send;
   readonly #log: Log;
   readonly #limits: Limits;
-  readonly #entries: Entry[] = [];
+  #entries: Entry[] = [];
+  readonly #fullAccounts = new FullAccounts();
   readonly #end = new AbortController();
   /** Messages added and sent so far; up to `#flushTo`, messages are sent without waiting for a full request. */
   #added = 0;
-  #sent = 0;
   #flushTo = 0;
   /** The latest add: adds take their room in the order of their calls. */
   #lastAdd: Promise<unknown> = Promise.resolve();
   #roomWaiter: (() => void) | null = null;
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** A batch that may be stored. It is sent again as it was, so that it keeps its idempotency key. */
-  #unconfirmed: readonly OutgoingItem[] | null = null;
+  #unconfirmed: { readonly batch: readonly Entry[]; readonly items: readonly OutgoingItem[] } | null = null;
   #draining: Promise<void> | null = null;
   #sending: Promise<void> | null = null;
   /** Set while a callback runs: lets the buffer go on without waiting for it. */
@@ -207,6 +210,11 @@ class MessageBuffer {
     this.#send = send;
     this.#log = log;
     this.#limits = limits;
+  }
+
+  /** All entries with a lower sequence number have left the buffer. */
+  get #sent(): number {
+    return this.#entries[0]?.sequence ?? this.#added;
   }
 
   get size(): number {
@@ -234,7 +242,7 @@ class MessageBuffer {
       if (this.#entries.length >= this.#limits.maxSize) await this.#room(signal);
       if (this.#end.signal.aborted) throw closedError();
       if (signal?.aborted) throw abortedError();
-      this.#entries.push({ outgoing, callbacks, context, addedAtMs: performance.now() });
+      this.#entries.push({ outgoing, callbacks, context, addedAtMs: performance.now(), sequence: this.#added });
       this.#added += 1;
       this.#wake();
     }
@@ -249,12 +257,14 @@ class MessageBuffer {
   }
 
   async flushPartitions(includes: (partition: string) => boolean): Promise<void> {
-    const target = this.#sent + this.#entries.findLastIndex(({ outgoing }) => includes(outgoing.item.partition)) + 1;
+    const isIncluded = ({ outgoing }: Entry): boolean => includes(outgoing.item.partition);
+    const target = (this.#entries.findLast(isIncluded)?.sequence ?? -1) + 1;
+    const isLeft = (): boolean => (this.#entries.find(isIncluded)?.sequence ?? target) < target;
     this.#flushTo = Math.max(this.#flushTo, target);
     this.#wake();
     // The caller may be that callback.
-    if (this.#sent < target) this.#leaveCallback?.();
-    while (this.#sent < target && !this.#end.signal.aborted) await this.#sending;
+    if (isLeft()) this.#leaveCallback?.();
+    while (isLeft() && !this.#end.signal.aborted) await this.#sending;
   }
 
   /** Resolves when the messages added so far are sent. False: that took too long, and the buffer is closed. */
@@ -345,28 +355,36 @@ class MessageBuffer {
 
   async #sendBatch(): Promise<void> {
     const { messageCount, retryDelayMillis } = this.#limits;
-    const batch = batchOf(this.#entries, this.#unconfirmed?.length ?? this.#batchMax);
-    const items = this.#unconfirmed ?? batch.map((entry) => entry.outgoing);
+    const batch = this.#unconfirmed?.batch ?? batchOf(this.#entries, this.#batchMax, this.#fullAccounts.admission());
+    const items = this.#unconfirmed?.items ?? batch.map((entry) => entry.outgoing);
+    const partitions = items.map(({ item }) => item.partition);
     this.#unconfirmed = null;
+    if (batch.length === 0) return await pause(retryDelayMillis, this.#end.signal).catch(() => {});
     try {
       const results = await this.#send(items, this.#end.signal);
       this.flushes += 1;
       this.#batchMax = Math.min(messageCount, this.#batchMax * 2);
-      this.#remove(batch.length);
+      this.#fullAccounts.accepted(partitions, messageCount);
+      this.#remove(batch);
       await this.#report(batch, results);
     } catch (error) {
       if (this.#end.signal.aborted) return;
-      if (error instanceof LaneError && error.retriable) {
+      const account = fullAccountOf(error);
+      if (account !== null && partitions.some((each) => each.startsWith(account))) {
+        if (!this.#fullAccounts.refused(account, partitions, retryDelayMillis))
+          this.#batchMax = Math.ceil(batch.length / 2);
+        this.#sayItWaits(error as LaneError);
+      } else if (error instanceof LaneError && error.retriable) {
         // The batch may be larger than the backlog limit, and would then never fit.
         if (error.code === 'queue_full') this.#batchMax = Math.ceil(batch.length / 2);
-        if (error.outcomeUnknown && isOutage(error)) this.#unconfirmed = items;
+        if (error.outcomeUnknown && isOutage(error)) this.#unconfirmed = { batch, items };
         this.#sayItWaits(error);
         await pause(retryDelayMillis, this.#end.signal).catch(() => {});
       } else if (batch.length > 1 && isAboutContent(error)) {
         // The broker stored nothing of the batch.
         this.#batchMax = Math.ceil(batch.length / 2);
       } else {
-        this.#remove(batch.length);
+        this.#remove(batch);
         await this.#giveUp(batch, error);
       }
     }
@@ -381,9 +399,12 @@ class MessageBuffer {
     this.#log.warn('buffer.waits', text, { queue: this.#queue, messages, error });
   }
 
-  #remove(count: number): void {
-    this.#entries.splice(0, count);
-    this.#sent += count;
+  #remove(batch: readonly Entry[]): void {
+    if (batch.at(-1) === this.#entries[batch.length - 1]) this.#entries.splice(0, batch.length);
+    else {
+      const sent = new Set(batch);
+      this.#entries = this.#entries.filter((entry) => !sent.has(entry));
+    }
     this.#roomWaiter?.();
   }
 
@@ -438,13 +459,14 @@ class MessageBuffer {
 }
 
 /** The first entries that can share a request. The broker deduplicates within one, even without a dedup window. */
-function batchOf(entries: readonly Entry[], countMax: number): Entry[] {
+function batchOf(entries: readonly Entry[], countMax: number, admits: (partition: string) => boolean): Entry[] {
   const ids = new Set<string>();
   const batch: Entry[] = [];
   for (const entry of entries) {
     const { item, hasGeneratedId } = entry.outgoing;
     const id = hasGeneratedId || !item.transactionId ? null : `${item.partition} ${item.transactionId}`;
     if (batch.length === countMax || (id !== null && ids.has(id))) break;
+    if (!admits(item.partition)) continue;
     if (id !== null) ids.add(id);
     batch.push(entry);
   }

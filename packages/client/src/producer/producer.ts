@@ -25,8 +25,10 @@ export class Producer {
     send: (items, options) => this.#request(items, options),
     knownResult: (item) => this.#storedResult(item),
   });
-  /** Items that one shard stored while another refused the request. They are never sent again. */
+  /** Items that were stored although their request was refused. They are never sent again. */
   #stored: WeakMap<OutgoingItem, PushResult> | null = null;
+  /** Items of a request that may have been stored. */
+  readonly #unconfirmed = new WeakSet<OutgoingItem>();
   /** By queue: the turn of the latest push that waits for a schema validation. */
   readonly #turns = new Map<string, Promise<void>>();
 
@@ -49,7 +51,28 @@ export class Producer {
 
   /** Sends items of one queue, and resolves with a result for each, refusals included. */
   send(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
-    return this.#traced(items, (sent) => this.#merger.send(sent[0].item.queue, mergedCall(sent, signal)));
+    return this.#traced(items, (sent) => {
+      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, signal));
+      return sent.length === 1 ? results : results.catch((error) => Promise.reject(this.#withResults(error, sent)));
+    });
+  }
+
+  /** Adds the result of each item to the error of a push that was stored in part, if they are all known. */
+  #withResults(error: unknown, items: readonly OutgoingItem[]): unknown {
+    if (!(error instanceof LaneError) || error.aborted) return error;
+    const missing = items.filter((item) => this.#storedResult(item) === undefined);
+    if (missing.length === items.length || missing.some((item) => this.#unconfirmed.has(item))) return error;
+    const results = items.map((outgoing, index): PushResult => {
+      const { queue: queueName, transactionId: transaction_id } = outgoing.item;
+      return {
+        ...(this.#storedResult(outgoing) ?? { message_id: '', transaction_id, queueName, status: 'error' }),
+        index,
+      };
+    });
+    const { code, status, retryAfterSeconds } = error;
+    const reason = error.message.replace(/[,:;] (nothing was stored|an earlier attempt may have been applied)$/, '');
+    const message = `${reason}; ${missing.length} of ${items.length} items were not stored: see results`;
+    return new LaneError({ code, message, status, retryAfterSeconds, results, outcomeUnknown: true, cause: error });
   }
 
   /** Like `send`, for a buffer, which batches, orders and retries by itself. */
@@ -92,7 +115,12 @@ export class Producer {
       let next = 0;
       return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
     } catch (error) {
-      if (!(error instanceof LaneError) || error.results.length !== unsent.length) throw error;
+      if (!(error instanceof LaneError)) throw error;
+      const hasResults = error.results.length === unsent.length;
+      // The broker's `outcome_unknown` has results only if they are certain.
+      if (error.outcomeUnknown && !(hasResults && error.code === 'outcome_unknown'))
+        for (const item of unsent) this.#unconfirmed.add(item);
+      if (!hasResults) throw error;
       this.#stored ??= new WeakMap();
       for (const [index, item] of unsent.entries()) {
         if (error.results[index].status !== 'error') this.#stored.set(item.original ?? item, error.results[index]);

@@ -217,6 +217,10 @@ export async function runPush(
   } catch (error) {
     context.order.endPush(open);
     if (callbacks.onError === undefined || !(error instanceof LaneError)) throw error;
+    if (error.results.length === items.length) {
+      await report(items, error.results, callbacks, error);
+      return [...error.results];
+    }
     await callbacks.onError(items, error);
     return null;
   }
@@ -230,8 +234,8 @@ export async function report(
   items: readonly SentItem[],
   results: readonly PushResult[],
   callbacks: PushCallbacks,
+  refusal = refusalOf(results),
 ): Promise<LaneError | null> {
-  const refusal = refusalOf(results);
   const isPlain = callbacks.onSuccess === undefined && callbacks.onDuplicate === undefined;
   if (isPlain && (refusal === null || callbacks.onError === undefined)) return refusal;
   const pushed = items.map((item, index): PushedItem => ({ ...item, result: results[index] }));

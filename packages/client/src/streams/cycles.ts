@@ -18,6 +18,7 @@ import { isRetryLater } from '../consumer/retry-later.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
 import { warnOfSeconds } from '../option-warnings.ts';
+import { fullAccountOf } from '../producer/full-accounts.ts';
 import { pause } from '../transport/transport.ts';
 import type { Closer } from './closer.ts';
 import { concurrencyOf, forEachConcurrently, type KeyLocks } from './concurrency.ts';
@@ -34,6 +35,7 @@ import { type Item, isPromise, runSteps } from './steps.ts';
 const pushedMax = 5000;
 const conflictPauseMillisMax = 50;
 const failedCyclePauseMillis = 500;
+const fullAccountPauseMillis = 1000;
 const gatePauseMillis = 100;
 const accidentalKeys = ['undefined', '[object Object]'];
 
@@ -205,14 +207,14 @@ export class Cycles {
     } catch (error) {
       if (isLaneError(error, 'closed')) return 'failed';
       if (isFinal(error)) throw error;
-      if (error instanceof LaneError && badStatuses.includes(error.status)) return error;
+      if (error instanceof LaneError && (badStatuses.includes(error.status) || fullAccountOf(error))) return error;
       report(error, 'commit');
       await this.#pause(failedCyclePauseMillis);
     }
     return 'failed';
   }
 
-  /** Looks for the message that the broker does not take, and lets it fail. All others are committed. */
+  /** Looks for the message that the broker does not take, and lets it fail, or wait for its account in the sink. All others are committed. */
   async #separate(lanes: readonly Lane[], most: number, error: Error): Promise<readonly Held[]> {
     if (lanes.length > 1) {
       const half = Math.ceil(lanes.length / 2);
@@ -222,6 +224,7 @@ export class Cycles {
     const tried = Math.min(most, lane.messages.length);
     if (tried > 1) return await this.run(lanes, Math.ceil(tried / 2));
     this.#host.report(error, 'commit', lane.partition);
+    if (fullAccountOf(error)) return [{ lane, againAtMs: performance.now() + fullAccountPauseMillis }];
     return await this.run(lanes, 0, { error });
   }
 

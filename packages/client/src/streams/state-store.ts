@@ -3,8 +3,10 @@
  * computed. So programs that run the same stream can share keys, and one that read old values has changed nothing. It also makes it
  * safe to remember what was read and written last: most cycles need no read.
  */
+
 import type { AckItem, StreamCycleDone, StreamCycleReason, StreamCycleRefused, StreamState } from '@lanemq/protocol';
 import { isLaneError } from '../errors.ts';
+import { fullAccountOf } from '../producer/full-accounts.ts';
 import { objectIn } from '../transport/answers.ts';
 import type { Transport } from '../transport/transport.ts';
 import type { KeyState } from './key-state.ts';
@@ -211,6 +213,8 @@ export class StateStore {
       path: '/streams/v1/cycle',
       bodyText,
       parse: JSON.parse,
+      // The cycle is split instead, so that a full account in the sink holds up no other.
+      retriesRefusal: (error) => acks === null || fullAccountOf(error) === null,
     });
     const body = objectIn<StreamCycleDone | StreamCycleRefused>(answer);
     const changes = texts.length;

@@ -8,14 +8,22 @@ export interface Refusal {
   readonly retryAfterSeconds?: number;
   /** Further fields of the error body. */
   readonly facts?: object;
-  /** Of a push that only some shards refused: the outcome per item, with the status `error` for theirs. */
+  /** Of a push that was stored in part: the outcome per item, with the status `error` for those that were not. */
   readonly partial?: PushOutcome;
+  /** With `queue_full`, if only this account is full. */
+  readonly fullAccount?: FullAccount;
   /** Nothing was done, and the request may be routed again with a newer shard map. */
   readonly isStale?: boolean;
   /** With `isStale`: the queue whose creation or deletion must end first. */
   readonly changingQueue?: string;
   /** It is recorded under the request's idempotency key, so no other attempt has had another outcome. */
   readonly isFinal?: boolean;
+}
+
+export interface FullAccount {
+  readonly name: string;
+  /** The `accountSeparator` of its queue. */
+  readonly separator: string;
 }
 
 export const itemStatus = { queued: 0, duplicate: 1, error: 2 } as const;

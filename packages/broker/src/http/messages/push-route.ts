@@ -47,7 +47,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
   /** The client reads the binary answer. */
   #takesRuns = false;
   /** JSON results of a push that was refused in part. */
-  #partialResults: Uint8Array | null = null;
+  #partialResults: readonly Uint8Array[] | null = null;
 
   protected get budget(): BodyBudget {
     return this.isSmall ? this.services.smallPushBudget : this.services.pushBudget;
@@ -129,14 +129,15 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
 
   send(failure: Refusal | null): void {
     if (failure === null && this.#outcome !== null && this.#items !== null) {
-      this.#sendPieces(this.#items, this.#outcome);
+      this.#writePieces(this.#items, this.#outcome, (pieces) => this.answerJsonPieces(201, pieces));
       return;
     }
-    if (failure?.partial !== undefined && this.#items !== null && this.#items.count <= largePushItems) {
-      const { anyIdentity, writer, times } = this.services;
-      writer.reset();
-      writePushAnswer(writer, anyIdentity, times, this.#items, failure.partial);
-      this.#partialResults = Buffer.from(writer.bytes.subarray(0, writer.length));
+    if (failure?.partial !== undefined && this.#items !== null) {
+      this.#writePieces(this.#items, failure.partial, (pieces) => {
+        this.#partialResults = pieces;
+        this.refuse(failure);
+      });
+      return;
     }
     this.#items = null;
     this.releaseBody();
@@ -147,12 +148,12 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
   override failWith(status: number, body: Uint8Array, retryAfterSeconds?: number): void {
     const results = this.#partialResults;
     const extended =
-      results && Buffer.concat([body.subarray(0, -1), Buffer.from(',"results":'), results, body.subarray(-1)]);
+      results && Buffer.concat([body.subarray(0, -1), Buffer.from(',"results":'), ...results, body.subarray(-1)]);
     super.failWith(status, extended ?? body, retryAfterSeconds);
   }
 
-  /** Writes the answer of a large push piece by piece, then sends it. */
-  #sendPieces(items: PushItems, outcome: PushOutcome): void {
+  /** Writes the results of a large push piece by piece. */
+  #writePieces(items: PushItems, outcome: PushOutcome, send: (pieces: Uint8Array[]) => void): void {
     const { anyIdentity, times, pieces, slices, supervisor } = this.services;
     const written: Uint8Array[] = [];
     let bytes = 0;
@@ -172,7 +173,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       this.#items = null;
       this.#outcome = null;
       this.releaseBody();
-      this.answerJsonPieces(201, written);
+      send(written);
       return true;
     });
   }

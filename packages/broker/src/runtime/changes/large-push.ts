@@ -4,12 +4,14 @@
  *
  * All items of one partition are in the same part: as with any push, the records of a partition are one append, all or
  * nothing. Partitions are independent of each other, as the contract allows. Reasons to refuse the whole push are
- * checked before the first part; only a queue that becomes full, or a failure, can end the push later.
+ * checked before the first part; only a queue that becomes full, or a failure, can end the push later. The
+ * refusal then has the outcome of each item.
  */
 import { limits } from '@lanemq/protocol';
 import { type Hasher, hashPushItems, sameBytes } from '../../codec/mod.ts';
 import {
   addPart,
+  itemStatus,
   type NeedsLoad,
   nameRefusal,
   newOutcome,
@@ -86,6 +88,7 @@ export class LargePush extends SlicedOperation<PushOutcome> {
     const { count } = items;
     this.#places = new Uint32Array(count);
     this.#outcome = { ...newOutcome(count), count };
+    this.#outcome.statuses.fill(itemStatus.error);
   }
 
   protected slice(): PushOutcome | Refusal | NeedsLoad | Unfinished {
@@ -109,7 +112,10 @@ export class LargePush extends SlicedOperation<PushOutcome> {
   }
 
   protected override refused(refusal: Refusal): Refusal {
-    return this.changed ? { ...refusal, message: `${refusal.message}; ${inPart}` } : refusal;
+    if (!this.changed) return refusal;
+    const message = `${refusal.message.replace(/[,:;] nothing was stored$/, '')}; ${inPart}`;
+    // The times of delayed messages would need converting between shards.
+    return { ...refusal, message, partial: { ...this.#outcome, dues: null } };
   }
 
   #hash(): Refusal | null {

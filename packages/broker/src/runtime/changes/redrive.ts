@@ -9,7 +9,8 @@
  *
  * Dead letters are decided one at a time, so that messages keep their order; the next one does not wait for the answer
  * of the one before. A temporary refusal (queue full, disk full) is tried again; a permanent one is counted, and its
- * dead letter stays.
+ * dead letter stays. Those for a full account wait for a further pass, so that they hold up no other account's. If they
+ * make no progress for `fullAccountWaitUs`, they count as refused.
  */
 import { errorTable, limits, type RedriveState } from '@lanemq/protocol';
 import {
@@ -28,6 +29,7 @@ import type { Session } from '../loop/session.ts';
 import type { ShardHost } from '../loop/shard-host.ts';
 import { matchesFilter } from '../reads/letter-filter.ts';
 import { FetchedFacts } from '../store/store-access.ts';
+import { DeferredLetters } from './deferred-letters.ts';
 import { allGroupsRefusal, decideReplay, gone } from './replay.ts';
 
 /** Dead letters examined in one turn. */
@@ -36,6 +38,7 @@ const walkedMax = 10_000;
 const movedInARow = 64;
 const retryDelayMs = 1000;
 const usPerSecond = 1_000_000;
+const fullAccountWaitUs = 30 * usPerSecond;
 
 /** What has become of a dead letter; `again`: it was refused for now. */
 type StepResult = 'moved' | 'duplicate' | 'gone' | 'refused' | 'again';
@@ -89,6 +92,8 @@ class RedriveJob {
   #session: Session | null;
   readonly #startedAtUs: number;
   readonly #place: LetterPlace = { stampUs: -1, index: 0 };
+  readonly #deferred = new DeferredLetters();
+  #lastMoveUs: number;
   #state: RedriveState = 'running';
   #endedAtUs = 0;
   #moved = 0;
@@ -112,6 +117,7 @@ class RedriveJob {
     this.#host = session.host;
     this.#session = session;
     this.#startedAtUs = session.context.nowUs;
+    this.#lastMoveUs = this.#startedAtUs;
     this.#place.stampUs = Math.max(-1, (request.fromUs ?? 0) - 1);
     this.#place.index = Number.MAX_SAFE_INTEGER;
   }
@@ -168,10 +174,11 @@ class RedriveJob {
     let found: DeadLetterRecord | null = null;
     const selection = { queueNumber: queue?.number ?? -1, group: request.group };
     const lastUs = Math.min(request.toUs ?? this.#startedAtUs, this.#startedAtUs);
+    let isPastLast = false;
     const atEnd = session.state.deadLetters.walk(selection, this.#place, walkedMax, (row) => {
-      if (row.stampUs > lastUs) this.#exhausted = true;
-      else if (matchesFilter(session.state, row, request)) found = row;
-      return found === null && !this.#exhausted;
+      if (row.stampUs > lastUs) isPastLast = true;
+      else if (this.#takes(session, row)) found = row;
+      return found === null && !isPastLast;
     });
     if (found !== null) {
       this.#inFlight++;
@@ -180,8 +187,34 @@ class RedriveJob {
     }
     // The pace counts only dead letters that were taken.
     this.#nextAtUs = Math.min(this.#nextAtUs, nowUs);
-    if (atEnd) this.#exhausted = true;
+    if (atEnd || isPastLast) this.#endPass(nowUs);
+    else this.#host.scheduler.soon(() => this.next());
+  }
+
+  #takes({ state }: Session, row: DeadLetterRecord): boolean {
+    const { target } = this.request;
+    const partitionOf = (): string =>
+      (target.toAllGroups ? target.partition : null) ??
+      row.partition ??
+      state.partitions.nameText(state.slotOf(row.pid));
+    return matchesFilter(state, row, this.request) && this.#deferred.admits(row, partitionOf);
+  }
+
+  #endPass(nowUs: number): void {
+    if (this.#deferred.count > 0 && nowUs - this.#lastMoveUs < fullAccountWaitUs) {
+      this.#retryFrom(this.#deferred.resume());
+      return;
+    }
+    this.#failed += this.#deferred.count;
+    this.#exhausted = true;
     this.#host.scheduler.soon(() => this.next());
+  }
+
+  /** Steps back, so that this dead letter is taken again after a pause. */
+  #retryFrom({ stampUs, index }: LetterPlace): void {
+    this.#place.stampUs = stampUs;
+    this.#place.index = index - 1;
+    this.#later(retryDelayMs);
   }
 
   #later(delayMs: number): void {
@@ -192,14 +225,16 @@ class RedriveJob {
   }
 
   decided(row: DeadLetterRecord, outcome: ReplayOutcome): void {
-    if (outcome.result === 'moved') this.#taken++;
+    if (outcome.result === 'moved') {
+      this.#taken++;
+      this.#lastMoveUs = this.#host.clock.nowUs();
+    }
     if (outcome.result === 'refused') {
-      this.#lastError = outcome.refusal.message;
-      if (errorTable[outcome.refusal.code].retriable) {
-        // Step back, so that this dead letter is taken again.
-        this.#place.stampUs = row.stampUs;
-        this.#place.index = row.index - 1;
-        this.#later(retryDelayMs);
+      const { code, message, fullAccount } = outcome.refusal;
+      this.#lastError = message;
+      if (fullAccount !== undefined) this.#deferred.defer(fullAccount, row);
+      else if (errorTable[code].retriable) {
+        this.#retryFrom(row);
         return;
       }
     }
