@@ -198,7 +198,7 @@ test('filtered groups and reading queues have their own, and deleting a partitio
   assert.equal((await statusOf(queue.group('f'), 'a/0')).state, 'unknown');
   assert.equal((await reader.partition('a').delete()).keys, 4);
   assert.equal((await queue.partition('a').delete({ force: true })).keys, 2);
-  assert.equal((await queue.account('b').delete({ force: true })).keys, 2);
+  assert.equal((await queue.account('b').delete({ force: true })).keys, 4);
   for (const [group, job] of [
     [reader, 'a/1'],
     [groups.filtered, 'a/1'],
@@ -223,6 +223,78 @@ test('a result is found by message ID, belongs to one message, and is stored aft
   const [unwanted] = await lane.pop();
   await lane.cancel('2');
   assert.equal((await client.ack(unwanted, true, { result: 1 })).resultError, 'the message was cancelled');
+});
+
+test('erasing a customer or a queue removes the results in the queues that read it', async () => {
+  const erasures = [
+    (queue) => queue.partition('a:1').delete({ force: true }),
+    (queue) => queue.account('a').delete({ force: true }),
+    (queue) => queue.delete({ force: true }),
+  ];
+  for (const [index, erase] of erasures.entries()) {
+    const queue = await newQueue([], { accountSeparator: ':' });
+    for (const [partition, id] of [
+      ['a:1', '1'],
+      ['b:1', '2'],
+    ])
+      await queue.push(id, { partition, transactionId: id, headers: { team: 'all' } });
+    const [same, merged, chained, linked] = ['same', 'merged', 'chained', 'linked'].map((name) =>
+      client.queue(freshName(name)).subscriptionMode('all'),
+    );
+    await same.readFrom(queue, { start: 'all' });
+    await merged.readFrom(queue, { start: 'all', partitionBy: 'headers.team' });
+    await chained.readFrom(same, { start: 'all' });
+    for (const message of await queue.partitions(2).pop())
+      await client.transaction().link(linked, message, { partition: 'all' }).commit();
+    const readers = [same, same.group('f').where('data', 'exists'), merged, chained, linked];
+    const jobs = [];
+    for (const reader of readers) {
+      await reader
+        .each()
+        .keepResults()
+        .limit(2)
+        .consume(async ({ partition, data }, { progress }) => {
+          jobs.push({ lane: reader.partition(partition), id: data });
+          await progress(1);
+          return 'secret';
+        });
+    }
+    const shown = async (id: string) =>
+      await Promise.all(
+        jobs
+          .filter((job) => job.id === id)
+          .map(async ({ lane }) => {
+            const { result, progress } = await lane.status(id);
+            return [result, progress];
+          }),
+      );
+    assert.deepEqual(await shown('1'), Array(5).fill(['secret', 1]));
+    assert.equal((await queue.account('a').delete({ dryRun: true })).keys, 10);
+    assert.equal((await erase(queue)).keys, [10, 10, undefined][index]);
+    assert.deepEqual(await shown('1'), Array(5).fill([undefined, undefined]));
+    assert.deepEqual(await shown('2'), Array(5).fill(index === 2 ? [undefined, undefined] : ['secret', 1]));
+  }
+});
+
+test('a message that runs again after a seek loses the result and progress of its first run', async () => {
+  const rewinds = [
+    (lane) => lane.seek({ offset: 1 }),
+    (lane) => lane.seek({ offset: 1, until: new Date(Date.now() + 1) }),
+    (lane) => client.transaction().seek(lane, 1).kv.put('n', lane.name, 1, { ttl: '1m' }).commit(),
+  ];
+  for (const rewind of rewinds) {
+    const queue = (await newQueue(['a/0', 'a/1'])).group('g');
+    await queue
+      .each()
+      .keepResults()
+      .limit(2)
+      .consume((_, { progress }) => progress(1).then(() => 'first'));
+    await rewind(queue.partition('a'));
+    await client.ack(await queue.pop());
+    const { state, result, progress } = await statusOf(queue, 'a/1');
+    assert.deepEqual([state, result, progress], ['completed', undefined, undefined]);
+    assert.deepEqual(await resultsOf(queue, ['a/0']), ['first']);
+  }
 });
 
 test('progress comes only from the lease holder, and ends a wait that asks for it', async () => {
@@ -381,4 +453,73 @@ test('a result outlives its message and its idle partition, until its own lifeti
   const { state, offset, result } = await statusOf(queue, 'a/1');
   assert.deepEqual([state, offset, result], ['completed', null, 'kept']);
   assert.equal((await statusOf(queue, 'a/2')).state, 'unknown');
+});
+
+test('a reused transactionId never shows the result of the earlier message, also after retention', async (t) => {
+  const timed = await BrokerProcess.pooled({ clock });
+  const own = connect({ url: timed.url });
+  t.after(() => own.close().then(() => timed.dispose()));
+  const queue = await newQueue([], { dedupWindowSeconds: 0 }, own);
+  const reader = own.queue(freshName('reader')).subscriptionMode('all');
+  await reader.readFrom(queue);
+  const groups = [queue, queue.group('f').where('data', 'exists'), reader];
+  const again = { transactionId: 'job' };
+  const finish = (message) => own.ack(message, true, { result: 'first' });
+  /** By partition: how the second message arrives, and the first ones are acked. */
+  const orders = {
+    after: async (lane, firsts) => {
+      await Promise.all(firsts.map(finish));
+      await lane.push(2, again);
+    },
+    before: async (lane, firsts) => {
+      await lane.push(2, again);
+      await Promise.all(firsts.map(finish));
+    },
+    together: async (lane, [first, ...others]) => {
+      await Promise.all(others.map(finish));
+      const transaction = own.transaction().ack(first, true, { result: 'first' }).push(lane, 2, again);
+      await transaction.kv.put('n', 'k', 1, { ttl: '1m' }).commit();
+    },
+  };
+  for (const [partition, run] of Object.entries(orders)) {
+    const lane = queue.partition(partition);
+    await lane.push(1, again);
+    const firsts = await Promise.all(
+      groups.map(async (group) => (await group.partition(partition).wait(true).pop())[0]),
+    );
+    await run(lane, firsts);
+    for (const group of groups) assert.equal((await group.partition(partition).status(firsts[0].id)).result, 'first');
+    await lane.cancel('job');
+  }
+  await queue.configure({ maxWaitTimeSeconds: 1 });
+  const statuses = () =>
+    Promise.all(groups.flatMap((group) => Object.keys(orders).map((name) => statusOf(group, `${name}/job`))));
+  await clock.advanceUntil(10_000, async () => (await statuses()).every(({ offset }) => offset === null), 'retention');
+  assert.deepEqual(
+    (await statuses()).map(({ state, result }) => [state, result]),
+    Array(9).fill(['unknown', undefined]),
+  );
+});
+
+test('a reader stores results after a restart, when their messages are on disk only, and erasure finds them after another', async (t) => {
+  const restarted = await BrokerProcess.start();
+  let own = connect({ url: restarted.url });
+  const restart = async () => {
+    await own.close();
+    await restarted.killAndRestart();
+    own = connect({ url: restarted.url });
+  };
+  t.after(() => own.close().then(() => restarted.dispose()));
+  const jobs = jobsIn('a', 3);
+  const queue = await newQueue(jobs, {}, own);
+  const reader = own.queue(freshName('reader'));
+  await reader.readFrom(queue, { start: 'all' });
+  const messages = await reader.batch(2).wait(true).pop();
+  await restart();
+  await own.ack(messages[0], true, { result: 'acked' });
+  await own.transaction().ack(messages[1], true, { result: 'committed' }).commit();
+  assert.deepEqual(await resultsOf(own.queue(reader.name), jobs), ['acked', 'committed', undefined]);
+  await restart();
+  assert.equal((await own.queue(queue.name).partition('a').delete({ force: true })).keys, 2);
+  assert.deepEqual(await resultsOf(own.queue(reader.name), jobs), [undefined, undefined, undefined]);
 });

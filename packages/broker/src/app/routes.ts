@@ -290,7 +290,7 @@ export const routes: readonly Route[] = [
     noted('lane.tryNow', route('POST', `${groups}/*/queues/*/partitions/*/try-now`, 'read-write', 'partition', tryNow)),
   ),
 
-  inQuery('read', route('GET', '/api/v1/why', 'read-only', 'all', why), true),
+  inQuery('read', route('GET', '/api/v1/why', 'read-only', 'all', why)),
   inQuery('read', route('GET', '/api/v1/lanes', 'read-only', 'all', rankLanes)),
   filtered('read', route('GET', '/api/v1/consumers', 'read-only', 'all', listConsumers)),
   filtered('read', route('GET', '/api/v1/find', 'read-only', 'all', find)),

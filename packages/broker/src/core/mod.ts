@@ -118,6 +118,7 @@ export {
   type DeliveredPiece,
   type DeliveredRun,
   type ExtendOutcome,
+  type FullAccount,
   type GivenUp,
   itemStatus,
   type PopNotes,
@@ -125,7 +126,7 @@ export {
   type PushOutcome,
   type Refusal,
   resultIgnored,
-type FullAccount } from './decisions/outcomes.ts';
+} from './decisions/outcomes.ts';
 export {
   decideEndedPauses,
   decidePauseAccount,
@@ -163,6 +164,18 @@ export {
   requestRecord,
   responseGone,
 } from './decisions/requests.ts';
+export {
+  eraseKeys,
+  eraseLinkResults,
+  progressKey,
+  type Reference,
+  type ResultKey,
+  referencedKeys,
+  referenceKey,
+  resultKey,
+  supersededKey,
+  supersedeResults,
+} from './decisions/results.ts';
 export {
   completedRule,
   decideCleanup,

@@ -79,6 +79,8 @@ export interface TransactionRequest {
 export interface TransactionCommand extends TransactionRequest {
   /** Names of queues whose payloads are stored encrypted. */
   readonly encrypted: ReadonlySet<string>;
+  /** Asked between planning and emitting. False: the caller has to load something, and decide again. */
+  readonly isLoaded?: ((acks: readonly AckOutcome[]) => boolean) | undefined;
 }
 
 /** A transaction that took effect. Outcomes are reused from call to call, like those of single pushes and acks. */
@@ -441,11 +443,15 @@ export class TransactionDecider {
       if (typeof wasPushed !== 'boolean') return wasPushed;
       return { ok: true, isCommitted: false, wasDone, wasPushed, ...refusal };
     }
-    for (const operation of operations) operation.emit(context);
+    const ackOutcomes = acks.map(({ outcome }) => outcome as AckOutcome);
+    if (command.isLoaded?.(ackOutcomes) === false) return needsLoad;
+    // The versions of the keys are planned, and pushes and positions may write keys too.
+    keys?.emit(context);
+    for (const operation of operations) if (operation !== keys) operation.emit(context);
     return {
       ok: true,
       isCommitted: true,
-      acks: acks.map(({ outcome }) => outcome as AckOutcome),
+      acks: ackOutcomes,
       push: pushing?.outcome ?? null,
       kv: keys?.outcome ?? [],
       timers: timers?.outcomes ?? [],

@@ -10,6 +10,7 @@ import { type DecisionContext, ensureQueue, type NeedsLoad } from './decision.ts
 import { fileDeadLetter } from './file-dead-letter.ts';
 import { itemStatus, type PushOutcome, type Refusal } from './outcomes.ts';
 import type { PushDecider } from './push.ts';
+import { supersedeResults } from './results.ts';
 import { runMsOf } from './timers.ts';
 
 /** Group of the dead letters of timers that could not fire. */
@@ -181,6 +182,7 @@ export function decideTimerLetter(
   // Only a message that waits can be cancelled.
   const waiting: PushItems = { ...item, due: Float64Array.of(-(nowUs + 1)) };
   journal.block(pid, offset, nowUs, waiting, Int32Array.of(0), 0, 1, isEncrypted);
+  supersedeResults(context, queue, pid, item, Int32Array.of(0));
   journal.dueChanged({ pid, offset, dueUs: 0, isDate: false });
   fileDeadLetter(state, journal, {
     stampUs: nowUs,

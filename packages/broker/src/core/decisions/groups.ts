@@ -9,6 +9,7 @@ import { cursorBit } from '../state/cursor-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { type DecisionContext, idLookup } from './decision.ts';
 import { type GroupStart, resolveStart } from './group-start.ts';
+import { dropResults } from './results.ts';
 import { forgetHead } from './retry-policy.ts';
 
 /** New position of a group in a partition. Positions outside of the partition are moved to its start or end. */
@@ -72,6 +73,7 @@ export function decideSeek(
     const isThere = cursors.committed[row] === committed && cursors.claim[row] < 0;
     const isKnown = cursorBit.placed | cursorBit.touched;
     if (isThere && !dropped && (cursors.flags[row] & isKnown) === isKnown) return true;
+    dropResults(context, subscription, slot, committed + 1, cursors.committed[row]);
     cursors.read(row, pid, record);
   }
   record.committed = committed;
@@ -88,6 +90,7 @@ export function decideRemovePosition(context: DecisionContext, subscription: Sub
   const pid = partitions.pid[slot];
   decideTryNow(context, subscription, slot);
   dropRevisits(context, subscription, pid, 0, partitions.nextOffset[slot] - 1);
+  dropResults(context, subscription, slot, 0, cursors.committed[row]);
   context.journal.positionRemoved({ pid, subscription: subscription.number });
 }
 
@@ -178,6 +181,7 @@ export function decideReplayUntil(
   const to = Math.min(until, committed);
   if (from > to) return 0;
   dropRepeated(context, subscription, pid, from, to);
+  dropResults(context, subscription, slot, from, to);
   context.journal.revisit({ pid, subscription: subscription.number, change: 'range', from, to });
   return to - from + 1;
 }

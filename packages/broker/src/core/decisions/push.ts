@@ -32,6 +32,7 @@ import type { Overlay } from './overlay.ts';
 import { newOutcome, type WholeOutcome } from './push-parts.ts';
 import { storageRefusal, tooManyRefusal } from './quota.ts';
 import { offsetOfId, offsetOfMessageId, unlessOrphan } from './record-lookup.ts';
+import { supersedeResults } from './results.ts';
 import { partitionElsewhere } from './spread.ts';
 
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -190,6 +191,7 @@ export class PushDecider {
         }
       }
       journal.block(pid, offsets[first], nowUs, items, numbers, from, count, encrypted.has(queue.name));
+      supersedeResults(context, queue, pid, items, numbers, from, count);
       if (items.links !== undefined) holdOrigins(context, pid, items, numbers.subarray(from, from + count));
       from += count;
     }

@@ -204,6 +204,11 @@ export class KvTable {
     return places;
   }
 
+  /** Expired keys that are not removed yet count. */
+  hasNamespace(tenant: number, namespace: string): boolean {
+    return this.#namespaces.has(`${tenant}\0${namespace}\0`);
+  }
+
   /** Tenant-wide namespaces with keys, in order of their names; expired keys that are not removed yet count. */
   namespacesOf(tenant: number): { readonly namespace: string; readonly keys: number; readonly bytes: number }[] {
     const start = `${tenant}\0`;

@@ -2,6 +2,7 @@
 
 import { limits, type MessageStatus } from '@lanemq/protocol';
 import { messageMissing, partitionMissing, type Times } from '../../answers/mod.ts';
+import type { Call } from '../../http/call.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
@@ -9,7 +10,7 @@ import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, errorAnswer, readPage, timeOf, writtenAnswer } from '../../http/exchange/read-route.ts';
 import { writeMessageDetail, writeMessagePage, writePeek } from './http-json.ts';
 import * as operations from './operations.ts';
-import type { MessageFilter } from './views.ts';
+import type { MessageFilter, PeekView } from './views.ts';
 
 const usPerMinute = 60_000_000;
 const usPerHour = 60 * usPerMinute;
@@ -67,6 +68,13 @@ export const showMessage = endpoint({
       : writtenAnswer(exchange, (writer) => writeMessageDetail(writer, message, times)),
 });
 
+/** A lease's ID is its worker's credential, for other partitions too. A token for some partitions does not get it. */
+function shownPeek(view: PeekView, { identity }: Call): PeekView {
+  if (identity.grants?.plain.partition == null) return view;
+  const groups = view.groups.map((group) => ({ ...group, lease: group.lease && { ...group.lease, id: '' } }));
+  return { ...view, groups };
+}
+
 /** GET /api/v1/resources/queues/{queue}/partitions/{partition}/peek. Takes no lease. */
 export const peekPartition = endpoint({
   query: 'warn',
@@ -85,5 +93,5 @@ export const peekPartition = endpoint({
   respond: (view, { limit }, { exchange, times }) =>
     view === null
       ? errorAnswer(partitionMissing)
-      : writtenAnswer(exchange, (writer) => writePeek(writer, view, limit, times)),
+      : writtenAnswer(exchange, (writer) => writePeek(writer, shownPeek(view, exchange.call), limit, times)),
 });

@@ -113,7 +113,7 @@ function groupsAt({ state, nowUs }: DecisionContext, place: Located): Group[] {
 }
 
 /** @param queues those that have the message, its own first */
-function byQueue({ state }: DecisionContext, queues: readonly Queue[], groups: readonly CancelledGroup[]) {
+function byQueue({ state, scope }: DecisionContext, queues: readonly Queue[], groups: readonly CancelledGroup[]) {
   const lists = new Map<string, { processedBy: string[]; leasedBy: string[] }>();
   const listsOf = ({ name }: Queue) => {
     const found = lists.get(name) ?? { processedBy: [], leasedBy: [] };
@@ -127,5 +127,6 @@ function byQueue({ state }: DecisionContext, queues: readonly Queue[], groups: r
     if (subscription !== undefined) listsOf(subscription.queue)[list].push(subscription.group);
   }
   const [[, own], ...readers] = lists;
-  return { ...own, readers: readers.map(([queue, names]) => ({ queue, ...names })) };
+  const shown = readers.filter(([queue]) => scope?.grants.allows('read', queue) !== false);
+  return { ...own, readers: shown.map(([queue, names]) => ({ queue, ...names })) };
 }

@@ -1,11 +1,12 @@
-/** The dead letters, timers and keys that are deleted with partitions. */
+/** The dead letters, timers and keys that are deleted with partitions, and the results of the links to their messages. */
 import {
   type DecisionContext,
+  eraseKeys,
   forEachKeyIn,
   type KeyPrefix,
   LinkRelease,
-  namesOfPlace,
   type Queue,
+  referencedKeys,
   removeDeadLetters,
 } from '../../core/mod.ts';
 
@@ -24,7 +25,8 @@ export class OwnedRows {
   readonly counts = { deadLetters: 0, timers: 0, keys: 0 };
   #release: { readonly pids: string; readonly links: LinkRelease } | null = null;
 
-  count({ state, nowUs }: DecisionContext, { pids, keys, forEachTimer }: RowScope): void {
+  count(context: DecisionContext, { pids, keys, forEachTimer }: RowScope): void {
+    const { state, nowUs } = context;
     const { counts } = this;
     for (const pid of pids) {
       counts.deadLetters += state.deadLetters.countOfPid(pid);
@@ -32,16 +34,18 @@ export class OwnedRows {
         if (!pids.includes(pin.pid)) counts.deadLetters += state.deadLetters.rowsAt(pin.pid, pin.offset).length;
       }
     }
-    const counting = (kind: 'timers' | 'keys') => (): boolean => {
-      counts[kind]++;
+    forEachTimer(() => {
+      counts.timers++;
       return true;
-    };
-    forEachTimer(counting('timers'));
-    for (const prefix of keys) forEachKeyIn(state, prefix, nowUs, counting('keys'));
+    });
+    const places: string[] = [];
+    for (const prefix of keys) forEachKeyIn(state, prefix, nowUs, (place) => places.push(place) > 0);
+    counts.keys += new Set(places.flatMap((place) => referencedKeys(context, place) ?? place)).size;
   }
 
   /** Deletes a bounded number of rows. True if none are left. */
-  delete({ state, journal, nowUs, tenant }: DecisionContext, { queue, pids, keys, forEachTimer }: RowScope): boolean {
+  delete(context: DecisionContext, { queue, pids, keys, forEachTimer }: RowScope): boolean {
+    const { state, journal, nowUs, tenant } = context;
     let letters = 0;
     for (let i = 0; i < pids.length && letters < rowsPerSlice; i++) {
       for (const { stampUs, index, pid } of state.deadLetters.someOfPid(pids[i], rowsPerSlice)) {
@@ -54,13 +58,9 @@ export class OwnedRows {
     if (timerKeys.length > 0) journal.timersEnded({ tenant, queue, timerKeys, fired: false });
     const places: string[] = [];
     keys.every((prefix) => forEachKeyIn(state, prefix, nowUs, (place) => places.push(place) < rowsPerSlice));
-    for (const place of places) {
-      const version = state.kv.nextVersion;
-      journal.kvWritten({ ...namesOfPlace(place), version, stampUs: nowUs, value: null, expiresUs: 0 });
-    }
     this.counts.deadLetters += letters;
     this.counts.timers += timerKeys.length;
-    this.counts.keys += places.length;
+    this.counts.keys += eraseKeys(context, places);
     return Math.max(letters, timerKeys.length, places.length) < rowsPerSlice;
   }
 

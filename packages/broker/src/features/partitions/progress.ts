@@ -1,11 +1,11 @@
 /** Stores the progress that the holder of a lease reports for one of its messages. */
 import type { ProgressResult } from '@lanemq/protocol';
-import { isReachable, leasedFrom, type Refusal } from '../../core/mod.ts';
-import { progressKey, resultsRefusal, writeResult } from '../../runtime/changes/result-keys.ts';
+import { isReachable, leasedFrom, type NeedsLoad, needsLoad, progressKey, type Refusal } from '../../core/mod.ts';
+import { foreignOrigin, resultsRefusal, writeResult } from '../../runtime/changes/result-keys.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import type { ProgressRequest } from './views.ts';
 
-export function decideProgress(session: Session, request: ProgressRequest): ProgressResult | Refusal {
+export function decideProgress(session: Session, request: ProgressRequest): ProgressResult | Refusal | NeedsLoad {
   const { context, state } = session;
   const { cursors, partitions } = state;
   const { leaseStamp, pid, offset } = request;
@@ -18,6 +18,7 @@ export function decideProgress(session: Session, request: ProgressRequest): Prog
     const subscription = state.subscriptionOf(row);
     if (subscription === undefined || !isReachable(context, subscription.queue)) break;
     if (offset < leasedFrom(state, row) || offset > cursors.leaseEnd[claim]) break;
+    if (foreignOrigin(context, request) === undefined) return needsLoad;
     const key = progressKey(subscription, partitions.nameText(slot), request);
     const written = writeResult(session, subscription, key, request);
     if (typeof written !== 'number') return written;

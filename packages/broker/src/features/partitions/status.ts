@@ -8,11 +8,14 @@ import {
   isGone,
   isLive,
   type OriginPlace,
+  progressKey,
   type Refusal,
+  resultKey,
+  supersededKey,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
-import { progressKey, readResult, resultKey } from '../../runtime/changes/result-keys.ts';
+import { readResult } from '../../runtime/changes/result-keys.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
@@ -166,9 +169,13 @@ export class StatusRead implements WaitingStatus {
     const shown = report?.text ? { ...view, progress: report.text, progressVersion: report.version } : view;
     if (view.state !== 'completed' && view.state !== 'unknown') return shown;
     const { hasher } = session;
-    for (const name of (this.#message?.ids ?? [id]).map(utf8)) {
+    const keys = (this.#message?.ids ?? [id]).map(utf8).map((name) => {
       hasher.hash(name, 0, name.length);
-      const result = readResult(session, resultKey(subscription, partition, hasher.high, hasher.low));
+      return resultKey(subscription, partition, hasher.high, hasher.low);
+    });
+    if (copy) keys.push(supersededKey(subscription, partition, copy));
+    for (const key of keys) {
+      const result = readResult(session, key);
       // An earlier message may have had the same transactionId.
       const isOwn = !copy || (result?.pid === copy.pid && result.offset === copy.offset);
       if (result === null || !isOwn) continue;

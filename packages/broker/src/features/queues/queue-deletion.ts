@@ -3,6 +3,7 @@
 import {
   decideDeleteQueue,
   dependentsOf,
+  eraseLinkResults,
   findQueue,
   hasReadersRefusal,
   LinkRelease,
@@ -18,6 +19,7 @@ import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
 
 const timersPerSlice = 2000;
+const resultsPerSlice = 250;
 
 type Mode = 'force' | 'protect' | 'check';
 
@@ -65,11 +67,15 @@ class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
     return unfinished;
   }
 
-  /** Without force, a queue is deleted only when no link to it is left. With it, the dead letters of links go too. */
+  /** Without force, a queue is deleted only when no link to it is left. The dead letters and results of links go too. */
   #releaseLinks(): ReturnType<LinkRelease['step']> {
     const { context } = this.#session;
     const queue = findQueue(context, this.#queue);
-    if (queue === undefined || this.#mode !== 'force' || dependentsOf(context, queue).length === 0) return 'done';
+    if (queue === undefined) return 'done';
+    const hasDependents = dependentsOf(context, queue).length > 0;
+    if (hasDependents && this.#mode !== 'force') return 'done';
+    if (!eraseLinkResults(context, queue, resultsPerSlice)) return 'more';
+    if (!hasDependents) return 'done';
     this.#links ??= new LinkRelease(context, queue, null);
     return this.#links.step(context, (pin) => removeDeadLetters(context, pin));
   }

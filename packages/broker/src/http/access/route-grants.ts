@@ -2,7 +2,7 @@
  * How a row of the route table declares the resources that it touches. A row without one of these refuses scoped tokens.
  *
  *   inPath(action, row)    the queue, and perhaps the partition, in the path
- *   inQuery(action, row)   the same in the query
+ *   inQuery(action, row)   the queue in the query
  *   inBody(rule, row)      the names in the body
  *   byId(action, row)      an ID, which resolves only in queues on which the token has the action
  *   filtered(action, row)  a list, which covers only those queues
@@ -38,12 +38,12 @@ export function parameterOf({ query }: Visit, name: string): string | undefined 
   }
 }
 
-/** For a route that requires the parameter `queue`. `hasPartition`: the response is only about the parameter `partition`. */
-export function inQuery(action: GrantAction, row: Route, hasPartition = false): Route {
+/** For a route that requires the parameter `queue`. */
+export function inQuery(action: GrantAction, row: Route): Route {
   const url: GrantCheck<Visit> = (visit, grants) => {
     const queue = parameterOf(visit, 'queue');
     if (queue === undefined) return grants.missingAny(action);
-    return grants.missing(action, queue, hasPartition ? parameterOf(visit, 'partition') : undefined);
+    return grants.missing(action, queue);
   };
   return { ...row, grant: { action, text: `\`${action}\``, url } };
 }

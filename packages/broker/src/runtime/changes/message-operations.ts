@@ -12,6 +12,7 @@ import {
   itemStatus,
   type NeedsLoad,
   nameRefusal,
+  needsLoad,
   type PopOutcome,
   type PositionChange,
   PushDecider,
@@ -31,7 +32,7 @@ import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
 import type { TurnBudget } from '../loop/turn-budget.ts';
-import { storeResults } from './ack-results.ts';
+import { loadForResults, storeResults } from './ack-results.ts';
 import { encryptItems } from './encrypt-items.ts';
 import { scopeRefusal } from './key-scope.ts';
 import { isLargePush, LargePush, type LargePushHost } from './large-push.ts';
@@ -204,8 +205,10 @@ export class MessageOperations implements LargePushHost {
         const refused = items.results === undefined ? null : resultsRefusal(this.#session);
         if (refused !== null) return refused;
         hashAckItems(items, this.hasher);
-        const outcome = this.#ackDecider.decide(context, group, groupBytes, items);
+        const outcome = this.#ackDecider.plan(context, group, groupBytes, items, null);
         if (outcome.ok !== true) return outcome;
+        if (!loadForResults(context, items, outcome)) return needsLoad;
+        this.#ackDecider.emit();
         tally.counters.ackedItems += outcome.count;
         return storeResults(this.#session, group, items, outcome);
       }, reply),
@@ -264,6 +267,9 @@ export class MessageOperations implements LargePushHost {
           positions,
           encrypted,
           isCycle: request.isCycle === true,
+          isLoaded: hasResults
+            ? (outcomes) => acks.every(({ items }, call) => loadForResults(context, items, outcomes[call]))
+            : undefined,
           ...(request.isTracedByAcks === true ? { isTracedByAcks: true } : {}),
         });
         if (outcome.ok === true && outcome.isCommitted) {

@@ -1,18 +1,20 @@
-/**
- * Results and progress are keys of their partition, in namespaces that no client can name. They expire, count towards
- * quotas and are erased like other keys.
- */
+/** Writes and reads the keys that hold results and progress; core/decisions/results.ts names them. */
 import { decodeBase64, encodeBase64 } from '../../codec/mod.ts';
 import {
+  type DecisionContext,
   emitKv,
+  isLive,
   keysQuotaRefusal,
   kvOffRefusal,
   kvPlace,
   type Place,
   PlannedKeys,
+  type Reference,
   type Refusal,
+  type ResultKey,
+  referenceKey,
   type Subscription,
-  scopedNamespace,
+  supersededKey,
 } from '../../core/mod.ts';
 import { resultsNotUpgraded } from '../../engine/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
@@ -20,11 +22,6 @@ import { requireFeature } from '../loop/feature-gate.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Text } from '../loop/text.ts';
 import { keyMissing, storageFull } from './storage-refusals.ts';
-
-export interface ResultKey {
-  readonly namespace: string;
-  readonly key: string;
-}
 
 /** A result or a progress report, with the place at which its group read the message. */
 export interface StoredResult extends Place {
@@ -36,22 +33,6 @@ export interface StoredResult extends Place {
 /** The stored value is `[pid,offset,0,JSON]`, or `[pid,offset,1,"base64"]` if it is encrypted. */
 const storedHead = /^\[(\d+),(\d+),([01]),/;
 
-/** By the hash of the message's ID, so that it is found after retention has removed the message. */
-export function resultKey(subscription: Subscription, partition: string, high: number, low: number): ResultKey {
-  return keyOf(subscription, '#result', partition, `${(high >>> 0).toString(36)}.${(low >>> 0).toString(36)}`);
-}
-
-export function progressKey(subscription: Subscription, partition: string, { pid, offset }: Place): ResultKey {
-  return keyOf(subscription, '#progress', partition, `${pid}.${offset}`);
-}
-
-function keyOf({ queue, number }: Subscription, kind: string, partition: string, message: string): ResultKey {
-  return {
-    namespace: scopedNamespace(queue.base.number, kind),
-    key: `${JSON.stringify(partition)}${number}.${message}`,
-  };
-}
-
 /** Hosts whose members all had the feature. Asking costs too much for every ack. */
 const upgraded = new WeakSet<Session['host']>();
 
@@ -62,15 +43,53 @@ export function resultsRefusal(session: Session): Refusal | null {
   return null;
 }
 
-/** Returns the version of the key. */
+const erased: Refusal = { ok: false, code: 'conflict', message: 'the message was erased' };
+
+/** For a link, the pid of the partition that has its payload; null for other messages. Undefined = that must be loaded. */
+export function foreignOrigin({ state, ids }: DecisionContext, { pid, offset }: Place): number | null | undefined {
+  const slot = state.slotOf(pid);
+  const { origins, base, group } = state.queueOfSlot(slot);
+  // The links of a filtered group to its own queue are in the partition of the same name.
+  if (origins.every((origin) => group !== null && origin === base) || !isLive(state, pid, offset, 1)) return null;
+  const facts = ids.record(slot, pid, offset);
+  return facts && (facts.origin?.originPid || null);
+}
+
+/** Plans the key by which erasing the partition of a link's payload finds `key`. */
+function planReference(
+  context: DecisionContext,
+  planned: PlannedKeys,
+  subscription: Subscription,
+  key: ResultKey,
+  link: Place,
+  expiresUs: number,
+): Refusal | null {
+  const { state, tenant } = context;
+  const originPid = foreignOrigin(context, link);
+  if (!originPid) return null;
+  const slot = state.slotOf(originPid);
+  if (slot < 0) return erased;
+  const name = referenceKey(state.queueOfSlot(slot), state.partitions.nameText(slot), subscription, link);
+  const place = kvPlace(tenant, name.namespace, name.key);
+  const known = planned.find(context, place);
+  const superseded = supersededKey(subscription, state.partitions.nameText(state.slotOf(link.pid)), link);
+  const [, , ...keys]: Reference = known === null ? [0, 0, superseded] : JSON.parse(known.value);
+  if (!keys.some((each) => each.namespace === key.namespace && each.key === key.key)) keys.push(key);
+  const value = JSON.stringify([link.pid, link.offset, ...keys] satisfies Reference);
+  planned.write(context, name, place, value, Math.max(expiresUs, known?.expiresUs ?? 0));
+  return null;
+}
+
+/** Returns the version of the key. The caller has loaded the message's `foreignOrigin`. */
 export function writeResult(
   { context, host }: Session,
-  { queue }: Subscription,
+  subscription: Subscription,
   key: ResultKey,
   { pid, offset, text, ttlSeconds }: Place & { readonly text: string; readonly ttlSeconds: number },
 ): number | Refusal {
   const refusal = host.isDiskFull() ? { ...storageFull, message: 'storage is full' } : kvOffRefusal(context);
   if (refusal !== null) return refusal;
+  const { queue } = subscription;
   let stored = `0,${text}`;
   if (queue.base.options.encryptionEnabled) {
     if (host.cipher === null) return keyMissing;
@@ -81,8 +100,10 @@ export function writeResult(
   const place = kvPlace(context.tenant, key.namespace, key.key);
   const ttlUs = Math.min(ttlSeconds * 1e6, queue.forgetUs || Number.POSITIVE_INFINITY);
   const version = planned.write(context, key, place, `[${pid},${offset},${stored}]`, context.nowUs + ttlUs);
-  const overQuota = keysQuotaRefusal(context, planned);
-  if (overQuota !== null) return overQuota;
+  const refused =
+    planReference(context, planned, subscription, key, { pid, offset }, context.nowUs + ttlUs) ??
+    keysQuotaRefusal(context, planned);
+  if (refused !== null) return refused;
   emitKv(context, planned);
   return version;
 }

@@ -15,6 +15,7 @@ import {
   type Refusal,
   type Route,
   type Run,
+  supersedeResults,
   tooManyDueRefusal,
   tooManyRefusal,
   unlessOrphan,
@@ -196,6 +197,7 @@ export class LinkPlan implements PlannedLinks {
       for (const item of due ? run.items : []) if (due && Math.abs(due[item]) <= stampUs) due[item] = 0;
       journal.block(pid, first, stampUs, items, numbers, 0, numbers.length, false);
       holdOrigins(context, pid, items, numbers);
+      supersedeResults(context, queue, pid, items, numbers);
       for (let i = 0; due && i < numbers.length; i++) {
         const { originPid, originOffset } = (items.links as ItemLinks).origins[numbers[i]] as Origin;
         if (due[numbers[i]]) journal.pin({ pid, offset: first + i, originPid, originOffset });
