@@ -109,3 +109,22 @@ test('a stream goes on for the other accounts of its sink', async () => {
   await running.stop();
   assert.deepEqual(await valuesIn(sink, partitions), Array(3).fill([0, 1, 2, 3].map((value) => ({ value }))));
 });
+
+test('idle windows close for the other accounts of the sink', async (t) => {
+  const timed = await BrokerProcess.pooled();
+  const own = new LaneClient({ url: timed.url, logger: null });
+  t.after(() => own.close().then(() => timed.dispose()));
+  const [source, sink] = [own.queue(freshName('source')), own.queue(freshName('sink'))];
+  await sink.configure({ accountSeparator: ':', maxSizePerAccount: 1 });
+  await sink.partition('full:1').push(0);
+  await source.pushMany(rounds(1));
+  const counts = Stream.from(source)
+    .windowTumbling({ seconds: 1, idleFlushMs: 100, gracePeriod: 0 })
+    .reduce((sum) => sum + 1, 0);
+  const running = await counts
+    .to(sink)
+    .run({ queryId: freshName('count'), subscriptionMode: 'all', maxPartitions: 3, onError() {} });
+  await until(othersHave(sink, 1), 'the other accounts have their results');
+  await running.stop();
+  assert.deepEqual(await valuesIn(sink, ['full:1']), [[0]]);
+});

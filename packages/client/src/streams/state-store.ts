@@ -214,7 +214,7 @@ export class StateStore {
       bodyText,
       parse: JSON.parse,
       // The cycle is split instead, so that a full account in the sink holds up no other.
-      retriesRefusal: (error) => acks === null || fullAccountOf(error) === null,
+      retriesRefusal: (error) => fullAccountOf(error) === null,
     });
     const body = objectIn<StreamCycleDone | StreamCycleRefused>(answer);
     const changes = texts.length;
