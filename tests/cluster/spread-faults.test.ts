@@ -53,6 +53,7 @@ describe('spread queues while leaders are killed', { skip: withoutNats }, () => 
 
   it('loses, duplicates and reorders nothing', async (t) => {
     const load = await ClusterLoad.begin(cluster, 'audited', 1, true);
+    t.after(() => load.abandon());
     const stop = new AbortController();
     const churned = churn(stop.signal);
     churned.catch(() => undefined);
@@ -60,7 +61,6 @@ describe('spread queues while leaders are killed', { skip: withoutNats }, () => 
       for (let round = 0; round < sized(1, 12); round++) await killLeader(round, () => load.goesOn());
     } finally {
       stop.abort();
-      load.abandon();
     }
     assert.ok((await churned) > 1);
     await cluster.ready();
