@@ -14,6 +14,17 @@ export const serviceFlags: readonly FlagFacts[] = [
 /** A name that ends in `_total` is a counter. Several values are keyed by their labels. */
 export type Metric = readonly [name: string, help: string, values: number | Readonly<Record<string, number>>];
 
+/** Leaves out the metrics without a value. */
+export function withHelp<Name extends string>(
+  help: Readonly<Record<Name, string>>,
+  values: Readonly<Record<Name, Metric[2] | undefined>>,
+): Metric[] {
+  return (Object.keys(help) as Name[]).flatMap((name): Metric[] => {
+    const value = values[name];
+    return value === undefined ? [] : [[name, help[name], value]];
+  });
+}
+
 export interface Service {
   /** Null when healthy. */
   readonly error: () => Promise<string | null>;

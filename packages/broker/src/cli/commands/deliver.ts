@@ -4,7 +4,7 @@ import { LaneClient, type LaneError } from '@lanemq/client';
 import { type Call, callCommand, clientOf, groupFlag, queueOperand } from '../call.ts';
 import type { Target } from '../profiles.ts';
 import { rotatingFiles } from '../rotating-file.ts';
-import { runService, serviceFlags } from '../service.ts';
+import { runService, serviceFlags, withHelp } from '../service.ts';
 import { type Given, UsageError } from '../values.ts';
 
 const timeoutMsMax = 24 * 3600 * 1000;
@@ -93,11 +93,13 @@ async function run(call: Call): Promise<undefined> {
           () => null,
           ({ message }: LaneError) => `broker: ${message}`,
         ),
-      metrics: async () => [['lanemq_deliver_requests_total', 'Requests to the endpoint, by outcome.', outcomes()]],
+      metrics: async () => withHelp(deliverMetrics, { lanemq_deliver_requests_total: outcomes() }),
       stop: () => delivery.stop(graceMs),
     };
   });
 }
+
+export const deliverMetrics = { lanemq_deliver_requests_total: 'Requests to the endpoint, by outcome.' } as const;
 
 export const deliver = callCommand({
   name: 'deliver',

@@ -4,29 +4,36 @@ import { errorText } from '../../../connectors/error-text.ts';
 import type { OutboxRelay, OutboxStatus } from '../../../connectors/postgres.ts';
 import { type Call, callCommand } from '../call.ts';
 import { count, lengthText } from '../printer.ts';
-import { asUsageError, type Metric, runService, serviceFlags } from '../service.ts';
+import { asUsageError, type Metric, runService, serviceFlags, withHelp } from '../service.ts';
 import { type ExitCode, exitCode } from '../terminal.ts';
 import { UsageError } from '../values.ts';
 
 const connector = () => import('../../../connectors/postgres.ts');
 
+export const relayMetrics = {
+  lanemq_outbox_active: '1 if this relay has the lease.',
+  lanemq_outbox_healthy: '0 while the database or the broker fails.',
+  lanemq_outbox_relayed_total: 'Messages that the broker confirmed.',
+  lanemq_outbox_refused_total: 'Messages that the broker refused, counted at each attempt.',
+  lanemq_outbox_errors_total: 'Failed calls to the database or the broker.',
+  lanemq_outbox_backlog: 'Committed messages that are not relayed yet.',
+  lanemq_outbox_oldest_seconds: 'Age of the oldest of them.',
+  lanemq_outbox_held_partitions: 'Partitions that wait behind a refused message.',
+} as const;
+
 async function metricsOf(relay: OutboxRelay): Promise<Metric[]> {
   const { isActive, error, relayed, refused, errors } = relay.stats;
-  const own: Metric[] = [
-    ['lanemq_outbox_active', '1 if this relay has the lease.', Number(isActive)],
-    ['lanemq_outbox_healthy', '0 while the database or the broker fails.', Number(error === null)],
-    ['lanemq_outbox_relayed_total', 'Messages that the broker confirmed.', relayed],
-    ['lanemq_outbox_refused_total', 'Messages that the broker refused, counted at each attempt.', refused],
-    ['lanemq_outbox_errors_total', 'Failed calls to the database or the broker.', errors],
-  ];
   const status = await relay.status().catch(() => null);
-  if (status === null) return own;
-  return [
-    ...own,
-    ['lanemq_outbox_backlog', 'Committed messages that are not relayed yet.', status.backlog],
-    ['lanemq_outbox_oldest_seconds', 'Age of the oldest of them.', status.oldestSeconds],
-    ['lanemq_outbox_held_partitions', 'Partitions that wait behind a refused message.', status.heldPartitions],
-  ];
+  return withHelp(relayMetrics, {
+    lanemq_outbox_active: Number(isActive),
+    lanemq_outbox_healthy: Number(error === null),
+    lanemq_outbox_relayed_total: relayed,
+    lanemq_outbox_refused_total: refused,
+    lanemq_outbox_errors_total: errors,
+    lanemq_outbox_backlog: status?.backlog,
+    lanemq_outbox_oldest_seconds: status?.oldestSeconds,
+    lanemq_outbox_held_partitions: status?.heldPartitions,
+  });
 }
 
 async function relay(call: Call): Promise<undefined> {

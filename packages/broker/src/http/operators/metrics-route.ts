@@ -18,6 +18,7 @@ import {
   type MetricFacts,
   notSummed,
   prometheusName,
+  responseMetrics,
   shardHealthy,
   tlsMetrics,
 } from './metrics-table.ts';
@@ -148,8 +149,7 @@ function answerExposition(exchange: Exchange, others: readonly NumberedReport[],
     if (samples.length > 0) parts.push(exposition(name, facts, samples));
   }
   const answers = [...counted.answers].map(([status, count]) => `{status="${status}"} ${count}`);
-  if (answers.length > 0)
-    parts.push(exposition('answers', { kind: 'counter', meaning: 'Responses by status.' }, answers));
+  if (answers.length > 0) parts.push(exposition('answers', responseMetrics.answers, answers));
   const ofEngines = engineValues(services, others);
   for (const name of new Set(ofEngines.flatMap(Object.keys))) {
     const facts = engineMetrics[name] ?? { kind: 'gauge', meaning: `Engine metric ${name}.` };

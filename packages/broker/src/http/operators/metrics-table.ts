@@ -41,6 +41,11 @@ export const httpMetrics = {
 
 export type HttpMetricName = keyof typeof httpMetrics;
 
+/** With the label `status`. */
+export const responseMetrics = {
+  answers: { kind: 'counter', meaning: 'Responses by status.' },
+} as const satisfies Record<string, MetricFacts>;
+
 /** Metrics of a server that speaks TLS. */
 export const tlsMetrics = {
   certificateDaysLeft: { kind: 'gauge', meaning: 'Whole days until the certificate in use expires.' },
