@@ -14,49 +14,16 @@ import { until } from './e2e/clock.ts';
 const exec = promisify(execFile);
 const hangGuardMs = 180_000;
 const needsCurl = { skip: spawnSync('curl', ['--version']).status === 0 ? false : 'curl is not installed' };
-const groups = ['billing', 'mail', 'search'];
 
-const outputs: Readonly<Record<string, readonly string[]>> = {
-  'work-queue': ['beach.jpg at 320', 'city.jpg at 320', 'forest.jpg at 320'],
-  fairness: ['hobby: 50 documents exceed the plan', 'among the first 20 jobs: acme, hobby, solo'],
-  results: ['{ percent: 50 }', "completed { url: '/exports/2026-05.csv' }"],
-  'fan-in': ['doc-1: 3 words, 1 failed'],
-  'entity-pipeline': ['alice: 300', 'bob: 300', 'carol: 300'],
-  'fan-out': groups.flatMap((group) => [`${group} got 9137`, `${group} got 9138`, `${group} lag: 0`]),
-  'retries-and-dead-letters': [
-    '700 DKK, attempt 1',
-    '700 DKK, attempt 2',
-    '700 DKK, attempt 3',
-    '900 EUR, attempt 1',
-    'dead: unknown currency DKK',
-    '700 DKK, attempt 1',
-    '0 dead letters',
-  ],
-  filters: ['review sale 2 of ben', 'FR: sale 1', 'FR: sale 2'],
-  'exactly-once-step': ['attempt 1: queued', 'attempt 2: duplicate'],
-  'charge-once': ['9137: invoice written', '9137: invoice exists', '9137: invoice exists', '1 invoice'],
-  replay: [
-    'consumed 30',
-    'consumed 35',
-    'replayed 30',
-    'replayed 35',
-    'fetched apple 30',
-    'fetched apple 35',
-    'fetched pear 55',
-  ],
-  streams: [
-    'fridge-7 is silent, last reading 9',
-    'harbour 10:00: 750 cents',
-    'harbour 10:01: 100 cents',
-    'station 10:00: 900 cents',
-  ],
-  'queue-v1': ['#9007199254740993: 500', '#9007199254740995: -300'],
-  'keys-and-values': ['1 of 3 sends the report', 'call 4 refused', 'basket: milk,tea'],
-  timers: ['9138: cancelled', '9137: reminder sent', '9137: already fired'],
-  'due-messages': ['delayed: trip, party', 'pack'],
-  'erase-customer': ['anna: 4 messages, 2 timers, 2 keys, read by large-bills', 'bills: ben', 'large-bills: ben'],
-  'one-at-a-time': ['start', 'end', 'start', 'end', 'stale write refused'],
-};
+const guides = readdirSync(join(repositoryRoot, 'docs/guides')).map((name) =>
+  readFileSync(join(repositoryRoot, 'docs/guides', name), 'utf8'),
+);
+/** An example's block, a short paragraph, and a block with its output. */
+const withOutput =
+  /^<!-- examples\/(\S+)\.ts -->\n```ts\n(?:(?!```).*\n)*```\n\n(?:.+\n)+\n```text\n((?:(?!```).*\n)*)/gm;
+const outputs = Object.fromEntries(
+  [...guides.join('').matchAll(withOutput)].map(([, name, text]) => [name, text.trim().split('\n')]),
+);
 /** Examples whose lines come from several partitions or groups, in any order. */
 const unordered = ['work-queue', 'fan-out', 'streams'];
 /** Examples with their own test: below, in e2e, or in install/checks.ts. */
@@ -185,9 +152,10 @@ describe('the examples', () => {
   });
 
   for (const [name, expected] of Object.entries(outputs)) {
-    it(`${name} prints the expected lines`, async () => {
+    it(`${name} prints what its guide shows`, async () => {
       const lines = (await run(name)).trim().split('\n');
-      assert.deepEqual(unordered.includes(name) ? lines.sort() : lines, expected);
+      if (unordered.includes(name)) assert.deepEqual(lines.sort(), expected.sort());
+      else assert.deepEqual(lines, expected);
     });
   }
 
