@@ -5,6 +5,8 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { freePorts } from '../../scripts/lib/free-ports.ts';
+import { followPage } from '../manual/follow-page.ts';
 import { linksResolve } from '../tidy/document-rules.ts';
 import { checkout, environment, run } from './sandbox.ts';
 
@@ -71,17 +73,38 @@ export async function checkCommand(cwd: string, lanemq = join(cwd, 'node_modules
   });
 }
 
-/** The installed package is under 11 MB, and the links of its pages lead to files in it. */
+/** Without the manual, the installed package is under 11 MB, and the links of its pages lead to files in it. */
 export function checkContents(cwd: string): void {
   const root = join(cwd, 'node_modules/lanemq');
   const paths = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((path) =>
     statSync(join(root, path)).isFile(),
   );
-  const bytes = paths.reduce((sum, path) => sum + statSync(join(root, path)).size, 0);
+  const bytes = paths
+    .filter((path) => !path.startsWith('docs/'))
+    .reduce((sum, path) => sum + statSync(join(root, path)).size, 0);
   assert.ok(bytes < 11e6, `${bytes} bytes`);
   const own = paths.filter((path) => !path.startsWith('node_modules/'));
   const textOf = (path: string): string => (path.endsWith('.md') ? readFileSync(join(root, path), 'utf8') : '');
   assert.deepEqual(linksResolve(new Map(own.map((path) => [path, textOf(path)]))), []);
+}
+
+/** Follows a page that installs LaneMQ and starts a broker, with a free port in place of the default one. */
+export async function followTutorial(
+  page: string,
+  cwd: string,
+  replacements: Readonly<Record<string, string>>,
+  variables: NodeJS.ProcessEnv = {},
+): Promise<void> {
+  const [port] = await freePorts(1);
+  const env = {
+    ...environment,
+    NODE_EXTRA_CA_CERTS: environment['NODE_EXTRA_CA_CERTS'] ?? environment['NPM_EXTRA_CA_CERTS'],
+    LANEMQ_PORT: `${port}`,
+    LANEMQ_URL: `http://127.0.0.1:${port}`,
+    TZ: 'UTC',
+    ...variables,
+  };
+  await followPage(page, { cwd, env, replacements: { ...replacements, '127.0.0.1:6632': `127.0.0.1:${port}` } });
 }
 
 /** The producer and worker of the README, with a restart between them, and the embedding example. */

@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { soakTest } from '../e2e/broker-process.ts';
-import { checkCommand, checkContents, checkExamples } from './checks.ts';
+import { checkCommand, checkContents, checkExamples, followTutorial } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
 
 describe('installing from a git URL', () => {
@@ -14,8 +14,9 @@ describe('installing from a git URL', () => {
   });
   after(() => sandbox.remove());
 
-  it('gives a project the command, the dashboard, the embedded broker and the client', async () => {
-    const project = await sandbox.project(sandbox.gitUrl);
+  it('runs the tutorial, and gives its project the command, the dashboard, the embedded broker and the client', async () => {
+    const project = await sandbox.directory();
+    await followTutorial('docs/tutorial.md', project, { 'git+file:///path/to/lanemq': sandbox.gitUrl });
     await checkCommand(project);
     checkContents(project);
     await checkExamples(project);

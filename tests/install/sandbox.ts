@@ -40,6 +40,8 @@ export interface Sandbox {
   /** Like a fresh clone: no dependencies, no build. */
   readonly source: string;
   readonly gitUrl: string;
+  /** Creates an empty directory. */
+  directory(): Promise<string>;
   /** Creates an empty project, installs the packages in it, and returns its directory. */
   project(...packages: string[]): Promise<string>;
   remove(): Promise<void>;
@@ -75,8 +77,9 @@ export async function createSandbox(): Promise<Sandbox> {
   return {
     source,
     gitUrl: `git+${pathToFileURL(source)}`,
+    directory: () => mkdtemp(join(home, 'project-')),
     async project(...packages) {
-      const directory = await mkdtemp(join(home, 'project-'));
+      const directory = await this.directory();
       await writeFile(join(directory, 'package.json'), '{"private":true,"type":"module"}');
       if (packages.length > 0) await run(directory, ['npm', 'install', '--engine-strict', ...packages]);
       return directory;

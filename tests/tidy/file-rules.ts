@@ -82,6 +82,7 @@ const suiteFolders: readonly string[] = [
   'tests/e2e/',
   'tests/fuzz/',
   'tests/hostile/',
+  'tests/manual/',
   'tests/network/',
   'tests/deploy/',
   'tests/install/',

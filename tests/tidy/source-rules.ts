@@ -55,7 +55,7 @@ const laterMark = new RegExp(`\\b${'TO'}${'DO'}\\b(\\([^)\\n]{8,}\\): \\S)?`, 'g
 export const nothingIsLeftForLater: Rule = (tree) => {
   const findings: Finding[] = [];
   for (const [path, text] of tree) {
-    if (path === 'package-lock.json') continue;
+    if (path.endsWith('package-lock.json')) continue;
     for (const match of text.matchAll(fixMark)) {
       findings.push({ path, line: lineAt(text, match.index), message: `${match[0]}: mend it before it goes in` });
     }
@@ -81,7 +81,7 @@ const machineWords: readonly RegExp[] = [
 export const noMachineIsMentioned: Rule = (tree) => {
   const findings: Finding[] = [];
   for (const [path, text] of tree) {
-    if (path === 'package-lock.json') continue;
+    if (path.endsWith('package-lock.json')) continue;
     for (const pattern of machineWords) {
       for (const match of text.matchAll(pattern)) {
         const message = `'${match[0]}' belongs to one machine: use a path relative to the repository, or a word that readers know`;
