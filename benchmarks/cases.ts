@@ -23,6 +23,7 @@ import { manyPartitions } from './cases/many-partitions.ts';
 import { openDashboard } from './cases/open-dashboard.ts';
 import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
+import { python } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { repeatedImport } from './cases/repeated-import.ts';
 import { scatteredPushes } from './cases/scattered-pushes.ts';
@@ -41,6 +42,7 @@ import { waitingPop } from './cases/waiting-pop.ts';
 export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
+  { ...python, name: 'python', summary: 'the Python worker beside Celery, Dramatiq, Taskiq and Procrastinate' },
   {
     ...batchedPushes,
     name: 'batched-push',

@@ -53,7 +53,7 @@ options
   --scale N          case fairness: factor on all sizes and durations (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256)
-  --only WORD        cases sdk, backlog, fairness, filters, outbox, tier: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases sdk, python, backlog, fairness, filters, outbox, tier: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)
@@ -117,6 +117,12 @@ export function parseBenchOptions(args: readonly string[], caseIds: readonly str
     brokerArgs: words(values['broker-args']),
     nodeArgs: words(values['node-args']),
   };
+}
+
+/** The names that contain one of the words; all names when none does. */
+export function chosen(names: string[], words: readonly string[]): string[] {
+  const found = names.filter((name) => words.some((word) => name.includes(word)));
+  return found.length > 0 ? found : names;
 }
 
 function optionalIn(name: string, text: string | undefined, min: number, max: number): number | null {

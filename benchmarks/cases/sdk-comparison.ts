@@ -7,7 +7,7 @@ import type { Round } from '../application/app.ts';
 import { baselineBroker, broker, clusterWith, floor, redis, type StartServer } from '../application/servers.ts';
 import type { SystemName } from '../application/systems.ts';
 import { workloads } from '../application/workloads.ts';
-import type { BenchOptions } from '../options.ts';
+import { type BenchOptions, chosen } from '../options.ts';
 import type { CaseFigures } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
 
@@ -62,12 +62,6 @@ async function start(system: string, pairing: Pairing, options: BenchOptions): P
 function medians(all: readonly Results[]): Record<string, number | string> {
   const median = (key: string) => all.map((each) => each[key]).sort((a, b) => (a ?? 0) - (b ?? 0))[all.length >> 1];
   return Object.fromEntries(Object.keys(all[0]).map((key) => [key, median(key) ?? '']));
-}
-
-/** The names that contain one of the words; all names when none does. */
-function chosen(names: string[], words: readonly string[]): string[] {
-  const found = names.filter((name) => words.some((word) => name.includes(word)));
-  return found.length > 0 ? found : names;
 }
 
 async function compare(name: string, pairings: Record<string, Pairing>, options: BenchOptions): Promise<CaseFigures> {

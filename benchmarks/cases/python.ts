@@ -1,0 +1,148 @@
+/** The Python worker beside other task queues. Each has one worker process, and a server that syncs every write. */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { Postgres } from '../../scripts/lib/postgres.ts';
+import { type BenchOptions, chosen } from '../options.ts';
+import { BenchBroker } from '../support/bench-broker.ts';
+import { RedisServer } from '../support/redis-server.ts';
+import type { BenchCase } from './case.ts';
+
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+const programs = join(root, 'benchmarks/python');
+
+interface Server {
+  readonly url: string;
+  end(): Promise<void>;
+}
+
+async function redis({ folder }: BenchOptions): Promise<Server> {
+  const server = await RedisServer.start(mkdtempSync(join(folder, 'redis-')));
+  return { url: `redis://127.0.0.1:${server.port}`, end: () => server.end() };
+}
+
+async function postgres(): Promise<Server> {
+  const server = await Postgres.start();
+  return { url: server.url(), end: () => server.dispose() };
+}
+
+interface System {
+  /** Defines the task, and enqueues the jobs when it is run. */
+  readonly module: string;
+  readonly server: (options: BenchOptions) => Promise<Server>;
+  /** What follows `python -m`. */
+  readonly worker: (module: string, slots: number) => string;
+}
+
+const lanemq = {
+  server: BenchBroker.start,
+  worker: (module: string, slots: number) => `lanemq worker ${module}:app --concurrency ${slots}`,
+};
+
+const systems: Readonly<Record<string, System>> = {
+  'LaneMQ, async def': { module: 'with_lanemq_async', ...lanemq },
+  'LaneMQ, def': { module: 'with_lanemq', ...lanemq },
+  Celery: {
+    module: 'with_celery',
+    server: redis,
+    worker: (module, slots) => `celery -q -A ${module} worker -P ${slots > 1 ? 'threads' : 'solo'} -c ${slots}`,
+  },
+  Dramatiq: {
+    module: 'with_dramatiq',
+    server: redis,
+    worker: (module, slots) => `dramatiq ${module} --processes 1 --threads ${slots} --skip-logging`,
+  },
+  Taskiq: {
+    module: 'with_taskiq',
+    server: redis,
+    worker: (module, slots) => `taskiq worker ${module}:broker -w 1 --max-async-tasks ${slots} --log-level ERROR`,
+  },
+  Procrastinate: {
+    module: 'with_procrastinate',
+    server: postgres,
+    worker: (module, slots) => `procrastinate --log-level error --app ${module}.app worker --concurrency ${slots}`,
+  },
+};
+
+interface Workload {
+  readonly taskMs: number;
+  readonly slots: number;
+}
+
+/** Some systems are faster with one slot, so the empty task runs with both. */
+const workloads: Readonly<Record<string, Workload>> = {
+  'empty, 1 slot': { taskMs: 0, slots: 1 },
+  'empty, 100 slots': { taskMs: 0, slots: 100 },
+  '50 ms, 100 slots': { taskMs: 50, slots: 100 },
+};
+
+/** Resident memory of a process and its descendants. */
+function residentMb(pid: number): number {
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').match(/\d+/g) ?? [];
+  const own = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1] ?? 0) / 1024;
+  return children.reduce((sum, child) => sum + residentMb(Number(child)), own);
+}
+
+async function measure(
+  options: BenchOptions,
+  python: string,
+  system: System,
+  { taskMs, slots }: Workload,
+): Promise<Record<string, number>> {
+  const jobs = options.messages ?? 15_000;
+  const counter = join(options.folder, 'counter');
+  writeFileSync(counter, '');
+  const server = await system.server(options);
+  const settings = { BENCH_URL: server.url, BENCH_JOBS: `${jobs}`, BENCH_TASK_MS: `${taskMs}`, BENCH_COUNTER: counter };
+  const env = { ...process.env, ...settings, PYTHONPATH: programs, PYTHONDONTWRITEBYTECODE: '1', C_FORCE_ROOT: '1' };
+  const start = (command: string) => spawn(python, ['-m', ...command.split(' ')], { env, stdio: [0, 'ignore', 2] });
+
+  const enqueuedAtMs = performance.now();
+  const [code] = await once(start(system.module), 'exit');
+  if (code !== 0) throw new Error(`${system.module} could not enqueue`);
+  const enqueueSeconds = (performance.now() - enqueuedAtMs) / 1000;
+
+  const worker = start(system.worker(system.module, slots));
+  const ended = once(worker, 'exit');
+  const runUntil = async (count: number, seconds: number): Promise<{ done: number; atMs: number }> => {
+    const endMs = performance.now() + seconds * 1000;
+    while (statSync(counter).size < count && performance.now() < endMs) {
+      if (worker.exitCode !== null) throw new Error(`the worker of ${system.module} ended`);
+      await delay(10);
+    }
+    return { done: statSync(counter).size, atMs: performance.now() };
+  };
+  await runUntil(1, 60);
+  const first = await runUntil(jobs * 0.1, 2);
+  const last = await runUntil(jobs * 0.9, options.seconds);
+  const workerMb = residentMb(worker.pid as number);
+  worker.kill('SIGTERM');
+  await ended;
+  await server.end();
+  const rate = ((last.done - first.done) * 1000) / (last.atMs - first.atMs);
+  return { 'jobs/s': rate, 'worker MB': workerMb, 'enqueued/s': jobs / enqueueSeconds };
+}
+
+export const python: BenchCase = {
+  id: 'python',
+  async run(given) {
+    const options = { ...given, folder: mkdtempSync(join(given.folder, 'python-')) };
+    const interpreter = join(options.folder, 'venv/bin/python');
+    execFileSync('python3', ['-m', 'venv', join(options.folder, 'venv')]);
+    const packages = [join(root, 'packages/python'), '--requirement', join(programs, 'requirements.txt')];
+    execFileSync(interpreter, ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', ...packages]);
+    const table: Record<string, string | number>[] = [];
+    for (const workload of chosen(Object.keys(workloads), options.only)) {
+      for (const system of chosen(Object.keys(systems), options.only)) {
+        const results = await measure(options, interpreter, systems[system], workloads[workload]);
+        table.push({ workload, system, ...results });
+      }
+    }
+    const shape = { python: execFileSync(interpreter, ['--version'], { encoding: 'utf8' }).trim() };
+    rmSync(options.folder, { recursive: true });
+    return { name: 'python', question: 'one worker process drains a backlog', shape, phases: [], facts: {}, table };
+  },
+};
