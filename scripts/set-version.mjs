@@ -1,4 +1,4 @@
-/** Copies the version of the root package to the workspaces, and to the dependencies on them. Run by `npm version`. */
+/** Copies the version of the root package to the workspaces, the dependencies on them and the Python SDK. Run by `npm version`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 
 const { version, workspaces } = JSON.parse(readFileSync('package.json', 'utf8'));
@@ -12,3 +12,6 @@ for (const folder of ['.', ...workspaces]) {
   }
   writeFileSync(path, `${JSON.stringify(manifest, null, 2)}\n`);
 }
+
+const project = 'packages/python/pyproject.toml';
+writeFileSync(project, readFileSync(project, 'utf8').replace(/^version = ".*"$/m, `version = "${version}"`));

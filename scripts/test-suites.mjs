@@ -15,6 +15,7 @@ const extended = [
   'tests/hostile/',
   'tests/manual/site',
   'tests/network/',
+  'tests/python/',
   'tests/tier/',
   'tests/runtimes/',
   'tests/parity/single-broker',
@@ -99,7 +100,7 @@ export const soakParts = {
   crashes: ['tests/crash/', 'tests/connectors/'],
   clusters: ['tests/cluster/'],
   network: ['tests/network/'],
-  releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/'],
+  releases: ['tests/releases/', 'tests/install/', 'tests/parity/', 'tests/conformance/', 'tests/python/'],
   churn: ['tests/e2e/scenarios-queue-churn', 'tests/e2e/scenarios-counters'],
   scale: ['tests/e2e/scenarios-'],
   api: ['tests/e2e/'],
@@ -135,6 +136,7 @@ const alsoOnShards = [
 
 /** Files that start first, so that no core waits for one of them at the end. */
 const longest = [
+  'tests/python/',
   'tests/install/',
   'tests/runtimes/',
   'tests/tier/',
@@ -169,6 +171,7 @@ const oneShardFiles = {
   'deploy/': 'sets its own shards and tenants',
   'manual/': 'shows the output of a broker with one shard',
   'network/': 'sets its own shards',
+  'python/': 'starts its own brokers',
   'parity/': 'sets its own shards',
   'tier/aws': 'sets its own shards',
   'tier/erasure': 'sets its own shards',

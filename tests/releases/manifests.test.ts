@@ -47,9 +47,13 @@ it('setting the version changes the versions of the packages, and nothing else',
     const text = read(`${folder}/package.json`);
     writeFileSync(join(copy, folder, 'package.json'), folder === '.' ? text.replace(version, '9.8.7') : text);
   }
+  const python = 'packages/python/pyproject.toml';
+  mkdirSync(join(copy, 'packages/python'));
+  writeFileSync(join(copy, python), read(python));
   execFileSync(process.execPath, [fileURLToPath(new URL('../../../scripts/set-version.mjs', import.meta.url))], {
     cwd: copy,
   });
+  assert.equal(readFileSync(join(copy, python), 'utf8'), read(python).replace(`"${version}"`, '"9.8.7"'));
   for (const folder of folders) {
     const own = new RegExp(`(?<=(^  "version"|"@lanemq/\\w+"): ")${version}`, 'gm');
     assert.equal(

@@ -87,6 +87,7 @@ const suiteFolders: readonly string[] = [
   'tests/deploy/',
   'tests/install/',
   'tests/parity/',
+  'tests/python/',
   'tests/releases/',
   'tests/runtimes/',
   'tests/tidy/',

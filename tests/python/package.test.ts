@@ -1,0 +1,53 @@
+/** Installs the Python SDK for each interpreter in LANEMQ_PYTHONS (default: python3), and runs its checks. Needs PyPI. */
+import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { checkout, environment, run } from '../install/sandbox.ts';
+
+const sdk = join(checkout, 'packages/python');
+const interpreters = (process.env['LANEMQ_PYTHONS'] ?? 'python3').split(' ');
+
+for (const interpreter of interpreters) {
+  describe(`the Python SDK on ${await run(checkout, [interpreter, '--version'])}`, () => {
+    let home: string;
+    const python = (cwd: string, ...args: string[]) =>
+      run(cwd, [join(home, 'bin/python'), '-m', ...args], { ...environment, PYTHONDONTWRITEBYTECODE: '1' });
+
+    before(async () => {
+      home = await mkdtemp(join(tmpdir(), 'lanemq-python-'));
+      await run(home, [interpreter, '-m', 'venv', home]);
+      await python(sdk, 'pip', 'install', '--quiet', 'uv');
+      await python(sdk, 'uv', 'pip', 'install', '--quiet', '.', '--group', 'dev', 'hatchling');
+    });
+    after(() => rm(home, { recursive: true, force: true }));
+
+    // The newest has the dependencies with the most types.
+    if (interpreter === interpreters.at(-1)) {
+      it('passes the linter, as does all other Python', async () => {
+        await python(checkout, 'ruff', 'check', '--no-cache');
+        await python(checkout, 'ruff', 'format', '--no-cache', '--check');
+      });
+
+      it('passes the strict type checker, as does the server distribution', async () => {
+        await python(sdk, 'mypy', 'src', '../python_server/src', '../python_server/hatch_build.py');
+      });
+    }
+
+    it('passes its tests', async (t) => {
+      const report = join(home, 'report.xml');
+      const failure = await python(sdk, 'pytest', '--quiet', `--junitxml=${report}`).then(
+        () => undefined,
+        (error: Error) => error,
+      );
+      const xml = await readFile(report, 'utf8').catch(() => assert.fail(failure));
+      const cases = [...xml.matchAll(/<testcase classname="([^"]*)" name="([^"]*)"[^>]*?(?:\/>|><(\w+))/g)];
+      assert.notEqual(cases.length, 0, failure);
+      for (const [, file, name, outcome] of cases) {
+        await t.test(`${file} ${name}`, { skip: outcome === 'skipped' }, () => assert.equal(outcome, undefined));
+      }
+      assert.ifError(failure);
+    });
+  });
+}
