@@ -23,7 +23,7 @@ export { PopAnswerWriter, Undecipherable, writeUuid } from './pop-answer.ts';
 export { popWarnings } from './pop-warnings.ts';
 export { pushCountsJson, writePushAnswer } from './push-answer.ts';
 export { writePushRuns } from './push-runs-answer.ts';
-export { clockText, groupText, sentence } from './sentences.ts';
+export { clockText, groupText, lastErrorText, sentence } from './sentences.ts';
 export { auditPageJson, tenantJson, tenantPageJson } from './tenant-json.ts';
 export { tierJson } from './tier-json.ts';
 export { timerResultJson } from './timer-json.ts';

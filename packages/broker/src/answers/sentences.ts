@@ -17,3 +17,8 @@ export function clockText(stampUs: number, times: Times): string {
   const day = text.slice(0, 10);
   return `${day === isoTime(times.now()).slice(0, 10) ? '' : `${day} `}${text.slice(11, 19)} UTC`;
 }
+
+/** The end of a sentence about failures. It quotes only the error's first line, because a stack trace may follow. */
+export function lastErrorText(error: string | null): string {
+  return error === null ? '' : `, last with ${JSON.stringify(error.trimStart().split('\n', 1)[0])}`;
+}

@@ -6,7 +6,7 @@
 import type * as Json from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
 import type { Times } from '../../answers/iso-time.ts';
-import { clockText, groupText, sentence } from '../../answers/mod.ts';
+import { clockText, groupText, lastErrorText, sentence } from '../../answers/mod.ts';
 import type {
   FoundView,
   RankingRequest,
@@ -117,7 +117,7 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
     case 'retrying': {
       const { failures, failuresMax, lastError, offset } = reason;
       const often = failures === 1 ? 'once' : `${failures} times`;
-      const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
+      const last = lastErrorText(lastError);
       const next = until === '' ? '' : `; next retry at ${until}`;
       const end =
         failuresMax === null ? '' : `; it will be dead-lettered if it reaches ${counted(failuresMax, 'failure')}`;

@@ -2,7 +2,15 @@
 
 import type * as Json from '@lanemq/protocol';
 import { counted } from '@lanemq/protocol';
-import { clockText, groupText, isoTime, partitionMissing, sentence, type Times } from '../../answers/mod.ts';
+import {
+  clockText,
+  groupText,
+  isoTime,
+  lastErrorText,
+  partitionMissing,
+  sentence,
+  type Times,
+} from '../../answers/mod.ts';
 import { type BrokerIdentity, firstNumber, idText, shardOf } from '../../core/mod.ts';
 import type { SeekOutcome, SeekRequest } from '../../engine/mod.ts';
 import type {
@@ -231,7 +239,7 @@ function failingJson({ group, queue, failing }: ListedGroupRow, times: Times): J
   if (failing === null) return null;
   const { lanes, sinceUs, lastError } = failing;
   const since = sinceUs > 0 ? ` since ${clockText(sinceUs, times)}` : '';
-  const last = lastError === null ? '' : `, last with ${JSON.stringify(lastError)}`;
+  const last = lastErrorText(lastError);
   const text = sentence(`${groupText(group)} fails on ${counted(lanes, 'lane')} of ${queue}${since}${last}`);
   return { lanes, since: times.textOrNull(sinceUs), lastError, text };
 }
