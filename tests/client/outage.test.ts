@@ -1,12 +1,13 @@
-/** A broker outage that is longer than the leases. The broker's clock is manual, and the SDK's is real. */
+/** A broker outage that is longer than the leases. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { freePorts } from '../../scripts/lib/free-ports.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { until } from '../e2e/clock.ts';
+import { passed, until } from '../e2e/clock.ts';
 import { clock } from '../e2e/manual-clock.ts';
 
+// The broker's clock is manual, and the SDK's is real.
 test('jobs that finish during or after the outage do not run again', async (t) => {
   const [port] = await freePorts(1);
   const broker = await BrokerProcess.start({ port, clock });
@@ -52,4 +53,24 @@ test('jobs that finish during or after the outage do not run again', async (t) =
   stop.abort();
   await consumer;
   assert.deepEqual(runs.sort(), ['long', 'short']);
+});
+
+test('a frozen broker gives leases a grace period when it resumes, and then lets them expire', async (t) => {
+  const broker = await BrokerProcess.start();
+  t.after(() => broker.dispose());
+  const { client } = broker;
+  for (const partition of ['acked', 'abandoned']) await client.pushAll('jobs', partition, [1]);
+  const pop = async (query: string) => (await client.request('GET', `/api/v1/pop/queue/jobs?${query}`)).body?.messages;
+  const held = await pop('partitions=2&batch=2&leaseSeconds=2');
+  await broker.freeze();
+  // Both wait for the broker, the competing pop first.
+  const competing = pop('partitions=2&batch=2&wait=true&timeout=60000');
+  await passed(2500);
+  const acked = client.ack(held.filter(({ partition }) => partition === 'acked'));
+  broker.thaw();
+  assert.equal((await acked)[0].success, true);
+  assert.deepEqual(
+    (await competing).map(({ partition }) => partition),
+    ['abandoned'],
+  );
 });

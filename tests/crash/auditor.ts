@@ -603,6 +603,9 @@ export class Auditor {
   private close(operation: Operation, outcome: 'answered' | 'refused' | 'unknown'): void {
     operation.endedAtMs = this.nowMs();
     operation.outcome = outcome;
+    // A broker that a busy machine has stalled gives a grace period too.
+    const isStalled = operation.endedAtMs - operation.beganAtMs > 1000;
+    if (isStalled) this.lastOutageMs = Math.max(this.lastOutageMs, operation.endedAtMs);
   }
 
   private report(rule: string, text: string): void {

@@ -410,6 +410,7 @@ class World {
 
   #sleep(us: number): void {
     this.#sleptUs += us;
+    this.#auditor.hasSlept = true;
     this.#clockChanges();
     this.#auditor.progress.sleptAtUs = Number.POSITIVE_INFINITY;
     this.#scheduler.after(clockSeenMs, () => {

@@ -1,6 +1,6 @@
 /**
- * Gives workers time to ack or renew after an outage. The log does not say when the outage began, so a lease counts as
- * interrupted if it was live at the last stamp in the log.
+ * Gives workers time to ack or renew after an outage. The log does not say when an outage before a start began, so a lease
+ * counts as interrupted if it was live at the last stamp in the log.
  */
 import { extendAfterOutage } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
@@ -15,17 +15,17 @@ export class LeaseGrace implements Operation {
   readonly caller = defaultCaller;
   readonly facts = new FetchedFacts();
   readonly #session: Session;
-  readonly #lastStampUs: number;
+  readonly #downSinceUs: number;
   #claim = 0;
 
   /** Call it before the session takes its first request. */
   static begin(session: Session): void {
-    if (session.state.cursors.hasLeases) session.submit(new LeaseGrace(session));
+    if (session.state.cursors.hasLeases) session.submit(new LeaseGrace(session, session.state.lastStampUs));
   }
 
-  private constructor(session: Session) {
+  constructor(session: Session, downSinceUs: number) {
     this.#session = session;
-    this.#lastStampUs = session.state.lastStampUs;
+    this.#downSinceUs = downSinceUs;
   }
 
   decide(): 'done' | 'later' {
@@ -33,7 +33,7 @@ export class LeaseGrace implements Operation {
     for (let extended = 0; this.#claim < state.cursors.claimLimit; this.#claim++) {
       if (extended === leasesPerTurn) return 'later';
       const row = state.cursors.rowOfClaim(this.#claim);
-      if (row >= 0 && extendAfterOutage(context, row, this.#lastStampUs)) extended++;
+      if (row >= 0 && extendAfterOutage(context, row, this.#downSinceUs)) extended++;
     }
     return 'done';
   }

@@ -21,8 +21,10 @@ import { FairQueue } from '../../platform/base/fair-queue.ts';
 import { Fifo } from '../../platform/base/fifo.ts';
 import type { ClockFacts } from '../../platform/ports/mod.ts';
 import { correctCronTimers } from '../changes/cron-correction.ts';
+import { LeaseGrace } from '../changes/lease-grace.ts';
 import { asError } from '../reads/failed-read.ts';
 import { decideNoted, tellNoted } from '../tenants/audited-decision.ts';
+import { FreezeWatch } from './freeze-watch.ts';
 import { type Operation, refusals } from './operations.ts';
 import type { Session } from './session.ts';
 import { TurnBudget } from './turn-budget.ts';
@@ -83,6 +85,9 @@ export class Turns {
   readonly #held = new Fifo<Held>();
   /** Entries on their way to the disk. */
   readonly #unsynced = new Fifo<{ readonly sequence: number; readonly sealedAtUs: number }>();
+  readonly #freezes: FreezeWatch;
+  /** Null = no grace after a freeze is under way. */
+  #grace: LeaseGrace | null = null;
   #isRequested = false;
   /** A turn was asked for and waits until the disk has caught up. */
   #isPutOff = false;
@@ -104,6 +109,7 @@ export class Turns {
   constructor(session: Session, context: MutableContext) {
     this.#session = session;
     this.#context = context;
+    this.#freezes = new FreezeWatch(session);
     this.budget = new TurnBudget(this, session.host.clock);
     this.#clockFacts = session.state.clockFacts;
   }
@@ -160,6 +166,7 @@ export class Turns {
     this.#nowUs = host.clock.nowUs();
     if (host.clock.facts !== this.#clockFacts) this.#followClock();
     tally.samples.turnBegins(this.#nowUs, tally.counters, state.deadLetters.count);
+    if (this.#givesGrace()) return;
     const moreDeadlines = schedule.advance(this.#nowUs, turnLimits.deadlines);
     const entryStart = log.draft.base + log.draft.position;
     this.#work = 0;
@@ -186,9 +193,24 @@ export class Turns {
     timerFiring.look(Math.max(this.#nowUs, state.lastStampUs));
     this.#session.pauseEnds.look(Math.max(this.#nowUs, state.lastStampUs));
     this.#armDeadline();
+    this.#freezes.watch(this.#nowUs);
     if (state.hasGarbage) state.collectGarbage(turnLimits.garbagePartitions);
     if (this.#queue.size > 0 || moreDeadlines || state.hasGarbage) this.request();
     snapshots.consider();
+  }
+
+  /** After a freeze, whole turns extend the leases before any of them expires, and before the requests that piled up. */
+  #givesGrace(): boolean {
+    const { state, schedule } = this.#session;
+    const frozenSinceUs = this.#freezes.takeFreeze(this.#nowUs);
+    if (frozenSinceUs !== null) this.#grace = new LeaseGrace(this.#session, frozenSinceUs);
+    if (this.#grace === null) return false;
+    this.#context.nowUs = Math.max(this.#nowUs, state.lastStampUs + 1);
+    schedule.nowUs = this.#context.nowUs;
+    if (this.#grace.decide() === 'done') this.#grace = null;
+    this.#seal();
+    this.request();
+    return true;
   }
 
   /** Work that the turn has done, in bytes written and delivered. */
@@ -387,6 +409,7 @@ export class Turns {
   end(refusal: Refusal, isOwnerMoved = false): void {
     const { durableSequence } = this.#session.store.log;
     this.#hasEnded = true;
+    this.#freezes.stop();
     this.#refusal = refusal;
     this.#cancelDeadline?.();
     this.#cancelDeadline = null;

@@ -64,6 +64,9 @@ export class Auditor {
   readonly locks: LockAudit;
   readonly neighbour = new NeighbourAudit();
   #hasDecided = false;
+  #decidedUs = 0;
+  /** True once the machine has slept, which the broker takes for an outage. */
+  hasSlept = false;
   readonly #positions: Positions;
   readonly #retention: RetentionAudit;
   readonly #state: StateAudit;
@@ -219,13 +222,14 @@ export class Auditor {
     this.deadLetters.compare(state);
   }
 
-  /** Before its first decision, a broker may give the leases that were live at its last stamp a grace period. */
+  /** Before its first decision after a start or a sleep, a broker may give the leases that were live until then a grace period. */
   watchGrace(state: BrokerState, momentOf: () => Moment | null): void {
     const { lastStampUs } = state;
     const apply = state.cursor.bind(state);
     this.#hasDecided = false;
     state.cursor = (record) => {
-      const moment = this.#hasDecided ? null : momentOf();
+      const now = this.#hasDecided && !this.hasSlept ? null : momentOf();
+      const moment = this.#hasDecided && now !== null && now.nowUs - this.#decidedUs < 1e6 ? null : now;
       const partition = this.expected.partitions.get(record.pid);
       const group = state.subscriptions.get(record.subscription)?.group ?? '';
       const cursors = partition?.cursors.get(group);
@@ -249,6 +253,7 @@ export class Auditor {
 
   #noteDecision({ state, nowUs, sequence }: Moment): void {
     this.#hasDecided = true;
+    this.#decidedUs = nowUs;
     this.expected.changes.sequence = sequence;
     this.clock.decided(state, nowUs);
     this.#positions.decidedAt(nowUs);

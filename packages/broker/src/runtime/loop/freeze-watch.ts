@@ -1,0 +1,51 @@
+/** Notices that the process was frozen while leases ran, as by SIGSTOP or a paused virtual machine: its timer is then late. */
+import type { Session } from './session.ts';
+
+const intervalMs = 500;
+/** A longer time since the last tick counts as an outage. */
+const gapUsMax = 1_500_000;
+
+export class FreezeWatch {
+  readonly #session: Session;
+  #tickUs = 0;
+  /** Null = no timer is armed. */
+  #cancel: (() => void) | null = null;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Arms the timer if there are leases. Call it after each turn. */
+  watch(nowUs: number): void {
+    const { schedule, host } = this.#session;
+    // At the next deadline a turn runs, and calls this again.
+    if (this.#cancel !== null || schedule.leasedCount === 0 || schedule.deadlines.minKey <= nowUs) return;
+    this.#tickUs = nowUs;
+    this.#cancel = host.scheduler.after(intervalMs, () => this.#tick());
+  }
+
+  /** The start of a freeze that has just ended, once; otherwise null. */
+  takeFreeze(nowUs: number): number | null {
+    if (!this.#isLate(nowUs)) return null;
+    this.stop();
+    return this.#tickUs;
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#cancel = null;
+  }
+
+  #isLate(nowUs: number): boolean {
+    return this.#cancel !== null && nowUs - this.#tickUs > gapUsMax;
+  }
+
+  #tick(): void {
+    const nowUs = this.#session.host.clock.nowUs();
+    if (this.#isLate(nowUs)) this.#session.turns.request();
+    else {
+      this.#cancel = null;
+      this.watch(nowUs);
+    }
+  }
+}
