@@ -42,12 +42,12 @@ groups:
           description: Check the disk and run `lanemq verify`.
           dashboard: http://127.0.0.1:6632/#/broker
       - alert: LaneMQMemoryFills
-        expr: lanemq_memory_used_ratio > 0.9
+        expr: lanemq_memory_used_ratio > 0.5
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Broker {{ $labels.instance }} is near its memory budget
-          description: At the limit, growth is refused with memory_pressure.
+          summary: Broker {{ $labels.instance }} has used more than half of its memory budget
+          description: At the limit, growth is refused with memory_pressure. Run `lanemq status` for the cause.
           dashboard: http://127.0.0.1:6632/#/broker
       - alert: LaneMQEmptyPartitions
         expr: >-
@@ -59,8 +59,8 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} empty partitions of {{ $labels.queue }} take memory on {{ $labels.instance }}"
           description: >-
-            Set or lower the queue's partitionIdleSeconds, together with retention and a short dedupWindowSeconds. If the queue is
-            _other, lanemq_tenant_empty_partitions names the tenant.
+            Set or lower the queue's forgetAfterSeconds. If the queue is _other,
+            lanemq_tenant_empty_partitions names the tenant.
           dashboard: "http://127.0.0.1:6632/#/queues/{{ $labels.queue | urlquery | reReplaceAll `[+]` `%20` }}"
       - alert: LaneMQCertificate
         expr: lanemq_certificate_days_left < 14 or lanemq_certificate_stale == 1

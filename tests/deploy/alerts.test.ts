@@ -27,7 +27,7 @@ const cases = [
   ['ShardNotHealthy', 'lanemq_shard_healthy{shard="1"}', '1x15 0x5', '1x19 0'],
   ['UnderReplicated', 'lanemq_cluster_copies', '1x20', '2x20'],
   ['DataCorrupt', 'lanemq_damaged_reads', '0x19 1', '0x20'],
-  ['MemoryFills', 'lanemq_memory_used_ratio', '0.95x20', '0.8x20'],
+  ['MemoryFills', 'lanemq_memory_used_ratio', '0.55x20', '0.4x20'],
   ['EmptyPartitions', 'lanemq_memory_used_ratio{shard="0"}', '0.6x20', '0.4x20', 'empty', 'all'],
   ['EmptyPartitions', 'lanemq_queue_empty_partitions{queue="jobs",shard="0"}', '90000x20', '20000x20', 'used', 'all'],
   ['Certificate', 'lanemq_certificate_days_left', '13x20', '30x20'],

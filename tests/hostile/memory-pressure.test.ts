@@ -34,6 +34,8 @@ interface Case {
   readonly grow: Grow;
   /** Rounds that must be accepted. */
   readonly rounds: number;
+  /** What the warning blames. */
+  readonly cause: string;
   /** The metric that counts what grows. */
   readonly metric: string;
   /** A queue whose first consumer arrives under pressure. */
@@ -47,6 +49,7 @@ const cases: Record<string, Case> = {
     settings: smallHeap,
     grow: addQueues,
     rounds: 50,
+    cause: 'queues and groups',
     metric: 'queues',
     backlog: 'many.0-0',
     deleted: [],
@@ -56,6 +59,7 @@ const cases: Record<string, Case> = {
     prepare: (broker) => addQueues(broker, 0),
     grow: ({ client }, round) => client.request('GET', `/api/v1/pop?namespace=many&consumerGroup=g${round}`),
     rounds: 50,
+    cause: 'queues and groups',
     metric: 'subscriptions',
     deleted: many(50, (i) => `consumer-groups/g${i}`),
   },
@@ -64,6 +68,7 @@ const cases: Record<string, Case> = {
     grow: ({ client }, round) =>
       client.request('PUT', `/api/v1/kv/ns/k${round}`, { json: { value: 'x'.repeat(60_000), forever: true } }),
     rounds: 150,
+    cause: 'keys and results',
     metric: 'keys',
     deleted: many(150, (i) => `kv/ns/k${i}`),
   },
@@ -73,6 +78,7 @@ const cases: Record<string, Case> = {
     grow: addPartitions,
     rounds: 10,
     backlog: 'wide',
+    cause: 'partitions',
     metric: 'partitions',
     deleted: ['resources/queues/wide'],
   },
@@ -85,7 +91,7 @@ async function metricLines({ operator }: BrokerProcess, name: string): Promise<s
   return [...lines];
 }
 
-for (const [name, { settings, prepare, grow, rounds, metric, backlog, deleted }] of Object.entries(cases)) {
+for (const [name, { settings, prepare, grow, rounds, cause, metric, backlog, deleted }] of Object.entries(cases)) {
   it(`refuses too many ${name}, and reopens what it accepted`, { timeout: 600_000 }, async (t) => {
     const broker = await BrokerProcess.start({
       ...settings,
@@ -102,7 +108,13 @@ for (const [name, { settings, prepare, grow, rounds, metric, backlog, deleted }]
 
     let round = 0;
     let response = await grow(broker, round);
-    while (response.status < 300 && round < 2000) response = await grow(broker, ++round);
+    let warnedRounds = 0;
+    while (response.status < 300 && round < 2000) {
+      const { detail } = (await broker.operator.request('GET', '/health')).body;
+      if (new RegExp(`memory is filling up.*; ${cause} take the most`).test(detail)) warnedRounds++;
+      response = await grow(broker, ++round);
+    }
+    assert.ok(warnedRounds >= round / 5, `warned in ${warnedRounds} of ${round} rounds`);
     // A push to a spread queue may be refused by one shard and stored by the other.
     const isPartial = response.body?.results !== undefined;
     assert.deepEqual([response.status, response.body?.code], [503, isPartial ? 'outcome_unknown' : 'memory_pressure']);
@@ -135,7 +147,7 @@ it('does not count garbage: keys of the size of the heap come and go without a r
   }
 });
 
-it('names the queue with empty partitions to its tenant only, and recovers with the advised options', async (t) => {
+it('names the queue with empty partitions to its tenant only, and recovers with the advised option', async (t) => {
   const broker = await BrokerProcess.start({
     args: ['--shards', '1', '--memory-limit-bytes', '240MiB'],
     env: { LANEMQ_TRUST_TENANT_HEADER: 'true' },
@@ -150,7 +162,7 @@ it('names the queue with empty partitions to its tenant only, and recovers with 
   const isCounted = async () =>
     (await metricLines(broker, 'queue_empty_partitions')).some((line) => line.endsWith(` ${count}`));
   await eventually(isCounted, 120_000, 'all partitions are empty, also those of the filtered group');
-  const advice = new RegExp(`queue wide.* has ${count} empty .*set its partitionIdleSeconds.*dedupWindowSeconds`);
+  const advice = new RegExp(`queue wide.* has ${count / 2} partitions.*set its forgetAfterSeconds`);
   const isAdvised = async () => advice.test((await addPartitions(broker, round)).body.error);
   await eventually(isAdvised, 120_000, 'the refusal names the queue');
 
@@ -167,8 +179,8 @@ it('names the queue with empty partitions to its tenant only, and recovers with 
     '--output',
     'json',
   ]);
-  assert.match(JSON.parse(status.stdout).concerns[0].concern, /^memory pressure: /);
+  assert.match(JSON.parse(status.stdout).concerns[0].concern, /^memory pressure: .*queue wide has/);
 
-  await client.configure('wide', { partitionIdleSeconds: 1, dedupWindowSeconds: 1 });
+  await client.configure('wide', { forgetAfterSeconds: 1 });
   await eventually(async () => (await addPartitions(broker, round)).status < 300, 120_000, 'pushes are accepted');
 });

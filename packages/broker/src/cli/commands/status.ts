@@ -42,7 +42,7 @@ function isAlert(detail: string): boolean {
 }
 
 /** Whatever the shards that take writes report about themselves, such as a full disk, corrupt data or memory pressure. */
-function ofHealth({ status, detail = '', failingShards = [] }: Health): Concern[] {
+function ofHealth({ status, detail = '', failingShards = [] }: Health, queues: readonly QueueRow[]): Concern[] {
   if (status !== 'healthy' && status !== 'partial') return [];
   // Failing shards have alerts of their own.
   const isNew = (text: string): boolean =>
@@ -50,7 +50,14 @@ function ofHealth({ status, detail = '', failingShards = [] }: Health): Concern[
   return detail
     .split(/; (?=shard \d+:)/)
     .filter(isNew)
-    .map((concern) => ({ concern, command: 'lanemq status --output json' }));
+    .map((concern) => ({ concern: withLargestQueue(concern, queues), command: 'lanemq status --output json' }));
+}
+
+/** The broker's detail is public, so it names no queue. */
+function withLargestQueue(concern: string, queues: readonly QueueRow[]): string {
+  if (!concern.includes('partitions take the most') || queues.length === 0) return concern;
+  const { name, partitions } = queues.reduce((most, queue) => (queue.partitions > most.partitions ? queue : most));
+  return `${concern}; queue ${name} has ${count(partitions, 'partition')}`;
 }
 
 function ofQueue({ name, paused, pausedAt, messages }: QueueRow): Concern[] {
@@ -154,7 +161,7 @@ export const status = callCommand({
     const tier = cluster?.tier;
     const tierConcerns = (tier?.alerts ?? []).map((concern) => ({ concern, command: 'lanemq status --output json' }));
     const concerns = [
-      ...ofHealth(health),
+      ...ofHealth(health, queues),
       ...shardConcerns,
       ...tierConcerns,
       ...(cluster === null ? [] : memberConcerns(cluster)),

@@ -244,7 +244,7 @@ export const queueMetrics = {
   queueEmptyPartitions: {
     kind: 'gauge',
     meaning:
-      'Partitions without messages, including those of filtered groups. partitionIdleSeconds frees their memory.',
+      'Partitions without messages, including those of filtered groups. forgetAfterSeconds or partitionIdleSeconds frees their memory.',
   },
 } as const satisfies Record<string, MetricFacts>;
 

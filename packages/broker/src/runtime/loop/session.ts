@@ -44,8 +44,8 @@ import { SharedLimits } from '../tenants/shared-limits.ts';
 import { TenantOperations } from '../tenants/tenant-operations.ts';
 import { TenantPace } from '../tenants/tenant-pace.ts';
 import { ClaimSums } from '../upkeep/claim-sums.ts';
-import { queuesWithEmptyPartitions } from '../upkeep/empty-partitions.ts';
 import { Housekeeping, housekeepingDefaults } from '../upkeep/housekeeping.ts';
+import { largeQueues, largestKind } from '../upkeep/memory-causes.ts';
 import { MemoryGuard } from '../upkeep/memory-guard.ts';
 import type { SeriesKeeper } from '../upkeep/series-keeper.ts';
 import { SnapshotKeeper } from '../upkeep/snapshot-keeper.ts';
@@ -232,7 +232,8 @@ export class Session {
     if (memory === undefined) return null;
     const guard = new MemoryGuard(memory, {
       size: () => stateSize(store),
-      emptyPartitions: (tableBytes) => queuesWithEmptyPartitions(store.state, tableBytes),
+      largestKind: () => largestKind(store),
+      largeQueues: (tableBytes) => largeQueues(store.state, tableBytes),
       tenant: () => this.context.tenant,
       elapsedUs: () => host.clock.elapsedUs(),
       log: (level, text) => host.log(level, text),

@@ -434,7 +434,7 @@ export class Shard implements Engine {
         this.#detail ||
         (this.#host.isDiskFull() ? diskFullDetail : this.#tally.damage) ||
         this.#session?.memory?.detail ||
-        (tier?.problem ? tierDetail : ''),
+        (tier?.problem ? tierDetail : (this.#session?.memory?.warning ?? '')),
       epoch: store?.epoch ?? 0,
       sequence: (store?.log.nextSequence ?? 1) - 1,
       durableSequence: store?.log.durableSequence ?? 0,

@@ -2,7 +2,7 @@
 import { defaultTenant, demandOf, type Queue, type Subscription } from '../../core/mod.ts';
 import type { GroupMeasures, Measurements } from '../../engine/mod.ts';
 import type { Session } from '../loop/session.ts';
-import { emptyPartitionsOf } from '../upkeep/empty-partitions.ts';
+import { emptyPartitionsOf } from '../upkeep/memory-causes.ts';
 import { LabelledRows } from './labelled-rows.ts';
 
 /** Label of everything beyond the limits below, and of the queues of named tenants, whose names are private. */

@@ -1,12 +1,13 @@
 /**
  * Refuses growth of the state before the thread's heap or the memory of the process runs out, early enough that a snapshot and a restart still fit.
+ * Warns long before that.
  *
  * A request that adds to the state subtracts from an allowance, and memory is measured only when that is used up, and once a second. Garbage is
  * no reason to refuse: the heap is collected first.
  */
 import type { MemoryGate, Refusal } from '../../core/mod.ts';
 import type { Memory } from '../../platform/ports/mod.ts';
-import type { EmptyPartitions } from './empty-partitions.ts';
+import type { LargeQueue, MemoryCause } from './memory-causes.ts';
 import type { StateSize } from './state-size.ts';
 
 const miB = 1024 * 1024;
@@ -17,18 +18,28 @@ const idleHeapBytes = 24 * miB;
 /** A snapshot is built from a second copy of the state. The heap also doubles between collections. */
 const copies = { table: 2, heap: 3 } as const;
 /** Shares of a budget. */
-const levels = { relieved: 0.9, full: 1, consumerReserve: 1.1, exhausted: 1.15 } as const;
+const levels = {
+  warningEnds: 0.45,
+  warning: 0.5,
+  relieved: 0.9,
+  full: 1,
+  consumerReserve: 1.1,
+  exhausted: 1.15,
+} as const;
 /** Growth, as a share of the budget, that justifies another collection at once. */
 const collectionStep = 0.05;
+/** The same, if only a warning is at stake. */
+const warningStep = 0.2;
 /** Otherwise the time between forced collections is this multiple of the duration of the last one. */
 const collectionSpacing = { afterDeletion: 10, otherwise: 200 } as const;
-/** A queue is named when its empty partitions take this share of its shard's state. */
+/** A queue or a kind of state is named when it takes this share of its shard's state. */
 const namedShare = 0.05;
 
 export interface GuardedShard {
   size(): StateSize;
-  /** Queues whose empty partitions take at least this much, largest first. */
-  emptyPartitions(tableBytes: number): readonly EmptyPartitions[];
+  largestKind(): MemoryCause;
+  /** Queues that take at least this much, largest first. */
+  largeQueues(tableBytes: number): readonly LargeQueue[];
   /** The tenant whose request is being decided. */
   tenant(): number;
   elapsedUs(): number;
@@ -41,6 +52,8 @@ const refusalShownUs = 60_000_000;
 export class MemoryGuard implements MemoryGate {
   /** Why growth is refused; '' = it is not. Public, so it names no queue. */
   detail = '';
+  /** Set while much of a budget is used. Public too. */
+  warning = '';
   readonly #memory: Memory;
   readonly #shard: GuardedShard;
   readonly #heapBudget: number;
@@ -52,7 +65,7 @@ export class MemoryGuard implements MemoryGate {
   #ownBytes = 0;
   #isExhausted = false;
   /** Searched at most once between two checks. */
-  #emptyPartitions: readonly EmptyPartitions[] | null = null;
+  #queues: readonly LargeQueue[] | null = null;
   #allowance = 0;
   #refused = { heapBytes: 0, tableBytes: 0, atUs: 0 };
   #collected = { atUs: 0, tookUs: 0, heapBytes: 0, heapItems: 0 };
@@ -88,8 +101,8 @@ export class MemoryGuard implements MemoryGate {
 
   /** Notices deletions, and growth that nobody asked for. */
   check(): void {
+    this.#queues = null;
     this.#measure(0, 0);
-    this.#emptyPartitions = null;
     if (this.usedRatio > levels.full) this.#refuse(0);
     this.#isExhausted = this.#stateBytes > this.#memory.stateLimitBytes * levels.exhausted;
     if (this.detail === '' || this.usedRatio > levels.relieved || this.#wouldRefuseAgain) return;
@@ -124,12 +137,19 @@ export class MemoryGuard implements MemoryGate {
     const isSuspect = isOver || this.detail !== '' || usedHeap > this.#heapBudget;
     const hasShrunk = this.detail !== '' && size.heapItems < last.heapItems;
     const isDue = nowUs - last.atUs >= last.tookUs * collectionSpacing[hasShrunk ? 'afterDeletion' : 'otherwise'];
-    if (((isOver || crowdsOthers) && hasGrown) || (isSuspect && isDue)) {
+    // Garbage is no reason for a warning either.
+    const isNearWarning = this.usedRatio > levels[this.warning === '' ? 'warning' : 'warningEnds'];
+    const mayHaveChanged = this.warning === '' ? hasGrown : size.heapItems < last.heapItems * (1 - collectionStep);
+    const hasGrownMuch = this.warning === '' && this.#liveHeap - last.heapBytes > budget * warningStep;
+    const verifiesWarning = isNearWarning && mayHaveChanged && (isDue || hasGrownMuch);
+    if (((isOver || crowdsOthers) && hasGrown) || (isSuspect && isDue) || verifiesWarning) {
       memory.collectGarbage();
       this.#report(memory.heapBytes(), size);
       const atUs = this.#shard.elapsedUs();
       this.#collected = { atUs, tookUs: atUs - nowUs, heapBytes: this.#liveHeap, heapItems: size.heapItems };
     }
+    const isVerified = this.#liveHeap - this.#collected.heapBytes <= budget * collectionStep;
+    if (isVerified || this.warning !== '') this.#warn();
     // Only a part of what is free, because other shards draw on the same memory.
     this.#allowance = ((levels.full - this.usedRatio) * budget) / 16;
   }
@@ -140,8 +160,22 @@ export class MemoryGuard implements MemoryGate {
     this.#stateBytes = this.#memory.report(this.#ownBytes);
   }
 
-  #refuse(heapBytes: number): Refusal {
-    const isHeap = this.#liveHeap + heapBytes > this.#heapBudget;
+  #warn(): void {
+    const ratio = this.usedRatio;
+    if (ratio <= levels[this.warning === '' ? 'warning' : 'warningEnds']) {
+      if (this.warning !== '') this.#shard.log('info', 'memory use is normal again');
+      this.warning = '';
+      return;
+    }
+    const isNew = this.warning === '';
+    // In steps of ten, so that shards with the same cause have the same text.
+    const percent = Math.floor(ratio * 10) * 10;
+    const { remedy } = this.#budget(ratio === this.#liveHeap / this.#heapBudget);
+    this.warning = `memory is filling up: over ${percent}% of the budget is used, and growth is refused at 100%; ${this.#kindAdvice()}, or ${remedy}`;
+    if (isNew) this.#shard.log('warn', naming(this.warning, this.#largeQueues()[0]));
+  }
+
+  #budget(isHeap: boolean): { what: string; used: number; budget: number; remedy: string } {
     const [what, used, budget, remedy] = isHeap
       ? ['the JavaScript heap', this.#liveHeap, this.#heapBudget, "raise Node's --max-old-space-size"]
       : [
@@ -150,14 +184,34 @@ export class MemoryGuard implements MemoryGate {
           this.#memory.stateLimitBytes,
           'raise the memory limit (see --memory-limit-bytes)',
         ];
-    const message = `memory pressure: ${what} needs ${Math.round(used / miB)} MiB of a budget of ${Math.round(budget / miB)} MiB, and requests that would exceed it are refused; delete unused queues, groups, keys or dead letters, or ${remedy}`;
-    this.#emptyPartitions ??= this.#shard.emptyPartitions((this.#ownBytes * namedShare) / copies.table);
+    return { what, used, budget, remedy };
+  }
+
+  #kindAdvice(): string {
+    const { bytes, advice } = this.#shard.largestKind();
+    // The cause may be in another shard.
+    const isLarge = bytes * copies.table >= this.#stateBytes * namedShare;
+    return isLarge ? advice : 'delete unused queues, groups, keys or dead letters';
+  }
+
+  #largeQueues(): readonly LargeQueue[] {
+    this.#queues ??= this.#shard.largeQueues((this.#ownBytes * namedShare) / copies.table);
+    return this.#queues;
+  }
+
+  #refuse(heapBytes: number): Refusal {
+    const isHeap = this.#liveHeap + heapBytes > this.#heapBudget;
+    const { what, used, budget, remedy } = this.#budget(isHeap);
+    const message = `memory pressure: ${what} needs ${Math.round(used / miB)} MiB of a budget of ${Math.round(budget / miB)} MiB, and requests that would exceed it are refused; ${this.#kindAdvice()}, or ${remedy}`;
     // Partitions are not in the heap.
-    const queues = isHeap ? [] : this.#emptyPartitions;
-    const naming = (queue?: EmptyPartitions): string => (queue === undefined ? message : `${message}; ${queue.advice}`);
-    if (this.detail === '') this.#shard.log('warn', naming(queues[0]));
+    const queues = isHeap ? [] : this.#largeQueues();
+    if (this.detail === '') this.#shard.log('warn', naming(message, queues[0]));
     this.detail = message;
     const own = queues.find(({ tenant }) => tenant === this.#shard.tenant());
-    return { ok: false, code: 'memory_pressure', message: naming(own) };
+    return { ok: false, code: 'memory_pressure', message: naming(message, own) };
   }
+}
+
+function naming(message: string, queue: LargeQueue | undefined): string {
+  return queue === undefined ? message : `${message}; ${queue.advice}`;
 }

@@ -28,19 +28,21 @@ function guarded() {
     report: (bytes: number) => bytes + host.otherShards * miB,
     poll: () => undefined,
   };
-  const empty = [1, 2].map((tenant) => ({ tenant, count: 1, advice: `queue of ${tenant}` }));
+  const logged: string[] = [];
+  const empty = [1, 2].map((tenant) => ({ tenant, bytes: 1, advice: `queue of ${tenant}` }));
   const size = () => {
     host.measurements++;
     return { tableBytes: host.tables * miB, indexBytes: 0, heapItems: host.live };
   };
   const shard = {
     size,
-    emptyPartitions: () => empty,
+    largestKind: () => ({ bytes: host.tables * miB, advice: 'tables take the most' }),
+    largeQueues: () => empty,
     tenant: () => host.tenant,
     elapsedUs: () => host.nowUs,
-    log: () => undefined,
+    log: (_level: string, text: string) => void logged.push(text),
   };
-  return { host, guard: new MemoryGuard(memory, shard) };
+  return { host, logged, guard: new MemoryGuard(memory, shard) };
 }
 
 it('measures once for 50,000 new partitions while there is room', () => {
@@ -98,4 +100,28 @@ it('reports pressure for a minute after a refusal, although little memory is in 
   host.nowUs += 60_000_000;
   guard.check();
   assert.equal(guard.detail, '');
+});
+
+it('warns once from half of the budget, names the queue only in the log, and ends the warning', () => {
+  const { host, logged, guard } = guarded();
+  const warningAt = (tables: number) => {
+    host.tables = tables;
+    guard.check();
+    return guard.warning.match(/over \d+%.*tables take the most, or [^;]*$/)?.[0].slice(0, 8);
+  };
+  assert.deepEqual([950, 1050, 1500, 950, 850].map(warningAt), [
+    undefined,
+    'over 50%',
+    'over 70%',
+    'over 40%',
+    undefined,
+  ]);
+  assert.equal(logged.length, 2);
+  assert.match(logged[0], /^memory is filling up.*queue of 1$/);
+});
+
+it('does not warn of garbage', () => {
+  const { host, logged, guard } = guarded();
+  for (; host.collections < 5; host.garbage++) guard.admit(miB, 0);
+  assert.deepEqual(logged, []);
 });

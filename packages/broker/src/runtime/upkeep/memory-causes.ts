@@ -1,0 +1,77 @@
+/** Finds what takes much of a shard's memory, and says how to free it. */
+import { type BrokerState, defaultTenant, type Queue, requestEntryBytes } from '../../core/mod.ts';
+import type { Store } from '../store/store.ts';
+import { rowBytes } from './state-size.ts';
+
+export interface MemoryCause {
+  readonly bytes: number;
+  /** Names the cause and its cure. */
+  readonly advice: string;
+}
+
+export interface LargeQueue extends MemoryCause {
+  readonly tenant: number;
+}
+
+/** Approximate heap bytes of a queue, or of a group on a queue. */
+const queueBytes = 1300;
+
+/** Includes the partitions of the queue's filtered groups. */
+export function emptyPartitionsOf(queue: Queue): number {
+  return queue.filtered.reduce((sum, hidden) => sum + emptyPartitionsOf(hidden), queue.slotCount - queue.filledSlots);
+}
+
+/** The kind of state that takes the most memory. Its advice names no queue, so anybody may see it. */
+export function largestKind(store: Store): MemoryCause {
+  const { state } = store;
+  const { partitions, deadLetters, due, timers, kv, edges, queues, subscriptions, requests } = state;
+  const edgeRows = [...edges.tables.values()].reduce((sum, { rowCount }) => sum + rowCount, 0);
+  const kinds: readonly (readonly [name: string, bytes: number, cure: string])[] = [
+    [
+      'partitions',
+      partitions.count * partitionBytes(state),
+      'consume the backlog, and set forgetAfterSeconds on job queues',
+    ],
+    ['dead letters', deadLetters.count * rowBytes.deadLetter + deadLetters.textBytes, 'redrive or purge them'],
+    ['delayed and cancelled messages', due.size * rowBytes.delayed, 'shorten delays and retention'],
+    ['timers', timers.bytes, 'cancel those that are not needed'],
+    ['keys and results', kv.bytes, 'delete them, or shorten their TTL'],
+    ['queue/v1 messages', edgeRows * rowBytes.edge, 'commit or delete them'],
+    ['queues and groups', (queues.size + subscriptions.size) * queueBytes, 'delete unused ones'],
+    ['idempotency keys', requests.count * requestEntryBytes + requests.pinnedResponseBytes, 'send fewer of them'],
+    ['message indexes', store.stats()['sidecarBytes'] ?? 0, 'shorten retention and dedupWindowSeconds'],
+  ];
+  const [name, bytes, cure] = kinds.reduce((largest, kind) => (kind[1] > largest[1] ? kind : largest));
+  return { bytes, advice: `${name} take the most: ${cure}` };
+}
+
+/** Queues whose partitions and dead letters take at least `tableBytes`, largest first. */
+export function largeQueues(state: BrokerState, tableBytes: number): LargeQueue[] {
+  const found: LargeQueue[] = [];
+  for (const queue of state.queueByNumber.values()) {
+    if (queue.group !== null) continue;
+    const partitions = queue.filtered.reduce((sum, { slotCount }) => sum + slotCount, queue.slotCount);
+    const bytes = partitions * partitionBytes(state) + queue.deadLetterCount * rowBytes.deadLetter;
+    if (bytes === 0 || bytes < tableBytes) continue;
+    const owner = queue.tenant === defaultTenant ? '' : ` of tenant ${queue.owner.name}`;
+    found.push({ tenant: queue.tenant, bytes, advice: `queue ${queue.name}${owner} has ${causeIn(queue)}` });
+  }
+  return found.sort((a, b) => b.bytes - a.bytes);
+}
+
+function partitionBytes({ partitions }: BrokerState): number {
+  return rowBytes.partition + rowBytes.position + partitions.liveNameBytes / Math.max(1, partitions.count);
+}
+
+/** What keeps most of the queue's partitions. */
+function causeIn(queue: Queue): string {
+  const { slotCount, deadLetterCount, forgetUs } = queue;
+  if (deadLetterCount > slotCount / 2) return `${deadLetterCount} dead letters: redrive or purge them`;
+  if (queue.depth() > slotCount / 2 && queue.filledSlots > slotCount / 2) {
+    return `${slotCount} partitions with a backlog: add workers, or delete the groups that no longer consume it`;
+  }
+  const hasLongerPeriod = Math.max(queue.completedUs, queue.keptEmptyUs(0)) > forgetUs;
+  const overrides = forgetUs > 0 && hasLongerPeriod ? ', and the options that override it' : '';
+  const cure = `${forgetUs === 0 ? 'set' : 'lower'} its forgetAfterSeconds${overrides}`;
+  return `${slotCount} partitions: to delete those of finished jobs, ${cure}`;
+}
