@@ -73,3 +73,16 @@ test('options may follow the URL as a second argument', async () => {
   for (const config of [server.url, [server.url], { url: server.url }])
     assert.deepEqual(await new LaneClient(config, { bearerToken: 'good' }).admin.getOverview(), {});
 });
+
+test('a function is asked at every expiry in a long poll, which keeps its deadline', async () => {
+  await using server = await ScriptedServer.start(({ path, headers }, response) => {
+    if (!path.includes('/pop/') || headers.authorization === 'Bearer token4') answer(response, 200, { messages: [] });
+    else setTimeout(() => answer(response, 401, { error: 'Token has expired', code: 'auth_required' }), 550);
+  });
+  let asked = 0;
+  await using client = new LaneClient({ url: server.url, bearerToken: () => `token${++asked}`, logger: null });
+  assert.deepEqual(await client.queue('q').timeoutMillis(30_000).pop(), []);
+  assert.equal(asked, 4);
+  const { path } = server.seen.at(-1);
+  assert.ok(Number(/timeout=(\d+)/.exec(path)?.[1]) < 28_500, path);
+});

@@ -55,7 +55,7 @@ export interface LaneClientOptions {
   readonly healthRetryAfterMillis?: number;
   /**
    * Token sent as `Authorization: Bearer …`, or a function that gives one. The function is called for the first request, and
-   * again when the broker refuses the token (401); the request is then sent once more. Default none.
+   * again whenever the broker refuses the token (401); the request is then sent again. Default none.
    */
   readonly bearerToken?: string | TokenFunction | null;
   /** Headers sent with every request. */

@@ -11,6 +11,7 @@ export const clientErrorTable = {
   deadline: { retriable: true, meaning: 'The request timed out.' },
   no_token: { retriable: true, meaning: 'The bearerToken function failed; nothing was sent.' },
   aborted: { retriable: false, meaning: 'The call was aborted by its signal.' },
+  cancelled: { retriable: false, meaning: "The handler's message was cancelled; see abortOnCancel()." },
   closed: { retriable: false, meaning: 'The client was closed.' },
   bad_answer: { retriable: false, meaning: 'The response has an unexpected format.' },
   http_error: { retriable: false, meaning: 'An HTTP error without a broker error code, possibly from a proxy.' },

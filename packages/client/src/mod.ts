@@ -167,7 +167,7 @@ export { LaneClient } from './client.ts';
 export type { LaneClientConfig, LaneClientOptions, Retry429Options } from './client-options.ts';
 export type { Ackable, AckContext, AckOutcome, RenewOutcome, SingleAckOutcome } from './consumer/ack.ts';
 export type { BatchHandler, ConsumeOptions, MessageHandler } from './consumer/consumer.ts';
-export type { HandlerContext } from './consumer/lease.ts';
+export type { HandlerContext } from './consumer/handling.ts';
 export { Message, type TraceNote } from './consumer/message.ts';
 export { HeldMessage } from './consumer/message-stream.ts';
 export type { AutopilotChoice } from './consumer/pop.ts';

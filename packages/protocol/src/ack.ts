@@ -67,6 +67,9 @@ export interface ProgressBody {
   readonly ttlSeconds?: number;
 }
 
+/** The `resultError` of a cancelled message. */
+export const cancelledText = 'the message was cancelled';
+
 /** Response to a progress report. */
 export interface ProgressResult {
   /** As in the message's status. */

@@ -279,6 +279,7 @@ export const QueueCalls = {
   idleMillis: [{ millis: 'number' }],
   autoAck: [{ on: 'boolean' }],
   keepResults: [{ 'options?': ResultOptionsShape }],
+  abortOnCancel: [{ 'on?': 'boolean' }],
   renewLease: [{ 'on?': 'boolean', 'intervalMillis?': 'number' }],
   configure: [{ 'options?': { fields: { accountSeparator: 'string', completedRetentionSeconds: 'number', deadLetterQueue: 'boolean', dedupWindowSeconds: 'number', delayedProcessing: 'number', dlqAfterMaxRetries: 'boolean', encryptionEnabled: 'boolean', forgetAfterSeconds: 'number', leaseTime: 'number', maxDeliveries: 'number', maxLeaseSeconds: 'number', maxLeasedPartitions: 'number', maxLeasedPartitionsPerAccount: 'number', maxPerSecond: 'number', maxPerSecondPerAccount: 'number', maxPerSecondPerPartition: 'number', maxSize: 'number', maxSizePerAccount: 'number', maxWaitTimeSeconds: 'number', minPopWaitTime: 'number', partitionIdleSeconds: 'number', priority: 'number', retentionEnabled: 'boolean', retentionSeconds: 'number', retentionSinkHold: 'string', retentionSinkHoldMaxSeconds: 'number', retryDelay: 'number', retryLimit: 'number', retryPolicy: 'string', retrySchedule: { list: 'number' }, spread: 'boolean number', ttl: 'number', windowBuffer: 'number', from: { or: 'string', list: { or: 'string', fields: { queue: 'string', where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } } } } }, where: { or: 'string', list: { list: { or: 'boolean number string', list: 'boolean number string' }, fields: { field: 'string', op: 'string', value: { or: 'boolean number string', list: 'boolean number string' } } } }, partitionBy: 'string', start: 'string' } }, 'settings?': ConfigureSettingsShape }, 'Promise'],
   delete: [{ 'options?': { fields: { force: 'boolean', dryRun: 'boolean' } } }, 'CallbackOperation', narrowing],
@@ -351,19 +352,19 @@ export const TimerBuilder = {
 } satisfies Signatures;
 
 export const Timers = {
-  schedule: [{ queue: { has: ['account'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }, 'Promise'],
-  cancel: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise', narrowing],
-  get: [{ queue: { has: ['account'] }, key: 'string' }, 'Promise'],
-  list: [{ queue: { has: ['account'] } }, 'AsyncGenerator'],
-  count: [{ queue: { has: ['account'] }, 'prefix?': 'string' }, 'Promise'],
+  schedule: [{ queue: { has: ['abortOnCancel'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }, 'Promise'],
+  cancel: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, 'Promise', narrowing],
+  get: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, 'Promise'],
+  list: [{ queue: { has: ['abortOnCancel'] } }, 'AsyncGenerator'],
+  count: [{ queue: { has: ['abortOnCancel'] }, 'prefix?': 'string' }, 'Promise'],
   upcoming: [{ 'page?': { fields: { limit: 'number', after: 'string' } } }, 'Promise'],
 } satisfies Signatures;
 
 export const Transaction = {
   ack: [{ messages: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': AckContextShape }, undefined, ['dryRun']],
-  push: [{ queue: { has: ['account'] }, value: 'any', 'options?': MessageOptionsShape }],
-  link: [{ queue: { has: ['account'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' } }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
-  seek: [{ queue: { has: ['account'] }, offset: 'number' }],
+  push: [{ queue: { has: ['abortOnCancel'] }, value: 'any', 'options?': MessageOptionsShape }],
+  link: [{ queue: { has: ['abortOnCancel'] }, message: { fields: { offset: 'number', transactionId: 'string', partitionId: 'string', queue: 'string', partition: 'string', consumerGroup: 'string', data: 'any' } }, 'options?': { fields: { partition: 'string', headers: { fields: {}, values: 'string' } } } }],
+  seek: [{ queue: { has: ['abortOnCancel'] }, offset: 'number' }],
   whileLeased: [{ message: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } } }],
   guard: [{ lock: { has: ['acquire'] } }],
   commit: [{ 'options?': CommitOptionsShape }, 'Promise', ['dryRun']],
@@ -392,8 +393,8 @@ export const TransactionTimerBuilder = {
 } satisfies Signatures;
 
 export const TransactionTimers = {
-  schedule: [{ queue: { has: ['account'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }],
-  cancel: [{ queue: { has: ['account'] }, key: 'string' }, undefined, narrowing],
+  schedule: [{ queue: { has: ['abortOnCancel'] }, key: 'string', value: 'any', options: { fields: { delay: 'string', transactionId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'Date number string', every: 'string', missed: 'string', cron: 'string', timeZone: 'string' } } }],
+  cancel: [{ queue: { has: ['abortOnCancel'] }, key: 'string' }, undefined, narrowing],
 } satisfies Signatures;
 
 export const WindowedStream = {

@@ -34,7 +34,7 @@ import { ConsumerVoice } from './consumer-voice.ts';
 import { type ConsumerState, Delivery } from './delivery.ts';
 import { type Fetched, Fetcher } from './fetcher.ts';
 import { HandlerWatch } from './handler-watch.ts';
-import type { HandlerContext } from './lease.ts';
+import type { HandlerContext } from './handling.ts';
 import type { Message } from './message.ts';
 import type { PopSettings, PopTarget } from './pop.ts';
 import { batchMillis, rateLimited } from './pop-sizer.ts';
@@ -58,6 +58,7 @@ export interface ConsumeSettings {
   readonly renewIntervalMillis: number | null;
   /** Missing: what a handler returns is ignored. */
   readonly results?: ResultSettings;
+  readonly abortsOnCancel?: boolean;
 }
 
 /** Options of a call of `consume`. */

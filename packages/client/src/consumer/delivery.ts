@@ -7,7 +7,8 @@ import type { BatchHandler, ConsumeCallbacks, ConsumerJob, MessageHandler } from
 import type { ConsumerVoice } from './consumer-voice.ts';
 import type { Fetched } from './fetcher.ts';
 import type { HandlerWatch } from './handler-watch.ts';
-import { type HandlerContext, Lease } from './lease.ts';
+import type { HandlerContext } from './handling.ts';
+import { Lease } from './lease.ts';
 import { Message } from './message.ts';
 import { readMessage, readValid } from './pop.ts';
 import { withResult } from './results.ts';
@@ -62,6 +63,7 @@ export class Delivery<T> {
       renews: settings.renewLease,
       intervalMillis: settings.renewIntervalMillis,
       progressTtlSeconds: settings.results?.ttlSeconds,
+      abortsOnCancel: settings.abortsOnCancel,
       isNeeded: () => !state.isStopped,
       neededMillis: () => state.closesAtMs + leaseRestMillis - performance.now(),
       onLost: (reason, lost) =>
@@ -133,8 +135,12 @@ export class Delivery<T> {
       if (lease.isDoubtful) await lease.confirm();
       if (state.isStopped || state.left <= 0 || lease.isLost(wire.partitionId)) break;
       if (begun > 0 && acksItself && performance.now() > untilMs) break;
-      state.left -= 1;
       begun += 1;
+      if (acksItself && lease.isCancelled(wire)) {
+        this.#complete(wire, undefined);
+        continue;
+      }
+      state.left -= 1;
       const read: Message<T>[] = [];
       try {
         const message =
@@ -187,7 +193,7 @@ export class Delivery<T> {
       return;
     }
     const isClosing = this.#state.isHurried || (this.#state.isStopped && isLaneError(error, 'closed'));
-    if (error instanceof GiveBack || isClosing) {
+    if (error instanceof GiveBack || isClosing || wire.every((message) => lease.isCancelled(message))) {
       if (!(error instanceof GiveBack) || error.isBegun) settler.giveBack(wire);
       else settler.giveBackUnhandled(wire);
       return;

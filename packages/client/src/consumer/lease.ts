@@ -6,94 +6,19 @@
  * - The lease is lost when the broker says so, or when it must have expired by this machine's clock without an answer
  *   of the broker. Handlers with messages of a lost partition are told at once.
  * - A broker that was down extends its leases when it returns. So acks and renewals go on until it has answered.
+ * - The responses to renewals and progress reports name the messages that were cancelled.
  * - Acks release partitions one by one, whoever sends them; a released partition is not lost.
  */
-import type { AckItem, AckStatus, ExtendResult, WireMessage } from '@lanemq/protocol';
+import { type AckItem, type AckStatus, cancelledText, type ExtendResult, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { LaneError } from '../errors.ts';
 import { startTimer } from '../host.ts';
 import { errorText } from '../log.ts';
 import { pause } from '../transport/transport.ts';
 import { extendLease } from './ack.ts';
-import { ProgressReporter } from './progress.ts';
+import { Handling } from './handling.ts';
+import type { ProgressTerms } from './progress.ts';
 import { endSuspect } from './suspects.ts';
-
-/** Second argument of a handler. */
-export interface HandlerContext {
-  /**
-   * Fires when the client learns that the lease was lost while the handler runs. Its reason is a LaneError
-   * `lease_lost`. Another worker may have the same messages by then: a seek and the deletion of the group end a lease
-   * at once, and a consumer that renews its leases learns it within 5 s.
-   *
-   * Fires too when the client closes and the handler has run for most of the time that it has (`closeTimeoutMillis`). The reason is then
-   * `closed`, and the message of a handler that throws is returned: it has not failed.
-   */
-  readonly signal: AbortSignal;
-  /**
-   * Reports progress, as JSON of at most 8 KiB, which `status()` shows. Best effort: the latest value is sent at most four
-   * times a second, and a failure is logged, not thrown. The handler of a batch names the message.
-   */
-  readonly progress: (value: unknown, message?: Pick<WireMessage, 'partitionId' | 'offset'>) => Promise<void>;
-}
-
-/** The context of one call of a handler. Its signal is made on first use: most handlers never use it. */
-class Handling implements HandlerContext {
-  readonly messages: readonly WireMessage[];
-  readonly #context: ClientContext;
-  readonly #terms: LeaseTerms;
-  #stop: AbortController | null = null;
-  #reason: LaneError | null = null;
-  #reporters: Map<WireMessage, ProgressReporter> | null = null;
-  #isFinished = false;
-
-  constructor(context: ClientContext, terms: LeaseTerms, messages: readonly WireMessage[]) {
-    this.#context = context;
-    this.#terms = terms;
-    this.messages = messages;
-  }
-
-  get progress(): HandlerContext['progress'] {
-    return async (value, named) => {
-      const message = this.messages.find(({ partitionId, offset }, _, all) =>
-        named === undefined ? all.length === 1 : partitionId === named?.partitionId && offset === named.offset,
-      );
-      if (message === undefined) {
-        this.#context.log.warnOnce('progress.dropped', 'progress(value, message) needs a message of the batch');
-      } else if (!this.#isFinished) {
-        this.#reporters ??= new Map();
-        const reporter =
-          this.#reporters.get(message) ?? new ProgressReporter(this.#context, message, this.#terms.progressTtlSeconds);
-        this.#reporters.set(message, reporter);
-        await reporter.report(value);
-      }
-    };
-  }
-
-  get reporters(): ReadonlyMap<WireMessage, ProgressReporter> | null {
-    return this.#reporters;
-  }
-
-  /** Resolves once the last progress reports are sent. Undefined: there were none. */
-  finish(): Promise<unknown> | undefined {
-    this.#isFinished = true;
-    return this.#reporters === null
-      ? undefined
-      : Promise.all([...this.#reporters.values()].map((each) => each.close()));
-  }
-
-  get signal(): AbortSignal {
-    if (this.#stop === null) {
-      this.#stop = new AbortController();
-      if (this.#reason !== null) this.#stop.abort(this.#reason);
-    }
-    return this.#stop.signal;
-  }
-
-  lose(reason: LaneError): void {
-    this.#reason ??= reason;
-    this.#stop?.abort(reason);
-  }
-}
 
 /** Facts of a lease when its messages arrive. */
 export interface LeaseTerms {
@@ -111,9 +36,13 @@ export interface LeaseTerms {
   /** Time for which the lease may still be needed: no renewal asks for more. Default: no limit. */
   readonly neededMillis?: () => number;
   readonly progressTtlSeconds?: number | undefined;
+  /** False or missing: cancellations are ignored. */
+  readonly abortsOnCancel?: boolean | undefined;
   /** Called once for every lost partition, together with the others lost at the same moment. */
   readonly onLost: (reason: LaneError, partitionIds: readonly string[]) => void;
 }
+
+type MessagePlace = Pick<WireMessage, 'partitionId' | 'offset'>;
 
 interface ProgramAck {
   readonly status: AckStatus;
@@ -147,6 +76,9 @@ export class Lease {
   /** Created with the first renewal, which most leases never need. */
   #over: AbortController | null = null;
   readonly #handlings = new Set<Handling>();
+  readonly #progressTerms: ProgressTerms;
+  /** By partition and offset; null = none. */
+  #cancelled: Set<string> | null = null;
   #confirming: Promise<void> | null = null;
   /** Resolves when the acks that the consumer itself has made in the partition are answered. */
   ownAcks: (partitionId: string) => Promise<void> | undefined = () => undefined;
@@ -163,6 +95,7 @@ export class Lease {
   constructor(context: ClientContext, terms: LeaseTerms) {
     this.#context = context;
     this.#terms = terms;
+    this.#progressTerms = { ttlSeconds: terms.progressTtlSeconds, onCancelled: (message) => this.#cancel([message]) };
     this.#lengthMillis = terms.lengthMillis ?? lengthMillisDefault;
     this.#open = new Set(terms.partitionIds);
     const nowMs = performance.now();
@@ -225,8 +158,9 @@ export class Lease {
 
   /** Called before a handler begins with these messages. */
   begin(messages: readonly WireMessage[]): Handling {
-    const handling = new Handling(this.#context, this.#terms, messages);
+    const handling = new Handling(this.#context, this.#progressTerms, messages);
     this.#handlings.add(handling);
+    if (this.#cancelled !== null) this.#abortIfCancelled(handling);
     return handling;
   }
 
@@ -245,6 +179,24 @@ export class Lease {
       }
     }
     return flushed;
+  }
+
+  /** True if the consumer aborts on cancellation, and has learned that the message is cancelled. */
+  isCancelled({ partitionId, offset }: MessagePlace): boolean {
+    return this.#cancelled?.has(`${partitionId} ${offset}`) === true;
+  }
+
+  #cancel(places: readonly MessagePlace[]): void {
+    if (!this.#terms.abortsOnCancel) return;
+    this.#cancelled ??= new Set();
+    for (const { partitionId, offset } of places) this.#cancelled.add(`${partitionId} ${offset}`);
+    for (const handling of this.#handlings) this.#abortIfCancelled(handling);
+  }
+
+  /** A batch goes on while any of its messages is wanted. */
+  #abortIfCancelled(handling: Handling): void {
+    if (!handling.messages.every((message) => this.isCancelled(message))) return;
+    handling.lose(new LaneError({ code: 'cancelled', message: cancelledText }));
   }
 
   /** Tells the running handlers that the client closes without them. */
@@ -384,6 +336,7 @@ export class Lease {
       this.lose(missing, answer.error ?? 'the broker ended it');
     }
     if (!answer.success) return;
+    if (answer.cancelled !== undefined) this.#cancel(answer.cancelled);
     const lengthMillis = answer.leaseMs ?? renewedMillis;
     if (lengthMillis === null) return;
     if (renewedMillis !== null) {

@@ -7,7 +7,7 @@ import { anySignal } from '../any-signal.ts';
 import type { ClientContext } from '../context.ts';
 import { type ConsumerJob, type MessageHandler, runConsumer } from './consumer.ts';
 import { GiveBack } from './delivery.ts';
-import type { HandlerContext } from './lease.ts';
+import type { HandlerContext } from './handling.ts';
 import { Message } from './message.ts';
 
 /** A message of `messages()`, leased until the loop asks for the next one. */

@@ -1,5 +1,5 @@
 /** Sends the progress of one message: the first report at once, then the latest a few times a second. */
-import { limits, type ProgressBody, type WireMessage } from '@lanemq/protocol';
+import { limits, type ProgressBody, type ProgressResult, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import { isLaneError } from '../errors.ts';
 import { startTimer } from '../host.ts';
@@ -11,10 +11,16 @@ const intervalMillis = 250;
 /** A report is not worth holding up a handler for longer. */
 const timeoutMillis = 2000;
 
+export interface ProgressTerms {
+  readonly ttlSeconds: number | undefined;
+  /** Called when the broker responds that the message was cancelled. */
+  readonly onCancelled: (message: WireMessage) => void;
+}
+
 export class ProgressReporter {
   readonly #context: ClientContext;
   readonly #message: WireMessage;
-  readonly #ttlSeconds: number;
+  readonly #terms: ProgressTerms;
   #unsent: { readonly progress: unknown } | null = null;
   #sending: Promise<void> | undefined;
   /** From the start of a request until the next may begin. */
@@ -22,10 +28,10 @@ export class ProgressReporter {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isClosed = false;
 
-  constructor(context: ClientContext, message: WireMessage, ttlSeconds: number = limits.resultTtlSecondsDefault) {
+  constructor(context: ClientContext, message: WireMessage, terms: ProgressTerms) {
     this.#context = context;
     this.#message = message;
-    this.#ttlSeconds = ttlSeconds;
+    this.#terms = terms;
   }
 
   /** Never rejects. */
@@ -66,9 +72,11 @@ export class ProgressReporter {
   async #send(progress: unknown): Promise<void> {
     const { leaseId, partitionId, offset } = this.#message;
     const path = `/api/v1/lease/${pathSegment(leaseId)}/progress`;
-    const body: ProgressBody = { partitionId, offset, progress, ttlSeconds: this.#ttlSeconds };
+    const { ttlSeconds = limits.resultTtlSecondsDefault, onCancelled } = this.#terms;
+    const body: ProgressBody = { partitionId, offset, progress, ttlSeconds };
     try {
-      await this.#context.transport.send({ method: 'POST', path, body, attempts: 1, timeoutMillis });
+      const answer = await this.#context.transport.send({ method: 'POST', path, body, attempts: 1, timeoutMillis });
+      if ((answer.body as ProgressResult | null)?.cancelled) onCancelled(this.#message);
     } catch (error) {
       // A lost lease has its own log entry.
       if (!isLaneError(error, 'conflict')) this.#failed(error);

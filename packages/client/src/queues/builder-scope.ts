@@ -19,6 +19,7 @@ const isSet = {
   concurrency: ({ concurrency }) => concurrency > 1,
   commitOnDelivery: ({ commitOnDelivery }) => commitOnDelivery,
   autoAck: ({ autoAck }) => !autoAck,
+  abortOnCancel: ({ abortsOnCancel }) => abortsOnCancel === true,
   keepResults: ({ results }) => results !== undefined,
   batch: ({ batch }) => batch > 0,
   partitions: ({ partitions }) => partitions !== null,

@@ -529,6 +529,22 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
+   * Aborts a handler's `signal` when its message is cancelled, with a LaneError `cancelled`. The consumer learns of it with the
+   * next progress report, or within 5 s if it renews its leases. A handler that then throws has not failed. The signal of a batch
+   * aborts once all its messages are cancelled. Default off.
+   *
+   * @example
+   * await client
+   *   .queue('orders')
+   *   .each()
+   *   .abortOnCancel()
+   *   .consume((order, context) => charge(order.data, context.signal), { signal });
+   */
+  abortOnCancel(on = true): this {
+    return this.changed({ abortsOnCancel: on });
+  }
+
+  /**
    * Whether a consumer keeps its lease while its handler runs, however long that takes: it renews the lease by its full
    * length every `intervalMillis`, by default a third of that length, and checks at least every 5 s that the lease
    * still exists. Default true. (`Queen`: false.) Without renewals the lease expires while a slow handler runs, and
@@ -714,7 +730,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
       if (!this.settings.autoAck) {
         this.checkScope({
           call: 'consume() with autoAck(false)',
-          ignores: ['keepResults'],
+          ignores: ['keepResults', 'abortOnCancel'],
           effect: 'pass { result } to ack()',
         });
       }
@@ -925,6 +941,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /**
    * Cancels a message of the named partition, by its transactionId or message ID: no group receives it afterwards, even
    * after a seek. The result names the groups that had already processed it or held it, also when the call is repeated.
+   * A running handler learns of it through {@link abortOnCancel}.
    *
    * @throws LaneError `not_found`; `reading_queue` (cancel it in the source); `bad_argument` without `partition()`, or
    * after `group()` or `where()`.

@@ -199,7 +199,17 @@ export const Stream = {
 /** The function of a join. */
 const streamScope: ScopeRule = {
   call: 'Stream.from()',
-  ignores: ['group', 'batch', 'partitions', 'limit', 'idleMillis', 'autoAck', 'commitOnDelivery', 'keepResults'],
+  ignores: [
+    'group',
+    'batch',
+    'partitions',
+    'limit',
+    'idleMillis',
+    'autoAck',
+    'commitOnDelivery',
+    'keepResults',
+    'abortOnCancel',
+  ],
   effect: 'a stream takes its settings from run()',
 };
 

@@ -56,6 +56,12 @@ export class LongPolls {
   }
 }
 
+/** The parts of a call that change when it goes on after it has waited for some time. */
+export function restOf(poll: LongPoll, waitedMillis: number): Partial<Call> {
+  const waitMillis = Math.max(1, Math.round(poll.waitMillis - waitedMillis));
+  return { ...poll.shortened(waitMillis), longPoll: { ...poll, waitMillis } };
+}
+
 /** For {@link LongPoll.shortened}, when the wait is a query parameter. */
 export function waitInQuery(path: string, name: string): LongPoll['shortened'] {
   return (waitMillis) => ({ path: path.replace(new RegExp(`(?<=[?&]${name}=)[^&]*`), String(waitMillis)) });

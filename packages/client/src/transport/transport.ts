@@ -22,7 +22,7 @@ import { hasUnlimitedConnections } from './dispatcher.ts';
 import { type Endpoint, Endpoints } from './endpoints.ts';
 import { checkedHeaders } from './header-values.ts';
 import { type FetchInit, hostFetch } from './host-fetch.ts';
-import { type LongPoll, LongPolls } from './long-poll.ts';
+import { type LongPoll, LongPolls, restOf } from './long-poll.ts';
 import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
 import { RequestKey, RequestKeys } from './request-keys.ts';
@@ -129,6 +129,8 @@ const retryDelayMillisMax = 30_000;
  * Without a number of tries: time from the first try to the latest beginning of the last one, and the longest pause.
  */
 const patienceMillis = 30_000;
+/** A long poll that gets 401 after this time had a valid token, which expired meanwhile. */
+const acceptedMillisMin = 500;
 const patientDelayMillisMax = 5000;
 /** The longest pause once a broker has said that it has no leader, so that a new one is found soon. */
 const leaderlessDelayMillisMax = 2000;
@@ -278,11 +280,13 @@ export class Transport {
     let delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
     let failedRounds = 0;
     let refusals = 0;
-    let isRenewed = false;
+    // Undefined = the last failure was not a 401.
+    let refusedToken: string | null | undefined;
     let candidates = this.#endpoints.order(call.affinityKey ?? '');
     for (let at = 0; ; ) {
       const endpoint = candidates[at];
       let token: string | null = null;
+      let sentAtMs = 0;
       try {
         const given = this.#token.current();
         token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
@@ -292,17 +296,26 @@ export class Transport {
           }
           key.isStrict = this.#keys.areHonoured;
         }
-        const sentAtMs = performance.now();
+        sentAtMs = performance.now();
         const answer = await this.#attempt(call, body, endpoint, token, key);
         this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
         return answer;
       } catch (error) {
-        if (error instanceof LaneError && error.status === 401 && !isRenewed && this.#token.refused(token)) {
-          isRenewed = true;
-          continue;
+        if (error instanceof LaneError && error.status === 401) {
+          const waitedMillis = call.waiting ? performance.now() - sentAtMs : 0;
+          const wasAccepted = waitedMillis > acceptedMillisMin && token !== refusedToken;
+          if ((refusedToken === undefined || wasAccepted) && this.#token.refused(token)) {
+            refusedToken = token;
+            if (wasAccepted && call.longPoll) {
+              call = { ...call, ...restOf(call.longPoll, waitedMillis) };
+              body = bodyOf(call);
+            }
+            continue;
+          }
         }
+        refusedToken = undefined;
         if (error instanceof LaneError && error.code === 'request_expired') {
           if (key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer)) continue;
           throw new LaneError({ code: 'outcome_unknown', status: 503, message: error.message, cause: error });

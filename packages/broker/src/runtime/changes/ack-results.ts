@@ -1,5 +1,5 @@
 /** Stores the results of acks. A result that cannot be stored never fails its ack, or the finished job would run again. */
-import { limits } from '@lanemq/protocol';
+import { cancelledText, limits } from '@lanemq/protocol';
 import {
   type AckItems,
   type AckOutcome,
@@ -61,7 +61,7 @@ export function storeResults(session: Session, group: string, items: AckItems, o
       const isDead = offset >= 0 && state.deadLetters.rowsAt(pid, offset).some((letter) => letter.group === group);
       if (offset < 0 || isDead) return 'this ack did not complete the message';
     }
-    if (state.due.isCancelledAt(pid, offset)) return 'the message was cancelled';
+    if (state.due.isCancelledAt(pid, offset)) return cancelledText;
     const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds });
     return typeof written === 'number' ? null : written.message;
   };
