@@ -3,6 +3,7 @@ import { LaneClient } from 'lanemq/client';
 
 await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 const reminders = client.queue<string>('reminders');
+await reminders.configure({ forgetAfterSeconds: 3600 });
 
 const [trip, party] = [crypto.randomUUID(), crypto.randomUUID()];
 await reminders.partition('trip').push('pack', { transactionId: trip, delayMs: 3_600_000 });

@@ -4,7 +4,8 @@ import { LaneClient, RetryLater } from 'lanemq/client';
 await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 const pages = client.queue<string>('pages');
 const documents = client.queue<{ pages: string[] }>('scans');
-await pages.configure({ retryLimit: 0 });
+await pages.configure({ retryLimit: 0, forgetAfterSeconds: 3600 });
+await documents.configure({ forgetAfterSeconds: 3600 });
 
 // The jobs come first: the status of a message that is not pushed yet is `unknown`, which is final.
 const texts = { p1: 'one two', p2: '', p3: 'three' };

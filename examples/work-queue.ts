@@ -3,7 +3,7 @@ import { LaneClient } from 'lanemq/client';
 
 await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 const jobs = client.queue<{ image: string; width: number }>('thumbnails');
-await jobs.configure({ accountSeparator: ':' });
+await jobs.configure({ accountSeparator: ':', forgetAfterSeconds: 3600 });
 
 for (const image of ['beach.jpg', 'forest.jpg', 'city.jpg']) {
   await jobs.partition(`acme:${image}`).push({ image, width: 320 });

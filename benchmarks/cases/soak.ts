@@ -22,7 +22,7 @@ const sampleMs = 5000;
 const samplesPerLine = 6;
 /** The run fails when the workers lag by this many seconds of jobs. */
 const lagSecondsMax = 60;
-/** The options of docs/guides/work-queue.md, with periods whose jobs fit into the limit. */
+/** Options with periods whose jobs fit into the limit. */
 const queueOptions = {
   retentionEnabled: true,
   completedRetentionSeconds: 30,

@@ -5,7 +5,7 @@ token() { lanemq token create --data "$data" --name "$@"; }
 
 LANEMQ_TOKEN=$(token setup --days 1 --grant 'manage:*')
 export LANEMQ_TOKEN
-cleanup='completedRetentionSeconds=7d partitionIdleSeconds=1h'
+cleanup='forgetAfterSeconds=1d'
 lanemq configure imports accountSeparator=: leaseTime=10 $cleanup
 lanemq configure rows accountSeparator=: leaseTime=10 retrySchedule=100,1s $cleanup
 lanemq configure notifications $cleanup

@@ -12,6 +12,8 @@ export interface ClockState {
   /** Epoch time at which the clock was created. */
   readonly originMs: number;
   readonly elapsedMs: number;
+  /** Timers that are due before this run at this time. */
+  readonly jumpedToMs?: number;
   /** Error of the machine's wall clock. */
   readonly aheadMs: number;
   /** Changes when the machine reboots. */
@@ -42,6 +44,12 @@ export class ManualClock {
   /** Resolves when every thread of every broker has run the timers that became due. */
   advance(ms: number): Promise<void> {
     return this.set({ elapsedMs: this.#state.elapsedMs + ms });
+  }
+
+  /** Like `advance`, but a periodic timer runs only once, as after a freeze. Suits long times. */
+  jump(ms: number): Promise<void> {
+    const elapsedMs = this.#state.elapsedMs + ms;
+    return this.set({ elapsedMs, jumpedToMs: elapsedMs });
   }
 
   /** Advances in steps until `look` gives true. The number of steps varies, so nothing may depend on the time it ends at. */
