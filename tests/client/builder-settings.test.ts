@@ -30,6 +30,7 @@ const settings = {
   each: [],
   keepPayloadText: [],
   keepResults: [],
+  abortOnCancel: [],
   buffer: [],
 };
 
@@ -56,6 +57,7 @@ const handling = [
   'each',
   'keepPayloadText',
   'keepResults',
+  'abortOnCancel',
 ];
 const delivery = [...popping, ...handling, 'buffer'];
 const notScope = [...creating, ...delivery];
