@@ -3,7 +3,7 @@ import type * as Json from '@lanemq/protocol';
 
 /** The part of the simulation's `HttpMachine` that is the same in every build. */
 export interface Machine {
-  readonly scheduler: { readonly nowMs: number };
+  readonly scheduler: { readonly nowMs: number; after(ms: number, task: () => void): () => void };
   start(): Promise<unknown>;
   cutPower(): void;
   pass(seconds: number): Promise<void>;
@@ -104,7 +104,10 @@ export class DeliveryRun {
   async #send<Body>(method: string, path: string, body?: object): Promise<{ status: number; body: Body }> {
     const { nowMs } = this.#machine.scheduler;
     await this.#machine.pass(((Math.round(nowMs / tickMs) + 1) * tickMs - nowMs) / 1000);
+    // While a spread pop waits for the real event loop, virtual time leaps to the next timer, which differs between builds.
+    const cancels = [1, 2, 3, 4, 5, 6].map((ms) => this.#machine.scheduler.after(ms, () => undefined));
     const response = await this.#machine.send<Body>(method, path, body);
+    for (const cancel of cancels) cancel();
     this.transcript.push(`${method} ${path.replace(/[\da-f-]{36}/, 'ID')} ${response.status}`);
     return response;
   }
