@@ -207,6 +207,8 @@ for (const Client of [LaneClient, Queen]) {
           );
         // An ID from a filtered page is replayed through the same builder.
         if (method === 'replay') return [['group()', () => client.queue('q').group('').dlq().replay('id')]];
+        // It names one message and loses nothing, so it only warns.
+        if (method === 'moveDue') return [];
         // `queen-mq` configures a queue through any builder.
         if (Client === Queen && method === 'configure' && handle !== 'account') return [];
         if (!/^(queue|partition|group|dlq|account|timers)$/.test(handle)) return [];

@@ -135,13 +135,18 @@ const messages = [
   }),
   ...lease,
   step('POST lease/$lease/extend', { seconds: 600 }),
+  step('POST ack', ack),
+  // In a group that never seeks: a seek deletes results, which changes the versions of all later keys.
+  step('GET pop/queue/$queue/partition/p?consumerGroup=r&subscriptionMode=all&batch=1&leaseSeconds=600', undefined, {
+    binds: { id: 'transactionId', pid: 'partitionId', lease: 'leaseId', offset: 'offset' },
+  }),
   step('POST lease/$lease/progress', {
     partitionId: '$pid',
     offset: '#offset',
     progress: { percent: 5 },
     ttlSeconds: 60,
   }),
-  step('POST ack', { ...ack, result: { url: 'é' }, resultTtlSeconds: 60 }),
+  step('POST ack', { ...ack, consumerGroup: 'r', result: { url: 'é' }, resultTtlSeconds: 60 }),
   ...lease,
   step(`GET ${queue}/partitions/p/messages/$id/status?group=$group&progressAfter=0`),
   step('POST ack/batch', {

@@ -919,7 +919,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    * await orders.moveDue(id, { delayMs: 1000 });
    */
   async moveDue(id: string, time: DueTime): Promise<DueChange> {
-    this.checkScope({ call: 'moveDue()', ignores: ['group', 'where'], effect: everyGroup, isDestructive: true });
+    this.checkScope({ call: 'moveDue()', ignores: ['group', 'where'], effect: everyGroup });
     return await changeDue(this.context.transport, this.name, this.settings.partition, id, time);
   }
 
