@@ -98,7 +98,8 @@ async function measure(
   const server = await system.server(options);
   const settings = { BENCH_URL: server.url, BENCH_JOBS: `${jobs}`, BENCH_TASK_MS: `${taskMs}`, BENCH_COUNTER: counter };
   const env = { ...process.env, ...settings, PYTHONPATH: programs, PYTHONDONTWRITEBYTECODE: '1', C_FORCE_ROOT: '1' };
-  const start = (command: string) => spawn(python, ['-m', ...command.split(' ')], { env, stdio: [0, 'ignore', 2] });
+  const start = (command: string) =>
+    spawn(python, ['-m', ...command.split(' ')], { env, stdio: ['ignore', 'ignore', 'inherit'], detached: true });
 
   const enqueuedAtMs = performance.now();
   const [code] = await once(start(system.module), 'exit');
@@ -107,6 +108,9 @@ async function measure(
 
   const worker = start(system.worker(system.module, slots));
   const ended = once(worker, 'exit');
+  // Some workers have a supervising process.
+  const killGroup = (): void => void process.kill(-(worker.pid as number), 'SIGKILL');
+  process.once('exit', killGroup);
   const runUntil = async (count: number, seconds: number): Promise<{ done: number; atMs: number }> => {
     const endMs = performance.now() + seconds * 1000;
     while (statSync(counter).size < count && performance.now() < endMs) {
@@ -119,7 +123,8 @@ async function measure(
   const first = await runUntil(jobs * 0.1, 2);
   const last = await runUntil(jobs * 0.9, options.seconds);
   const workerMb = residentMb(worker.pid as number);
-  worker.kill('SIGTERM');
+  process.off('exit', killGroup);
+  killGroup();
   await ended;
   await server.end();
   const rate = ((last.done - first.done) * 1000) / (last.atMs - first.atMs);
