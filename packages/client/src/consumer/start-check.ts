@@ -58,7 +58,7 @@ export async function checkStart(
     if (unseen.length === 0 || (queue === '' && found.some((row) => known.has(row.name)))) return;
     const mode = pop.subscriptionMode ?? objectIn<Health>(await ask('/health')).defaultSubscriptionMode;
     if (pop.where !== null) warnOfFiltered(context, queue, group, mode === 'new');
-    else if (mode === 'new') warnOfSkipped(context, group, partition, unseen);
+    else if (mode === 'new') warnOfSkipped(context, group, partition, unseen, queue === '');
     else warnOfAll(context, group, partition, unseen);
   } catch (error) {
     if (!(error instanceof LaneError)) throw error;
@@ -148,6 +148,7 @@ function warnOfSkipped(
   group: string,
   partition: string | null,
   skipped: readonly FoundQueue[],
+  isByLabels: boolean,
 ): void {
   const { messages, where } = sumOf(skipped, partition);
   const queue = skipped[0].name;
@@ -155,6 +156,8 @@ function warnOfSkipped(
   const text =
     `group ${group} is new on queue ${where} and skips the backlog of ${counted(messages, 'message')}. A new ` +
     "group gets the backlog when subscriptionMode('all') precedes its consume() or pop(); this one gets the " +
-    `backlog after client.queue('${queue}')${pinned}.group('${group}').seek({ toBeginning: true })`;
+    `backlog after client.queue('${queue}')${pinned}.group('${group}').seek({ toBeginning: true })` +
+    // The broker shows a group only on the queues that it has popped from.
+    (isByLabels ? '. It skips nothing of a queue that was created while one of its workers was already polling' : '');
   context.log.warn('group.begins', text, { queue, group, messages });
 }
