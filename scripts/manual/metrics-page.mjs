@@ -61,6 +61,13 @@ export function metricsPage(notice) {
 A broker serves its metrics at \`/metrics/prometheus\`. With several shards, those of a shard also have the label \`shard\`.
 [Monitoring](../operations/monitoring.md) says how to scrape them and which ones to watch.
 
+- In each shard, 200 queues, 1,000 groups and 100 tenants have labels of their own. The rest are summed under the label \`_other\`, as are the
+  queues and groups of named tenants. Partitions and accounts are never labels.
+- In a cluster, only a shard's leader reports its queues, groups and tenants. Each member reports its own ephemeral queues, so sum those.
+- Counters do not fall while the process runs. The series of a deleted queue, group or tenant ends, but sums keep what it had counted. A queue
+  that is created and deleted between two scrapes may be missing from them.
+- The shards of a spread queue learn of each other's leases one scrape late, so \`lanemq_group_lanes\` can briefly count a limited lane as ready.
+
 ${parts.join('\n\n')}
 
 ## Outbox relay

@@ -114,3 +114,14 @@ it('lowers the autoscaling signal only when no worker is busy', { skip: without(
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
   assert.equal(status, 0, stdout + stderr);
 });
+
+it('is loaded by the scrape configuration of the manual', { skip: without('promtool') }, (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'lanemq-alerts-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const page = readFileSync(join(repositoryRoot, 'docs/operations/monitoring.md'), 'utf8');
+  writeFileSync(join(directory, 'prometheus.yml'), /^```yaml\n(.*?)^```/ms.exec(page)?.[1] ?? assert.fail());
+  writeFileSync(join(directory, 'alerts.yml'), readFileSync(rules));
+  const check = spawnSync('promtool', ['check', 'config', 'prometheus.yml'], { cwd: directory, encoding: 'utf8' });
+  assert.equal(check.status, 0, check.stdout + check.stderr);
+  assert.match(check.stdout, /\d+ rules found/);
+});

@@ -1,6 +1,6 @@
 /**
  * Runs one generated sequence of operations against a plain and a spread queue, and compares each response and the
- * state after it. It avoids only the differences that docs/operations/scaling.md lists. The brokers must not
+ * state after it. It avoids only the differences that docs/reference/feature-matrix.md lists. The brokers must not
  * pack: a pop ends its batch at the first message that is not in memory.
  */
 import assert from 'node:assert/strict';

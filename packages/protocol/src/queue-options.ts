@@ -161,7 +161,7 @@ export const queueOptionTable = {
     max: 1_000_000,
     meaning:
       'Maximum deliveries, including expired leases, before a message is dead-lettered or dropped; 0 = no limit. ' +
-      'Redeliveries are not batched, so 2 or more isolates a poison message. Unless set, the backoff retry ' +
+      'Use 3 or more, so that a message that crashes its worker takes no others with it. Unless set, the backoff retry ' +
       'policy allows 10 expired leases.',
   },
   maxLeasedPartitions: {
