@@ -73,7 +73,7 @@ function parametersOf(object: object, method: string): [string, { fields?: objec
 function argumentsOf(client, object: object, method: string): unknown[] {
   return parametersOf(object, method).map(([key, shape]) => {
     const name = key.replace('?', '');
-    if (shape.has?.includes('account')) return client.queue('q');
+    if (shape.has && name === 'queue') return client.queue('q');
     if (name === 'options') return optionSamples[method] ?? {};
     if (method === 'replay' && name === 'target') return {};
     return samples[name] ?? (shape.fields ? {} : ({ number: 1, boolean: true }[shape] ?? name));
