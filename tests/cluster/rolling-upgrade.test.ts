@@ -228,18 +228,26 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
     return JSON.parse(await send(client, 'POST', '/api/v1/kv', { json, headers })).results[0].value;
   };
   await upgrade(brokers[0]);
+  const forgetting = { queue: 'forgetting', options: { forgetAfterSeconds: 60 } };
   let count = 0;
   // The release can lead afterwards only if no key was recorded.
   for (const [shard, to] of handOvers) {
     await lead(shard, to);
     assert.equal(await honoursKeys(brokers[0]), false);
     assert.equal(await increment(brokers[0]), ++count);
+    // A new leader refuses the option, and an old one ignores it.
+    const { status, body } = await brokers[0].client.request('POST', '/api/v1/configure', { json: forgetting });
+    assert.ok(status === 503 || body.options.forgetAfterSeconds === undefined, JSON.stringify(body));
   }
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
   await load.audit();
   for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
   for (const broker of brokers) assert.equal(await increment(broker), count + 1);
+  assert.match(
+    await send(brokers[0].client, 'POST', '/api/v1/configure', { json: forgetting }),
+    /"forgetAfterSeconds":60/,
+  );
   const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
   t.after(() => ephemeral.abandon());
   await brokers[0].restart();
