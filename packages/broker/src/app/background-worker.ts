@@ -2,6 +2,7 @@
  * The worker thread that builds sidecars and snapshots, one at a time, and packs beside them. It reads and writes only files of the data folder
  * that the serving thread never writes. WorkerBackground ends it.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { createHasher } from '../codec/hasher.ts';
@@ -13,6 +14,9 @@ import { ReservedDisk } from '../storage/reserve.ts';
 import { readSegment } from '../storage/segments/log-reader.ts';
 import { buildSidecar, buildSidecarOf, type VisitSegment } from '../storage/sidecars/sidecar-build.ts';
 import type { Job, JobAnswer } from './worker-background.ts';
+
+/** Tables with room for a million rows would not stay virtual here: glibc serves repeated allocations from its heap. */
+const snapshotRowsAtFirst = 1024;
 
 const port = parentPort;
 if (port === null) throw new Error('background-worker runs as a worker thread only');
@@ -54,13 +58,12 @@ async function work(job: Job): Promise<JobAnswer> {
     }
     // The thread starts for each segment of a quiet broker: loading the state's code would take longer than most indexes.
     const { buildSnapshot } = await import('../storage/folder/snapshots.ts');
-    const { tableCapacity } = await import('../platform/config/mod.ts');
     const warnings: string[] = [];
     const built = await buildSnapshot(
       disk,
       job.throughSequence,
       (_level, text) => warnings.push(text),
-      tableCapacity().rowsAtFirst,
+      snapshotRowsAtFirst,
     );
     return { number: job.number, built, warnings };
   } catch (error) {
