@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import glob
 import json
@@ -29,6 +30,16 @@ def until(condition: Callable[[], object], describe: Callable[[], object] = lamb
         assert time.monotonic() < deadline, f"timed out\n{describe()}"
         time.sleep(0.01)
     return found
+
+
+def beside(workers, test):
+    """Runs `test` in a thread while the workers run in this thread's event loop."""
+
+    async def main(first, *rest):
+        async with first:
+            return await (main(*rest) if rest else asyncio.to_thread(test))
+
+    return asyncio.run(main(*workers))
 
 
 def free_port() -> int:
@@ -73,8 +84,8 @@ class Process:
     def signal(self, number: int) -> None:
         self._process.send_signal(number)
 
-    def wait(self) -> int:
-        return self._process.wait(60)
+    def wait(self, timeout: float = 60) -> int:
+        return self._process.wait(timeout)
 
     def kill(self) -> None:
         self._process.kill()

@@ -18,6 +18,9 @@ from ._values import with_field
 _REQUEST_BYTES_MAX = 900_000
 # A broker extends its leases after an outage, so an ack can succeed long after the lease should have ended.
 _RETRY_SECONDS = 600
+# A request costs as much CPU as several empty jobs, so acks that come in a stream wait a moment for more.
+_BATCH_SMALL = 32
+_LINGER_SECONDS = 0.002
 
 
 class _Entry(NamedTuple):
@@ -75,6 +78,8 @@ class Acks:
                     _report(entry.message, entry.ack, row)
                     entry.on_response(row["success"])
                 self._on_sent()
+                if 0 < len(self._entries) < _BATCH_SMALL:
+                    await asyncio.sleep(_LINGER_SECONDS)
         finally:
             self._sender = None
 

@@ -350,8 +350,8 @@ class Consumer:
         lane.message = None
         reason = message._stop_reason
         if reason == "timeout":
-            trace = f"\n{ack.error.partition(chr(10))[2]}" if ack.error and ack.status == "failed" else ""
-            ack = Ack("failed", f"TimeoutError: the job ran for more than {lane.handler.timeout:g} s{trace}")
+            _, gap, traceback = (ack.error or "").partition("\n\n")
+            ack = Ack("failed", f"TimeoutError: the job ran for more than {lane.handler.timeout:g} s{gap}{traceback}")
         elif reason is not None and (ack.status != "completed" or message._has_seen_stop):
             # A handler that returns without having noticed the interruption has done all its work.
             ack = Ack("retry", f"interrupted: {reason}", is_unhandled=ack.is_unhandled)

@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 from urllib.parse import unquote
 
 from ._client import Client, Status
-from ._errors import JobFailed
+from ._errors import JobFailed, LaneError
 from ._message import Message
 from ._runtime import blocking, wait_for
 from ._values import Duration, seconds
@@ -160,7 +160,13 @@ class JobRef(Generic[R_co]):
 
     async def acancel(self) -> bool:
         """False if the job was already completed or cancelled. Raises LaneError while it is still in the outbox."""
-        return await self._client.acancel(self._address.queue, self._address.partition, self._address.key)
+        address = self._address
+        try:
+            return await self._client.acancel(address.queue, address.partition, address.key)
+        except LaneError as error:
+            if error.code == "not_found" and time.time() < address.outbox_until:
+                error.add_note("The job may still be in the outbox: try again once it has been relayed.")
+            raise
 
     def result(self, timeout: Duration | None = None) -> R_co:
         """The blocking form of `aresult`."""

@@ -9,8 +9,8 @@ from functools import cached_property
 from typing import Any, NotRequired, get_type_hints
 
 import pydantic_core
-from pydantic import PydanticUserError, TypeAdapter, with_config
-from typing_extensions import TypedDict
+from pydantic import TypeAdapter, with_config
+from typing_extensions import TypeAliasType, TypedDict
 
 from ._jobs import Job
 from ._values import JSON_CONFIG, to_json
@@ -37,7 +37,7 @@ class Signature:
         fields = {each.name: self._hints.get(each.name, Any) for each in parameters}
         fields |= {optional: NotRequired[fields[optional]] for optional in self.defaults}
         arguments = TypedDict(name, fields)  # type: ignore[misc]
-        self._arguments: TypeAdapter[Any] = TypeAdapter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments))
+        self._arguments: TypeAdapter[Any] = _adapter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments))
 
     def check(self) -> None:
         """Raises if Pydantic cannot handle a type. Only a worker needs the type of the result at once."""
@@ -57,18 +57,19 @@ class Signature:
 
     @cached_property
     def _result(self) -> TypeAdapter[Any]:
-        returned = self._hints.get("return", Any)
-        try:
-            return TypeAdapter(returned, config=JSON_CONFIG)
-        except PydanticUserError:
-            # Models and dataclasses have their own configuration.
-            return TypeAdapter(returned)
+        return _adapter(self._hints.get("return", Any))
 
     def encode_result(self, value: Any) -> bytes:
         return to_json(self._result.validate_python(value), self._result)
 
     def decode_result(self, data: Any) -> Any:
         return _from_parsed_json(self._result, data)
+
+
+def _adapter(kind: Any) -> TypeAdapter[Any]:
+    """Pydantic takes a configuration for a model, dataclass or TypedDict only behind an alias."""
+    alias: Callable[[str, Any], Any] = TypeAliasType
+    return TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
 
 
 def _from_parsed_json(adapter: TypeAdapter[Any], data: Any) -> Any:

@@ -10,7 +10,7 @@ import random
 import re
 import string
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
@@ -57,10 +57,19 @@ class TaskOptions(TypedDict, total=False):
     """Default: the event loop for `async def`, and otherwise a thread."""
 
 
+@functools.cache
 def template_fields(template: str | None) -> set[str]:
     """The arguments that a format string uses."""
     names = (name for _, name, _, _ in string.Formatter().parse(template or "") if name is not None)
     return {re.split(r"[.\[]", name)[0] for name in names}
+
+
+def format_template(template: str | None, arguments: Mapping[str, Any]) -> str | None:
+    if template is None:
+        return None
+    if any(arguments[name] is None for name in template_fields(template)):
+        raise ValueError(f"the account or lane {template!r} uses an argument that is None")
+    return template.format_map(arguments)
 
 
 class Task(Generic[P, R]):
@@ -139,7 +148,7 @@ class Task(Generic[P, R]):
 
     def _format(self, option: str, named: dict[str, Any]) -> str | None:
         template = self._templates[option]
-        return None if template is None else template.format_map(self._signature.defaults | named)
+        return format_template(template, self._signature.defaults | named)
 
 
 class PreparedJob(Push, Generic[R]):

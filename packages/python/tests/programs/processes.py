@@ -1,0 +1,63 @@
+"""Tasks that run in child processes. As a script, it is its own worker."""
+
+import asyncio
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+
+from lanemq import App, Job, RetryLater, Worker
+
+app = App()
+queue = app.queue("processes", lease=60)
+
+
+@queue.task(run_in="process", lane="a")
+def identify(job: Job) -> int:
+    if job.attempt == 1:
+        raise RetryLater(0)
+    job.progress("half")
+    return os.getpid()
+
+
+@queue.task(run_in="process", lane="a", retries=0)
+def crash(how: str) -> None:
+    if how == "signal":
+        os.kill(os.getpid(), signal.SIGKILL)
+    os._exit(7) if how == "exit" else sys.exit("in Python")
+
+
+def spin(job: Job) -> None:
+    """Starts a program, and then holds the GIL."""
+    job.progress([os.getpid(), subprocess.Popen(["sleep", "600"]).pid])
+    re.match("(a+)+$", "a" * 100 + "b")
+
+
+@queue.task(run_in="process", retries=0, timeout=0.5)
+def spin_briefly(job: Job) -> None:
+    spin(job)
+
+
+@queue.task(run_in="process")
+def spin_forever(job: Job) -> None:
+    spin(job)
+
+
+@queue.task
+async def exit_in_background() -> None:
+    async def leave() -> None:
+        sys.exit(1)
+
+    await asyncio.wait([asyncio.create_task(leave())])
+
+
+@queue.task
+def ignore_stop(job: Job) -> None:
+    job.progress("started")
+    time.sleep(600)
+
+
+if __name__ == "__main__":
+    Worker(app, grace=sys.argv[1]).run()

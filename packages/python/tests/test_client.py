@@ -1,0 +1,96 @@
+import asyncio
+import subprocess
+import sys
+
+import pytest
+from servers import beside, until
+
+from lanemq import Entry, LaneError, Push
+
+
+def test_a_large_batch_keeps_its_order_and_reports_duplicates(lanemq):
+    client = lanemq.client
+    pushed = client.push_many(Push("q", n, key=str(n % 5000)) for n in range(5001))
+    assert [each.offset for each in pushed] == [*range(5000), 0]
+    assert [each.is_duplicate for each in pushed] == [False] * 5000 + [True]
+    assert client.push_many([]) == []
+
+
+def test_a_batch_that_is_refused_halfway_says_what_is_stored(lanemq):
+    pushes = [Push("q", n) for n in range(4096)] + [Push("q", 0, partition="x" * 500)]
+    with pytest.raises(LaneError) as refusal:
+        lanemq.client.push_many(pushes)
+    assert [each is not None for each in refusal.value.stored] == [True] * 4096 + [False]
+
+
+def test_many_concurrent_calls_share_a_few_connections(lanemq):
+    async def main():
+        return await asyncio.gather(*(lanemq.client.aincr("n", "count", ttl=None) for _ in range(300)))
+
+    assert sorted(asyncio.run(main())) == list(range(1, 301))
+
+
+def test_keys(lanemq):
+    client = lanemq.client
+    assert client.get("ns", "a/b") is None
+    assert client.put("ns", "a/b", {"x": None}, ttl="1h", expect=0)
+    assert not client.put("ns", "a/b", 2, ttl=None, expect=0)
+    entry = client.get("ns", "a/b")
+    assert entry == Entry({"x": None}, entry.version)
+    with pytest.raises(LaneError, match="type"):
+        client.incr("ns", "a/b", ttl=None)
+    assert not client.delete("ns", "a/b", expect=entry.version + 1)
+    assert client.delete("ns", "a/b")
+
+
+def test_a_handler_acks_pushes_and_writes_in_one_transaction(lanemq):
+    client = lanemq.client
+    client.configure("orders", retryDelay=1)
+    client.push_many(Push("orders", n, key=str(n), headers={"from": "shop"}) for n in range(1, 21))
+    reasons = []
+
+    def bill(message):
+        transaction = client.transaction().ack(message, result=message.headers["from"])
+        transaction.push(Push("invoices", message.data)).incr("totals", "sum", message.data, ttl=None)
+        if message.data == 7 and not reasons:
+            transaction.put("totals", "guard", 1, ttl=None, expect=99)
+        try:
+            transaction.commit()
+        except LaneError as error:
+            reasons.append((error.code, error.body["reason"]))
+            raise
+
+    invoices = []
+
+    async def send(message):
+        invoices.append(message.data)
+
+    consumers = [client.consume("orders", bill, group="billing"), client.consume("invoices", send)]
+    beside(consumers, lambda: until(lambda: len(invoices) == 20))
+    assert invoices == list(range(1, 21))
+    assert reasons == [("rolled_back", "kv_precondition")]
+    assert client.get("totals", "sum").value == 210
+    assert {client.status("orders", "Default", str(n), group="billing").result for n in invoices} == {"shop"}
+
+
+def test_importing_starts_nothing_and_a_client_survives_a_fork(lanemq):
+    program = """
+import gc, os, sys, threading, warnings
+sys.addaudithook(lambda event, _: event == "socket.connect" and connects.append(event))
+connects = []
+import lanemq
+client = lanemq.Client()
+assert threading.active_count() == 1 and not connects
+warnings.simplefilter("ignore", DeprecationWarning)
+for round in range(3):
+    client.incr("forks", "parent", ttl=None)
+    if (pid := os.fork()) == 0:
+        if round:
+            client.incr("forks", "child", ttl=None)
+        gc.collect()
+        sys.exit(0)
+    assert os.waitpid(pid, 0)[1] == 0
+print(client.get("forks", "parent").value, client.get("forks", "child").value, len(connects))
+"""
+    ran = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
+    assert (ran.stdout, ran.stderr) == ("3 2 1\n", "")

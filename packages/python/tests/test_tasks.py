@@ -1,0 +1,288 @@
+import asyncio
+import dataclasses
+import enum
+import math
+import sys
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from typing import Any
+from uuid import UUID, uuid4
+
+import pytest
+from pydantic import BaseModel, ConfigDict, Field
+
+from lanemq import App, DeadLetter, Job, JobFailed, LaneError, Limits, RetryLater, Worker
+from lanemq._client import EncodedJson
+
+
+class Colour(enum.Enum):
+    RED = "red"
+
+
+@dataclasses.dataclass
+class Page:
+    number: int
+    seen: date
+    image: bytes = b"\x89PNG"
+
+
+class Summary(BaseModel):
+    model_config = ConfigDict(strict=True)
+    at: datetime
+    digest: bytes = b"abcd"
+    score: float | None = Field(None, alias="Score")
+
+
+def test_arguments_and_results_arrive_as_declared(lanemq, app):
+    received = []
+
+    @app.queue("docs").task
+    async def take(
+        at: datetime,
+        id: UUID,
+        price: Decimal,
+        page: Page,
+        summary: Summary,
+        raw: bytes,
+        tags: set[Colour],
+        span: tuple[int, timedelta],
+        n: int = 3,
+    ) -> Summary:
+        received.append((at, id, price, page, summary, raw, tags, span, n))
+        return summary
+
+    now = datetime.now(UTC)
+    given = (now, uuid4(), Decimal("0.10"), Page(1, date.today()), Summary(at=now, Score=0.5), b"\xff\x00")
+    given += ({Colour.RED}, (2**70, timedelta(days=1)))
+    job = take.enqueue(*given)
+    lanemq.drain(app)
+    assert received == [(*given, 3)]
+    assert job.result() == take.job(job.id).result() == given[4]
+    assert app.job(job.id).result()["Score"] == 0.5
+
+
+def test_bad_arguments_are_refused_at_the_call(lanemq, app):
+    @app.queue("docs").task(account="{customer}")
+    def take(
+        n: int = 0, x: float = 0, anything: Any = None, summary: Summary | None = None, customer: str | None = "a"
+    ): ...
+
+    hidden = Summary(at=datetime.now(UTC), Score=math.nan)
+    for bad in [
+        {"n": "seven"},
+        {"x": math.nan},
+        {"anything": [{"a": math.inf}]},
+        {"summary": hidden},
+        {"anything": object()},
+        {"anything": Decimal("NaN")},
+        {"anything": "\ud800"},
+        {"customer": ""},
+        {"customer": None},
+    ]:
+        with pytest.raises(ValueError):
+            take.enqueue(**bad)
+    with pytest.raises(TypeError, match="colour"):
+        take.enqueue(colour=1)
+    for delay in ["soon", -1, datetime.now()]:
+        with pytest.raises(ValueError):
+            take.using(delay=delay).enqueue()
+    take.enqueue(anything="NaN and null are fine as text")
+    assert lanemq.drain(app).completed == 1
+
+
+def test_bad_declarations_are_refused():
+    app = App()
+    queue = app.queue("docs", lease=5)
+
+    def plain(doc: int): ...
+
+    def variadic(*docs): ...
+
+    for options in [
+        {"lane": "{document}"},
+        {"retry": 3},
+        {"retries": -1},
+        {"timeout": "1 fortnight"},
+        {"run_in": "gpu"},
+    ]:
+        with pytest.raises((TypeError, ValueError)):
+            queue.task(**options)(plain)
+    with pytest.raises(TypeError, match="by name"):
+        queue.task(variadic)
+    with pytest.raises(ValueError, match="no tasks"):
+        Worker(app)
+    queue.task(plain)
+    with pytest.raises(ValueError, match="already has a task"):
+        queue.task(plain)
+    with pytest.raises(ValueError, match="already declared"):
+        app.queue("docs", lease=6)
+    with pytest.raises(ValueError, match="only in: docs"):
+        Worker(app, queues=["mail"])
+    app.queue("cron").cron("* * * * *")(plain)
+    app.queue("local").task(run_in="process")(plain)
+    for name, reason in [("cron", "cannot run"), ("local", "top of a module")]:
+        with pytest.raises(TypeError, match=reason):
+            Worker(app, queues=[name])
+    for job_id in ["", "nonsense", "\N{SNOWMAN}", App().queue("other").job("a", "b").id]:
+        with pytest.raises(ValueError, match="job"):
+            app.job(job_id)
+
+
+def test_messages_that_no_task_can_run_are_dead_lettered_without_harm_to_others(lanemq, app):
+    @app.queue("docs").task
+    def take(n: Any = None, count: int = 0) -> str:
+        return "done"
+
+    deep = b'{"task":"take","args":{"n":%s%s}}' % (b"[" * 990, b"]" * 990)
+    huge = b'{"task":"take","args":{"n":%s}}' % (b"9" * 5000)
+    payloads = ["text", {"task": 7}, {"task": "take", "args": []}, {"task": "take", "args": {"count": "many"}}]
+    payloads += [{"task": "take", "args": {"other": 1}}, EncodedJson(deep), EncodedJson(huge)]
+    for index, payload in enumerate(payloads):
+        lanemq.client.push("docs", payload, partition=str(index))
+    good = take.enqueue("[{ 1e999")
+    drained = lanemq.drain(app, concurrency=10)
+    assert (drained.dead, drained.retried, good.result()) == (len(payloads), 0, "done")
+    assert all("not a job" in error or "invalid arguments" in error for error in drained.errors)
+
+
+def test_no_name_changes_the_account(lanemq, app):
+    queue = app.queue("docs")
+
+    @queue.task(account="{customer}", lane="{doc}")
+    def take(job: Job, customer: str, doc: str) -> str | None:
+        return job.account
+
+    @queue.task(lane="{doc}")
+    def anonymous(job: Job, doc: str) -> str | None:
+        return job.account
+
+    customers = ["acme", "acme:x", "acme%3Ax", ":", "_", "%5F", "..", "a/b?c#d \N{SNOWMAN}"]
+    jobs = [take.enqueue(customer, "x:y") for customer in customers] + [anonymous.enqueue("acme:1")]
+    lanemq.drain(app)
+    assert [job.result() for job in jobs] == [job.account for job in jobs] == [*customers, None]
+    assert len(lanemq.client.request("GET", "/api/v1/resources/queues/docs/accounts")["accounts"]) == len(jobs)
+    queue.configure_account("acme:x", Limits(concurrency=3), weight=2)
+    settings = lanemq.client.request("GET", "/api/v1/resources/queues/docs/accounts/acme%253Ax")["settings"]
+    assert (settings["maxLeasedPartitions"], settings["weight"]) == (3, 2)
+
+
+def test_retries_keep_the_place_in_the_lane_and_retry_later_uses_none(lanemq, app):
+    runs = []
+
+    @app.queue("docs").task(lane="a", retries=2)
+    def flaky(job: Job, name: str):
+        runs.append(name)
+        if name == "hopeless":
+            raise DeadLetter("no such document")
+        if name == "first":
+            raise RetryLater(3600) if job.attempt in (1, 2, 4) else LookupError("page 7")
+
+    first, *_ = [flaky.enqueue(name) for name in ("first", "hopeless", "last")]
+    drained = lanemq.drain(app)
+    assert runs == ["first"] * 6 + ["hopeless", "last"]
+    assert (drained.completed, drained.retried, drained.dead) == (1, 5, 2)
+    with pytest.raises(JobFailed, match=r"(?s)LookupError: page 7.*Traceback.*in flaky"):
+        first.result()
+
+
+def test_a_task_can_have_more_retries_than_the_brokers_default(lanemq, app):
+    @app.queue("docs").task(retries=25)
+    async def fail():
+        raise ValueError
+
+    fail.enqueue()
+    drained = lanemq.drain(app)
+    assert (drained.retried, drained.dead) == (25, 1)
+
+
+def test_no_task_ends_the_worker(lanemq, app):
+    class Unprintable(Exception):
+        def __str__(self):
+            raise RuntimeError
+
+    errors = [
+        SystemExit(3),
+        KeyboardInterrupt(),
+        asyncio.CancelledError(),
+        Unprintable(),
+        ValueError("\ud800" + "é" * 9000),
+    ]
+    queue = app.queue("docs")
+
+    @queue.task(retries=0)
+    async def in_loop(index: int):
+        raise errors[index]
+
+    @queue.task(retries=0)
+    def in_thread(index: int):
+        raise errors[index]
+
+    @queue.task
+    def wrong_result() -> int:
+        return "text"
+
+    app.enqueue_many(task.prepare(index) for task in (in_loop, in_thread) for index in range(len(errors)))
+    job = wrong_result.enqueue()
+    drained = lanemq.drain(app)
+    assert (drained.dead, drained.completed) == (2 * len(errors), 1)
+    assert all("Traceback" in error for error in drained.errors)
+    with pytest.raises(JobFailed, match="result was not stored"):
+        job.result()
+
+
+def test_keys_deduplicate_per_task_and_delays_hold_jobs(lanemq, app):
+    queue = app.queue("docs")
+    one = queue.task(name="one")(lambda n: n)
+    other = queue.task(name="other")(lambda n: n)
+    for key in ("7", "long" * 200):
+        jobs = [one.using(key=key).enqueue(1), one.using(key=key).enqueue(2), other.using(key=key).enqueue(3)]
+        assert lanemq.drain(app).completed == 2
+        assert [job.result() for job in jobs] == [1, 1, 3]
+    later, cancelled = one.using(delay="1h").enqueue(4), one.using(delay="1h").enqueue(5)
+    assert (lanemq.drain(app).completed, later.status().state) == (0, "delayed")
+    assert cancelled.cancel()
+    assert (lanemq.drain(app, delayed=True).completed, later.result()) == (1, 4)
+    with pytest.raises(JobFailed, match="cancelled"):
+        cancelled.result()
+    with pytest.raises(JobFailed, match="unknown"):
+        queue.job("no", "such").result()
+
+
+def test_declared_options_reset_no_others(lanemq, app):
+    def options(queue):
+        return lanemq.client.configure(queue)["options"]
+
+    lanemq.client.configure("tuned", maxPerSecond=500, forgetAfterSeconds=90, maxLeasedPartitions=1)
+    lanemq.client.configure("kept", forgetAfterSeconds=0)
+    app.queue("tuned", limits=Limits(concurrency=5), per_account=Limits(concurrency=2, backlog=1), lease="2m")
+    tasks = [app.queue(name).task(name="task")(lambda: None) for name in ("tuned", "kept", "plain")]
+    lanemq.drain(app)
+    expected = {"maxPerSecond": 500, "forgetAfterSeconds": 90, "maxLeasedPartitions": 5, "leaseTime": 120}
+    assert options("tuned").items() >= {**expected, "maxLeasedPartitionsPerAccount": 2, "accountSeparator": ":"}.items()
+    assert (options("plain")["forgetAfterSeconds"], options("kept").get("forgetAfterSeconds", 0)) == (3600, 0)
+    with pytest.raises(LaneError) as refusal:
+        App(retry_for=0).enqueue_many([tasks[0].prepare(), tasks[0].prepare()])
+    assert (refusal.value.code, refusal.value.stored) == ("queue_full", [None, None])
+
+
+def test_hooks_surround_each_job(lanemq, app):
+    events = []
+
+    @app.hook
+    def record(job):
+        events.append(f"before {job.task}")
+        try:
+            yield
+        except SystemExit:
+            events.append("failed")
+            raise
+        events.append("after")
+
+    @app.queue("docs").task(lane="a")
+    async def succeed():
+        events.append("run")
+
+    succeed.enqueue()
+    app.queue("docs").task(name="leave", lane="a", retries=0)(lambda: sys.exit(1)).enqueue()
+    assert lanemq.drain(app).dead == 1
+    assert events == ["before succeed", "run", "after", "before leave", "failed"]

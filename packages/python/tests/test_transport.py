@@ -1,0 +1,201 @@
+"""Retries, addresses and credentials, against real brokers and through a proxy that injects faults."""
+
+import http.client
+import json
+import logging
+import re
+import signal
+import subprocess
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+from servers import Broker, beside, cli, free_port, until
+
+from lanemq import TLS, App, Client, LaneError, Limits, Worker
+
+
+class Proxy(ThreadingHTTPServer):
+    """Applies one of `faults` to each POST: `lose` its response, or respond with a status and code of its own."""
+
+    def __init__(self, upstream: str, faults=(), drops_keys: bool = False) -> None:
+        super().__init__(("127.0.0.1", 0), Forwarder)
+        self.upstream, self.faults, self.drops_keys = upstream.removeprefix("http://"), list(faults), drops_keys
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.keys: list[str] = []
+        self.thawed = threading.Event()
+        self.thawed.set()
+        threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
+
+    def close(self) -> None:
+        self.thawed.set()
+        self.shutdown()
+        self.server_close()
+
+    def handle_error(self, *_) -> None:
+        """A client that has left is no error."""
+
+
+class Forwarder(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        proxy, fault = self.server, None
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.command == "POST":
+            proxy.keys.append(self.headers["Idempotency-Key"])
+            fault = proxy.faults.pop(0) if proxy.faults else None
+        proxy.thawed.wait()
+        if isinstance(fault, tuple):
+            status, headers, body = fault[0], {"Retry-After": "0"}, json.dumps({"code": fault[1]}).encode()
+        else:
+            if proxy.drops_keys:
+                del self.headers["Idempotency-Key"]
+            upstream = http.client.HTTPConnection(proxy.upstream)
+            upstream.request(self.command, self.path, body or None, dict(self.headers))
+            response = upstream.getresponse()
+            status, headers, body = response.status, response.headers, response.read()
+            upstream.close()
+        if fault != "lose":
+            self.send_response_only(status)
+            for name in {*headers} - {"Connection", "connection"}:
+                self.send_header(name, headers[name])
+            self.end_headers()
+            self.wfile.write(body)
+
+    do_POST = do_GET
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    broker = Broker(tmp_path_factory.mktemp("broker"))
+    yield broker
+    broker.close()
+
+
+def test_a_lost_response_applies_a_write_once(broker, own):
+    proxy = own(Proxy(broker.url, ["lose", (503, "no_leader"), (429, "overloaded"), "lose"]))
+    client = Client(proxy.url)
+    assert [client.incr("lost", "n", ttl=None), client.incr("lost", "n", ttl=None)] == [1, 2]
+    assert len(set(proxy.keys[:5])) == 1
+    assert re.fullmatch(r"[\w-]{16};seq=2;at=\d+;strict", proxy.keys[5])
+
+
+def test_without_idempotency_keys_only_a_push_is_repeated(broker, own):
+    proxy = own(Proxy(broker.url, ["lose", "lose"], drops_keys=True))
+    client = Client(proxy.url)
+    with pytest.raises(LaneError) as failure:
+        client.incr("keyless", "n", ttl=None)
+    assert (failure.value.code, failure.value.outcome_unknown) == ("network", True)
+    assert client.push("keyless", 1).offset == 0
+    assert client.get("keyless", "n").value == 1
+
+
+def test_retries_end_with_an_error_that_says_whether_the_write_may_have_happened(broker, own):
+    for faults, tries, is_unknown in [
+        ([(400, "bad_request")], 1, False),
+        ([(429, "queue_full")] * 20, 10, False),
+        (["lose", (403, "forbidden")], 2, True),
+    ]:
+        proxy = own(Proxy(broker.url, faults))
+        with pytest.raises(LaneError) as failure:
+            Client(proxy.url).push("q", 1)
+        assert (failure.value.code, len(proxy.keys), failure.value.outcome_unknown) == (
+            faults[-1][1],
+            tries,
+            is_unknown,
+        )
+    proxy = Proxy(broker.url)
+    proxy.close()
+    with pytest.raises(LaneError, match=proxy.url) as failure:
+        Client(proxy.url, retry_for=0.2).push("q", 1)
+    assert (failure.value.code, failure.value.outcome_unknown) == ("network", False)
+
+
+def test_a_wrong_clock_is_corrected(broker, monkeypatch):
+    monkeypatch.setattr(time, "time", lambda real=time.time: real() - 86_400)
+    assert Client(broker.url).incr("clock", "n", ttl=None) == 1
+
+
+def test_a_frozen_address_is_left_before_the_timeout(broker, own):
+    proxies = [own(Proxy(broker.url)) for _ in range(2)]
+    client = Client([proxy.url for proxy in proxies], timeout="1h")
+    assert client.incr("frozen", "n", ttl=None) == 1
+    used, other = sorted(proxies, key=lambda proxy: -len(proxy.keys))
+    used.thawed.clear()
+    assert [client.incr("frozen", "n", ttl=None) for _ in range(2)] == [2, 3]
+    assert (len(used.keys), len(other.keys)) == (2, 2)
+
+
+@pytest.mark.parametrize("url", ["localhost:6632", "http://user:secret@127.0.0.1", "http://127.0.0.1:port", []])
+def test_a_bad_url_is_refused(url):
+    with pytest.raises(ValueError) as refusal:
+        Client(url).push("q", 1)
+    assert "secret" not in str(refusal.value)
+
+
+def test_a_worker_waits_for_its_broker_and_reports_its_health(tmp_path, own, caplog):
+    def problem():
+        connection = http.client.HTTPConnection(
+            until(lambda: re.search(r"serving http://(\S+)/health", caplog.text))[1]
+        )
+        connection.request("GET", "/health")
+        response = connection.getresponse()
+        problem = json.load(response)["problem"]
+        connection.close()
+        assert response.status == (503 if problem else 200)
+        return problem
+
+    def test():
+        assert problem() == "it is starting"
+        broker = own(Broker(tmp_path, port=port))
+        assert task.enqueue().result(60) == "done"
+        assert problem() is None
+        broker.signal(signal.SIGKILL)
+        until(lambda: problem() == "the broker is unavailable")
+
+    caplog.set_level(logging.INFO, "lanemq")
+    port = free_port()
+    app = App(f"http://127.0.0.1:{port}")
+    task = app.queue("docs").task(name="task")(lambda: "done")
+    beside([Worker(app, health_port=0)], test)
+
+
+def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
+    cert, key, token_file = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "token"
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
+    command += " -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run([*command.split(), "-out", cert, "-keyout", key], check=True, capture_output=True)
+    broker = own(
+        Broker(tmp_path / "data", "--auth", "tokens", "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", cert)
+    )
+    url, tls = broker.url, TLS(ca=cert, cert=cert, key=key)
+    token = cli("token", "create", "--data", broker.data, "--grant", "push:docs", "--grant", "consume:docs")
+
+    for incomplete, reason in [(TLS(), "certificate"), (TLS(ca=cert), "no response")]:
+        with pytest.raises(LaneError, match=reason):
+            Client(url, token=token, tls=incomplete, retry_for=0).push("docs", 1)
+    with pytest.raises(ValueError, match=r"missing\.pem"):
+        Client(url, tls=TLS(ca="missing.pem")).push("docs", 1)
+
+    token_file.write_text("expired\n")
+    monkeypatch.setenv("LANEMQ_TOKEN_FILE", str(token_file))
+    for name, file in [("CA", cert), ("CERT", cert), ("KEY", key)]:
+        monkeypatch.setenv(f"LANEMQ_CLIENT_{name}", str(file))
+    app = App(url)
+    task = app.queue("docs", limits=Limits(concurrency=1)).task(name="task")(lambda: "done")
+    with pytest.raises(LaneError) as refusal:
+        task.enqueue()
+    assert refusal.value.code == "auth_required"
+    token_file.write_text(f"{token}\n")
+    job = task.enqueue()
+    assert beside([Worker(app)], lambda: job.result(60)) == "done"
+    assert "the options of queue 'docs' were not applied" in caplog.text
+
+    tokens = [token, "expired"]
+
+    async def next_token():
+        return tokens.pop()
+
+    assert Client(url, token=next_token, tls=tls).push("docs", 1).offset == 0
+    with pytest.raises(LaneError, match="pop from empty list"):
+        Client(url, token=tokens.pop, tls=tls, retry_for=0).push("docs", 1)
