@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, Field
 
 from lanemq import App, DeadLetter, Job, JobFailed, LaneError, Limits, RetryLater, Worker
-from lanemq._client import EncodedJson
+from lanemq._push import EncodedJson
 
 
 class Colour(enum.Enum):

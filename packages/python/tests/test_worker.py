@@ -9,7 +9,7 @@ from datetime import datetime
 import pytest
 from servers import beside, until
 
-from lanemq import App, Job, JobFailed, Worker
+from lanemq import App, Job, JobFailed, Limits, Worker
 
 
 def end_lease(lanemq, partition):
@@ -208,3 +208,29 @@ def test_cancelling_the_worker_lets_its_job_finish(lanemq, app):
         assert await job.aresult(timeout=0) == "done"
 
     asyncio.run(main())
+
+
+def test_an_event_loop_that_ends_returns_its_jobs_without_using_a_retry(lanemq, app):
+    async def main():
+        started = asyncio.Event()
+
+        @app.queue("docs").task(retries=0)
+        async def wait():
+            started.set()
+            await asyncio.sleep(600)
+
+        forgotten = asyncio.create_task(Worker(app).arun())
+        job = await wait.aenqueue()
+        await started.wait()
+        return job, forgotten
+
+    job, _ = asyncio.run(main())
+    assert job.status().state == "retrying"
+
+
+def test_a_rate_limit_paces_the_jobs(lanemq, app):
+    task = app.queue("docs", limits=Limits(per_second=50)).task(name="task")(lambda: time.time())
+    jobs = app.enqueue_many(task.prepare() for _ in range(30))
+    assert lanemq.drain(app, concurrency=10).completed == 30
+    times = [job.result() for job in jobs]
+    assert max(times) - min(times) > 0.3

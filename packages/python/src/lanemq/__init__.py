@@ -1,13 +1,15 @@
 """A fair, ordered task queue on the LaneMQ broker. Start with `App`."""
 
 from ._app import App, Limits, Queue
-from ._client import Client, ClientOptions, Entry, Push, Pushed, Status, Transaction
+from ._client import Client, ClientOptions, Entry, Status
 from ._consumer import Consumer
 from ._credentials import TLS
 from ._errors import DeadLetter, JobFailed, LaneError, RetryLater
 from ._jobs import Job, JobRef, Updates
 from ._message import Message
+from ._push import Push, Pushed
 from ._task import Enqueuer, PreparedJob, Task, TaskOptions
+from ._transaction import Transaction
 from ._values import Duration
 from ._worker import Worker
 

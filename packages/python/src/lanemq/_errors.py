@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 from ._values import Duration, seconds
 
 if TYPE_CHECKING:
-    from ._client import Pushed, Status
+    from ._client import Status
+    from ._push import Pushed
 
 # The 5xx codes that promise that the request had no effect.
 _NOT_APPLIED = frozenset(

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import functools
 import queue
 import sys
 import threading
-import time
 import traceback
 from collections.abc import Callable
 from typing import Protocol, TypeAlias
@@ -40,7 +40,7 @@ class LoopExecutor:
         self._inbox = Mailbox(self._loop)
         self._outbox = runtime().mailbox
         self._on_done = on_done
-        self._tasks: dict[Message, asyncio.Task[None]] = {}
+        self._tasks: dict[Message, asyncio.Task[Ack]] = {}
         self._pinged_at: float | None = None
         self._has_logged_block = False
 
@@ -54,26 +54,24 @@ class LoopExecutor:
         pass
 
     def _create_task(self, handler: Handler, message: Message) -> None:
-        work = self._run(handler, message)
-        self._tasks[message] = self._loop.create_task(work, name=handler.name, context=self._context.copy())
+        task = self._loop.create_task(handler.arun(message), name=handler.name, context=self._context.copy())
+        task.add_done_callback(functools.partial(self._report, message))
+        self._tasks[message] = task
 
-    async def _run(self, handler: Handler, message: Message) -> None:
-        if message._stop_reason is None:
-            message._began_at = time.monotonic()
-            ack = await handler.arun(message)
-        else:
-            ack = Ack("retry", is_unhandled=True)
+    def _report(self, message: Message, task: asyncio.Task[Ack]) -> None:
         del self._tasks[message]
+        # `arun` catches everything, so a cancelled task has not begun.
+        ack = Ack("retry", is_unhandled=True) if task.cancelled() else task.result()
         self._outbox.post(self._on_done, message, ack)
 
     def _cancel(self, message: Message) -> None:
-        # A task that is cancelled before its first step would never report.
-        if message._began_at is not None and message in self._tasks:
+        if message in self._tasks and self._tasks[message].cancel(message._stop_reason):
             message._has_seen_stop = True
-            self._tasks[message].cancel(message._stop_reason)
 
     def check(self, now: float) -> None:
         """Logs what the loop is doing when it has not responded for a while."""
+        if not self._loop.is_running():
+            return
         if self._pinged_at is None:
             self._pinged_at, self._has_logged_block = now, False
             self._inbox.post(setattr, self, "_pinged_at", None)
@@ -119,7 +117,6 @@ class ThreadExecutor:
 
     def _serve(self) -> None:
         for handler, message in iter(self._work.get, None):
-            message._began_at = time.monotonic()
             self._outbox.post(self._done, message, self._context.copy().run(handler.run, message))
 
     def _done(self, message: Message, ack: Ack) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
@@ -162,7 +163,7 @@ class Handler:
         return ack
 
     def run(self, message: Message) -> Ack:
-        value = None
+        message._began_at, value = time.monotonic(), None
         try:
             with self._hooks_around(message):
                 value = self.call(message)
@@ -173,7 +174,7 @@ class Handler:
         return self._completed(message, value)
 
     async def arun(self, message: Message) -> Ack:
-        value = None
+        message._began_at, value = time.monotonic(), None
         try:
             with self._hooks_around(message):
                 value = await self.call(message)

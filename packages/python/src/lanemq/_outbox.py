@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from ._client import Push
+from ._push import Push
 
 
 def is_async(database: Any) -> bool:

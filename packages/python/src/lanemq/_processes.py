@@ -126,7 +126,7 @@ class ProcessExecutor:
         request = {"task": import_path(handler.function), "queue": message.queue, "message": message._wire}
         try:
             line = json.dumps(request).encode()
-        except TypeError:
+        except (TypeError, RecursionError):
             return Ack("dlq", "invalid arguments: they are nested too deeply, or hold too long a number")
         child.writer.write(line + b"\n")
         with contextlib.suppress(ConnectionError):

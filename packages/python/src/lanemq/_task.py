@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, T
 from pydantic import PydanticUserError
 
 from . import _outbox
-from ._client import EncodedJson, Push, new_key
 from ._errors import DeadLetter, LaneError
 from ._jobs import OUTBOX_HEADER, SEPARATOR, JobAddress, JobRef, escape_account
 from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
+from ._push import EncodedJson, Push, new_key
 from ._runtime import wait_for
 from ._signature import Signature, parameters_of
 from ._transport import Request

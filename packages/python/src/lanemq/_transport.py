@@ -186,10 +186,7 @@ class _Connection:
                     rounds += 1
                     pause = max(min(2 if error.code == "no_leader" else 5, 0.05 * 2**rounds), error.retry_after or 0)
                     candidates = self._addresses.in_order()
-                # The time that a long poll was parked does not count.
-                deadline = (
-                    deadline or (time.monotonic() if request.wait else tries.started_at) + self._settings.retry_for
-                )
+                deadline = deadline or time.monotonic() + self._settings.retry_for
                 if request.is_background or refusals >= _REFUSALS_MAX or time.monotonic() + pause > deadline:
                     raise
                 if rounds + refusals == 5:

@@ -54,7 +54,9 @@ class Worker(Consumer):
             raise ValueError("the app has no tasks: import the modules that declare them")
         if unknown := set(names) - set(served):
             raise ValueError(f"the app has no tasks in a queue {min(unknown)!r}, only in: {', '.join(served)}")
-        super().__init__(app.client._transport, names, None, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace)
+        super().__init__(
+            app.client._transport, names, self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace
+        )
         self._queues = {name: app.queues[name] for name in names}
         self._unknown_task_wait = seconds(unknown_task_wait)
         self._health_address = (health_host, health_port)
@@ -69,7 +71,7 @@ class Worker(Consumer):
     def _create_executors(self) -> dict[RunIn, Executor]:
         return {**super()._create_executors(), "process": ProcessExecutor(self._handler_ended)}
 
-    def _route(self, message: Message) -> Handler | Ack:
+    def _find_task(self, message: Message) -> Handler | Ack:
         assert isinstance(message, Job)
         name = message.task
         if name is None:

@@ -1,0 +1,105 @@
+"""Messages to push, and their division into requests."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from ._errors import LaneError
+from ._transport import Request, Transport, is_stored_in_part
+from ._values import Duration, timing, to_json, with_field
+
+# The broker stores a push of up to this many items whole or not at all.
+_PUSH_ITEMS_MAX = 4096
+_PUSH_BYTES_MAX = 16 * 1024 * 1024
+
+
+def new_key() -> str:
+    return os.urandom(12).hex()
+
+
+class Push:
+    """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
+
+    def __init__(
+        self,
+        queue: str,
+        data: Any,
+        *,
+        partition: str = "Default",
+        key: str | None = None,
+        delay: Duration | datetime | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        self.queue = queue
+        self.partition = partition
+        self.key = new_key() if key is None else key
+        self.headers = dict(headers or {})
+        self._payload = data.text if isinstance(data, EncodedJson) else to_json(data)
+        self._timing = timing(delay)
+
+    def _encode(self, trace_headers: Mapping[str, str]) -> bytes:
+        item: dict[str, Any] = {"queue": self.queue, "partition": self.partition, "transactionId": self.key}
+        if self.headers or trace_headers:
+            item["headers"] = {**trace_headers, **self.headers}
+        return with_field(item | self._timing, "payload", self._payload)
+
+
+@dataclass(frozen=True, slots=True)
+class EncodedJson:
+    text: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Pushed:
+    key: str
+    offset: int
+    is_duplicate: bool
+
+
+async def push_all(transport: Transport, items: list[bytes]) -> list[Pushed]:
+    stored: list[Pushed | None] = [None] * len(items)
+    try:
+        for indexes in _requests_for(items):
+            await _push_items(transport, items, indexes, stored)
+    except LaneError as error:
+        error.stored = stored
+        if any(stored):
+            error.add_note(f"{sum(map(bool, stored))} of {len(stored)} messages are stored: see `stored`.")
+        raise
+    return [pushed for pushed in stored if pushed is not None]
+
+
+async def _push_items(
+    transport: Transport, items: list[bytes], indexes: list[int], stored: list[Pushed | None]
+) -> None:
+    """Each round stores some of the items, or raises."""
+    while indexes:
+        body = b'{"items":[%s]}' % b",".join(items[index] for index in indexes)
+        try:
+            rows = await transport.send(Request("POST", "/api/v1/push", body))
+        except LaneError as error:
+            if not is_stored_in_part(error):
+                raise
+            rows = error.body["results"]
+        for index, row in zip(indexes, rows, strict=True):
+            if row["status"] != "error":
+                stored[index] = Pushed(row["transaction_id"], row["offset"], row["status"] == "duplicate")
+        if not any(stored[index] for index in indexes):
+            raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")
+        indexes = [index for index in indexes if stored[index] is None]
+
+
+def _requests_for(items: list[bytes]) -> Iterator[list[int]]:
+    indexes: list[int] = []
+    size = 0
+    for index, item in enumerate(items):
+        if indexes and (len(indexes) == _PUSH_ITEMS_MAX or size + len(item) > _PUSH_BYTES_MAX):
+            yield indexes
+            indexes, size = [], 0
+        indexes.append(index)
+        size += len(item)
+    yield indexes

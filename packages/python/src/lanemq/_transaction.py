@@ -1,0 +1,100 @@
+"""Transactions, and the key operations that they share with the client."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Self
+
+from ._errors import LaneError
+from ._message import Ack, Message
+from ._push import Push
+from ._runtime import blocking, on_io_thread
+from ._transport import Request
+from ._values import Duration, to_json, whole_seconds
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+
+def key_operation(op: str, namespace: str, key: str, expect: int | None) -> dict[str, Any]:
+    return {"op": op, "ns": namespace, "key": key, **({} if expect is None else {"expect": expect})}
+
+
+def _lifetime(ttl: Duration | None) -> dict[str, Any]:
+    return {"forever": True} if ttl is None else {"ttlSeconds": whole_seconds(ttl)}
+
+
+def put_operation(namespace: str, key: str, value: Any, ttl: Duration | None, expect: int | None) -> dict[str, Any]:
+    return {**key_operation("put", namespace, key, expect), "value": value, **_lifetime(ttl)}
+
+
+def incr_operation(namespace: str, key: str, delta: int, ttl: Duration | None) -> dict[str, Any]:
+    return {**key_operation("incr", namespace, key, None), "delta": delta, "required": True, **_lifetime(ttl)}
+
+
+class Transaction:
+    """Acks, pushes and key writes that apply together or not at all."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._messages: list[Message] = []
+        self._acks: list[bytes] = []
+        self._pushes: list[Push] = []
+        self._keys: list[bytes] = []
+
+    def ack(self, message: Message, result: Any = None, *, result_ttl: Duration = "1h") -> Self:
+        """Completes a message, in place of the ack that follows its handler."""
+        ack = Ack("completed", result=None if result is None else to_json(result))
+        group = message._wire["consumerGroup"]
+        self._acks.append(ack.encode(message, whole_seconds(result_ttl), type="ack", consumerGroup=group))
+        self._messages.append(message)
+        return self
+
+    def push(self, *pushes: Push) -> Self:
+        self._pushes += pushes
+        return self
+
+    def put(self, namespace: str, key: str, value: Any, *, ttl: Duration | None, expect: int | None = None) -> Self:
+        """If the key's version is not `expect`, the transaction is rolled back."""
+        return self._write(put_operation(namespace, key, value, ttl, expect))
+
+    def incr(self, namespace: str, key: str, delta: int = 1, *, ttl: Duration | None) -> Self:
+        return self._write(incr_operation(namespace, key, delta, ttl))
+
+    def delete(self, namespace: str, key: str, *, expect: int | None = None) -> Self:
+        return self._write(key_operation("delete", namespace, key, expect))
+
+    def _write(self, operation: dict[str, Any]) -> Self:
+        self._keys.append(to_json({**operation, "required": True} if "expect" in operation else operation))
+        return self
+
+    async def acommit(self) -> None:
+        """After a rollback it raises LaneError with the code `rolled_back`; `body["reason"]` says why."""
+        with self._client._send_span({push.queue for push in self._pushes}) as trace_headers:
+            operations = list(self._acks)
+            if self._pushes:
+                items = b",".join(push._encode(trace_headers) for push in self._pushes)
+                operations.append(b'{"type":"push","items":[%s]}' % items)
+            await on_io_thread(
+                self._send(b'{"operations":[%s],"kv":[%s]}' % (b",".join(operations), b",".join(self._keys)))
+            )
+
+    async def _send(self, body: bytes) -> None:
+        for message in self._messages:
+            if message._acks is not None:
+                await message._acks.flush_before(message)
+            message._is_in_transaction = True
+        try:
+            response = await self._client._transport.send(
+                Request("POST", "/api/v1/transaction", body, is_repeatable=False)
+            )
+            if not response["success"]:
+                raise LaneError(
+                    f"the transaction was rolled back: {response.get('error')}", "rolled_back", body=response
+                )
+            for message in self._messages:
+                message._is_acked_by_handler = True
+        finally:
+            for message in self._messages:
+                message._is_in_transaction = message._is_acked_by_handler
+
+    commit = blocking(acommit)
