@@ -1,4 +1,4 @@
-/** `lanemq deliver` between a real broker and an endpoint of the test's own; and the guide's Python worker. */
+/** `lanemq deliver` between a real broker and an endpoint of the test's own. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -338,18 +338,5 @@ describe('delivery', () => {
       assert.match(command.stderr, message);
       assert.doesNotMatch(command.stderr, /hidden|c2hvcnQ/);
     }
-  });
-
-  it("the guide's Python worker acks, nacks, outlasts the broker and stops", async () => {
-    const queue = client.queue('ocr');
-    await queue.configure({ retryLimit: 0 });
-    await queue.partition('bad').push({});
-    const worker = new Program(['python3', '-c', codeBlocks('python', 'python')[0]], env());
-    assert.deepEqual(await deadLetters('ocr', 1), { bad: "KeyError('file')" });
-    await broker.restart();
-    const { message_id: id } = await queue.partition('good').push({ file: 'a.pdf' });
-    await worker.printed(/read a.pdf/);
-    await worker.stop();
-    assert.equal((await queue.partition('good').group('ocr').status(id)).state, 'completed');
   });
 });

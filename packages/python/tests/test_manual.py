@@ -1,0 +1,39 @@
+"""The programs of the guide, and the example."""
+
+import json
+import re
+import sys
+import urllib.request
+
+from servers import ROOT, Process
+
+GUIDE = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python.md").read_text(), re.DOTALL)
+
+
+def test_the_first_task_and_its_test(lanemq, own, tmp_path):
+    (tmp_path / "tasks.py").write_text(GUIDE[0])
+    (tmp_path / "test_tasks.py").write_text(next(block for block in GUIDE if "def test_" in block))
+    own(Process([sys.executable, "-m", "lanemq", "worker", "tasks:app", "--concurrency", "50"], cwd=tmp_path))
+    for arguments, expected in [(["tasks.py"], "3 words\n"), (["-m", "pytest", "-q"], "1 passed")]:
+        program = own(Process([sys.executable, *arguments], cwd=tmp_path))
+        assert program.wait() == 0, program.output()
+        assert expected in program.output()
+
+
+def test_the_fastapi_example(lanemq, database, own):
+    options = {"env": {"DATABASE_URL": database}, "cwd": ROOT / "examples/python"}
+    own(Process([sys.executable, "-m", "lanemq", "worker", "app:tasks"], **options))
+    web = own(Process([sys.executable, "-m", "uvicorn", "app:web", "--port", "0"], **options))
+    url = web.wait_for(r"running on (\S+) ")[1]
+    fetch = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
+    with fetch(url) as page:
+        assert b"<progress" in page.read()
+    body = json.dumps({"text": "One. More.\nTwo. More."}).encode()
+    with fetch(urllib.request.Request(f"{url}/acme/documents", body, {"Content-Type": "application/json"})) as response:
+        doc = json.load(response)["id"]
+    with fetch(f"{url}/acme/documents/{doc}/progress", timeout=60) as stream:
+        events = (json.loads(line.removeprefix(b"data:")) for line in stream if line.strip())
+        assert next(events)["state"] == "pending"
+        lanemq.relay(database)
+        *_, last = events
+    assert last == {"state": "completed", "final": True, "progress": {"percent": 100}, "summary": "One. Two."}
