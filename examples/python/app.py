@@ -108,7 +108,12 @@ async def progress(customer: str, doc: int) -> StreamingResponse:
 
     async def events() -> AsyncIterator[str]:
         async for update in ref.updates():
-            event = {"state": update.state, "final": update.final, "progress": update.progress, "summary": update.result}
+            event = {
+                "state": update.state,
+                "final": update.final,
+                "progress": update.progress,
+                "summary": update.result,
+            }
             yield f"data: {json.dumps(event)}\n\n"
 
     return StreamingResponse(events(), media_type="text/event-stream")

@@ -20,7 +20,7 @@ export type Rule = (tree: Tree) => Finding[];
 const skippedFolders: readonly string[] = ['node_modules', 'dist', 'dist-tests', '.git'];
 /** Folders in the root in which runs leave data. */
 const dataFolders: readonly string[] = ['data', 'lanemq-data', 'lanemq-demo-data', '.bench-data'];
-const textFile = /\.(tsx?|go|mjs|js|css|html|json|md|svg|sh|conf|yml|yaml)$|^(LICENSE|\.gitignore|run)$/;
+const textFile = /\.(tsx?|go|mjs|js|py|css|html|json|md|svg|sh|conf|yml|yaml)$|^(LICENSE|\.gitignore|run)$/;
 
 /** Files that documents link to, and that have no text. */
 const picture = /\.png$/;
