@@ -54,6 +54,13 @@ def test_every_driver_enqueues_if_and_only_if_its_transaction_commits(lanemq, ap
                     jobs.append(await echo.using(connection).aenqueue(AWKWARD))
                     end(commits)
             await connection.close()
+        async with asyncpg.create_pool(database, min_size=1) as pool, pool.acquire() as connection:
+            with outcome(commits) as jobs:
+                async with connection.transaction():
+                    jobs.append(await echo.using(connection).aenqueue(AWKWARD))
+                    end(commits)
+            with pytest.raises(TypeError, match="session or connection"):
+                await echo.using(pool).aenqueue("never")
 
     engine = sqlalchemy.create_engine(database.replace("://", "+psycopg://"))
     for commits in (True, False):
@@ -72,7 +79,7 @@ def test_every_driver_enqueues_if_and_only_if_its_transaction_commits(lanemq, ap
     engine.dispose()
 
     lanemq.relay(database)
-    assert lanemq.drain(app).completed == len(committed) == 10
+    assert lanemq.drain(app).completed == len(committed) == 11
     assert [job.result() for job in committed] == [[job.id, AWKWARD] for job in committed]
 
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 from opentelemetry.sdk.trace import TracerProvider
-from servers import PROGRAMS, Broker, Process, WorkerProgram, cli, free_port, until
+from servers import PROGRAMS, Broker, Process, WorkerProgram, cli, free_port
 
 from lanemq import App, Client, JobFailed, Push
 
@@ -50,20 +50,22 @@ def test_a_job_longer_than_its_lease_runs_once(lanemq, start_worker):
     assert worker.jobs("start") == worker.jobs("end") == [1, 2]
 
 
-def test_a_blocked_event_loop_keeps_its_lease(lanemq, start_worker, language):
+def test_a_blocked_event_loop(lanemq, start_worker, language, gate):
+    def rival_pop(wait_ms):
+        return lanemq.client.request("GET", f"/api/v1/pop/queue/jobs?wait=true&timeout={wait_ms}&retryPolicy=backoff")
+
     jobs = Jobs(lanemq.client, leaseTime=2)
-    jobs.add(1, seconds=3, blocks=True)
+    jobs.add(1, gate=str(gate), blocks=True)
     worker = start_worker()
     worker.wait_until("start", 1)
-    rival = lanemq.client.request("GET", "/api/v1/pop/queue/jobs?wait=true&timeout=2700&retryPolicy=backoff")
     if language == "typescript":
-        # The TypeScript SDK renews leases in the handler's own event loop, so another worker gets the job meanwhile.
-        rival = rival or until(lambda: jobs.status(1, wait=0).state != "leased")
-        assert rival
-        return
-    assert rival is None
-    assert jobs.status(1).result == 2
-    assert "the event loop is blocked by the task 'work'" in worker.output()
+        # That SDK renews leases in the handler's own event loop, so another worker gets the job meanwhile.
+        assert rival_pop(25_000)["messages"][0]["deliveryAttempt"] == 2
+    else:
+        assert rival_pop(2500) is None
+        worker.wait_for("the event loop is blocked by the task 'work'")
+        gate.touch()
+        assert (jobs.status(1).result, worker.jobs("start")) == (2, [1])
 
 
 def test_a_broker_restart_repeats_no_job(tmp_path, own, start_worker, gate):
@@ -169,6 +171,7 @@ def test_poison_messages_are_dead_lettered_and_their_lane_goes_on(lanemq, start_
     jobs.add(3, lane="a")
     for _ in range(2):
         assert start_worker().wait() == -signal.SIGKILL
+    lanemq.client.configure("jobs", leaseTime=60)
     worker = start_worker()
     assert jobs.status(3).state == "completed"
     assert worker.jobs("start") == [2, 2, 3]

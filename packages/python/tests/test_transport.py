@@ -1,5 +1,6 @@
 """Retries, addresses and credentials, against real brokers and through a proxy that injects faults."""
 
+import asyncio
 import http.client
 import json
 import logging
@@ -13,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from servers import Broker, beside, cli, free_port, until
 
-from lanemq import TLS, App, Client, LaneError, Limits, Worker
+from lanemq import TLS, App, Client, Job, JobFailed, LaneError, Limits, RetryLater, Worker
 
 
 class Proxy(ThreadingHTTPServer):
@@ -160,6 +161,38 @@ def test_a_worker_waits_for_its_broker_and_reports_its_health(tmp_path, own, cap
     beside([Worker(app, health_port=0)], test)
 
 
+def test_an_outage_longer_than_the_lease_interrupts_only_what_can_be_interrupted(tmp_path, own):
+    port, runs, interrupted = free_port(), [], threading.Event()
+    app = App(f"http://127.0.0.1:{port}")
+    queue = app.queue("docs", lease=2)
+
+    @queue.task(retries=0)
+    async def coroutine(job: Job) -> None:
+        runs.append("coroutine")
+        try:
+            await asyncio.sleep(600 if job.attempt == 1 else 0)
+        finally:
+            interrupted.set()
+
+    @queue.task(retries=0)
+    def thread() -> str:
+        runs.append("thread")
+        interrupted.wait()
+        return "finished"
+
+    def test():
+        jobs = app.enqueue_many([coroutine.prepare(), thread.prepare()])
+        until(lambda: len(runs) == 2)
+        broker.kill()
+        until(interrupted.is_set)
+        own(Broker(tmp_path, port=port))
+        return [job.result(60) for job in jobs]
+
+    broker = own(Broker(tmp_path, port=port))
+    assert beside([Worker(app)], test) == [None, "finished"]
+    assert sorted(runs) == ["coroutine", "coroutine", "thread"]
+
+
 def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
     cert, key, token_file = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "token"
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
@@ -190,6 +223,13 @@ def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
     job = task.enqueue()
     assert beside([Worker(app)], lambda: job.result(60)) == "done"
     assert "the options of queue 'docs' were not applied" in caplog.text
+
+    @app.queue("docs").task(retries=1, backoff=0)
+    def fail(job: Job):
+        raise RetryLater(0) if job.attempt == 1 else ValueError(f"attempt {job.attempt}")
+
+    with pytest.raises(JobFailed, match="attempt 3"):
+        beside([Worker(app)], lambda: fail.enqueue().result(60))
 
     tokens = [token, "expired"]
 

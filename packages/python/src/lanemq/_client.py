@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import inspect
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
@@ -85,8 +86,8 @@ class Client:
 
     async def arequest(self, method: str, path: str, body: Any = None) -> Any:
         """Calls any route, such as `GET /api/v1/dlq?queue=docs`, and returns its JSON. Percent-encode `path`."""
-        if not path.startswith("/"):
-            raise ValueError(f"a path starts with a slash, got {path!r}")
+        if not re.fullmatch(r"/[!-~]*", path):
+            raise ValueError(f"a path starts with a slash and is percent-encoded, got {path!r}")
         encoded = None if body is None else to_json(body)
         return await self._transport.send(Request(method, path, encoded, is_repeatable=method == "GET"))
 

@@ -14,8 +14,8 @@ from ._push import Push
 
 
 def is_async(database: Any) -> bool:
-    execute = getattr(database, "execute", None)
-    return inspect.iscoroutinefunction(execute)
+    # The methods of a pooled asyncpg connection are plain functions that return coroutines.
+    return _comes_from(database, "asyncpg") or inspect.iscoroutinefunction(getattr(database, "execute", None))
 
 
 def _comes_from(database: Any, package: str) -> bool:
@@ -69,7 +69,8 @@ def _execute(database: Any, push: Push, trace_headers: Mapping[str, str]) -> Any
 def write(database: Any, push: Push, trace_headers: Mapping[str, str]) -> None:
     if is_async(database):
         raise TypeError(f"{type(database).__name__} is asynchronous: use `await aenqueue(...)`")
-    _execute(database, push, trace_headers)
+    if inspect.isawaitable(_execute(database, push, trace_headers)):
+        raise TypeError(f"{type(database).__name__} wraps an asynchronous connection: pass that to `aenqueue(...)`")
 
 
 async def awrite(database: Any, push: Push, trace_headers: Mapping[str, str]) -> None:

@@ -22,8 +22,8 @@ const tasks = {
   async work({ n, seconds = 0, gate, blocks, reports }, { signal, progress }, { deliveryAttempt }) {
     emit('start', n, { attempt: deliveryAttempt });
     try {
-      if (blocks) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, seconds * 1000);
-      else await sleep(seconds * 1000, null, { signal });
+      await sleep(seconds * 1000, null, { signal });
+      while (blocks && !existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
       while (gate && !existsSync(gate)) {
         if (reports) await progress({ waiting: n });
         await sleep(20, null, { signal });

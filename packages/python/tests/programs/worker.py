@@ -28,10 +28,9 @@ async def work(
     """Runs for `seconds`, and then until the file `gate` exists."""
     emit("start", n, attempt=job.attempt)
     try:
-        if blocks:
-            time.sleep(seconds)
-        else:
-            await asyncio.sleep(seconds)
+        await asyncio.sleep(seconds)
+        while blocks and not Path(gate).exists():
+            time.sleep(0.02)
         while gate and not Path(gate).exists():
             if reports:
                 job.progress({"waiting": n})
