@@ -195,7 +195,10 @@ def test_a_task_can_have_more_retries_than_the_brokers_default(lanemq, app):
     assert (drained.retried, drained.dead) == (25, 1)
 
 
-def test_no_task_ends_the_worker(lanemq, app):
+def test_no_task_ends_the_worker(lanemq, app, caplog):
+    # pytest-xdist cannot send a log with half a character.
+    caplog.set_level("CRITICAL", "lanemq")
+
     class Unprintable(Exception):
         def __str__(self):
             raise RuntimeError
