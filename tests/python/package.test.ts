@@ -31,7 +31,14 @@ for (const interpreter of interpreters) {
       });
 
       it('passes the strict type checker, as does the server distribution', async () => {
-        await python(sdk, 'mypy', 'src', 'tests/programs/typed.py', '../python_server/src', '../python_server/hatch_build.py');
+        await python(
+          sdk,
+          'mypy',
+          'src',
+          'tests/programs/typed.py',
+          '../python_server/src',
+          '../python_server/hatch_build.py',
+        );
       });
     }
 

@@ -13,8 +13,7 @@ import signal
 import socket
 import sys
 import threading
-from importlib.machinery import SourceFileLoader
-from importlib.util import module_from_spec, spec_from_loader
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -42,11 +41,9 @@ def _load(name: str | None, file: str) -> ModuleType:
     if name is not None:
         return importlib.import_module(name)
     # The worker's main script. Under another name, its `if __name__ == "__main__"` block does not run.
-    loader = SourceFileLoader(IMPORT_NAME, file)
-    spec = spec_from_loader(IMPORT_NAME, loader)
-    assert spec is not None
-    module = sys.modules[IMPORT_NAME] = module_from_spec(spec)
-    loader.exec_module(module)
+    module = sys.modules[IMPORT_NAME] = ModuleType(IMPORT_NAME)
+    module.__file__ = file
+    exec(compile(Path(file).read_bytes(), file, "exec", dont_inherit=True), vars(module))
     return module
 
 

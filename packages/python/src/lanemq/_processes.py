@@ -58,7 +58,8 @@ class _Child:
             process = await asyncio.create_subprocess_exec(
                 sys.executable,
                 "-c",
-                f"import sys; sys.path[:] = {sys.path!r}; from lanemq._child import main; main({settings!r})",
+                f"import sys; sys.path[:], sys.argv[:] = {[str(each) for each in sys.path]!r}, {sys.argv!r}\n"
+                f"from lanemq._child import main; main({settings!r})",
                 stdin=asyncio.subprocess.DEVNULL,
                 pass_fds=(theirs.fileno(), watched),
                 start_new_session=True,
