@@ -25,6 +25,12 @@ it('accepts other IDs, times and layout in an output, and nothing else', () => {
   }
 });
 
+it('has a request and a response on every page of the HTTP reference', () => {
+  const reference = pages.filter((page) => /^docs\/reference\/http\/(?!README)/.test(page));
+  assert.notEqual(reference.length, 0);
+  assert.deepEqual(reference.filter(hasSession), reference);
+});
+
 describe('the sessions of the manual', { skip: without('curl') || without('script') }, () => {
   for (const page of pages.filter(hasSession)) {
     it(`${page} shows the real output`, async (t) => {
