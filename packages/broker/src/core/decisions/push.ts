@@ -323,7 +323,7 @@ export class PushDecider {
     for (let group = 0; group < groups; group++) {
       const slot = this.#groupSlot[group];
       const pid = slot < 0 ? 0 : partitions.pid[slot];
-      const windowUs = this.#groupQueue[group]?.dedupUs ?? 0;
+      const windowUs = this.#groupQueue[group]?.dedupWindowUs(partitions, slot, context.nowUs) ?? 0;
       if (!this.#outlastsRetries(this.#groupQueue[group])) this.isDeduplicated = false;
       // A duplicate is possible only when the partition was written inside the window.
       const mayKnow = slot >= 0 && windowUs > 0 && partitions.lastStampUs[slot] >= context.nowUs - windowUs;

@@ -20,6 +20,8 @@ export interface ResultKey {
 const resultKind = '#result';
 const progressKind = '#progress';
 const referenceKind = '#reference';
+/** Bounds the work of one removal. The progress of further messages expires by its TTL. */
+const forgottenAtOnceMax = 256;
 
 function keyOf({ queue, number }: Subscription, kind: string, partition: string, message: string): ResultKey {
   return {
@@ -123,6 +125,21 @@ export function dropResults(
       return true;
     });
     for (const place of stale) write(context, tenant, namesOfPlace(place), null);
+  }
+}
+
+/** Under `forgetAfterSeconds`, removes the progress of the messages that retention removes, which end before `to`. */
+export function forgetProgress(context: DecisionContext, slot: number, to: number): void {
+  const { state, nowUs } = context;
+  const { partitions } = state;
+  const queue = state.queueOfSlot(slot);
+  if (queue.forgetUs === 0 || !hasKeys(context, queue, progressKind)) return;
+  const [partition, pid] = [partitions.nameText(slot), partitions.pid[slot]];
+  for (let offset = Math.max(partitions.logStart[slot], to - forgottenAtOnceMax); offset < to; offset++) {
+    for (const subscription of queue.subscriptions) {
+      const key = progressKey(subscription, partition, { pid, offset });
+      if (state.kv.find(kvPlace(queue.tenant, key.namespace, key.key), nowUs)) write(context, queue.tenant, key, null);
+    }
   }
 }
 

@@ -17,6 +17,7 @@ import { cursorBit } from '../state/cursor-table.ts';
 import { forEachKeyIn, streamState } from '../state/partition-keys.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
+import { forgetProgress } from './results.ts';
 
 /** The rule by which appends of a partition expire now. One object, reused for every partition. */
 export interface ExpiryRule {
@@ -43,7 +44,7 @@ export function expiryRule(
   rule.completedUntilUs = Number.POSITIVE_INFINITY;
   if (queue.completedUs > 0) {
     rule.completedUntilUs = Math.min(completedRule(state, slot).completedUntilUs, heldSinceUs(state, queue, slot));
-    if (schedule.expiry.finishedUs(queue, slot) > rule.completedBeforeUs) {
+    if (schedule.expiry.finishedUs(queue, slot, nowUs) > rule.completedBeforeUs) {
       rule.completedThrough = Math.min(rule.completedThrough, state.partitions.nextOffset[slot] - 2);
     }
   }
@@ -134,6 +135,7 @@ export function decideTrim(context: DecisionContext, trim: Trim): boolean {
   // The append behind the last expired one was written only now, and its stamp is unknown: the partition is checked
   // again.
   if (!whole && trim.keptSinceUs === 0) return false;
+  forgetProgress(context, slot, trim.to);
   journal.logStart({
     pid: trim.pid,
     logStart: trim.to,
@@ -149,6 +151,7 @@ export function decideTrimWhole(context: DecisionContext, queue: Queue, slot: nu
   const { state, journal } = context;
   const { partitions } = state;
   if (!isWhollyExpired(expiryRule(context, queue, slot), state, slot)) return false;
+  forgetProgress(context, slot, partitions.nextOffset[slot]);
   journal.logStart({
     pid: partitions.pid[slot],
     logStart: partitions.nextOffset[slot],

@@ -117,10 +117,13 @@ export class Expiry {
   }
 
   /** When the groups last worked on the partition, if `forgetAfterSeconds` counts from then; otherwise 0. */
-  finishedUs(queue: Queue, slot: number): number {
+  finishedUs(queue: Queue, slot: number, nowUs: number): number {
     if (queue.forgetUs === 0) return 0;
+    const { partitions, cursors, deadLetters, revisits } = this.#state;
+    const [pid, end] = [partitions.pid[slot], partitions.nextOffset[slot]];
+    // A dead letter is not finished. Without its message, its status would be unknown once a redrive has completed it.
+    if (deadLetters.refersTo(pid, end - 1, end) || revisits.refersTo(pid, end - 1, end)) return nowUs;
     if (slot < this.#changedUs.length && this.#changedUs[slot] > 0) return this.#changedUs[slot];
-    const { partitions, cursors } = this.#state;
     let leasedUs = 0;
     for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
       leasedUs = Math.max(leasedUs, cursors.memoStamp[row]);

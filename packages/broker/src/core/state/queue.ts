@@ -1,4 +1,5 @@
 /** Queues and their subscriptions: few, so plain objects. */
+
 import { type QueueOptionName, type QueueOptions, queueOptionTable, sparseQueueOptions } from '@lanemq/protocol';
 import { AccountOverrides } from '../accounts/account-settings.ts';
 import type { BackfillProgress, HoldRecord } from '../links/link-records.ts';
@@ -12,6 +13,7 @@ import type {
 } from '../record-kinds.ts';
 import { grownInt32 } from './columns.ts';
 import { GroupCounters } from './group-counters.ts';
+import type { PartitionTable } from './partition-table.ts';
 import { QueueCounters } from './queue-counters.ts';
 import type { Tenant } from './tenants.ts';
 
@@ -82,6 +84,8 @@ export class Queue {
   windowUs = 0;
   delayUs = 0;
   dedupUs = 0;
+  /** `dedupWindowSeconds`. It exceeds `dedupUs` if `forgetAfterSeconds` shortens the window. */
+  dedupMaxUs = 0;
   /** Records older than this are not delivered: the shorter of ttl and `ageUs`; 0 = no limit. */
   lifetimeUs = 0;
   /**
@@ -174,7 +178,8 @@ export class Queue {
     this.windowUs = options.windowBuffer * usPerSecond;
     this.delayUs = options.delayedProcessing * usPerSecond;
     this.forgetUs = (options.forgetAfterSeconds ?? 0) * usPerSecond;
-    this.dedupUs = options.dedupWindowSeconds * usPerSecond;
+    this.dedupMaxUs = options.dedupWindowSeconds * usPerSecond;
+    this.dedupUs = this.dedupMaxUs;
     if (this.forgetUs > 0 && !this.isSet('dedupWindowSeconds')) this.dedupUs = Math.min(this.dedupUs, this.forgetUs);
     // The contract stores a ttl without effect unless a client set it: its default is not meant as a limit.
     const ttlUs = this.isSet('ttl') ? options.ttl * usPerSecond : 0;
@@ -212,6 +217,12 @@ export class Queue {
         forgetUs !== this.forgetUs ||
         keptEmptyUs !== this.keptEmptyUs(0),
     };
+  }
+
+  /** The deduplication window of a partition. `forgetAfterSeconds` does not shorten it for a job that is still retained. */
+  dedupWindowUs(partitions: PartitionTable, slot: number, nowUs: number): number {
+    if (this.dedupUs === this.dedupMaxUs || slot < 0 || partitions.isEmpty(slot)) return this.dedupUs;
+    return Math.min(this.dedupMaxUs, Math.max(this.dedupUs, nowUs - partitions.oldestStampUs(slot)));
   }
 
   /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */

@@ -62,7 +62,8 @@ export function storeResults(session: Session, group: string, items: AckItems, o
       if (offset < 0 || isDead) return 'this ack did not complete the message';
     }
     if (state.due.isCancelledAt(pid, offset)) return cancelledText;
-    const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds });
+    const keptSeconds = Math.min(ttlSeconds, subscription.queue.forgetUs / 1e6 || ttlSeconds);
+    const written = writeResult(session, subscription, key, { pid, offset, text, ttlSeconds: keptSeconds });
     return typeof written === 'number' ? null : written.message;
   };
   return { ...outcome, resultErrors: results.map((result, item) => result && store(result, item)) };

@@ -98,7 +98,7 @@ export function writeResult(
   }
   const planned = new PlannedKeys();
   const place = kvPlace(context.tenant, key.namespace, key.key);
-  const ttlUs = Math.min(ttlSeconds * 1e6, queue.forgetUs || Number.POSITIVE_INFINITY);
+  const ttlUs = ttlSeconds * 1e6;
   const version = planned.write(context, key, place, `[${pid},${offset},${stored}]`, context.nowUs + ttlUs);
   const refused =
     planReference(context, planned, subscription, key, { pid, offset }, context.nowUs + ttlUs) ??

@@ -160,7 +160,7 @@ export class LinkPlan implements PlannedLinks {
     const { access, context, hasher, state } = this.#session;
     const { pid, logStart, lastStampUs } = state.partitions;
     const slot = this.#slotOf(run);
-    const sinceUs = this.#stampUs - run.queue.dedupUs;
+    const sinceUs = this.#stampUs - run.queue.dedupWindowUs(state.partitions, slot, this.#stampUs);
     const mayKnow = slot >= 0 && lastStampUs[slot] >= sinceUs;
     const seen = new Set<string>();
     return run.items.filter((item) => {

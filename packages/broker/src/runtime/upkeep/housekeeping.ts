@@ -262,7 +262,7 @@ export class Housekeeping {
     const { timeline } = this.#state;
     const expiredUs = timeline.expiredBefore(queue.completedUs, nowUs);
     const overdueUs = expiredUs - oldestUs;
-    const finishedUs = expiry.finishedUs(queue, slot);
+    const finishedUs = expiry.finishedUs(queue, slot, nowUs);
     if (overdueUs <= 0) expiry.file(queue, slot);
     else if (finishedUs > expiredUs)
       expiry.waitForGroups(queue, slot, timeline.expiresAt(finishedUs, queue.completedUs));

@@ -74,7 +74,7 @@ const idsKeptUsMin = 900 * 1_000_000;
 /** Longest time in microseconds for which a push or an ack may ask for an id. */
 export function longestWindowUs(state: BrokerState): number {
   let longest = idsKeptUsMin;
-  for (const queue of state.queueByNumber.values()) longest = Math.max(longest, queue.dedupUs, queue.completedUs);
+  for (const queue of state.queueByNumber.values()) longest = Math.max(longest, queue.dedupMaxUs, queue.completedUs);
   return longest;
 }
 

@@ -122,6 +122,38 @@ for (const shards of [1, 3]) {
       if (shards === 1) assert.equal(machine.store.state.partitions.count, 0);
     });
 
+    it('a running job keeps its progress and its deduplication key until it is forgotten', async (t) => {
+      const { machine, push, ack, status, progress, restart } = await started(t, shards, { forgetAfterSeconds: 10 });
+      await push('a');
+      const [job] = await machine.pop('q/partition/a');
+      await progress(job);
+      await machine.pass(30);
+      await restart();
+      assert.deepEqual([(await status('a')).progress, await push('a')], [1, 'duplicate']);
+      await ack(job);
+      await machine.pass(9);
+      assert.deepEqual([(await status('a')).progress, await push('a')], [1, 'duplicate']);
+      await machine.pass(3);
+      if (shards === 1) assert.equal(machine.store.state.kv.count, 0);
+      assert.equal(await push('a'), 'queued');
+    });
+
+    for (const query of [{}, { where: 'data.n=1' }]) {
+      it(`an old dead letter is completed for the period after its redrive, with ${JSON.stringify(query)}`, async (t) => {
+        const { machine, push, ack, status, partitions } = await started(t, shards, { forgetAfterSeconds: 10 });
+        await push('a');
+        await ack((await machine.pop('q/partition/a', query))[0], { status: 'dlq' });
+        await machine.pass(30);
+        await machine.call('POST', 'dlq/redrive', { queue: 'q' });
+        await machine.pass(15);
+        await ack((await machine.pop('q/partition/a', query))[0]);
+        await machine.pass(9);
+        assert.equal((await status('a')).state, 'completed');
+        await machine.pass(25);
+        assert.deepEqual(await partitions(), []);
+      });
+    }
+
     it('an explicit deduplication window outlasts forgetAfterSeconds', async (t) => {
       const { machine, push, ack } = await started(t, shards, { forgetAfterSeconds: 5, dedupWindowSeconds: 60 });
       await push('a');
@@ -141,4 +173,18 @@ it('waitIfUnknown waits for a queue that does not exist yet', async (t) => {
   await ack((await machine.pop('new'))[0]);
   assert.equal((await machine.scheduler.runUntil(awaited)).body.state, 'completed');
   assert.ok(machine.scheduler.nowMs < 5000);
+});
+
+it('a job of hours keeps its result for the period, whatever the restarts', async (t) => {
+  const options = { forgetAfterSeconds: 60, leaseTime: 10_000 };
+  const { machine, push, ack, status, restart } = await started(t, 1, options);
+  await push('a');
+  const [job] = await machine.pop('q/partition/a');
+  await machine.pass(7200);
+  await ack(job, { result: 7 });
+  for (const result of [7, 7, undefined]) {
+    await restart();
+    await machine.pass(25);
+    assert.equal((await status('a')).result, result);
+  }
 });
