@@ -97,6 +97,17 @@ test('a buffer sends the other accounts, and the full one in order once it has r
   assert.deepEqual(await valuesIn(queue, partitions), Array(3).fill([0, 1, 2, 3, 4]));
 });
 
+test("an account whose name resembles the broker's message holds up no other", async () => {
+  const queue = await limitedQueue(0);
+  const account = 'ot of queue x';
+  await queue.account(account).configure({ maxSize: 1 });
+  const entries = [`${account}:1`, `${account}:1`, 'ot her:1'].map((partition, value) => ({ partition, value }));
+  await queue.buffer({ messageCount: 6, timeMillis: 1, retryDelayMillis: 10 }).pushMany(entries);
+  await until(async () => (await valuesIn(queue, ['ot her:1']))[0].length === 1, 'the other account is stored');
+  await queue.account(account).configure({ maxSize: 0 });
+  await queue.flushBuffer();
+});
+
 test('a stream goes on for the other accounts of its sink', async () => {
   const source = client.queue(freshName('source'));
   await source.pushMany(rounds(4));

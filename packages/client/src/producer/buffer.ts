@@ -369,7 +369,7 @@ class MessageBuffer {
       await this.#report(batch, results);
     } catch (error) {
       if (this.#end.signal.aborted) return;
-      const account = fullAccountOf(error);
+      const account = fullAccountOf(error, this.#queue);
       if (account !== null && partitions.some((each) => each.startsWith(account))) {
         if (!this.#fullAccounts.refused(account, partitions, retryDelayMillis))
           this.#batchMax = Math.ceil(batch.length / 2);

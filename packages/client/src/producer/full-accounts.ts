@@ -1,9 +1,19 @@
 /** The accounts whose backlog limit has refused a buffer's messages. Those wait, while the messages of other accounts pass. */
 import { isLaneError } from '../errors.ts';
 
-/** The account that made a push fail with `queue_full`; null for any other error. Only the message names it. */
-export function fullAccountOf(error: unknown): string | null {
-  return (isLaneError(error, 'queue_full') && /(?:^|: )account (.*?) of queue /s.exec(error.message)?.[1]) || null;
+const opening = 'account ';
+
+/** True if a push failed because an account is full. Only the message says so; that of a full queue begins with `queue`. */
+export function isAccountFull(error: unknown): boolean {
+  return isLaneError(error, 'queue_full') && error.message.startsWith(opening);
+}
+
+/** The full account that made a push to `queue` fail; null for any other error. Both names can contain any words. */
+export function fullAccountOf(error: unknown, queue: string): string | null {
+  if (!isAccountFull(error)) return null;
+  const { message } = error as Error;
+  const end = message.lastIndexOf(` of queue ${queue} holds `);
+  return end < opening.length ? null : message.slice(opening.length, end) || null;
 }
 
 interface Wait {

@@ -6,7 +6,7 @@
  * programs takes care of keys that another one has left behind.
  */
 import { LaneError } from '../errors.ts';
-import { fullAccountOf } from '../producer/full-accounts.ts';
+import { isAccountFull } from '../producer/full-accounts.ts';
 import { newTransactionId } from '../producer/transaction-id.ts';
 import { concurrencyOf, forEachConcurrently, type KeyLocks } from './concurrency.ts';
 import { type ClockRules, type KeyState, quietClock, skewMsMax } from './key-state.ts';
@@ -198,7 +198,7 @@ export class Closer {
     } catch (error) {
       if (error instanceof LaneError && (badStatuses.includes(error.status) || error.code === 'other_shard'))
         return error;
-      if (fullAccountOf(error) !== null) return error as Error;
+      if (isAccountFull(error)) return error as Error;
       throw error;
     }
   }

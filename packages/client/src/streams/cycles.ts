@@ -18,7 +18,7 @@ import { isRetryLater } from '../consumer/retry-later.ts';
 import { isLaneError, LaneError } from '../errors.ts';
 import { errorText, type Log } from '../log.ts';
 import { warnOfSeconds } from '../option-warnings.ts';
-import { fullAccountOf } from '../producer/full-accounts.ts';
+import { isAccountFull } from '../producer/full-accounts.ts';
 import { pause } from '../transport/transport.ts';
 import type { Closer } from './closer.ts';
 import { concurrencyOf, forEachConcurrently, type KeyLocks } from './concurrency.ts';
@@ -207,7 +207,7 @@ export class Cycles {
     } catch (error) {
       if (isLaneError(error, 'closed')) return 'failed';
       if (isFinal(error)) throw error;
-      if (error instanceof LaneError && (badStatuses.includes(error.status) || fullAccountOf(error))) return error;
+      if (error instanceof LaneError && (badStatuses.includes(error.status) || isAccountFull(error))) return error;
       report(error, 'commit');
       await this.#pause(failedCyclePauseMillis);
     }
@@ -224,7 +224,7 @@ export class Cycles {
     const tried = Math.min(most, lane.messages.length);
     if (tried > 1) return await this.run(lanes, Math.ceil(tried / 2));
     this.#host.report(error, 'commit', lane.partition);
-    if (fullAccountOf(error)) return [{ lane, againAtMs: performance.now() + fullAccountPauseMillis }];
+    if (isAccountFull(error)) return [{ lane, againAtMs: performance.now() + fullAccountPauseMillis }];
     return await this.run(lanes, 0, { error });
   }
 

@@ -6,7 +6,7 @@
 
 import type { AckItem, StreamCycleDone, StreamCycleReason, StreamCycleRefused, StreamState } from '@lanemq/protocol';
 import { isLaneError } from '../errors.ts';
-import { fullAccountOf } from '../producer/full-accounts.ts';
+import { isAccountFull } from '../producer/full-accounts.ts';
 import { objectIn } from '../transport/answers.ts';
 import type { Transport } from '../transport/transport.ts';
 import type { KeyState } from './key-state.ts';
@@ -214,7 +214,7 @@ export class StateStore {
       bodyText,
       parse: JSON.parse,
       // The cycle is split instead, so that a full account in the sink holds up no other.
-      retriesRefusal: (error) => fullAccountOf(error) === null,
+      retriesRefusal: (error) => !isAccountFull(error),
     });
     const body = objectIn<StreamCycleDone | StreamCycleRefused>(answer);
     const changes = texts.length;
