@@ -38,7 +38,7 @@ export function isDestructive({ audit, isAdditive }: Route): boolean {
 }
 
 /** The reason to refuse the request; null if there is none. */
-export function ignoredScope(route: Route, query: string): string | null {
+export function ignoredScope(route: Route, query: string, url = ''): string | null {
   const isPop = route.method === 'GET';
   if (query === '' || !isDestructive(route) || (isPop && !committingPop.test(query))) return null;
   const declared = queryParameters[`${route.method} ${route.path.replace('**', '*')}`] ?? [];
@@ -46,6 +46,7 @@ export function ignoredScope(route: Route, query: string): string | null {
     const isRead = declared.includes(name);
     if ((isRead && value !== '') || !isNarrowing(name) || (isPop && harmlessInPop(name, isRead))) continue;
     if (isRead) return emptyScope(name);
+    if (isPop && repeatsUrl(name, value, url.split('?')[0])) continue;
     const scopes = declared.filter(isNarrowing);
     const known = scopes.length === 0 ? '' : ` (it has ${scopes.join(', ')})`;
     return `nothing was changed: this route has no query parameter ${name}${known}`;
@@ -63,13 +64,23 @@ export function ignoredField(unread: readonly string[], narrows = isNarrowing): 
   return name === undefined ? null : `nothing was changed: this request would ignore the field ${name}`;
 }
 
+/** True if the URL has the value, and not as another kind of name: the account `acme` does not repeat `queues/acme`. */
+function repeatsUrl(name: string, value: unknown, url: string): boolean {
+  if (typeof value !== 'string' || value === '') return false;
+  const stem = stemOf(name);
+  const parts = url.replace(/^.*?\/v\d+\/(resources\/|pop\/)?/, '').split(/[/?&=]/);
+  return parts.some((part, index) => {
+    if (index === 0 || (part !== value && part !== encodeURIComponent(value))) return false;
+    const label = parts[index - 1];
+    return !isNarrowing(label) || stemOf(label).endsWith(stem) || stem === 'name' || stem === 'id';
+  });
+}
+
 /** Null and false narrow nothing, nor does a field that only repeats a name in the URL. */
 export function narrowingField(fields: readonly (readonly [string, unknown])[], url = ''): string | undefined {
-  const isInUrl = (value: unknown): boolean =>
-    typeof value === 'string' &&
-    value !== '' &&
-    url.split(/[/?&=]/).some((part) => part === value || part === encodeURIComponent(value));
-  return fields.find(([name, value]) => value !== null && value !== false && isNarrowing(name) && !isInUrl(value))?.[0];
+  return fields.find(
+    ([name, value]) => value !== null && value !== false && isNarrowing(name) && !repeatsUrl(name, value, url),
+  )?.[0];
 }
 
 /** Throws BadBody for a validated body with a narrowing field that was ignored, or is empty. */

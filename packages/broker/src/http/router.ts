@@ -198,7 +198,7 @@ function run(visit: Visit, route: Route): void {
     return;
   }
   const { services, request, response, query } = visit;
-  const ignored = ignoredScope(route, query) ?? ignoredBodyScope(route, request);
+  const ignored = ignoredScope(route, query, request.url) ?? ignoredBodyScope(route, request);
   if (ignored instanceof Promise) {
     ignored
       .then((found) => response.destroyed || enterUnless(found, visit, route))

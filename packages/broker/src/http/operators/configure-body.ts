@@ -139,7 +139,11 @@ const expiringOptions = [
  *
  * @param allowsPartition as Queen MQ does
  */
-export function refuseWideOptions({ options }: ConfigureRequest, sent: JsonObject, allowsPartition: boolean): void {
+export function refuseWideOptions(
+  { queue, options }: ConfigureRequest,
+  sent: JsonObject,
+  allowsPartition: boolean,
+): void {
   const nested = isObject(sent['options']) ? sent['options'] : null;
   const isRead = (name: string, isOption: boolean): boolean =>
     (bodyFields as readonly string[]).includes(name) || (isOption && optionNames.includes(name));
@@ -148,7 +152,8 @@ export function refuseWideOptions({ options }: ConfigureRequest, sent: JsonObjec
     ...Object.entries(nested ?? {}).filter(([name]) => !isRead(name, true)),
   ].filter(([name]) => !(allowsPartition && name === 'partition'));
   const expiring = expiringOptions.find((each) => options[each]);
-  const name = narrowingField(expiring === undefined ? unread.filter(([each]) => isDryRun(each)) : unread);
+  const risky = expiring === undefined ? unread.filter(([each]) => isDryRun(each)) : unread;
+  const name = narrowingField(risky, `queue=${encodeURIComponent(queue)}`);
   if (name === undefined) return;
   throw new BadBody(
     `nothing was changed: ${expiring ?? 'the options'} would apply to the whole queue, whatever ${name} says`,

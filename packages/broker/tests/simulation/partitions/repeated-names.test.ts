@@ -1,0 +1,29 @@
+/** A narrowing parameter that only repeats the path is accepted. Another one that has the same value is not. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { HttpMachine } from '../links/http-machine.ts';
+
+const expiring = { retentionEnabled: true, retentionSeconds: 60 };
+const cases: readonly [status: number, method: string, path: string, body?: object][] = [
+  [400, 'DELETE', 'resources/queues/acme', { account: 'acme' }],
+  [400, 'DELETE', 'resources/queues/acme', { partition: 'acme' }],
+  [400, 'DELETE', 'resources/queues/acme', { account: 'v1' }],
+  [400, 'DELETE', 'resources/queues/acme', { partition: 'queues' }],
+  [400, 'DELETE', 'consumer-groups/acme', { queue: 'acme' }],
+  [400, 'GET', 'pop/queue/acme?autoAck=true&partition=acme'],
+  [400, 'POST', 'configure', { queue: 'acme', account: 'acme', options: expiring }],
+  [200, 'POST', 'configure', { queue: 'acme', name: 'acme', options: expiring }],
+  [200, 'GET', 'pop/queue/acme/partition/p?autoAck=true&queue=acme&partition=p'],
+  [200, 'DELETE', 'consumer-groups/g/queues/acme', { consumerGroup: 'g', group: 'g', queueName: 'acme' }],
+  [200, 'DELETE', 'resources/queues/acme', { queue: 'acme', name: 'acme' }],
+];
+
+it('a name in the path excuses only the parameter for that name', async (t) => {
+  const machine = await new HttpMachine().start();
+  t.after(() => machine.cutPower());
+  await machine.call('POST', 'push', { items: [{ queue: 'acme', partition: 'p', payload: 1 }] });
+  await machine.pop('acme');
+  for (const [status, ...request] of cases) {
+    assert.equal((await machine.send(...request)).status, status, JSON.stringify(request));
+  }
+});
