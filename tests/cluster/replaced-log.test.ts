@@ -17,20 +17,36 @@ function halts({ operator }: BrokerProcess): Promise<void> {
 }
 
 it('a cluster that had data halts instead of serving as an empty one', { skip: withoutNats }, async (t) => {
-  const cluster = await BrokerCluster.start({ brokers: 2, shards: 1, args: ['--cluster-hold-ms', '1000'] });
+  const cluster = await BrokerCluster.start({
+    brokers: 2,
+    shards: 2,
+    args: ['--cluster-hold-ms', '1000'],
+    env: { LANEMQ_TRUST_TENANT_HEADER: 'true' },
+  });
   t.after(() => cluster.dispose());
   const [full, empty] = cluster.brokers;
   const create = async (...args: string[]): Promise<void> => {
-    await cluster.nats.administer((api) => api.streams.delete('lanemq-0'));
-    await cluster.command('create', '--replicas', '1', '--cluster', cluster.nats.addresses.join(), ...args);
+    for (const shard of [0, 1]) await cluster.nats.administer((api) => api.streams.delete(`lanemq-${shard}`));
+    await cluster.command(
+      'create',
+      '--replicas',
+      '1',
+      '--shards',
+      '2',
+      '--cluster',
+      cluster.nats.addresses.join(),
+      ...args,
+    );
   };
   const wipe = async (): Promise<void> => {
     await empty.stop();
     await rm(empty.dataFolder, { recursive: true });
   };
-  const push = () => empty.operator.request('POST', '/api/v1/push', { json: { items: [{ queue: 'q', payload: 0 }] } });
+  const push = (headers = {}) =>
+    empty.operator.request('POST', '/api/v1/push', { json: { items: [{ queue: 'q', payload: 0 }] }, headers });
+  const ofSecondShard = { 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000000' };
   await wipe();
-  await cluster.owner([full]);
+  for (const shard of [0, 1]) await cluster.owner([full], shard);
   await until(async () => (await full.operator.request('GET', '/health')).status === 200, 'b1 leads');
   await full.operator.pushAll('orders', 'p', ['kept']);
 
@@ -48,9 +64,11 @@ it('a cluster that had data halts instead of serving as an empty one', { skip: w
     await create();
     await empty.launch();
     await until(async () => (await push()).status === 201, 'the empty member leads');
+    await cluster.owner([empty], 1);
+    await until(async () => (await push(ofSecondShard)).status === 201, 'it leads the second shard');
     await full.launch();
     await Promise.all([halts(full), halts(empty)]);
-    assert.equal((await push()).body.code, 'no_leader');
+    for (const headers of [{}, ofSecondShard]) assert.equal((await push(headers)).body.code, 'no_leader');
   });
 
   await t.test('and the recovery steps bring the data back', async () => {

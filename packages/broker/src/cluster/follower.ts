@@ -18,7 +18,7 @@ import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { indexChanges } from '../storage/folder/recovery.ts';
 import { Replay } from '../storage/folder/replay.ts';
 import { EntryJoiner, type SentEntry } from './entry-pieces.ts';
-import { decodeFacts, type Frame, frameKind, type Release } from './frame.ts';
+import { decodeFacts, type Frame, frameKind, type Halt, type Release } from './frame.ts';
 import type { ClusterHost, FrameCodec } from './frame-codec.ts';
 import { FrameRule } from './frame-rule.ts';
 import { haltLog, LossWatch } from './lost-log.ts';
@@ -51,6 +51,12 @@ export const followerLimits = {
 /** The shared log was ended by a broker that knows more than it holds: only an operator can decide what is true. */
 export class LogHalted extends Error {
   override readonly name = 'LogHalted';
+  readonly halt: Halt;
+
+  constructor(halt: Halt) {
+    super(`the shared log was halted: ${halt.reason}`);
+    this.halt = halt;
+  }
 }
 
 export interface FollowerParts {
@@ -275,7 +281,7 @@ export class Follower {
         if (this.#claimAfterMs() === 0 && this.#mayClaim) void this.#claim(this.#rule.place);
         break;
       case frameKind.halt:
-        throw new LogHalted(`the shared log was halted: ${decodeFacts<{ reason: string }>(frame).reason}`);
+        throw new LogHalted(decodeFacts<Halt>(frame));
       case frameKind.entries:
       case frameKind.part:
         this.#joiner.take(frame, (entry) => this.#apply(entry));

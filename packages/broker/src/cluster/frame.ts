@@ -11,7 +11,7 @@
  * entries    whole entries of the log, one behind the other   by the owner
  * part       u32 length of the entry | u32 place of the piece in it | piece      by the owner, for an entry that is longer than a frame
  * release    JSON, see `Release`                              by an owner that stops; nothing follows in its epoch
- * halt       JSON {"reason": text}                            by a broker that proves that the log lost entries: nobody claims behind it
+ * halt       JSON `Halt`                                      by a broker that proves that the log lost entries: nobody claims behind it
  */
 
 import { readU64, writeU64 } from '../codec/format.ts';
@@ -75,6 +75,12 @@ export interface Release {
   readonly to: string;
 }
 
+export interface Halt {
+  readonly reason: string;
+  /** The log was created empty in place of a lost one. */
+  readonly isReplaced?: boolean;
+}
+
 export class BadFrame extends Error {
   override readonly name = 'BadFrame';
 }
@@ -116,12 +122,10 @@ export function decodeFrame(bytes: Uint8Array, hasher: Hasher): Frame {
   };
 }
 
-export function encodeFacts(facts: Owner | Release | History | { readonly reason: string }): Uint8Array {
+export function encodeFacts(facts: Owner | Release | History | Halt): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(facts));
 }
 
-export function decodeFacts<Facts extends Owner | Release | History | { readonly reason: string }>({
-  body,
-}: Frame): Facts {
+export function decodeFacts<Facts extends Owner | Release | History | Halt>({ body }: Frame): Facts {
   return JSON.parse(new TextDecoder().decode(body)) as Facts;
 }

@@ -16,7 +16,7 @@ import type { Owner } from '../storage/folder/membership.ts';
 import { drawName, type Membership, readMembership, writeMembership } from '../storage/folder/membership.ts';
 import type { OpenedFolder } from '../storage/folder/open-folder.ts';
 import { StateDiverged } from '../storage/folder/replay.ts';
-import { Follower } from './follower.ts';
+import { Follower, LogHalted } from './follower.ts';
 import { BadFrame, decodeFacts, decodeFrame, frameKind, type History } from './frame.ts';
 import { type ClusterHost, FrameCodec } from './frame-codec.ts';
 import { beginHistory } from './history.ts';
@@ -99,6 +99,8 @@ export class ClusterMember {
   onLocked: () => void = () => undefined;
   /** Called when the folder was opened, and is followed from now on. */
   onOpened: (store: OpenedFolder) => void = () => undefined;
+  /** Called whenever this broker reads that the log is halted because it has replaced a lost one. */
+  onReplaced: (reason: string) => void = () => undefined;
   /** Called when `ownership` or `isLogAway` has changed. */
   onOwnership: () => void = () => undefined;
   readonly counts = new MemberCounts();
@@ -187,6 +189,7 @@ export class ClusterMember {
     } catch (error) {
       this.#letGo();
       await store.abandon();
+      if (error instanceof LogHalted && error.halt.isReplaced) this.onReplaced(error.halt.reason);
       if (error instanceof StateDiverged) this.#noteDivergence(error);
       if (error instanceof HistoryDiverged && this.#membership !== null) {
         this.#diverged = error;

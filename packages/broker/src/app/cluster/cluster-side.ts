@@ -150,7 +150,8 @@ export class ClusterSide implements ClusterView {
     });
     this.#replacedLog = new ReplacedLog({ ...parts, refusesConnections }, parts.disk, this.self.node);
     this.#replacedLogTimer = setInterval(() => {
-      if (!this.decidesHere && this.member.logState !== 'receiving') void this.#replacedLog.check();
+      const isIdle = !this.decidesHere && this.member.logState !== 'receiving';
+      if (isIdle || this.#replacedLog.isHaltDue) void this.#replacedLog.check();
     }, replacedLogLimits.checkMs).unref();
     this.member.onOwnership = () => this.#changed();
     this.member.onLocked = () => {
@@ -277,6 +278,11 @@ export class ClusterSide implements ClusterView {
 
   get #mayDecide(): boolean {
     return !this.#nodes.isRemoved({ url: this.self.url, startedAt });
+  }
+
+  /** Halts this shard's log, because that of the first shard has replaced a lost one. */
+  halt(reason: string): void {
+    this.#replacedLog.inherit(reason);
   }
 
   /** A log that began empty may replace a lost one, whose members are about to halt it. */

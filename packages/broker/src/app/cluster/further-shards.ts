@@ -27,6 +27,9 @@ export class FurtherShards {
       unreachable: () => first.peers.failedUrls,
       log: (level, text) => log({ level, text }),
     });
+    first.member.onReplaced = (reason) => {
+      for (const view of this.views) view.halt(reason);
+    };
     let isStarted = false;
     first.member.onOpened = ({ state }) => {
       if (isStarted) return;

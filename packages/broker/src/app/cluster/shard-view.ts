@@ -43,6 +43,7 @@ const calls = {
   forgetfulQueues: (side: ClusterSide, _: null): Promise<ReadonlySet<string> | null> => side.forgetfulQueues(),
   handOver: (side: ClusterSide, to: string): Promise<HandedOver> => side.handOver(to),
   stepDown: async (side: ClusterSide, reason: string): Promise<void> => side.stepDown(reason),
+  halt: async (side: ClusterSide, reason: string): Promise<void> => side.halt(reason),
   remove: (side: ClusterSide, node: KnownNode): Promise<void> => side.remove(node),
   list: ({ folder }: ClusterSide, path: string): Promise<readonly string[]> => folder.list(path),
   open: ({ folder }: ClusterSide, path: string): Promise<LentFile | null> => folder.open(path),
@@ -208,6 +209,10 @@ export class ShardView implements ClusterView {
 
   stepDown(reason: string): void {
     this.#call('stepDown', reason).catch(() => undefined);
+  }
+
+  halt(reason: string): void {
+    this.#call('halt', reason).catch(() => undefined);
   }
 
   remove(node: KnownNode): Promise<void> {
