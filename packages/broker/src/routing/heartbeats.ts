@@ -185,7 +185,17 @@ export class Heartbeats {
       else if (own) this.parts.owners[shard].view.hear(own);
     }
     this.#hearStatus(response);
+    this.#handOverIfBridged(response);
     this.listener?.heard(url, null);
+  }
+
+  /** The leader of the first shard coordinates the others. If it is cut off from one, a member that reaches them all takes over. */
+  #handOverIfBridged({ node, facts = [], leaders = [] }: HeartbeatResponse): void {
+    const { owners } = this.parts;
+    if (!owners[0].isSelf || !facts[0]?.mayDecide || facts[0].problem !== '') return;
+    const isBridged = ({ shard, isCutOff }: ShardOwner): boolean =>
+      isCutOff && !this.members.reaches(leaders[shard] ?? '');
+    if (owners.every(({ shard }) => leaders[shard]) && owners.some(isBridged)) this.readiness[0].handOver(node);
   }
 
   respond(request: HeartbeatRequest): HeartbeatResponse {

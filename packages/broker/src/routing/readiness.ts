@@ -78,10 +78,15 @@ export class Readiness {
 
   /** A leader that keeps its lease in the shared log is of no use to members that cannot reach it. */
   #handOverIfUnreachable(): void {
-    if (!this.#members.isUnreachable || this.#hasHandedOver) return;
+    if (this.#members.isUnreachable) this.handOver('');
+  }
+
+  /** @param to '' = any member */
+  handOver(to: string): void {
+    if (this.#hasHandedOver) return;
     this.#handedOverMs = this.#time.nowMs();
     // If no other member takes over, this one leads again.
-    this.#owner.view.handOver('').catch(() => undefined);
+    this.#owner.view.handOver(to).catch(() => undefined);
   }
 
   /** URL of the leader, if this member has just seen it at work. */

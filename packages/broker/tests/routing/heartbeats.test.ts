@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { features } from '../../src/engine/mod.ts';
+import { isServing } from '../../src/http/operators/health-route.ts';
 import { EphemeralMember } from '../../src/routing/ephemeral-member.ts';
 import { Heartbeats, heartbeatMs } from '../../src/routing/heartbeats.ts';
 import { ShardOwner } from '../../src/routing/shard-owner.ts';
@@ -12,7 +13,8 @@ const stepMs = 50;
 /** The lease, and one heartbeat to tell the others. */
 const detectionMs = 3000;
 
-async function startCluster() {
+/** @param furtherLeaders of the shards after the first */
+async function startCluster(furtherLeaders: readonly string[] = []) {
   const clock = { ms: 60_000 };
   const timers = new Set<{ atMs: number; task: () => void }>();
   const after = (ms: number, task: () => void) => {
@@ -40,6 +42,7 @@ async function startCluster() {
         ...nodeOf(each),
         features,
         knowsMembers: true,
+        mayDecide: true,
         heardMs: 0,
       }));
     const listeners: (() => void)[] = [];
@@ -53,22 +56,31 @@ async function startCluster() {
       hear: () => ({ nodes: nodes(), removed: [] }),
       learn: () => undefined,
       stepDown: () => undefined,
-      handOver: async () => handOvers.push(url),
+      handOver: async (to: string) => handOvers.push(to === '' ? url : `${url} to ${to}`),
     };
     const owner = new ShardOwner(0, view as never, 15_000);
+    const further = furtherLeaders.map(
+      (leader, i) =>
+        new ShardOwner(i + 1, { ...view, owner: nodeOf(leader), decidesHere: url === leader } as never, 15_000),
+    );
+    const owners = [owner, ...further];
     const call = (to, sent, sink) => {
       if (!cut.has(url + to)) void members[to].ephemeral.serve(sent).then(sink.answered);
       return () => undefined;
     };
     const heartbeats = new Heartbeats({
-      owners: [owner],
+      owners,
       leaseMs: 2500,
       run: 1,
       time: { nowMs: () => clock.ms, after },
       transport: { call },
       failures: { failedUrls: [], failureOf: () => undefined, observe: () => undefined },
     });
-    const isReady = (): boolean => heartbeats.readiness[0].health({ state: 'healthy' } as never).state === 'healthy';
+    const isReady = (): boolean => {
+      const [report, ...others] = heartbeats.readiness.map((each) => each.health({ state: 'healthy' } as never));
+      const services = { cluster: { owners }, health: () => ({ report }) };
+      return isServing(services as never, others.map((health) => ({ health })) as never);
+    };
     const ephemeral = new EphemeralMember(heartbeats, {
       local: async () => [] as never,
       definition: async () => null,
@@ -163,6 +175,23 @@ for (const links of [
     assert.deepEqual(handOvers, ['b']);
     await pass(20_000);
     assert.deepEqual(handOvers, ['b']);
+  });
+}
+
+for (const [links, expectedReady, expectedHandOvers] of [
+  ['bc cb', 'a', ['b to a']],
+  ['bc', 'ac', ['b to a']],
+  ['cb', 'ab', []],
+  ['ac ca', 'b', []],
+] as const) {
+  it(`with three shards and the links ${links} cut, the ready members and the coordinator reach every leader`, async () => {
+    const { pass, sever, heal, ready, handOvers } = await startCluster(['a', 'c']);
+    sever(...links.split(' '));
+    await pass(detectionMs + heartbeatMs);
+    assert.deepEqual([ready(), handOvers], [expectedReady, expectedHandOvers]);
+    heal();
+    await pass(2 * detectionMs);
+    assert.deepEqual([ready(), handOvers], ['abc', expectedHandOvers]);
   });
 }
 

@@ -1,7 +1,8 @@
 /**
  * GET /health: 200 only while changes can be committed, here or by the broker of the cluster that decides; else 503. Of several shards that is the
  * condition of the first one: without another one only the tenants in there are not served, and 503 would take the broker from all. In a cluster it is
- * 200 while any shard is served: without the first one, tenants of the others are.
+ * 200 while any shard is served: without the first one, tenants of the others are. A member that is cut off from a shard's leader responds
+ * with 503, so that load balancers send that shard's requests to the other members.
  */
 
 import type { Health } from '@lanemq/protocol';
@@ -19,6 +20,7 @@ export function answerHealth(call: Call): void {
 }
 
 export function isServing(services: Services, others: readonly NumberedReport[]): boolean {
+  if (services.cluster?.owners.some(({ isCutOff }) => isCutOff)) return false;
   const { state } = services.health().report;
   const isOtherServed = services.cluster !== null && others.some(({ health }) => health.state === 'healthy');
   return state === 'healthy' || (isOtherServed && state !== 'stopping');
@@ -26,14 +28,16 @@ export function isServing(services: Services, others: readonly NumberedReport[])
 
 function answer(exchange: Exchange, others: readonly NumberedReport[]): void {
   const { options } = exchange.services;
-  const { report, leads } = exchange.services.health();
+  const isServed = isServing(exchange.services, others);
+  const { report: own, leads } = exchange.services.health();
+  const report: HealthReport =
+    !isServed && own.state === 'healthy' ? { ...own, state: 'settling', detail: detailOf(own, others) } : own;
   const health = {
     ...healthJson(report, leads, options),
     ...certificateOf(options.tls),
     ...silentOf(exchange.services),
   };
   const isFirstServed = report.state === 'healthy';
-  const isServed = isServing(exchange.services, others);
   const shards = isFirstServed || !isServed ? others : [{ shard: 0, health: report }, ...others];
   const facts = { ...health, ...failingOf(shards, isServed) };
   exchange.answerValue(isServed ? 200 : 503, isServed ? { ...facts, detail: detailOf(report, shards) } : facts);
