@@ -204,6 +204,18 @@ describe('a disk over its watermark', () => {
       await before.client.pushAll('q', 'p', ['a', 'b']);
       await before.client.pushAll('other', 'p', ['a']);
       const [leased] = await before.client.pop('q', { batch: 1 });
+      const keyed = [1, 4097].map((length) => ({
+        json: {
+          items: Array.from({ length }, (_, i) => ({
+            queue: 'keyed',
+            partition: `p${i % 8}`,
+            transactionId: `${length}-${i}`,
+            payload: i,
+          })),
+        },
+        headers: { 'idempotency-key': `session-of-a-push-${length};seq=1;at=${Date.now()}` },
+      }));
+      for (const push of keyed) await before.client.request('POST', '/api/v1/push', push);
       await before.dispose();
 
       // Every disk with an operating system on it is more than one percent full.
@@ -215,6 +227,10 @@ describe('a disk over its watermark', () => {
       const refused = await client.request('POST', '/api/v1/push', { json: { items: [{ queue: 'q', payload: 1 }] } });
       assert.equal(refused.status, 507);
       assert.equal(refused.body.code, 'storage_full');
+      for (const push of keyed) {
+        const { status } = await client.request('POST', '/api/v1/push', push);
+        assert.equal(status, 201, 'the retry of a stored push is not refused');
+      }
       assert.equal((await client.ackOne(leased)).success, true);
       const rest = await client.pop('q');
       assert.deepEqual(

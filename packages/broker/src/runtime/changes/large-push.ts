@@ -61,7 +61,7 @@ export interface LargePushHost {
   /** True when payloads may be encrypted, for which a part needs its own bytes. */
   readonly isEncrypting: boolean;
   /** A reason to refuse the push whatever its partitions are; null = none. */
-  refuseWhole(items: PushItems): Refusal | null;
+  refuseWhole(items: PushItems, caller: Caller): Refusal | null;
   /** Decides a part, whose items are hashed already. */
   decidePart(items: PushItems, caller: Caller): PushOutcome | Refusal | NeedsLoad;
 }
@@ -94,7 +94,7 @@ export class LargePush extends SlicedOperation<PushOutcome> {
   protected slice(): PushOutcome | Refusal | NeedsLoad | Unfinished {
     if (this.#hashed < this.#items.count) return this.#hash() ?? unfinished;
     if (this.#starts.length === 0) {
-      const refusal = this.#host.refuseWhole(this.#items);
+      const refusal = this.#host.refuseWhole(this.#items, this.caller);
       if (refusal !== null) return refusal;
       this.#divide();
       if (this.#hasFullPartition()) return tooManyItems;

@@ -104,7 +104,7 @@ export class MessageOperations implements LargePushHost {
       this.#session.submit(new LargePush(this, items, reply));
       return;
     }
-    const readyItems = this.#preparing(items);
+    const readyItems = this.#preparing(items, note);
     this.#session.submit(
       new SimpleOperation(() => {
         const ready = readyItems();
@@ -117,11 +117,11 @@ export class MessageOperations implements LargePushHost {
    * The items as they are decided on. They are encrypted and hashed once, however often that is, unless the encrypted queues
    * change meanwhile.
    */
-  #preparing(items: PushItems): () => PushItems | Refusal {
+  #preparing(items: PushItems, note?: RequestNote): () => PushItems | Refusal {
     let ready: PushItems | null = null;
     let readyFor: ReadonlySet<string> | null = null;
     return () => {
-      if (this.#session.host.isDiskFull()) return storageFull;
+      if (this.#lacksRoom(note)) return storageFull;
       if (ready === null || readyFor !== this.encryptedQueues) {
         readyFor = this.encryptedQueues;
         const sealed = this.isEncrypting ? this.#encrypted(items) : items;
@@ -137,8 +137,13 @@ export class MessageOperations implements LargePushHost {
     return this.encryptedQueues.size > 0;
   }
 
-  refuseWhole(items: PushItems): Refusal | null {
-    if (this.#session.host.isDiskFull()) return storageFull;
+  /** The repetition of a push stores nothing, and must not be told that nothing was stored. */
+  #lacksRoom(note: RequestNote | undefined): boolean {
+    return this.#session.host.isDiskFull() && note?.isRepeat !== true;
+  }
+
+  refuseWhole(items: PushItems, { request }: Caller): Refusal | null {
+    if (this.#lacksRoom(request)) return storageFull;
     return items.due ? tooDistantRefusal(this.#session.context, items, items.due) : null;
   }
 
