@@ -1,5 +1,6 @@
 /** Tokens that a client sends, and what it does when one is refused. */
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
 import { LaneClient } from '@lanemq/client';
 import { answer, ScriptedServer } from './scripted-server.ts';
@@ -66,6 +67,36 @@ test('a call that waits for its token ends with its signal, and with the client'
   const asked = client.admin.getOverview();
   await client.close();
   await assert.rejects(asked, { code: 'closed' });
+});
+
+test('a function that hangs holds up a renewal for less than its lease', async () => {
+  let accepted = 'first';
+  const message = { id: 'm', transactionId: 't', partitionId: 'p', partition: 'p', offset: 0, leaseId: 'l', data: 1 };
+  const events = new EventEmitter();
+  await using server = await ScriptedServer.start(({ path, headers }, response) => {
+    if (headers.authorization !== `Bearer ${accepted}`) answer(response, 401, { code: 'auth_required' });
+    else if (path.includes('/pop/')) answer(response, 200, { leaseMs: 3000, messages: [message] });
+    else if (path.endsWith('/extend')) {
+      answer(response, 200, { success: true, leaseMs: 3000 });
+      if (accepted === 'second') events.emit('renewed');
+    } else answer(response, 200, [{ success: true, index: 0 }]);
+  });
+  let asked = 0;
+  const bearerToken = () => (++asked === 2 ? new Promise<string>(() => undefined) : accepted);
+  await using client = new LaneClient({ url: server.url, bearerToken, logger: null });
+  let outcome: unknown;
+  await client
+    .queue('q')
+    .each()
+    .limit(1)
+    .consume(async (_, { signal }) => {
+      accepted = 'second';
+      outcome = await Promise.race([
+        once(events, 'renewed').then(() => 'renewed'),
+        once(signal, 'abort').then(() => 'lost'),
+      ]);
+    });
+  assert.equal(outcome, 'renewed');
 });
 
 test('options may follow the URL as a second argument', async () => {

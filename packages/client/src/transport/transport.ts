@@ -289,7 +289,7 @@ export class Transport {
       let sentAtMs = 0;
       try {
         const given = this.#token.current();
-        token = given instanceof Promise ? await this.#awaitToken(given, call.signal) : given;
+        token = given instanceof Promise ? await this.#awaitToken(given, call) : given;
         if (key !== null && !tries.hasLostAnswer) {
           if ((call.repeatable === false || call.attempt !== undefined) && this.#keys.needsProbe) {
             await this.#keys.probe(() => this.#probeKeys(enableFailover ? candidates : [endpoint], token), call.signal);
@@ -438,8 +438,11 @@ export class Transport {
   }
 
   /** Rejects when the client closes, the signal fires or the request timeout passes first. */
-  async #awaitToken(work: Promise<string>, signal: AbortSignal | undefined): Promise<string> {
-    const { timeoutMillis } = this.#settings;
+  async #awaitToken(work: Promise<string>, call: Call): Promise<string> {
+    const { signal } = call;
+    // A lease renewal has less time than other calls, and must ask again before its lease ends.
+    const own = call.attempts === 1 ? call.timeoutMillis : undefined;
+    const timeoutMillis = Math.min(own ?? Number.POSITIVE_INFINITY, this.#settings.timeoutMillis);
     let timer: ReturnType<typeof setTimeout> | undefined;
     const stop = new RequestStop();
     const onAbort = () => stop.abort();
