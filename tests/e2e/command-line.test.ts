@@ -224,6 +224,33 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.equal((await lanemq(['delete', 'scratch', '--yes'])).code, 5);
   });
 
+  it('changes one message only within the named lane and group, and never in a dry run', async () => {
+    await using client = new LaneClient({ url: broker.url, logger: null });
+    const queue = client.queue('narrowed');
+    await queue.partition('a').push(1);
+    await client.ack(await queue.pop(), 'dlq');
+    await queue.partition('a').push(2, { delayMs: 3_600_000 });
+    const state = async () => [(await queue.dlq().get()).messages[0]?.id, (await queue.due()).messages[0]] as const;
+    const [letter, due] = await state();
+    for (const args of [
+      ['redrive', '--letter', letter, '--dry-run'],
+      ['redrive', '--letter', letter, '--error', 'other'],
+      ['redrive', '--letter', letter, '--group', 'other'],
+      ['redrive', '--letter', letter, 'other'],
+      ['due', '--move', due.id, '--to', '2h', '--dry-run'],
+      ['due', '--move', due.id, '--to', '2h', 'other'],
+      ['due', '--cancel', due.id, '--yes', 'other'],
+      ['due', '--cancel', due.id, '--yes', ''],
+    ]) {
+      await lanemq([args[0], 'narrowed', ...args.slice(1)]);
+      assert.deepEqual(await state(), [letter, due], args.join(' '));
+    }
+    assert.match((await lanemq(['redrive', '--cancel', 'id', '--dry-run'])).err, /cannot be combined with --dry-run/);
+    assert.equal((await lanemq(['due', 'narrowed', 'a', '--cancel', due.id, '--yes'])).code, 0);
+    assert.equal((await lanemq(['redrive', 'narrowed', 'a', '--letter', letter])).code, 0);
+    assert.deepEqual(await state(), [undefined, undefined]);
+  });
+
   it('wants the name of the queue under a protected profile, and refuses bench', async () => {
     await done('push valuable a 1');
     await done(`profile save prod --protected --url ${broker.url}`);

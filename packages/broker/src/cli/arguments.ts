@@ -48,6 +48,11 @@ function flagFault(written: string, flags: readonly FlagFacts[]): string {
   return `unknown option ${written}${hint === undefined ? '' : `; did you mean ${hint}?`}`;
 }
 
+/** An empty shell variable without quotes vanishes, and the next flag would be taken as the value. */
+function isFlag(text: string, flags: readonly FlagFacts[]): boolean {
+  return flags.some(({ flag }) => text === flag || text.startsWith(`${flag}=`));
+}
+
 /** Applies `--flag`, `--flag=true` or `--flag=off`. Returns the errors. */
 function readSwitch(flag: string, text: string | undefined, values: Map<string, string>): string[] {
   const isOn = parseBoolean(text ?? 'true');
@@ -78,7 +83,10 @@ export function readFlags(
       const { value = '' } = token;
       if (facts === undefined) errors.push(flagFault(token.rawName, flags));
       else if (facts.value === undefined) errors.push(...readSwitch(facts.flag, token.value, values));
-      else if (value === '' && facts.isBareAllowed !== true) {
+      else if (
+        (value === '' && facts.isBareAllowed !== true) ||
+        (token.inlineValue === false && isFlag(value, flags))
+      ) {
         errors.push(`${facts.flag} needs a value: ${facts.value}`);
       } else if (facts.repeats && values.has(facts.flag)) values.set(facts.flag, `${values.get(facts.flag)}\n${value}`);
       else values.set(facts.flag, value);

@@ -36,6 +36,12 @@ export class Given {
     return text;
   }
 
+  /** Throws if one of `names` is given, since the action of `flag` would ignore it. */
+  refuseBeside(flag: string, names: readonly string[]): void {
+    const name = names.find((each) => this.has(each));
+    if (name !== undefined) throw new UsageError(`${flag} cannot be combined with ${name}: nothing was changed`);
+  }
+
   /** Values of an operand that repeats. */
   list(name: string): string[] {
     return this.#values.get(name)?.split('\n') ?? [];

@@ -36,6 +36,13 @@ describe('arguments of a command', () => {
     });
   });
 
+  it('take no flag as a value, as after an empty shell variable', () => {
+    for (const flag of ['--dry-run', '--output=json'])
+      assert.deepEqual(errorsOf('orders', '--group', flag), ['--group needs a value: name']);
+    assert.equal(valuesOf('orders', '--group=--dry-run')['--group'], '--dry-run');
+    assert.equal(valuesOf('orders', '--group', '--other')['--group'], '--other');
+  });
+
   it('take no value away from a flag that may stand alone', () => {
     assert.deepEqual(valuesOf('--yes', 'orders'), { '--yes': '', queue: 'orders' });
     assert.deepEqual(valuesOf('--yes=orders', 'orders'), { '--yes': 'orders', queue: 'orders' });

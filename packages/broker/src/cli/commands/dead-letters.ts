@@ -99,15 +99,17 @@ async function startRedrive(call: Call): Promise<void> {
 
 async function followRedrive({ client: { admin }, given, printer }: Call): Promise<void> {
   const cancelled = given.text('--cancel');
+  if (cancelled !== undefined) given.refuseBeside('--cancel', ['--dry-run']);
   const state = await (cancelled === undefined
     ? admin.getRedrive(given.required('--id'))
     : admin.cancelRedrive(cancelled));
   printer.result(state, redriveText(state));
 }
 
-async function replayLetter({ client, given, printer }: Call): Promise<void> {
-  const letters = client.queue(given.required('queue')).dlq();
-  const replayed = await letters.replay(given.required('--letter'));
+async function replayLetter(call: Call): Promise<void> {
+  const { given, printer } = call;
+  given.refuseBeside('--letter', ['--dry-run', '--error', '--from', '--to']);
+  const replayed = await selected(call).replay(given.required('--letter'));
   printer.result(replayed, `${replayed.consumerGroup} gets it again in ${replayed.partition}`);
 }
 

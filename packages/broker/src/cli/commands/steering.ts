@@ -175,17 +175,20 @@ export const giveUp = callCommand({
   },
 });
 
-async function moveDue({ client, given, printer }: Call, id: string): Promise<void> {
+async function moveDue(call: Call, id: string): Promise<void> {
+  const { given, printer } = call;
   const dueAt = given.time('--to', 'ahead');
   if (dueAt === undefined) throw new UsageError('--move needs --to with the new time');
-  printer.result(await client.queue(given.required('queue')).moveDue(id, { dueAt }), `${id} is due at ${dueAt}`);
+  if (given.has('--dry-run'))
+    printer.result({ dryRun: true, id, dueAt }, `${id} would be due at ${dueAt}; nothing was changed`);
+  else printer.result(await subject(call).calls.moveDue(id, { dueAt }), `${id} is due at ${dueAt}`);
 }
 
 async function cancelDue(call: Call, id: string): Promise<void> {
   const name = call.given.required('queue');
   const sentence = `${id} is never delivered once it is cancelled`;
   if (!(await isWanted(call, { sentence, counts: { dryRun: true, id }, name, isGrave: false }))) return;
-  call.printer.result(await call.client.queue(name).cancelDue(id), `${id} is cancelled`);
+  call.printer.result(await subject(call).calls.cancelDue(id), `${id} is cancelled`);
 }
 
 async function listDue({ client, given, printer }: Call): Promise<void> {
