@@ -155,7 +155,7 @@ import { setMaintenance, showMaintenance } from '../http/operators/maintenance-r
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
-import { additive, bodyRoute, endless, hashed, noted, reading, route, traffic } from '../http/route-row.ts';
+import { additive, bodyRoute, endless, exact, hashed, noted, reading, route, traffic } from '../http/route-row.ts';
 import * as rules from './grant-rules.ts';
 
 const databases = '/graph/v3/databases';
@@ -177,17 +177,17 @@ export const routes: readonly Route[] = [
   guarded(rules.namespacePop, traffic(route('GET', '/api/v1/pop', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*', 'read-write', poppedQueue, pop))),
   inPath('consume', traffic(route('GET', '/api/v1/pop/queue/*/partition/*', 'read-write', poppedPartition, pop))),
-  byId('consume', traffic(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack))),
-  byId('consume', traffic(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack))),
+  byId('consume', traffic(exact(bodyRoute('POST', '/api/v1/ack', 'read-write', 'body', ack)))),
+  byId('consume', traffic(exact(bodyRoute('POST', '/api/v1/ack/batch', 'read-write', 'body', ack)))),
   byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/extend', 'read-write', 'id', extendLease)))),
   byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/lease/*/progress', 'read-write', 'id', reportProgress)))),
   inBody(
     rules.transaction,
-    traffic(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact)),
+    traffic(exact(bodyRoute('POST', '/api/v1/transaction', 'read-write', transactionShard, transact))),
   ),
   guarded(
     rules.transactionBatch,
-    traffic(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch)),
+    traffic(exact(bodyRoute('POST', '/api/v1/transaction/batch', 'read-write', 'node', transactBatch))),
   ),
 
   inBody(
@@ -350,7 +350,7 @@ export const routes: readonly Route[] = [
   inQuery('consume', hashed('query', traffic(route('GET', `${ephemeral}/pop`, 'read-write', 'tenant', popEphemeral)))),
   inBody(
     rules.queueField('consume'),
-    hashed('ack', traffic(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral))),
+    hashed('ack', traffic(exact(bodyRoute('POST', `${ephemeral}/ack`, 'read-write', 'tenant', ackEphemeral)))),
   ),
   inBody(
     rules.queueField('manage'),
@@ -420,7 +420,10 @@ export const routes: readonly Route[] = [
     'consume',
     traffic(additive(bodyRoute('POST', '/streams/v1/claim', 'read-write', claimShard, claimStreamPartitions))),
   ),
-  inBody(rules.streamCycle, traffic(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle))),
+  inBody(
+    rules.streamCycle,
+    traffic(exact(bodyRoute('POST', '/streams/v1/cycle', 'read-write', streamShard, runStreamCycle))),
+  ),
 
   inBody(rules.traced, traffic(additive(bodyRoute('POST', '/api/v1/traces', 'read-write', 'body', recordTrace)))),
   filtered('read', route('GET', '/api/v1/traces/names', 'read-only', 'all', traceNames)),

@@ -26,7 +26,7 @@ import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { noText, PropertyNames, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes, ByteWriter } from './json-writer.ts';
-import { NotedTexts } from './noted-texts.ts';
+import { isUnset, NotedTexts } from './noted-texts.ts';
 import { RepeatedText } from './repeated-text.ts';
 import { textOf } from './utf8.ts';
 
@@ -336,7 +336,7 @@ export class AckScan {
         p = scanner.value(p, depth);
         this.wantsCounts = sameBytes(scanner.bytes, valueAt, p, countsWord, 0, countsWord.length);
       } else {
-        if (name < 0) this.noteUnread(nameAt, names.after - 1);
+        if (name < 0 && !isUnset(scanner.bytes, nameAt, names.after - 1, p)) this.noteUnread(nameAt, names.after - 1);
         p = scanner.value(p, depth);
       }
       p = scanner.nextProperty(p);

@@ -80,7 +80,7 @@ class KvScan extends OperationScan {
         throw new Fault('kv_too_many_keys', `the call has more than ${factBytesMax} bytes beside its values`);
       }
       into.set(name, this.valueOf(from, end));
-    } else this.noteUnread(name);
+    } else this.noteUnread(name, from);
   }
 }
 

@@ -51,7 +51,7 @@ export function scanLocksBody(body: Uint8Array): ScannedLocks {
     const { list, beside } = listOf(body);
     const operations = list.map(operationOf);
     checkCall(operations);
-    const unread = new Set(list.flatMap((fields) => Object.keys(fields).filter((name) => !knownFields.has(name))));
+    const unread = new Set(list.flatMap((fields) => namesSetIn(fields).filter((name) => !knownFields.has(name))));
     return { ok: true, operations, waitMs: waitOf(list), unread: [...beside, ...unread] };
   } catch (error) {
     if (error instanceof Fault) return { ok: false, reason: error.reason, message: error.message };
@@ -73,7 +73,12 @@ function listOf(body: Uint8Array): { list: readonly Fields[]; beside: readonly s
     const text = `the call has ${list.length} operations, at most ${limits.lockOperationsMax} are allowed`;
     throw new Fault('locks_too_many_ops', text);
   }
-  return { list, beside: isObject(value) ? Object.keys(value).filter((name) => name !== 'operations') : [] };
+  return { list, beside: isObject(value) ? namesSetIn(value).filter((name) => name !== 'operations') : [] };
+}
+
+/** Null and false ask for nothing. */
+function namesSetIn(fields: Fields): string[] {
+  return Object.keys(fields).filter((name) => fields[name] !== null && fields[name] !== false);
 }
 
 function isObject(value: unknown): value is Fields {

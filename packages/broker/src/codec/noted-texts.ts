@@ -1,4 +1,5 @@
 /** Collects JSON texts of a body that have no effect, such as misspelt names and unknown words, for warnings. */
+import { ascii } from './json-scanner.ts';
 import { sameBytes } from './json-text.ts';
 import { textOf } from './utf8.ts';
 
@@ -7,6 +8,12 @@ const textsMax = 5;
 const shownLengthMax = 64;
 
 const none: readonly string[] = [];
+
+/** True if an unknown field, whose value begins at `valueAt`, asks for nothing: it is null, or `dryRun: false`. */
+export function isUnset(body: Uint8Array, nameStart: number, nameEnd: number, valueAt: number): boolean {
+  if (body[valueAt] === ascii.lowerN) return true;
+  return body[valueAt] === ascii.lowerF && /^dry.?run$/i.test(textOf(body, nameStart, nameEnd));
+}
 
 /** The first few distinct texts of a body. Costs nothing for a body without any. */
 export class NotedTexts {

@@ -60,7 +60,10 @@ export abstract class OperationScan {
   /** Reads the member `name` of an operation, whose value is [from, end), or notes it as unread. */
   protected abstract member(name: string, from: number, end: number, into: Fields): void;
 
-  protected noteUnread(name: string): void {
+  /** Null and false ask for nothing. */
+  protected noteUnread(name: string, valueAt: number): void {
+    const first = this.scanner.bytes[valueAt];
+    if (first === ascii.lowerN || first === ascii.lowerF) return;
     this.#unread ??= new Set();
     this.#unread.add(name);
   }
@@ -88,7 +91,7 @@ export abstract class OperationScan {
     if (scanner.bytes[start] === ascii.bracketOpen) return this.list(start);
     if (scanner.bytes[start] !== ascii.braceOpen) throw this.#notOperations();
     const end = this.#members(start, (name, at) => {
-      if (name !== 'operations') this.noteUnread(name);
+      if (name !== 'operations') this.noteUnread(name, at);
       if (name !== 'operations' || scanner.bytes[at] !== ascii.bracketOpen) return scanner.value(at, 1);
       found = [];
       return this.#elements(at, found);

@@ -11,7 +11,7 @@ import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { findDoubledKey, noText, PropertyNames, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes } from './json-writer.ts';
-import { NotedTexts } from './noted-texts.ts';
+import { isUnset, NotedTexts } from './noted-texts.ts';
 import { textOf } from './utf8.ts';
 import { isUuid, uuidBytes } from './uuid.ts';
 
@@ -305,7 +305,7 @@ export class PushScan {
   /** Reads the value at `at` of a field outside `pushFields`. Returns the position after it. */
   private otherField(nameStart: number, nameEnd: number, at: number): number {
     const { bytes } = this.scanner;
-    this.noteUnread(nameStart, nameEnd);
+    if (!isUnset(bytes, nameStart, nameEnd, at)) this.noteUnread(nameStart, nameEnd);
     const after = this.scanner.value(at, itemDepth);
     const isTraceId = this.keepsTraceIds && sameBytes(bytes, nameStart, nameEnd, traceIdName, 0, traceIdName.length);
     const value: unknown = isTraceId && after - at <= traceIdBytesMax ? JSON.parse(textOf(bytes, at, after)) : null;

@@ -74,7 +74,7 @@ class TimerScan extends OperationScan {
       throw new Fault('timers_server_owned_field', `${name} is set by the broker, and cannot be sent`);
     }
     if (name === 'payload') into.set(name, this.#payload(from, end));
-    else if (!knownFields.has(name)) this.noteUnread(name);
+    else if (!knownFields.has(name)) this.noteUnread(name, from);
     else if (end - from > factBytesMax) {
       throw new Fault('timers_bad_body', `${name} has more than ${factBytesMax} bytes`);
     } else into.set(name, this.valueOf(from, end));

@@ -2,6 +2,7 @@
 import { limits } from '@lanemq/protocol';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { PropertyNames } from './json-text.ts';
+import { isUnset } from './noted-texts.ts';
 import { textOf } from './utf8.ts';
 
 export type SplitBatch =
@@ -36,10 +37,15 @@ function eachNamed(
     const nameAt = scanner.openName(p);
     const name = names.find(scanner, nameAt);
     const isNamed = name >= 0;
-    if (!isNamed && unread !== undefined && unread.length < unreadMax) {
+    p = scanner.colon(names.after);
+    if (
+      !isNamed &&
+      unread !== undefined &&
+      unread.length < unreadMax &&
+      !isUnset(scanner.bytes, nameAt, names.after - 1, p)
+    ) {
       unread.push(textOf(scanner.bytes, nameAt, Math.min(names.after - 1, nameAt + 64)));
     }
-    p = scanner.colon(names.after);
     p = scanner.nextProperty(isNamed ? read(p, name) : scanner.value(p, 0));
   }
   return -1 - p;

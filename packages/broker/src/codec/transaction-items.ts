@@ -21,7 +21,7 @@ import { noText, PropertyNames, sameBytes, TextField } from './json-text.ts';
 import { asciiBytes } from './json-writer.ts';
 import { kvFields, scanTransactionKv } from './kv-operations.ts';
 import { readLink, type SentLink } from './link-operation.ts';
-import { NotedTexts } from './noted-texts.ts';
+import { isUnset, NotedTexts } from './noted-texts.ts';
 import { PushScan, pushFields } from './push-items.ts';
 import { RepeatedText } from './repeated-text.ts';
 import { type SentTimerOperation, scanTransactionTimers, type TimerTools, timerFields } from './timer-operations.ts';
@@ -233,7 +233,7 @@ class TransactionScan {
       seen = bodyNames.note(seen, name, p);
       p = scanner.colon(bodyNames.after);
       if (name < 0) {
-        this.#unread.note(bytes, nameAt, bodyNames.after - 1);
+        if (!isUnset(bytes, nameAt, bodyNames.after - 1, p)) this.#unread.note(bytes, nameAt, bodyNames.after - 1);
         p = scanner.value(p, 1);
       } else p = this.#array(name, p, identity, tools);
       p = scanner.nextProperty(p);
@@ -453,7 +453,7 @@ function unreadOfPositions(positions: readonly object[]): string[] {
   for (const position of positions as readonly Record<string, unknown>[]) {
     for (const [name, value] of Object.entries(position)) {
       const isRead = name === 'metadata' ? position['offset'] !== null || !value : positionFields.includes(name);
-      if (!isRead && value !== null && names.size < unreadOfPositionsMax) names.add(name);
+      if (!isRead && value !== null && value !== false && names.size < unreadOfPositionsMax) names.add(name);
     }
   }
   return [...names];

@@ -80,6 +80,8 @@ export interface Route {
   readonly isEndless?: boolean;
   /** Other changes refuse a narrowing parameter that they would ignore: see ignored-scope.ts. */
   readonly isAdditive?: boolean;
+  /** It names each message by its ID, so other names cannot narrow it. */
+  readonly isExact?: boolean;
   readonly handler: Handler;
 }
 

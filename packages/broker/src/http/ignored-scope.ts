@@ -28,6 +28,27 @@ export function isNarrowing(name: string): boolean {
   return narrowingStems.has(stemOf(name));
 }
 
+/** Clients name themselves in these. They select only in calls of operators. */
+const callerStems = new Set(['workerId', 'hostname', 'node'].map(stemOf));
+/** These describe a key, lock or timer that other fields name. They are neither part of its address nor a condition. */
+const labelStems = new Set(['id', 'name', 'status', 'error', 'text', 'timestamp'].map(stemOf));
+
+function narrowsTraffic(name: string): boolean {
+  return isNarrowing(name) && !callerStems.has(stemOf(name));
+}
+
+/** For an operation on one key, lock, timer or position. */
+export function narrowsOneItem(name: string): boolean {
+  return narrowsTraffic(name) && !labelStems.has(stemOf(name));
+}
+
+/** The test for the names that would make a request to the route do less. */
+function narrowingOf({ isExact, audit }: Route): (name: string) => boolean {
+  // An ignored status or group would complete a message that should stay.
+  if (isExact) return (name) => isDryRun(name) || /^(status|(consumer.?)?group)$/i.test(name);
+  return audit === 'traffic' ? narrowsTraffic : isNarrowing;
+}
+
 export function isDryRun(name: string): boolean {
   return stemOf(name) === 'dryrun';
 }
@@ -42,11 +63,15 @@ export function ignoredScope(route: Route, query: string, url = ''): string | nu
   const isPop = route.method === 'GET';
   if (query === '' || !isDestructive(route) || (isPop && !committingPop.test(query))) return null;
   const declared = queryParameters[`${route.method} ${route.path.replace('**', '*')}`] ?? [];
-  for (const [name, value] of new URLSearchParams(query)) {
+  const narrows = narrowingOf(route);
+  const parameters = [...new URLSearchParams(query)];
+  for (const [name, value] of parameters) {
     const isRead = declared.includes(name);
-    if ((isRead && value !== '') || !isNarrowing(name) || (isPop && harmlessInPop(name, isRead))) continue;
+    if ((isRead && value !== '') || !narrows(name) || (isPop && harmlessInPop(name, isRead))) continue;
     if (isRead) return emptyScope(name);
-    if (isPop && repeatsUrl(name, value, url.split('?')[0])) continue;
+    if (isDryRun(name) && value === 'false') continue;
+    const read = new URLSearchParams(parameters.filter(([each]) => declared.includes(each)));
+    if (isPop && repeatsUrl(name, value, `${url.split('?')[0]}?${read}`)) continue;
     const scopes = declared.filter(isNarrowing);
     const known = scopes.length === 0 ? '' : ` (it has ${scopes.join(', ')})`;
     return `nothing was changed: this route has no query parameter ${name}${known}`;
@@ -68,26 +93,40 @@ export function ignoredField(unread: readonly string[], narrows = isNarrowing): 
 function repeatsUrl(name: string, value: unknown, url: string): boolean {
   if (typeof value !== 'string' || value === '') return false;
   const stem = stemOf(name);
-  const parts = url.replace(/^.*?\/v\d+\/(resources\/|pop\/)?/, '').split(/[/?&=]/);
+  const isSameKind = (label: string): boolean => stemOf(label).endsWith(stem) || stem === 'name' || stem === 'id';
+  const [path, query] = url.split('?');
+  if ([...new URLSearchParams(query)].some(([label, given]) => given === value && isSameKind(label))) return true;
+  const parts = path.replace(/^.*?\/v\d+\/(resources\/|pop\/)?/, '').split('/');
   return parts.some((part, index) => {
     if (index === 0 || (part !== value && part !== encodeURIComponent(value))) return false;
-    const label = parts[index - 1];
-    return !isNarrowing(label) || stemOf(label).endsWith(stem) || stem === 'name' || stem === 'id';
+    return !isNarrowing(parts[index - 1]) || isSameKind(parts[index - 1]);
   });
 }
 
 /** Null and false narrow nothing, nor does a field that only repeats a name in the URL. */
-export function narrowingField(fields: readonly (readonly [string, unknown])[], url = ''): string | undefined {
+export function narrowingField(
+  fields: readonly (readonly [string, unknown])[],
+  url = '',
+  narrows = isNarrowing,
+): string | undefined {
   return fields.find(
-    ([name, value]) => value !== null && value !== false && isNarrowing(name) && !repeatsUrl(name, value, url),
+    ([name, value]) => value !== null && value !== false && narrows(name) && !repeatsUrl(name, value, url),
   )?.[0];
 }
 
 /** Throws BadBody for a validated body with a narrowing field that was ignored, or is empty. */
-export function refuseWideBody(sent: object, ignored: readonly (readonly [string, unknown])[], url?: string): void {
-  const name = narrowingField(ignored, url);
+export function refuseWideBody(
+  route: Route,
+  sent: object,
+  ignored: readonly (readonly [string, unknown])[],
+  url?: string,
+): void {
+  const narrows = narrowingOf(route);
+  const name = narrowingField(ignored, url, narrows);
   if (name !== undefined) throw new BadBody(ignoredField([name]) as string);
-  const empty = Object.entries(sent).find(([each, value]) => value === '' && narrowingNames.includes(each));
+  const empty = Object.entries(sent).find(
+    ([each, value]) => value === '' && narrowingNames.includes(each) && narrows(each),
+  );
   if (empty !== undefined) throw new BadBody(emptyScope(empty[0]));
 }
 
@@ -96,7 +135,7 @@ export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<
   const { incoming, wholeBody, url = '' } = request;
   if (route.method === 'GET' || route.takesBody || !isDestructive(route) || request.awaitsContinue) return null;
   if (announcedBytes(request) === 0) return null;
-  if (incoming === null) return wholeBody === null ? null : bodyRefusal([wholeBody], url);
+  if (incoming === null) return wholeBody === null ? null : bodyRefusal(route, [wholeBody], url);
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     const timer = setTimeout(resolve, bodyWaitMs, uncheckedBody).unref();
@@ -108,14 +147,14 @@ export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<
     });
     incoming.once('end', () => {
       clearTimeout(timer);
-      resolve(bodyRefusal(chunks, url));
+      resolve(bodyRefusal(route, chunks, url));
     });
   });
 }
 
-function bodyRefusal(chunks: readonly Uint8Array[], url: string): string | null {
+function bodyRefusal(route: Route, chunks: readonly Uint8Array[], url: string): string | null {
   try {
-    const name = narrowingField(Object.entries(JSON.parse(Buffer.concat(chunks).toString())), url);
+    const name = narrowingField(Object.entries(JSON.parse(Buffer.concat(chunks).toString())), url, narrowingOf(route));
     return name === undefined ? null : `nothing was changed: this route reads no body, so it would ignore ${name}`;
   } catch {
     // A body that is not JSON names no field.

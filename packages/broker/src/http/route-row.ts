@@ -49,6 +49,10 @@ export function additive(row: OpenRow): OpenRow {
   return { ...row, isAdditive: true };
 }
 
+export function exact(row: OpenRow): OpenRow {
+  return { ...row, isExact: true };
+}
+
 export function hashed(ephemeral: NonNullable<Route['ephemeral']>, row: Route): Route {
   return { ...row, ephemeral };
 }

@@ -53,7 +53,7 @@ function refuseIgnoredOptions(
     if (fields === undefined || typeof options !== 'object' || options === null) continue;
     for (const name of narrowing) {
       const value = Object.hasOwn(options, name) ? Reflect.get(options, name) : undefined;
-      if (value === undefined || (name in fields && value !== null)) continue;
+      if (value === undefined || value === false || (name in fields && value !== null)) continue;
       const fault = name in fields ? `got null for ${name}: give it a value, or omit it` : `has no option ${name}`;
       throw badArgument(`${method}() ${fault}. Nothing was changed`);
     }

@@ -11,7 +11,7 @@ import { type Exchange, exchangeOf } from '../../http/exchange/exchange.ts';
 import { ok } from '../../http/exchange/read-route.ts';
 import { kvErrorCode } from '../../http/exchange/refusal-words.ts';
 import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField } from '../../http/ignored-scope.ts';
+import { ignoredField, narrowsOneItem } from '../../http/ignored-scope.ts';
 import { kvChangesText, kvPageText, kvResultsText } from './http-json.ts';
 import { keyChanges, keyNamespaces, keyPage, runKeys } from './operations.ts';
 
@@ -27,7 +27,8 @@ function operationsOf(scanned: ScannedKv, exchange: Exchange): readonly KvOperat
   if (!scanned.ok) reject(scanned);
   if (scanned.unread.length > 0) {
     const ignored =
-      scanned.operations.some(({ op }) => op === 'delete' || op === 'put') && ignoredField(scanned.unread);
+      scanned.operations.some(({ op }) => op === 'delete' || op === 'put') &&
+      ignoredField(scanned.unread, narrowsOneItem);
     if (ignored) reject({ reason: 'kv_bad_body', message: ignored });
     exchange.warnings = unreadWarnings(scanned.unread, kvFields);
   }

@@ -6,7 +6,7 @@ import { BadBody } from '../../http/exchange/bad-input.ts';
 import { kvErrors } from '../../http/exchange/error-format.ts';
 import { clamped, ok } from '../../http/exchange/read-route.ts';
 import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField } from '../../http/ignored-scope.ts';
+import { ignoredField, narrowsOneItem } from '../../http/ignored-scope.ts';
 import { lockPageJson, lockResultsJson } from './http-json.ts';
 import { heldLocks, runLocks } from './operations.ts';
 
@@ -18,7 +18,7 @@ export const runLockOperations = endpoint({
   admission: 'waiting',
   input: ({ body, exchange }) => {
     if (!body.ok) throw new BadBody(body.message, { reason: body.reason });
-    const ignored = body.operations.some(({ op }) => op === 'release') && ignoredField(body.unread);
+    const ignored = body.operations.some(({ op }) => op === 'release') && ignoredField(body.unread, narrowsOneItem);
     if (ignored) throw new BadBody(ignored, { reason: 'locks_bad_body' });
     exchange.warnings = unreadWarnings(body.unread, lockFields);
     return body;

@@ -14,7 +14,7 @@ import { packedPayloadBytes } from '../../http/exchange/packed-payloads.ts';
 import { jsonAnswer, replyWith } from '../../http/exchange/read-route.ts';
 import { scanTimers } from '../../http/exchange/scan-body.ts';
 import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField } from '../../http/ignored-scope.ts';
+import { ignoredField, narrowsOneItem } from '../../http/ignored-scope.ts';
 import { runTimers } from './operations.ts';
 
 const tooLarge: readonly TimerRefusalReason[] = [
@@ -59,7 +59,7 @@ class OperationsExchange extends BodyExchange {
     if (!this.authorize(operations)) return;
     if (unread.length > 0) this.warnings = unreadWarnings(unread, timerFields);
     this.#hasCancels = operations.some(({ op }) => op === 'cancel');
-    const ignored = this.#hasCancels && ignoredField(unread);
+    const ignored = this.#hasCancels && ignoredField(unread, narrowsOneItem);
     if (ignored) {
       this.releaseBody();
       this.#reject('timers_bad_body', ignored);

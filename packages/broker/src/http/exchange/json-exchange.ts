@@ -94,7 +94,7 @@ export function withBody<Body>(
     const [body, ignored] = noteIgnored(() => parseBody(schema, sent));
     if (options.reportsUnknown !== true) {
       const { route, request } = exchange.call;
-      if (route !== undefined && isDestructive(route)) refuseWideBody(sent ?? {}, ignored.fields, request.url);
+      if (route !== undefined && isDestructive(route)) refuseWideBody(route, sent ?? {}, ignored.fields, request.url);
       exchange.warnings = ignored.warnings;
     }
     if (authorizeBody(exchange, body)) run(exchange, body, (sent ?? {}) as JsonObject);

@@ -153,7 +153,7 @@ export function refuseWideOptions(
   ].filter(([name]) => !(allowsPartition && name === 'partition'));
   const expiring = expiringOptions.find((each) => options[each]);
   const risky = expiring === undefined ? unread.filter(([each]) => isDryRun(each)) : unread;
-  const name = narrowingField(risky, `queue=${encodeURIComponent(queue)}`);
+  const name = narrowingField(risky, `?queue=${encodeURIComponent(queue)}`);
   if (name === undefined) return;
   throw new BadBody(
     `nothing was changed: ${expiring ?? 'the options'} would apply to the whole queue, whatever ${name} says`,
