@@ -17,14 +17,15 @@ async function bill(message: Message<{ order: string }>): Promise<void> {
 }
 
 await orders.partition('customer-42').push({ order: '9137' });
-const billing = orders.group('billing').subscriptionMode('all').each().limit(1);
+const billing = orders.group('billing').subscriptionMode('all');
+const worker = billing.each().limit(1);
 
 // One worker stalls past its lease, another bills the order, and then the first one resumes.
 const [stalled] = await billing.leaseSeconds(1).pop();
-await billing.consume(bill);
+await worker.consume(bill);
 await bill(stalled);
 
 // A replay writes no second invoice either.
 await billing.seek({ toBeginning: true });
-await billing.consume(bill);
+await worker.consume(bill);
 console.log(`${(await invoices.fetch('customer-42')).get('customer-42')?.records.length} invoice`);
