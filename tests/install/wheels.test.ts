@@ -36,7 +36,7 @@ describe('the Python wheels', () => {
     assert.equal(await run(sandbox.source, ['git', 'status', '--short']), '');
   });
 
-  it('run the tutorial, the guide\'s first example, the dashboard and the connectors', async () => {
+  it("run the tutorial, the guide's first example, the dashboard and the connectors", async () => {
     const project = await sandbox.directory();
     await followTutorial('docs/tutorial-python.md', project, { '/path/to/wheels': wheels }, { PATH: programs });
     const PATH = `${join(project, '.venv/bin')}:${programs}`;
