@@ -13,7 +13,8 @@ command -v nats-server >/dev/null || {
 }
 mkdir -p "$folder"
 test -f "$folder/token" || od -An -N24 -tx1 /dev/urandom | tr -d ' \n' >"$folder/token"
-trap 'trap - INT TERM EXIT; kill 0; wait' INT TERM EXIT
+started=
+trap 'trap - INT TERM EXIT; kill $started 2>/dev/null || true; wait; exit' INT TERM EXIT
 
 for i in 1 2 3; do
   cat >"$folder/nats-$i.conf" <<CONF
@@ -23,6 +24,7 @@ jetstream { store_dir: "$folder/nats-$i", sync_interval: always }
 cluster { name: lanemq, listen: 127.0.0.1:522$i, routes: [nats://127.0.0.1:5221, nats://127.0.0.1:5222, nats://127.0.0.1:5223] }
 CONF
   nats-server -c "$folder/nats-$i.conf" >"$folder/nats-$i.log" 2>&1 &
+  started="$started $!"
 done
 
 if ! test -f "$folder/created"; then
@@ -37,5 +39,6 @@ fi
 for i in 1 2 3; do
   $lanemq serve --data "$folder/broker-$i" --port 700$i --node b$i --advertise http://127.0.0.1:700$i \
     --cluster "$nats" --cluster-token-file "$folder/token" 2>"$folder/broker-$i.log" &
+  started="$started $!"
 done
 wait

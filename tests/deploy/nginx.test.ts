@@ -99,8 +99,9 @@ describe('a broker behind nginx', { skip: withoutNginx }, () => {
     }
   });
 
-  it('exposes neither internal routes nor paths outside the prefix', async () => {
-    for (const path of ['/lanemq/internal/nodes', '/health', '/no-retry']) {
+  it('exposes neither internal routes, the names in the metrics, nor paths outside the prefix', async () => {
+    const metrics = ['/lanemq/metrics/prometheus', '/lanemq/%6detrics/prometheus?a', '/lanemq//metrics/prometheus'];
+    for (const path of ['/lanemq/internal/nodes', '/health', '/no-retry', ...metrics]) {
       assert.match(await (await fetch(new URL(path, nginx.url))).text(), /404 Not Found.*nginx/s);
     }
   });
