@@ -100,6 +100,13 @@ def test_a_job_in_the_outbox_is_pending_and_keeps_its_key_and_delay(lanemq, app,
     assert [each.status().state for each in delayed] == ["delayed", "delayed"]
 
 
+def test_enqueueing_with_a_cursor_keeps_its_rows(database, echo):
+    with psycopg.connect(database) as connection:
+        cursor = connection.execute("select generate_series(1, 2)")
+        echo.using(cursor).enqueue("text")
+        assert cursor.fetchall() == [(1,), (2,)]
+
+
 def test_sql_can_enqueue_a_job(lanemq, app, database, echo):
     with psycopg.connect(database) as connection:
         query = """select lanemq.push('docs', 'acme:7', '{"task": "echo", "args": {"text": "from SQL"}}')"""

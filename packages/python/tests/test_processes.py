@@ -7,6 +7,8 @@ import sys
 import pytest
 from servers import PROGRAMS, Process, is_running, until
 
+from lanemq import App, Worker
+
 
 @pytest.fixture
 def tasks(lanemq, monkeypatch):
@@ -57,6 +59,22 @@ def test_a_thread_that_ignores_the_end_of_the_grace_time_keeps_its_lease_until_t
     assert worker.wait() == 1
     assert "is still running" in worker.output()
     assert job.status().state == "leased"
+
+
+def test_a_task_can_terminate_its_forks_and_a_process_has_hooks_and_outlives_its_own_ack(tasks, own):
+    worker = own(Process([sys.executable, "-m", "lanemq", "worker", "hooked:app", "--concurrency", 1], cwd=PROGRAMS))
+    for task in (tasks.fork_in_thread, tasks.fork_in_process):
+        assert task.enqueue().result(60) == -signal.SIGTERM
+    tasks.outlive_own_ack.enqueue()
+    worker.wait_for("after the ack, in outlive_own_ack")
+
+
+def test_a_task_that_a_process_would_not_find_is_refused(tasks):
+    for function in (tasks.spin, tasks.identify.function):
+        app = App()
+        app.queue("docs").task(run_in="process")(function)
+        with pytest.raises(TypeError, match="top of a module"):
+            Worker(app)
 
 
 @pytest.mark.parametrize(

@@ -3,13 +3,15 @@ import dataclasses
 import enum
 import math
 import sys
+from collections import deque
+from collections.abc import Iterable
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from typing import Any
+from typing import Annotated, Any
 from uuid import UUID, uuid4
 
 import pytest
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, create_model
 
 from lanemq import App, DeadLetter, Job, JobFailed, LaneError, Limits, RetryLater, Worker
 from lanemq._push import EncodedJson
@@ -58,7 +60,7 @@ def test_arguments_and_results_arrive_as_declared(lanemq, app):
     lanemq.drain(app)
     assert received == [(*given, 3)]
     assert job.result() == take.job(job.id).result() == given[4]
-    assert app.job(job.id).result()["Score"] == 0.5
+    assert app.job(job.id).result()["score"] == 0.5
 
 
 def test_bad_arguments_are_refused_at_the_call(lanemq, app):
@@ -88,6 +90,93 @@ def test_bad_arguments_are_refused_at_the_call(lanemq, app):
             take.using(delay=delay).enqueue()
     take.enqueue(anything="NaN and null are fine as text")
     assert lanemq.drain(app).completed == 1
+
+
+def echo_task(app, kind):
+    def echo(value):
+        return value
+
+    echo.__annotations__ = {"value": kind, "return": kind}
+    return app.queue("docs").task(name=uuid4().hex)(echo)
+
+
+def test_aliases_and_field_defaults_lose_no_value(lanemq, app):
+    jobs = []
+    for option in ("alias", "validation_alias", "serialization_alias"):
+        model = create_model("Model", n=(int, Field(0, **{option: "N"})))
+        jobs.append(echo_task(app, model).enqueue(model.model_construct(n=5)))
+
+    @app.queue("docs").task(lane="{n}")
+    def default(n: int = Field(3, gt=0)):
+        return n
+
+    three = default.enqueue()
+    with pytest.raises(ValueError):
+        default.enqueue(0)
+    lanemq.drain(app)
+    assert ([job.result().n for job in jobs], three.result()) == ([5, 5, 5], 3)
+
+
+def test_an_argument_that_would_not_arrive_intact_is_refused():
+    cat, dog = (create_model(name, name=str) for name in ("Cat", "Dog"))
+    partial = create_model("Partial", n=(int | None, Field(None, exclude=True)))
+    deep = []
+    for _ in range(220):
+        deep = [deep]
+    for kind, value in [
+        (list[cat | dog], [dog(name="Rex")]),
+        (dict[str, SecretStr], {"key": "secret"}),
+        (partial, partial(n=5)),
+        (Annotated[int, AfterValidator(lambda euros: euros * 100)], 1),
+        (Any, deep),
+        (deque[float], deque([math.nan])),
+        (Iterable[float], [math.inf]),
+    ]:
+        with pytest.raises(ValueError):
+            echo_task(App(), kind).prepare(value)
+    kitten = create_model("Kitten", __base__=cat, age=int)
+    echo_task(App(), cat).prepare(kitten(name="Tom", age=0))
+    echo_task(App(), dict).prepare({1: date.today(), "a": (Colour.RED, b"x", Decimal(1), dog(name="Rex"), {1})})
+
+
+def test_a_format_string_uses_the_value_of_an_enum_and_refuses_none():
+    @App().queue("docs").task(account="{order[customer]}")
+    def take(order: dict[str, Colour | None]): ...
+
+    assert take.prepare({"customer": Colour.RED}).ref.account == "red"
+    with pytest.raises(ValueError, match="None"):
+        take.prepare({"customer": None})
+
+
+def test_an_unusable_result_does_not_look_like_none(lanemq, app):
+    values = ["x" * 70_000, object(), deque([math.nan]), iter([math.nan]), None]
+    task = app.queue("docs").task(name="give")(lambda index: values[index])
+    *unusable, none = [task.enqueue(index) for index in range(len(values))]
+    assert lanemq.drain(app).completed == len(values)
+    assert none.result() is None
+    for job in unusable:
+        with pytest.raises(JobFailed, match="result was not stored"):
+            job.result()
+
+
+def test_a_task_group_passes_on_retry_later_and_dead_letter(lanemq, app):
+    @app.queue("docs").task(retries=1)
+    async def fan_out(job: Job):
+        async def call():
+            raise RetryLater(60) if job.attempt < 4 else DeadLetter("no such document")
+
+        async with asyncio.TaskGroup() as group:
+            group.create_task(call())
+            group.create_task(call())
+
+    fan_out.enqueue()
+    drained = lanemq.drain(app)
+    assert (drained.retried, drained.dead) == (3, 1)
+
+
+def test_a_timeout_cancels_a_coroutine_in_a_thread(lanemq, app):
+    app.queue("docs").task(name="wrapped", timeout=0.05, retries=0)(lambda: asyncio.sleep(600)).enqueue()
+    assert lanemq.drain(app).errors[0].startswith("TimeoutError")
 
 
 def test_bad_declarations_are_refused():
@@ -203,7 +292,16 @@ def test_no_task_ends_the_worker(lanemq, app, caplog):
         def __str__(self):
             raise RuntimeError
 
+    class Incomplete(RetryLater):
+        def __init__(self): ...
+
+    class Response(Exception):
+        def __getattr__(self, name):
+            raise KeyError(name)
+
     errors = [
+        Incomplete(),
+        Response(),
         SystemExit(3),
         KeyboardInterrupt(),
         asyncio.CancelledError(),
@@ -266,6 +364,18 @@ def test_declared_options_reset_no_others(lanemq, app):
     with pytest.raises(LaneError) as refusal:
         App(retry_for=0).enqueue_many([tasks[0].prepare(), tasks[0].prepare()])
     assert (refusal.value.code, refusal.value.stored) == ("queue_full", [None, None])
+
+
+def test_keys_are_kept_as_long_as_jobs(lanemq, app):
+    app.queue("docs", forget_after="7d").task(name="task")(lambda: None)
+    lanemq.drain(app)
+    assert lanemq.client.configure("docs")["options"]["dedupWindowSeconds"] == 7 * 86_400
+
+
+def test_earlier_deliveries_do_not_shorten_the_wait_for_a_newer_worker(app):
+    app.queue("docs").task(name="old")(lambda: None)
+    job = Job("docs", {"data": {"task": "new"}, "deliveryAttempt": 500}, print)
+    assert Worker(app)._find_task(job).status == "retry"
 
 
 def test_hooks_surround_each_job(lanemq, app):

@@ -191,11 +191,15 @@ class Queue:
         is_set = set(response["setOptions"]) | set(self._options)
         if not is_set & {"forgetAfterSeconds", "retentionSeconds", "completedRetentionSeconds"}:
             defaults["forgetAfterSeconds"] = FORGET_SECONDS_DEFAULT
+        forget = self._options.get("forgetAfterSeconds") or 0
         retries = max((task._handler.retries for task in self.tasks.values()), default=0)
         limit = response["options"]["retryLimit"] if "retryLimit" in is_set else DEFAULT_RETRIES
         # The broker dead-letters at its own limit, whatever the task allows.
         if retries > max(limit, DEFAULT_RETRIES) and "retryLimit" not in self._options:
             defaults["retryLimit"] = retries
+        # Keys have a window of their own, which `forgetAfterSeconds` only shortens.
+        if "dedupWindowSeconds" not in self._options and 0 < response["options"]["dedupWindowSeconds"] < forget:
+            defaults["dedupWindowSeconds"] = forget
         if defaults:
             response = await client.aconfigure(self.name, **defaults)
         return int(response["options"].get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)

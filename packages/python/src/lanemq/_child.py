@@ -17,9 +17,11 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from ._consumer import handling_signals
 from ._jobs import Job
 from ._message import Ack
-from ._worker import LOG_FORMAT
+from ._processes import handler_in
+from ._worker import LOG_FORMAT, Worker
 
 IMPORT_NAME = "__lanemq_main__"
 
@@ -48,31 +50,44 @@ def _load(name: str | None, file: str) -> ModuleType:
 
 
 def main(settings: dict[str, int]) -> None:
+    Worker._is_in_child = True
     # A service manager signals every process, but only the worker knows when the grace time ends.
-    for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: None)
-    _end_with_parent(settings["lifeline"])
-    connection = socket.socket(fileno=settings["socket"])
+    with handling_signals(lambda *_: None):
+        _end_with_parent(settings["lifeline"])
+        _serve(socket.socket(fileno=settings["socket"]), settings["logLevel"])
+
+
+def _serve(connection: socket.socket, log_level: int) -> None:
     connection.set_inheritable(False)
+    lines = connection.makefile("rb")
     lock = threading.Lock()
 
     def send(*event: Any) -> None:
         with lock:
             connection.sendall(json.dumps(event).encode() + b"\n")
 
-    for line in connection.makefile("rb"):
+    class ChildJob(Job):
+        async def _before_own_ack(self) -> None:
+            send("before_own_ack")
+            lines.readline()
+
+        def _after_own_ack(self, is_applied: bool) -> None:
+            send("after_own_ack", is_applied)
+
+    for line in lines:
         request = json.loads(line)
         place = request["task"]
         try:
-            module = _load(place["module"], place["file"])
-            handler = functools.reduce(getattr, place["function"].split("."), module)._handler
+            for module in place["hooks"]:
+                _load(*module)
+            handler = handler_in(_load(*place["module"]), place["function"])
         except BaseException as error:
             ack = Ack.of(error)
         else:
-            logging.basicConfig(level=settings["logLevel"], format=LOG_FORMAT)
+            logging.basicConfig(level=log_level, format=LOG_FORMAT)
             send("began")
             ack = handler.run(
-                Job(request["queue"], request["message"], lambda _, value: send("progress", value.decode()))
+                ChildJob(request["queue"], request["message"], lambda _, value: send("progress", value.decode()))
             )
         for stream in (sys.stdout, sys.stderr):
             with contextlib.suppress(Exception):

@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 from ._consumer import Consumer
 from ._credentials import TLS, TokenSource
 from ._errors import LaneError
-from ._message import DEFAULT_GROUP, Handler, Hook, Message
+from ._message import DEFAULT_GROUP, RESULT_ERROR, Handler, Hook, Message
 from ._push import Push, Pushed, push_all
 from ._runtime import blocking, log, wait_for
 from ._transaction import Transaction, incr_operation, key_operation, put_operation
@@ -33,6 +33,8 @@ class Status:
     error: str | None = None
     progress: Any = None
     result: Any = None
+    result_error: str | None = None
+    """Why the worker could not store the result."""
     offset: int | None = field(default=None, compare=False)
     progress_version: int = field(default=0, compare=False, repr=False)
 
@@ -167,13 +169,16 @@ class Client:
             query["waitIfUnknown"] = "true"
         route = path("resources/queues/{}/partitions/{}/messages/{}/status", queue, partition, key)
         row = await self._transport.send(Request("GET", f"{route}?{urlencode(query)}", wait=wait))
+        result = row.get("result")
+        result_error = result.get(RESULT_ERROR) if isinstance(result, dict) and len(result) == 1 else None
         return Status(
             state=row["state"],
             final=row["final"],
             attempts=row["attempts"] or 0,
             error=row["lastError"],
             progress=row.get("progress"),
-            result=row.get("result"),
+            result=None if result_error else result,
+            result_error=result_error,
             offset=row["offset"],
             progress_version=row.get("progressVersion", 0),
         )

@@ -45,7 +45,7 @@ class Consumer(Scheduler):
 
     def run(self) -> None:
         """Runs until SIGTERM or SIGINT. Exits the process at a second signal, or if a handler cannot be stopped."""
-        with asyncio.Runner() as runner, self._handling_signals():
+        with asyncio.Runner() as runner, handling_signals(self._on_signal):
             loop = runner.get_loop()
             main = loop.create_task(self._run_as_main())
             while not main.done():
@@ -92,21 +92,10 @@ class Consumer(Scheduler):
         if self._error is not None:
             raise self._error
 
-    @contextlib.contextmanager
-    def _handling_signals(self) -> Iterator[None]:
-        def handle(number: int, _: object) -> None:
-            if self._is_stopping:
-                os._exit(128 + number)
-            self.stop()
-
-        is_main = threading.current_thread() is threading.main_thread()
-        numbers = (signal.SIGTERM, signal.SIGINT) if is_main else ()
-        previous = {number: signal.signal(number, handle) for number in numbers}
-        try:
-            yield
-        finally:
-            for number, handler in previous.items():
-                signal.signal(number, handler)
+    def _on_signal(self, number: int, _: object) -> None:
+        if self._is_stopping:
+            os._exit(128 + number)
+        self.stop()
 
     async def _serve(self, ended: Future[None]) -> None:
         preparing = self._io.spawn(self._become_ready())
@@ -155,6 +144,24 @@ class Consumer(Scheduler):
 
     async def _prepare(self) -> None:
         pass
+
+
+@contextlib.contextmanager
+def handling_signals(handle: Callable[[int, object], None]) -> Iterator[None]:
+    """Handles SIGTERM and SIGINT, but not in a process that a task forks: `multiprocessing` could not terminate it."""
+    is_main = threading.current_thread() is threading.main_thread()
+    previous = {number: signal.signal(number, handle) for number in (signal.SIGTERM, signal.SIGINT) if is_main}
+
+    def restore() -> None:
+        while previous:
+            signal.signal(*previous.popitem())
+
+    if sys.platform != "win32":
+        os.register_at_fork(after_in_child=restore)
+    try:
+        yield
+    finally:
+        restore()
 
 
 def _exit(code: int) -> None:

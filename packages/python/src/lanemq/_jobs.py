@@ -148,6 +148,8 @@ class JobRef(Generic[R_co]):
                 "was cancelled" if status.state == "cancelled" else "is unknown: it never arrived, or was forgotten"
             )
             raise JobFailed(f"the job {reason}", status)
+        if status.result_error:
+            raise JobFailed(f"the job completed, but its result was not stored: {status.result_error}", status)
         try:
             return self._decode(status.result)
         except ValueError as error:

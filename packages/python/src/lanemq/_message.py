@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 import traceback
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
@@ -21,6 +21,8 @@ RunIn: TypeAlias = Literal["loop", "thread", "process"]
 StopReason: TypeAlias = Literal["cancelled", "timeout", "lease_lost", "shutdown"]
 
 DEFAULT_GROUP = "__QUEUE_MODE__"
+RESULT_ERROR = "lanemq-result-error"
+"""The only key of the result that stands for an unusable one, which would otherwise look like None."""
 _RESULT_BYTES_MAX = 64 * 1024
 _PROGRESS_BYTES_MAX = 8 * 1024
 _ERROR_BYTES_MAX = 4096
@@ -78,6 +80,16 @@ class Message:
         except Exception as error:
             log.warning("the progress of %s was not stored: %s", self, error)
 
+    async def _before_own_ack(self) -> None:
+        """A transaction is about to ack the message. That ends its lease, which must not interrupt the handler."""
+        if self._acks is not None:
+            await self._acks.flush_before(self)
+        self._is_in_transaction = True
+
+    def _after_own_ack(self, is_applied: bool) -> None:
+        self._is_acked_by_handler |= is_applied
+        self._is_in_transaction = self._is_acked_by_handler
+
     def __repr__(self) -> str:
         return f"message {self.key!r} in partition {self.partition!r} of queue {self.queue!r}"
 
@@ -100,9 +112,17 @@ class Ack:
 
     @staticmethod
     def of(error: BaseException) -> Ack:
-        if isinstance(error, RetryLater):
-            return Ack("retry", str(error), error.delay)
-        return Ack("dlq" if isinstance(error, DeadLetter) else "failed", _describe(error), exception=error)
+        """Never raises, or the job would keep its slot and its lane forever."""
+        try:
+            causes = _leaves(error)
+            delays = [each.delay for each in causes if isinstance(each, RetryLater)]
+            if len(delays) == len(causes):
+                return Ack("retry", str(causes[0]), max(delays))
+            is_hopeless = any(isinstance(each, DeadLetter) for each in causes)
+            return Ack("dlq" if is_hopeless else "failed", _describe(error), exception=error)
+        except Exception:
+            stack = "".join(traceback.format_tb(error.__traceback__, limit=-10))
+            return Ack("failed", f"{type(error).__qualname__}: it cannot be described\n\nTraceback:\n{stack}")
 
     def encode(self, message: Message, result_ttl: int, **more: str) -> bytes:
         wire = message._wire
@@ -122,6 +142,13 @@ class Ack:
         if self.result is not None:
             item["resultTtlSeconds"] = result_ttl
         return with_field(item, "result", self.result)
+
+
+def _leaves(error: BaseException) -> list[BaseException]:
+    """A `TaskGroup` wraps what its tasks raise."""
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for each in error.exceptions for leaf in _leaves(each)]
+    return [error]
 
 
 def _utf8(text: str) -> bytes:
@@ -168,7 +195,7 @@ class Handler:
             with self._hooks_around(message):
                 value = self.call(message)
                 if asyncio.iscoroutine(value):
-                    value = asyncio.run(value)
+                    value = asyncio.run(_until_cancelled(value, message))
         except BaseException as error:
             return Ack.of(error)
         return self._completed(message, value)
@@ -196,8 +223,19 @@ class Handler:
             result = None if value is None else _within(self.encode_result(value), _RESULT_BYTES_MAX)
         except BaseException as error:
             log.error("the result of %s was not stored: %s", message, error)
-            result = None
+            result = to_json({RESULT_ERROR: ascii(error)[:500]})
         return Ack("completed", result=result)
+
+
+async def _until_cancelled(work: Coroutine[Any, Any, Any], message: Message) -> Any:
+    """Cancels a coroutine that runs in a thread, as it does behind a synchronous decorator."""
+    task = asyncio.create_task(work)
+    while not task.done():
+        if message.cancelled:
+            task.cancel(message._stop_reason)
+            break
+        await asyncio.wait([task], timeout=0.1)
+    return await task
 
 
 _NO_HOOKS = nullcontext()

@@ -57,6 +57,9 @@ def _execute(database: Any, push: Push, trace_headers: Mapping[str, str]) -> Any
         from django.db import connections
 
         database = connections[database]
+    if hasattr(database, "fetchone"):
+        # The caller may still be reading the rows of this cursor.
+        database = database.connection
     sql, values = _statement(push, trace_headers, "%({name})s")
     if hasattr(database, "execute") and not _comes_from(database, "asyncpg"):
         return database.execute(sql, values)

@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import json
 import logging
+import operator
 import os
 import signal
 import socket
@@ -24,14 +25,30 @@ from ._runtime import runtime
 _LINE_BYTES_MAX = 1024 * 1024
 
 
-def import_path(function: Callable[..., Any]) -> dict[str, str | None]:
-    """How a child finds the task of a function."""
-    module = sys.modules[function.__module__]
-    name = module.__spec__.name if module.__spec__ else None
-    file = getattr(module, "__file__", None)
-    if "<locals>" in function.__qualname__ or not (name or file):
-        raise TypeError(f"{function.__qualname__} runs in a process, so it must be defined at the top of a module")
-    return {"module": name, "file": file, "function": function.__qualname__}
+def _module_of(function: Callable[..., Any]) -> tuple[str | None, str | None] | None:
+    """The name and file of the module whose import defines a function."""
+    module = sys.modules.get(function.__module__)
+    spec, file = getattr(module, "__spec__", None), getattr(module, "__file__", None)
+    return None if "<locals>" in function.__qualname__ or not (spec or file) else (spec and spec.name, file)
+
+
+def handler_in(module: object, qualified_name: str) -> Handler:
+    handler: Handler = operator.attrgetter(f"{qualified_name}._handler")(module)
+    return handler
+
+
+def import_path(handler: Handler) -> dict[str, Any]:
+    """How a child finds a task, and the hooks around it."""
+    function = handler.function
+    with contextlib.suppress(AttributeError, KeyError):
+        module = _module_of(function)
+        if module and handler_in(sys.modules[function.__module__], function.__qualname__) is handler:
+            hooks = list(filter(None, map(_module_of, handler.hooks)))
+            return {"module": module, "function": function.__qualname__, "hooks": hooks}
+    raise TypeError(
+        f"task {handler.name!r} runs in a process, so it must be a decorated function at the top of a module, "
+        "whose name nothing else has"
+    )
 
 
 class _Child:
@@ -124,7 +141,7 @@ class ProcessExecutor:
 
     async def _converse(self, child: _Child, handler: Handler, message: Message) -> Ack | None:
         """None: the child has ended."""
-        request = {"task": import_path(handler.function), "queue": message.queue, "message": message._wire}
+        request = {"task": import_path(handler), "queue": message.queue, "message": message._wire}
         try:
             line = json.dumps(request).encode()
         except (TypeError, RecursionError):
@@ -137,6 +154,11 @@ class ProcessExecutor:
                         message._began_at = time.monotonic()
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
+                    case ["before_own_ack"]:
+                        await message._before_own_ack()
+                        child.writer.write(b"\n")
+                    case ["after_own_ack", is_applied]:
+                        message._after_own_ack(is_applied)
                     case ["ack", status, error, delay, result]:
                         return Ack(status, error, delay, result and result.encode())
         # The exit code is lost if the child is killed while it exits.

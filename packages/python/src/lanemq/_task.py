@@ -10,9 +10,10 @@ import random
 import re
 import string
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from enum import Enum
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
 
 from pydantic import PydanticUserError
@@ -64,12 +65,17 @@ def template_fields(template: str | None) -> set[str]:
     return {re.split(r"[.\[]", name)[0] for name in names}
 
 
+class _Formatter(string.Formatter):
+    def get_field(self, field_name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        value, name = super().get_field(field_name, args, kwargs)
+        if value is None:
+            raise ValueError(f"the account or lane uses {field_name!r}, which is None")
+        # As in JSON, so that other languages name the same account and lane.
+        return value.value if isinstance(value, Enum) else value, name
+
+
 def format_template(template: str | None, arguments: Mapping[str, Any]) -> str | None:
-    if template is None:
-        return None
-    if any(arguments[name] is None for name in template_fields(template)):
-        raise ValueError(f"the account or lane {template!r} uses an argument that is None")
-    return template.format_map(arguments)
+    return None if template is None else _Formatter().vformat(template, (), arguments)
 
 
 class Task(Generic[P, R]):

@@ -79,11 +79,10 @@ class Transaction:
             )
 
     async def _send(self, body: bytes) -> None:
-        for message in self._messages:
-            if message._acks is not None:
-                await message._acks.flush_before(message)
-            message._is_in_transaction = True
+        is_applied = False
         try:
+            for message in self._messages:
+                await message._before_own_ack()
             response = await self._client._transport.send(
                 Request("POST", "/api/v1/transaction", body, is_repeatable=False)
             )
@@ -91,10 +90,9 @@ class Transaction:
                 raise LaneError(
                     f"the transaction was rolled back: {response.get('error')}", "rolled_back", body=response
                 )
-            for message in self._messages:
-                message._is_acked_by_handler = True
+            is_applied = True
         finally:
             for message in self._messages:
-                message._is_in_transaction = message._is_acked_by_handler
+                message._after_own_ack(is_applied)
 
     commit = blocking(acommit)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import re
+from collections import deque
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from decimal import Decimal
@@ -12,6 +13,7 @@ from functools import cache
 from typing import Any, TypeAlias
 from urllib.parse import quote
 
+import pydantic_core
 from pydantic import ConfigDict, TypeAdapter
 
 Duration: TypeAlias = float | str | timedelta
@@ -73,17 +75,21 @@ def _any_adapter() -> TypeAdapter[Any]:
 def to_json(value: Any, adapter: TypeAdapter[Any] | None = None) -> bytes:
     """Raises ValueError for what JSON cannot express, including NaN and infinity."""
     adapter = adapter or _any_adapter()
-    text = adapter.dump_json(value, by_alias=True, round_trip=True, warnings="error")
+    text = adapter.dump_json(value, round_trip=True, warnings="error")
+    has_constant = b"NaN" in text or b"Infinity" in text
     # A model with its own configuration writes NaN as null.
-    if b"null" in text or b"NaN" in text or b"Infinity" in text:
+    if has_constant or b"null" in text:
         _check_finite(adapter.dump_python(value))
+    if has_constant:
+        # The broker would refuse the whole request, and an iterator cannot be checked a second time.
+        pydantic_core.from_json(text, allow_inf_nan=False)
     return text
 
 
 def _check_finite(value: Any) -> None:
     if isinstance(value, Mapping):
         value = list(value.values())
-    if isinstance(value, list | tuple | set | frozenset):
+    if isinstance(value, list | tuple | set | frozenset | deque):
         for item in value:
             _check_finite(item)
     elif isinstance(value, float | Decimal) and not Decimal(value).is_finite():

@@ -36,6 +36,7 @@ class Worker(Consumer):
     """
 
     _message_type = Job
+    _is_in_child = False
 
     def __init__(
         self,
@@ -59,6 +60,7 @@ class Worker(Consumer):
         )
         self._queues = {name: app.queues[name] for name in names}
         self._unknown_task_wait = seconds(unknown_task_wait)
+        self._unknown_since: dict[str, float] = {}
         self._health_address = (health_host, health_port)
         self._health_server: web.BaseRunner | None = None
         for queue in self._queues.values():
@@ -66,7 +68,7 @@ class Worker(Consumer):
             for task in queue.tasks.values():
                 task._check(is_cron=task.name in queue._crons)
                 if task._handler.run_in == "process":
-                    import_path(task.function)
+                    import_path(task._handler)
 
     def _create_executors(self) -> dict[RunIn, Executor]:
         return {**super()._create_executors(), "process": ProcessExecutor(self._handler_ended)}
@@ -80,13 +82,18 @@ class Worker(Consumer):
             return task._handler
         # Deliveries measure the wait. The job's age would also count its delay and its time in the backlog.
         delay = min(_UNKNOWN_TASK_DELAY_MAX, self._unknown_task_wait / 4)
-        if (message.attempt - 1) * delay >= self._unknown_task_wait:
+        # They include those to workers that know the task, so this worker must also have missed it for that long.
+        now = time.monotonic()
+        missed_for = now - self._unknown_since.setdefault(name, now)
+        if min((message.attempt - 1) * delay, missed_for) >= self._unknown_task_wait:
             return Ack("dlq", f"no worker knows the task {name!r}")
         if message.attempt == 1:
             log.warning("%s is unknown here, and waits for another worker", message)
         return Ack("retry", f"a worker does not know the task {name!r}", delay * random.uniform(0.9, 1.1))
 
     async def _prepare(self) -> None:
+        if self._is_in_child:
+            raise RuntimeError('a task\'s process cannot run a worker: start it under `if __name__ == "__main__"`')
         await self._serve_health()
         for queue in self._queues.values():
             await self._declare(queue)

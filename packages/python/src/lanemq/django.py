@@ -152,6 +152,8 @@ class Backend(BaseTaskBackend):
             result.errors.append(tasks.TaskError(exception_class_path="asyncio.CancelledError", traceback=""))
         elif status.error is not None and state != TaskResultStatus.SUCCESSFUL:
             result.errors.append(_task_error(status.error))
+        elif status.result_error:
+            result.errors.append(_task_error(f"ValueError: the result was not stored: {status.result_error}"))
         object.__setattr__(result, "_return_value", status.result)
         return result
 

@@ -1,6 +1,7 @@
 """Tasks that run in child processes. As a script, it is its own worker."""
 
 import asyncio
+import multiprocessing
 import os
 import re
 import signal
@@ -57,6 +58,34 @@ async def exit_in_background() -> None:
 def ignore_stop(job: Job) -> None:
     job.progress("started")
     time.sleep(600)
+
+
+def terminate_a_fork() -> int | None:
+    context = multiprocessing.get_context("fork")
+    started = context.Event()
+    process = context.Process(target=lambda: (started.set(), time.sleep(20)))
+    process.start()
+    started.wait()
+    process.terminate()
+    process.join()
+    return process.exitcode
+
+
+@queue.task
+def fork_in_thread() -> int | None:
+    return terminate_a_fork()
+
+
+@queue.task(run_in="process")
+def fork_in_process() -> int | None:
+    return terminate_a_fork()
+
+
+@app.queue("brief", lease=1).task(run_in="process")
+def outlive_own_ack(job: Job) -> None:
+    app.client.transaction().ack(job).commit()
+    time.sleep(0.8)
+    print("after the ack, in", os.environ.get("HOOKED"))
 
 
 if __name__ == "__main__":
