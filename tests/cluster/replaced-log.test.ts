@@ -82,4 +82,10 @@ it('a cluster that had data halts instead of serving as an empty one', { skip: w
       ['kept'],
     );
   });
+
+  await t.test('a missing stream is named in /health, with the recovery steps', async () => {
+    await cluster.nats.administer((api) => api.streams.delete('lanemq-0'));
+    const detail = async () => (await full.operator.request<Health>('GET', '/health')).body.detail ?? '';
+    await until(async () => /stream not found: lanemq-0.*cluster create --data/.test(await detail()), 'it is named');
+  });
 });

@@ -191,6 +191,7 @@ export class JetStreamLog implements SharedLog {
       const message =
         `stream not found: ${this.#stream}. If NATS has lost its data, recover with lanemq cluster create --data: see ` +
         'docs/operations/high-availability.md. For a new cluster or additional shards, run it without --data';
+      this.#link.report(message);
       throw Object.assign(new Error(message), { code: error.code });
     });
   }

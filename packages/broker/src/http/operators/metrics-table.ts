@@ -92,8 +92,8 @@ export const clusterFamilies = {
   clusterClaims: {
     kind: 'counter',
     meaning:
-      'Times that this broker became the leader: the previous one had stopped (released) or was silent, this one ' +
-      'was restarted, or NATS had left a write of its own unconfirmed.',
+      'Times that this broker became the leader: the previous one had stopped (released), had closed its port (gone) ' +
+      'or was silent, this one was restarted, or NATS had left a write of its own unconfirmed.',
   },
   clusterAppendSeconds: {
     kind: 'histogram',
