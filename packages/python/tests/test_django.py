@@ -84,3 +84,13 @@ def test_the_worker_command_finds_the_tasks_of_installed_apps(shop, own):
     worker = own(Process([sys.executable, "-m", "lanemq", "worker", "lanemq.django:app"], cwd=PROGRAMS))
     until(lambda: result.refresh() or result.is_finished, worker.output)
     assert result.return_value == 42
+
+
+@needs_tasks
+def test_a_process_that_has_not_imported_a_task_finds_its_result(shop, own):
+    from shop import tasks
+
+    program = "import django.tasks, sys; django.setup(); "
+    program += "print(django.tasks.default_task_backend.get_result(sys.argv[1]).status)"
+    reader = own(Process([sys.executable, "-c", program, tasks.add.enqueue(1, 2).id], cwd=PROGRAMS))
+    assert (reader.wait(), reader.output()) == (0, "READY\n")

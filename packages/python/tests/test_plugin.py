@@ -1,3 +1,4 @@
+import asyncio
 import sys
 import types
 
@@ -49,3 +50,10 @@ def test_the_broker_is_found_in_order(monkeypatch, tmp_path):
     (tmp_path / "lanemq").unlink()
     with pytest.raises(RuntimeError, match="install lanemq-server"):
         broker_command()
+
+
+def test_a_drain_leaves_the_current_event_loop_to_other_plugins(lanemq):
+    with asyncio.Runner() as runner:
+        loop = runner.get_loop()
+        lanemq.drain(app)
+        assert asyncio.get_event_loop() is loop

@@ -239,3 +239,37 @@ def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
     assert Client(url, token=next_token, tls=tls).push("docs", 1).offset == 0
     with pytest.raises(LaneError, match="pop from empty list"):
         Client(url, token=tokens.pop, tls=tls, retry_for=0).push("docs", 1)
+
+
+def test_tokens_may_expire_more_than_once_in_a_long_poll(lanemq, _lanemq_broker, monkeypatch):
+    def issue():
+        # It lasts up to two seconds, because the broker allows 30 for clock skew.
+        issued.append(_lanemq_broker.token("expiring", expires_at=int(time.time()) - 28))
+        return issued[-1]
+
+    monkeypatch.delenv("LANEMQ_TEST_BROKER")
+    issued = []
+    app = App(token=issue)
+    task = app.queue("docs").task(name="task")(lambda: "done")
+    assert beside([Worker(app)], lambda: task.using(delay=5).enqueue().result(20)) == "done"
+    assert len(issued) > 2
+
+
+def test_a_stopping_worker_uses_its_grace_time_to_deliver_acks(tmp_path, own, monkeypatch):
+    monkeypatch.setattr("lanemq._consumer._CLEANUP_SECONDS", 0.01)
+    broker = own(Broker(tmp_path / "data", port=(port := free_port())))
+    app = App(broker.url)
+
+    @app.queue("docs").task
+    def last() -> str:
+        broker.kill()
+        worker.stop()
+        return "done"
+
+    def test():
+        until(lambda: worker._acks)
+        assert own(Broker(broker.data, port=port)).url
+        assert job.result(5) == "done"
+
+    job, worker = last.enqueue(), Worker(app)
+    beside([worker], test)

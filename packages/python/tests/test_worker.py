@@ -234,3 +234,23 @@ def test_a_rate_limit_paces_the_jobs(lanemq, app):
     assert lanemq.drain(app, concurrency=10).completed == 30
     times = [job.result() for job in jobs]
     assert max(times) - min(times) > 0.3
+
+
+def test_a_queue_of_slow_jobs_leaves_slots_to_another_queue(lanemq, app):
+    release = threading.Semaphore(0)
+    slow = app.queue("slow").task(name="slow")(lambda: release.acquire())
+    quick = app.queue("quick").task(name="quick")(lambda: None)
+
+    def test():
+        jobs = app.enqueue_many(slow.prepare() for _ in range(10))
+        try:
+            until(lambda: [job.status().state for job in jobs].count("leased") == 3)
+            quick_jobs = app.enqueue_many(quick.prepare() for _ in range(30))
+            # The worker returns what it cannot start, and stops prefetching.
+            time.sleep(0.5)
+            release.release()
+            assert [job.result(10) for job in quick_jobs] == [None] * 30
+        finally:
+            release.release(10)
+
+    beside([Worker(app, concurrency=3)], test)

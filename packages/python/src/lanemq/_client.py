@@ -162,13 +162,13 @@ class Client:
     ) -> Status:
         """`wait`, up to a minute, waits for a final state, or for a `progress_version` above `progress_after`."""
         wait = min(seconds(wait), _STATUS_WAIT_MAX)
-        query: dict[str, Any] = {"group": group, "waitMs": round(wait * 1000)}
+        query: dict[str, Any] = {"group": group}
         if progress_after is not None:
             query["progressAfter"] = progress_after
         if wait_if_unknown:
             query["waitIfUnknown"] = "true"
         route = path("resources/queues/{}/partitions/{}/messages/{}/status", queue, partition, key)
-        row = await self._transport.send(Request("GET", f"{route}?{urlencode(query)}", wait=wait))
+        row = await self._transport.send(Request("GET", f"{route}?{urlencode(query)}&waitMs={{wait}}", wait=wait))
         result = row.get("result")
         result_error = result.get(RESULT_ERROR) if isinstance(result, dict) and len(result) == 1 else None
         return Status(

@@ -127,7 +127,7 @@ class Consumer(Scheduler):
     async def _shut_down(self) -> None:
         log.info("stopping; %d running jobs have %g s to finish", len(self._running), self._grace)
         self._release_waiting(math.inf)
-        await until(lambda: not self._running, self._grace)
+        await until(lambda: not self._running and not self._acks, self._grace)
         for lane in list(self._running.values()):
             self._interrupt(lane, "shutdown")
         await until(lambda: not self._running, _CLEANUP_SECONDS)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -33,7 +33,10 @@ class _Source:
 
 
 class Fetcher:
-    """Each queue without a backlog has one long poll. Queues with one take turns at pops that do not wait."""
+    """Each queue without a backlog has one long poll. Queues with one get pops that do not wait.
+
+    The queue that occupies the fewest slots goes first. With plain turns, the slowest jobs would end up in every slot.
+    """
 
     long_poll_seconds = 20.0
 
@@ -48,6 +51,8 @@ class Fetcher:
         on_fatal: Callable[[Exception], None],
     ) -> None:
         self.outage: LaneError | None = None
+        self.occupied: Counter[str] = Counter()
+        """Slots by queue. The scheduler counts those in use, and a pop under way counts those that it will fill."""
         self._transport = transport
         self._sources = deque(_Source(queue) for queue in queues)
         self._query = urlencode({**query, "retryPolicy": "backoff", "each": "true", "tellLease": "true"})
@@ -73,7 +78,8 @@ class Fetcher:
             # While the slots have work, wait until a wide pop is possible.
             if free <= self._expected and room < min(_PARTITIONS_MAX, ahead / 2):
                 return
-            source = next((each for each in self._sources if self._may_pop(each, now)), None)
+            ready = (each for each in self._sources if self._may_pop(each, now))
+            source = min(ready, key=lambda each: self.occupied[each.queue], default=None)
             if source is None:
                 return
             self._sources.remove(source)
@@ -92,6 +98,7 @@ class Fetcher:
         else:
             self._prompt_pops += 1
             self._expected += width
+            self.occupied[source.queue] += width
 
         def ended(pop: asyncio.Task[None]) -> None:
             self._pops.discard(pop)
@@ -100,6 +107,7 @@ class Fetcher:
             else:
                 self._prompt_pops -= 1
                 self._expected -= width
+                self.occupied[source.queue] -= width
             self._on_pop_ended()
 
         # After a failure no pop waits, so that the first response shows the end of an outage.
@@ -112,7 +120,7 @@ class Fetcher:
         batch = min(width * per_lane, _AHEAD_MESSAGES_MAX)
         query = f"{self._query}&partitions={width}&perPartition={per_lane}&batch={batch}"
         if wait:
-            query += f"&wait=true&timeout={round(wait * 1000)}"
+            query += "&wait=true&timeout={wait}"
         route = f"{path('pop/queue/{}', source.queue)}?{query}"
         asked_at = time.monotonic()
         try:

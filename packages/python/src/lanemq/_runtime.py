@@ -7,15 +7,14 @@ code can use the asynchronous implementation.
 from __future__ import annotations
 
 import asyncio
-import atexit
-import contextlib
 import functools
 import logging
 import os
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import aiohttp
@@ -31,16 +30,16 @@ class Runtime:
     def __init__(self) -> None:
         self.pid = os.getpid()
         self.loop = asyncio.new_event_loop()
+        self.loop.set_default_executor(_DaemonThreads())
         self.mailbox = Mailbox(self.loop)
         self._tasks: set[asyncio.Task[Any]] = set()
         self._session: aiohttp.ClientSession | None = None
         self._thread = threading.Thread(target=self._run, name="lanemq-io", daemon=True)
         self._thread.start()
-        atexit.register(self._close)
 
     def _run(self) -> None:
-        # After a fork this frame is never released, so the child's garbage collector cannot close the connections that
-        # it shares with its parent.
+        # This frame is never released. So a forked child's garbage collector cannot close the connections that it
+        # shares with its parent, and they stay open for `atexit` handlers.
         self.loop.run_forever()
 
     @property
@@ -59,6 +58,9 @@ class Runtime:
         return self._session
 
     def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+        if sys.is_finalizing():
+            work.close()
+            raise RuntimeError("the interpreter is shutting down, and LaneMQ's I/O thread has stopped")
         return asyncio.run_coroutine_threadsafe(work, self.loop)
 
     def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -68,10 +70,26 @@ class Runtime:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    def _close(self) -> None:
-        if self.pid == os.getpid() and self._session is not None:
-            with contextlib.suppress(TimeoutError):
-                self.submit(self._session.close()).result(1)
+
+class _DaemonThreads(ThreadPoolExecutor):
+    """Resolves host names and reads tokens. The standard pool refuses work once the main thread has ended."""
+
+    def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        future: Future[T] = Future()
+        future.set_running_or_notify_cancel()
+
+        def run() -> None:
+            try:
+                future.set_result(call(*args, **kwargs))
+            except BaseException as error:
+                future.set_exception(error)
+
+        try:
+            threading.Thread(target=run, name="lanemq-lookup", daemon=True).start()
+        except RuntimeError:
+            # Some versions of Python start no thread during `atexit`.
+            run()
+        return future
 
 
 class Mailbox:

@@ -182,6 +182,7 @@ class Scheduler:
         message._acks = self._acks
         lane.message, lane.handler, lane.started_at = message, handler, now
         self._running[lane.partition_id] = lane
+        self._fetcher.occupied[message.queue] += 1
         self._redeliveries += message._wire["deliveryAttempt"] > 1
         try:
             self._executors[handler.run_in].start(handler, message)
@@ -252,6 +253,7 @@ class Scheduler:
         )
         self._redeliveries -= message._wire["deliveryAttempt"] > 1
         del self._running[lane.partition_id]
+        self._fetcher.occupied[message.queue] -= 1
         lane.message = lane.reporter = None
         if message._is_acked_by_handler:
             if ack.status in ("failed", "dlq"):

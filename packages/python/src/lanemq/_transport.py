@@ -14,7 +14,7 @@ import random
 import secrets
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import aiohttp
@@ -32,6 +32,8 @@ TEST_BROKER = "LANEMQ_TEST_BROKER"
 _CONCURRENT_CALLS_MAX = 64
 _REFUSALS_MAX = 10
 _WARNINGS_MAX = 100
+# A long poll that gets a 401 after this time had a valid token, which has expired since.
+_ACCEPTED_SECONDS = 0.5
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,7 +52,7 @@ class Request:
     path: str
     body: bytes | None = None
     wait: float = 0
-    """How long the broker may hold a long poll."""
+    """How long the broker may hold a long poll. It replaces `{wait}` in the path, in milliseconds."""
     timeout: float | None = None
     is_background: bool = False
     """A consumer's own request. It needs no key, and gets one try per address, because the consumer repeats it."""
@@ -149,9 +151,10 @@ class _Connection:
         is_token_new = False
         candidates = self._addresses.in_order()
         while True:
-            address, token = candidates[0], None
+            address, token, sent_at = candidates[0], None, 0.0
             try:
                 token = await self._token.current(self._settings.timeout)
+                sent_at = time.monotonic()
                 if not tries.has_lost_response:
                     if not request.is_repeatable:
                         await self._probe_keys(address, token)
@@ -160,6 +163,9 @@ class _Connection:
                 address.is_down = False
                 return body
             except LaneError as error:
+                waited = min(request.wait, time.monotonic() - sent_at)
+                if error.status == 401 and waited > _ACCEPTED_SECONDS:
+                    request, is_token_new = replace(request, wait=max(0.001, request.wait - waited)), False
                 if error.status == 401 and not is_token_new and self._token.refused(token):
                     is_token_new = True
                     continue
@@ -238,7 +244,7 @@ class _Connection:
                 self._addresses.watch(address)
                 async with runtime().session.request(
                     request.method,
-                    URL(address.url + request.path, encoded=True),
+                    URL(address.url + request.path.replace("{wait}", str(round(request.wait * 1000))), encoded=True),
                     data=request.body,
                     headers=headers,
                     ssl=self._tls or True,

@@ -76,6 +76,7 @@ class Backend(BaseTaskBackend):
     supports_defer = True
     supports_async_task = True
     supports_get_result = True
+    _has_imported_tasks = False
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
@@ -131,6 +132,7 @@ class Backend(BaseTaskBackend):
         return result
 
     def get_result(self, result_id: str) -> TaskResult[Any, Any]:
+        self._import_tasks()
         task, address = self._parse_id(result_id)
         client = self.app.client
         status = self.app.job(address.encode()).status()
@@ -207,6 +209,13 @@ class Backend(BaseTaskBackend):
             worker_ids=[],
         )
 
+    def _import_tasks(self) -> None:
+        if not self._has_imported_tasks:
+            autodiscover_modules("tasks")
+            for module in self.options.get("imports", ()):
+                importlib.import_module(module)
+            self._has_imported_tasks = True
+
     def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress]:
         if parts := re.fullmatch(r"([0-9a-f]{8})([0-9a-f]{24})([0-9a-f]{8})(.*)", str(result_id), re.DOTALL):
             digest, key, until, partition = parts.groups()
@@ -245,9 +254,7 @@ def worker_app(alias: str = DEFAULT_TASK_BACKEND_ALIAS) -> App:
     backend = task_backends[alias]
     if not isinstance(backend, Backend):
         raise ImproperlyConfigured(f"the BACKEND of TASKS[{alias!r}] is not 'lanemq.django.Backend'")
-    autodiscover_modules("tasks")
-    for module in backend.options.get("imports", ()):
-        importlib.import_module(module)
+    backend._import_tasks()
     return backend.app
 
 

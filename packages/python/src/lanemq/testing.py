@@ -79,12 +79,12 @@ class _Broker:
     secret: str
     directory: Path
 
-    def token(self, tenant: str) -> str:
+    def token(self, tenant: str, expires_at: int = 2**32) -> str:
         def encode(part: bytes) -> bytes:
             return base64.urlsafe_b64encode(part).rstrip(b"=")
 
-        # The expiry is fixed, because a test may freeze the clock.
-        claims = {"sub": "pytest", "role": "admin", "tenant": tenant, "exp": 2**32}
+        # The default expiry is fixed, because a test may freeze the clock.
+        claims = {"sub": "pytest", "role": "admin", "tenant": tenant, "exp": expires_at}
         signed = encode(b'{"alg":"HS256"}') + b"." + encode(json.dumps(claims).encode())
         return (signed + b"." + encode(hmac.digest(self.secret.encode(), signed, "sha256"))).decode()
 
@@ -138,7 +138,9 @@ class LaneMQ:
 
         Jobs that were enqueued with a delay run only with `delayed`. Raises TimeoutError after `timeout`.
         """
-        return asyncio.run(self.adrain(app, delayed=delayed, concurrency=concurrency, timeout=timeout))
+        # Unlike `asyncio.run`, this does not unset the thread's event loop, which pytest-asyncio may share among tests.
+        with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+            return runner.run(self.adrain(app, delayed=delayed, concurrency=concurrency, timeout=timeout))
 
     async def adrain(self, app: App, *, delayed: bool = False, concurrency: int = 1, timeout: Duration = 30) -> Drained:
         """Like `drain`, but runs coroutine tasks in the test's own event loop."""
