@@ -66,7 +66,7 @@ A broker serves its metrics at \`/metrics/prometheus\`. With several shards, tho
 - In a cluster, only a shard's leader reports its queues, groups and tenants. Each member reports its own ephemeral queues, so sum those.
 - Counters do not fall while the process runs. The series of a deleted queue, group or tenant ends, but sums keep what it had counted. A queue
   that is created and deleted between two scrapes may be missing from them.
-- The shards of a spread queue learn of each other's leases one scrape late, so \`lanemq_group_lanes\` can briefly count a limited lane as ready.
+- The shards of a spread queue learn of each other's leases and waiting lanes one scrape late. Under \`maxLeasedPartitions\`, \`lanemq_group_lanes\` can therefore count a limited lane as ready, or the reverse, for one scrape after a change.
 
 ${parts.join('\n\n')}
 

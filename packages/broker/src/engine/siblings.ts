@@ -21,6 +21,8 @@ export type LimitMessage =
 export interface LimitShare {
   readonly used: number;
   readonly reserved: number;
+  /** In the response to `leases`: partitions of the group that wait for a worker, and since when. */
+  readonly waiting?: { readonly ready: number; readonly sinceUs: number };
 }
 
 /** Calls never reject. Tenants are given by name. */

@@ -6,7 +6,14 @@
  * A tenant's rounds exclude each other (Ricart–Agrawala). Reservations are not logged: a new leader has none, and
  * dropping one is always safe.
  */
-import type { LeaseGate, LimitGate, SharedLimit, Subscription, Tenant } from '../../core/mod.ts';
+import {
+  demandOf,
+  type LeaseGate,
+  type LimitGate,
+  type SharedLimit,
+  type Subscription,
+  type Tenant,
+} from '../../core/mod.ts';
 import type { LimitMessage, LimitShare, Reply, Siblings } from '../../engine/mod.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
@@ -17,11 +24,17 @@ const retryMs = 1000;
 const reportMs = 50;
 /** Per tenant. Those of deleted groups go when there are more. */
 const reservationsMax = 10_000;
+/** Partitions that are checked against their holds for a report to another shard. */
+const demandSteps = 100;
+
+type Waiting = NonNullable<LimitShare['waiting']>;
 
 class Reservation {
   amount = 0;
   /** Last reported usage, by shard. */
   readonly usedIn = new Map<number, number>();
+  /** Of a limit on leases: the partitions that waited for a worker at the last report, by shard. */
+  readonly waitingIn = new Map<number, Waiting>();
   /** Ticket of the round that set `amount`. */
   ticket = 0;
   /** That round left the others nothing unused, and none has borrowed since. */
@@ -90,24 +103,51 @@ export class SharedLimits implements LimitGate {
     return outcome;
   }
 
-  /** Divides the capacity that was free at the last report among the shards, so that their metrics add up to it. */
+  /**
+   * Divides the capacity that was free at the last report among the shards, so that their metrics add up to it. It goes
+   * to the partitions that waited then, first in the shard that has waited longest. The rest is divided evenly, for new work.
+   */
   readonly forMetrics: LeaseGate = {
     elsewhere: (tenant, limit, max) => {
       const left = max - this.#usedOf(tenant, limit);
-      return left - Math.ceil((left - this.#reservation(tenant, limit).usedElsewhere) / this.#siblings.count);
+      const { usedElsewhere, waitingIn } = this.#reservation(tenant, limit);
+      const { count } = this.#siblings;
+      let [free, own] = [Math.max(0, left - usedElsewhere), 0];
+      for (const [shard, { ready }] of [...waitingIn].sort(([a, x], [b, y]) => x.sinceUs - y.sinceUs || a - b)) {
+        const share = Math.min(free, ready);
+        if (shard === this.#session.state.identity.shard) own = share;
+        free -= share;
+      }
+      return left - own - Math.ceil(free / count);
     },
   };
 
   /** Has the other shards report the leases of a group with `maxLeasedPartitions`. It takes no capacity from them. */
-  askLeases({ queue: { owner, name: queue, leasedMax, spread }, group }: Subscription): void {
+  askLeases(subscription: Subscription): void {
+    const { owner, name: queue, leasedMax, spread } = subscription.queue;
     if (leasedMax === 0 || spread < 2) return;
-    const limit = { kind: 'leases', queue, group } as const;
-    const { usedIn } = this.#reservation(owner, limit);
+    const limit = { kind: 'leases', queue, group: subscription.group } as const;
+    const { usedIn, waitingIn } = this.#reservation(owner, limit);
+    waitingIn.set(this.#session.state.identity.shard, this.#waitingOf(subscription));
     for (const shard of this.#others) {
       void this.#siblings.shareLimits(owner.name, shard, limit).then((response) => {
-        if (!('ok' in response) && response.length > 0) usedIn.set(shard, response[0].used);
+        const share = 'ok' in response ? undefined : response[0];
+        if (share !== undefined) usedIn.set(shard, share.used);
+        // An unavailable shard reports no metrics, so its part goes to the others.
+        if (share?.waiting === undefined) waitingIn.delete(shard);
+        else waitingIn.set(shard, share.waiting);
       });
     }
+  }
+
+  #waitingOf(subscription: Subscription): Waiting {
+    const { host, schedule } = this.#session;
+    const { ready, sinceUs } = demandOf(schedule, subscription, demandSteps, host.clock.nowUs());
+    return { ready, sinceUs };
+  }
+
+  #subscriptionOf(tenant: Tenant, { queue, group }: { queue: string; group: string }): Subscription | undefined {
+    return this.#session.state.queues.get(tenant.number, queue)?.forGroup(group).subscription(group);
   }
 
   #account(tenant: Tenant): Account {
@@ -195,8 +235,9 @@ export class SharedLimits implements LimitGate {
     const decide = (): readonly LimitShare[] => {
       if (message.kind === 'borrow') return this.#lend(state.tenants.of(tenant), message);
       if (message.kind === 'leases') {
-        const used = this.#usedOf(state.tenants.of(tenant), message);
-        return [{ used, reserved: used }];
+        const subscription = this.#subscriptionOf(state.tenants.of(tenant), message);
+        const used = subscription?.leasedPartitions ?? 0;
+        return [{ used, reserved: used, ...(subscription && { waiting: this.#waitingOf(subscription) }) }];
       }
       if (message.kind === 'stored') pace.storedElsewhere(tenant, message.messages);
       else this.#takeOffer(state.tenants.of(tenant), message.queue, message.group);
@@ -235,9 +276,7 @@ export class SharedLimits implements LimitGate {
       case 'size':
         return queues.get(tenant.number, limit.queue)?.depth() ?? 0;
       case 'leases':
-        return (
-          queues.get(tenant.number, limit.queue)?.forGroup(limit.group).subscription(limit.group)?.leasedPartitions ?? 0
-        );
+        return this.#subscriptionOf(tenant, limit)?.leasedPartitions ?? 0;
       default:
         return tenant[limit.kind];
     }

@@ -233,6 +233,17 @@ for (const [title, layout] of Object.entries(layouts)) {
       assert.deepEqual([demand, waitSeconds > 0 && waitSeconds < 13], [3, true]);
     });
 
+    it('the demand under a limit does not depend on where the partitions are', async (t) => {
+      const machine = await HoldsMachine.with(t, layout, { maxLeasedPartitions: 4 });
+      for (let count = 1; count <= 9; count++) {
+        await machine.push([`${count}:1`]);
+        await machine.pass(2);
+        await machine.scrape();
+        await machine.pass(0.1);
+        assert.equal((await machine.scrape()).demand, Math.min(count, 4), `${count} partitions`);
+      }
+    });
+
     if (layout.shards > 1) return;
 
     it('suspects that wait for another worker count as demand', async (t) => {
