@@ -2,7 +2,7 @@
 import { limits } from '@lanemq/protocol';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
 import { PropertyNames } from './json-text.ts';
-import { isUnset } from './noted-texts.ts';
+import { isUnset, NotedTexts } from './noted-texts.ts';
 import { textOf } from './utf8.ts';
 
 export type SplitBatch =
@@ -21,7 +21,6 @@ export const transactionBatchFields: readonly string[] = ['transactions', 'idemp
 
 const batchNames = new PropertyNames(transactionBatchFields);
 const keyNames = new PropertyNames(['kv']);
-const unreadMax = 5;
 /** Without a limit: a transaction that is nested too deeply must fail alone. */
 const scanner = new JsonScanner(Number.POSITIVE_INFINITY);
 
@@ -30,7 +29,7 @@ function eachNamed(
   at: number,
   names: PropertyNames,
   read: (at: number, name: number) => number,
-  unread?: string[],
+  unread?: NotedTexts,
 ): number {
   let p = scanner.enter(at, ascii.braceClose);
   while (p >= 0) {
@@ -38,14 +37,8 @@ function eachNamed(
     const name = names.find(scanner, nameAt);
     const isNamed = name >= 0;
     p = scanner.colon(names.after);
-    if (
-      !isNamed &&
-      unread !== undefined &&
-      unread.length < unreadMax &&
-      !isUnset(scanner.bytes, nameAt, names.after - 1, p)
-    ) {
-      unread.push(textOf(scanner.bytes, nameAt, Math.min(names.after - 1, nameAt + 64)));
-    }
+    if (!isNamed && unread !== undefined && !isUnset(scanner.bytes, nameAt, names.after - 1, p))
+      unread.note(scanner.bytes, nameAt, names.after - 1);
     p = scanner.nextProperty(isNamed ? read(p, name) : scanner.value(p, 0));
   }
   return -1 - p;
@@ -64,7 +57,7 @@ function areKeys(keys: unknown): keys is string[] {
 /** The caller has checked that the body is UTF-8. */
 export function splitTransactionBatch(body: Uint8Array): SplitBatch {
   const transactions: Uint8Array[] = [];
-  const unread: string[] = [];
+  const unread = new NotedTexts();
   let keys = 0;
   let hasList = false;
   let idempotencyKeys: unknown = [];
@@ -110,5 +103,5 @@ export function splitTransactionBatch(body: Uint8Array): SplitBatch {
     return { ok: false, message: `its transactions name more than ${limits.kvKeysMax} keys` };
   if (!areKeys(idempotencyKeys) || ![0, transactions.length].includes(idempotencyKeys.length))
     return { ok: false, message: '"idempotencyKeys" must have a string of printable ASCII for each transaction' };
-  return { ok: true, transactions, keys: idempotencyKeys, unread };
+  return { ok: true, transactions, keys: idempotencyKeys, unread: unread.take() };
 }

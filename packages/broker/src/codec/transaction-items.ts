@@ -64,7 +64,6 @@ const bodyNames = new PropertyNames([
 ] satisfies (keyof TransactionBody)[]);
 const property = { operations: 0, requiredLeases: 1, kv: 2, timers: 3, positions: 4 } as const;
 const positionFields: readonly string[] = ['queue', 'partition', 'consumerGroup', 'offset', 'metadata'];
-const unreadOfPositionsMax = 5;
 const arrayNames = ['operations', 'requiredLeases', 'kv', 'timers', 'positions'] as const;
 
 const operationNames = new PropertyNames(['type', 'consumerGroup', 'items'] satisfies (
@@ -447,13 +446,13 @@ class TransactionScan {
   }
 }
 
-/** The first few fields that have no effect. A position that is removed keeps no metadata. */
+/** The fields that have no effect. A position that is removed keeps no metadata. */
 function unreadOfPositions(positions: readonly object[]): string[] {
   const names = new Set<string>();
   for (const position of positions as readonly Record<string, unknown>[]) {
     for (const [name, value] of Object.entries(position)) {
       const isRead = name === 'metadata' ? position['offset'] !== null || !value : positionFields.includes(name);
-      if (!isRead && value !== null && value !== false && names.size < unreadOfPositionsMax) names.add(name);
+      if (!isRead && value !== null && value !== false) names.add(name);
     }
   }
   return [...names];

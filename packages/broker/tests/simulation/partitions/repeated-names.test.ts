@@ -30,3 +30,26 @@ it('a name in the path excuses only the parameter for that name', async (t) => {
     assert.equal((await machine.send(...request)).status, status, JSON.stringify(request));
   }
 });
+
+it('a dry run is refused behind any number of unknown fields', async (t) => {
+  const machine = await new HttpMachine().start();
+  t.after(() => machine.cutPower());
+  await machine.call('POST', 'push', { items: [{ queue: 'q', payload: 1 }] });
+  const [{ transactionId, partitionId, leaseId }] = await machine.pop('q');
+  const ack = { transactionId, partitionId, leaseId, consumerGroup: 'g', status: 'completed' };
+  const more = { ...Object.fromEntries([...'abcdefgh'].map((name) => [name, 1])), dry_run: true };
+  const operations = [{ type: 'ack', ...ack }];
+  const requests: [path: string, body: object][] = [
+    ['ack', { ...ack, ...more }],
+    ['ack/batch', { consumerGroup: 'g', acknowledgments: [{ ...ack, ...more }] }],
+    ['transaction', { operations, ...more }],
+    ['transaction', { operations: [{ ...operations[0], ...more }] }],
+    ['transaction', { operations: [{ type: 'push', items: [{ queue: 'q', payload: 2, ...more }] }] }],
+    ['transaction', { positions: [{ queue: 'q', partition: 'Default', consumerGroup: 'h', offset: 0, ...more }] }],
+    ['transaction/batch', { transactions: [{ operations }], ...more }],
+  ];
+  for (const request of requests) {
+    const { body } = await machine.send('POST', ...request);
+    assert.match(body.error ?? '', /would ignore the field dry_run/, JSON.stringify([request, body]));
+  }
+});
