@@ -39,6 +39,35 @@ test('a fresh token that is refused too, and a fixed one, reject with the reason
   assert.equal(server.seen.length, 3);
 });
 
+test('a consumer outlasts a cache that returns the expired token for a while, but not for ever', async (t) => {
+  let accepted = 'first';
+  await using server = await ScriptedServer.start(({ headers }, response) => {
+    if (headers.authorization === `Bearer ${accepted}`) answer(response, 200, { messages: [] });
+    else answer(response, 401, { error: 'Token has expired', code: 'auth_required' });
+  });
+  const given = ['first', 'first', 'first', 'first', 'second'];
+  let lateMillis = 0;
+  const bearerToken = () => {
+    if (given.length === 0) lateMillis += 40_000;
+    return given.shift() ?? 'second';
+  };
+  await using client = new LaneClient({ url: server.url, bearerToken, retryDelayMillis: 1, logger: null });
+  await client.admin.getOverview();
+  accepted = 'second';
+  await client
+    .queue('q')
+    .idleMillis(100)
+    .consume(() => undefined);
+  assert.deepEqual(given, []);
+  accepted = 'third';
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, 'now', () => now() + lateMillis);
+  await assert.rejects(
+    client.queue('q').consume(() => undefined),
+    { code: 'auth_required' },
+  );
+});
+
 test('a function that fails is asked again, and nothing is sent without a token', async () => {
   let asked = 0;
   await using server = await serverFor(() => 'good');

@@ -9,7 +9,7 @@ import type { SchemaIssue } from './queues/schema.ts';
 export const clientErrorTable = {
   network: { retriable: true, meaning: 'The connection failed or was lost.' },
   deadline: { retriable: true, meaning: 'The request timed out.' },
-  no_token: { retriable: true, meaning: 'The bearerToken function failed; nothing was sent.' },
+  no_token: { retriable: true, meaning: 'The bearerToken function failed or returned an expired token.' },
   aborted: { retriable: false, meaning: 'The call was aborted by its signal.' },
   cancelled: { retriable: false, meaning: "The handler's message was cancelled; see abortOnCancel()." },
   closed: { retriable: false, meaning: 'The client was closed.' },

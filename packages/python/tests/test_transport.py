@@ -193,6 +193,12 @@ def test_an_outage_longer_than_the_lease_interrupts_only_what_can_be_interrupted
     assert sorted(runs) == ["coroutine", "coroutine", "thread"]
 
 
+def test_a_token_cache_may_return_the_expired_token(lanemq, own):
+    proxy = own(Proxy(lanemq.url, [None, *[(401, "auth_required")] * 4]))
+    client = Client(proxy.url, token=lambda: lanemq.token)
+    assert [client.push("docs", n).offset for n in range(2)] == [0, 1]
+
+
 def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
     cert, key, token_file = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "token"
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"

@@ -5,12 +5,18 @@ import { headerValue } from './header-values.ts';
 /** Gives a token that is valid now. */
 export type TokenFunction = () => string | Promise<string>;
 
+/** How long a token cache may go on returning a token that has expired. */
+const staleMillisMax = 60_000;
+
 export class BearerToken {
   readonly #ask: TokenFunction | null;
   readonly #fixed: string | null;
   /** Checked, and ready for a header. */
   #token: string | null = null;
   #asked: Promise<string> | null = null;
+  /** The last token that the broker accepted, and since when it has been refused. */
+  #accepted: string | null = null;
+  #staleSinceMs: number | null = null;
 
   constructor(source: string | TokenFunction | null) {
     this.#ask = typeof source === 'function' ? source : null;
@@ -47,6 +53,28 @@ export class BearerToken {
     // Another request may have brought a new one meanwhile.
     if (this.#token === token) this.#token = null;
     return true;
+  }
+
+  accepted(token: string | null): void {
+    this.#accepted = token;
+    this.#staleSinceMs = null;
+  }
+
+  /** A long poll was refused late, so its token has worked. A slow refusal must not restart the wait for a new one. */
+  expired(token: string | null): void {
+    if (token !== this.#accepted) this.accepted(token);
+  }
+
+  /**
+   * What a 401 means after the function was asked again. Caches return an expired token for a moment, so one that has
+   * worked before gives the retriable `no_token` for a while.
+   */
+  refusedAgain(token: string | null, cause: LaneError): LaneError {
+    if (!token || token !== this.#accepted || !this.refused(token)) return cause;
+    this.#staleSinceMs ??= performance.now();
+    if (performance.now() - this.#staleSinceMs > staleMillisMax) return cause;
+    const message = `the bearerToken function returned a refused token: ${cause.message}`;
+    return new LaneError({ code: 'no_token', message, cause });
   }
 
   async #fresh(ask: TokenFunction): Promise<string> {

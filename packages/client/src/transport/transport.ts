@@ -301,11 +301,14 @@ export class Transport {
         this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
+        if (call.path !== '/health') this.#token.accepted(token);
         return answer;
-      } catch (error) {
+      } catch (caught) {
+        let error = caught;
         if (error instanceof LaneError && error.status === 401) {
           const waitedMillis = call.waiting ? performance.now() - sentAtMs : 0;
           const wasAccepted = waitedMillis > acceptedMillisMin && token !== refusedToken;
+          if (wasAccepted) this.#token.expired(token);
           if ((refusedToken === undefined || wasAccepted) && this.#token.refused(token)) {
             refusedToken = token;
             if (wasAccepted && call.longPoll) {
@@ -314,6 +317,7 @@ export class Transport {
             }
             continue;
           }
+          error = this.#token.refusedAgain(token, error);
         }
         refusedToken = undefined;
         if (error instanceof LaneError && error.code === 'request_expired') {

@@ -8,6 +8,7 @@ import inspect
 import os
 import re
 import ssl
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +19,9 @@ from ._errors import LaneError
 TokenSource: TypeAlias = str | os.PathLike[str] | Callable[[], str | Awaitable[str]]
 """A token, the `Path` of a file with one, or a function. The last two are read again when the broker refuses it."""
 
+_STALE_SECONDS_MAX = 60
+"""How long a cache or file may go on holding a token that has expired."""
+
 
 class Token:
     def __init__(self, source: TokenSource | None) -> None:
@@ -27,6 +31,8 @@ class Token:
         self._read = Path(source).read_text if isinstance(source, os.PathLike) else source
         self._lock = asyncio.Lock()
         self.held = _checked(source) if isinstance(source, str) else None
+        self._accepted: str | None = None
+        self._stale_since: float | None = None
 
     async def current(self, timeout: float) -> str | None:
         if self.held is None and callable(self._read):
@@ -44,6 +50,23 @@ class Token:
         if callable(self._read) and self.held == token:
             self.held = None
         return callable(self._read)
+
+    def accepted(self, token: str | None) -> None:
+        self._accepted, self._stale_since = token, None
+
+    def expired(self, token: str | None) -> None:
+        """A long poll was refused late, so its token has worked. A slow refusal does not restart the wait."""
+        if token != self._accepted:
+            self.accepted(token)
+
+    def refused_again(self, token: str | None, error: LaneError) -> LaneError:
+        """A token that has worked before gives the retriable `no_token` for a while, until its source has a new one."""
+        if token != self._accepted or not self.refused(token):
+            return error
+        self._stale_since = self._stale_since or time.monotonic()
+        if time.monotonic() - self._stale_since > _STALE_SECONDS_MAX:
+            return error
+        return LaneError(f"the token was refused, and there is no new one yet: {error}", "no_token")
 
 
 def _checked(token: object) -> str:

@@ -161,14 +161,17 @@ class _Connection:
                     tries.is_strict = self._honours_keys
                 body, _ = await self._send_once(request, address, token, tries.key())
                 address.is_down = False
+                self._token.accepted(token)
                 return body
-            except LaneError as error:
+            except LaneError as caught:
                 waited = min(request.wait, time.monotonic() - sent_at)
-                if error.status == 401 and waited > _ACCEPTED_SECONDS:
+                if caught.status == 401 and waited > _ACCEPTED_SECONDS:
                     request, is_token_new = replace(request, wait=max(0.001, request.wait - waited)), False
-                if error.status == 401 and not is_token_new and self._token.refused(token):
+                    self._token.expired(token)
+                if caught.status == 401 and not is_token_new and self._token.refused(token):
                     is_token_new = True
                     continue
+                error = self._token.refused_again(token, caught) if caught.status == 401 else caught
                 is_token_new = False
                 if error.code == "request_expired":
                     redates += 1
@@ -194,7 +197,7 @@ class _Connection:
                     candidates = self._addresses.in_order()
                 deadline = deadline or time.monotonic() + self._settings.retry_for
                 if request.is_background or refusals >= _REFUSALS_MAX or time.monotonic() + pause > deadline:
-                    raise
+                    raise error from error.__cause__
                 if rounds + refusals == 5:
                     log.warning("%s is being retried: %s", request, error)
                 await asyncio.sleep(pause * random.uniform(1, 1.2))
