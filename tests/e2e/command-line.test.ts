@@ -224,7 +224,7 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.equal((await lanemq(['delete', 'scratch', '--yes'])).code, 5);
   });
 
-  it('changes one message only within the named lane and group, and never in a dry run', async () => {
+  it('changes one message only within the named queue, lane and group, and never in a dry run', async () => {
     await using client = new LaneClient({ url: broker.url, logger: null });
     const queue = client.queue('narrowed');
     await queue.partition('a').push(1);
@@ -245,6 +245,18 @@ describe('the command line', { skip: isOverTls }, () => {
       await lanemq([args[0], 'narrowed', ...args.slice(1)]);
       assert.deepEqual(await state(), [letter, due], args.join(' '));
     }
+    await client.queue('another').create();
+    for (const args of [
+      ['redrive', 'another', '--letter', letter],
+      ['due', 'another', '--move', due.id, '--to', '2h'],
+      ['due', 'another', '--cancel', due.id, '--yes'],
+    ]) {
+      assert.notEqual((await lanemq(args)).code, 0);
+      assert.deepEqual(await state(), [letter, due], args.join(' '));
+    }
+    const { id } = await queue.dlq().redrive({ error: 'matches none' });
+    assert.match((await lanemq(['redrive', 'another', '--cancel', id])).err, /is not of the queue another/);
+    await queue.moveDue(due.id, { delayMs: 7_200_000 });
     assert.match((await lanemq(['redrive', '--cancel', 'id', '--dry-run'])).err, /cannot be combined with --dry-run/);
     assert.equal((await lanemq(['due', 'narrowed', 'a', '--cancel', due.id, '--yes'])).code, 0);
     assert.equal((await lanemq(['redrive', 'narrowed', 'a', '--letter', letter])).code, 0);

@@ -1,6 +1,11 @@
 import type * as P from '@lanemq/protocol';
 import type * as Q from '../parameters.ts';
 
+interface DueScope {
+  /** The queue that the message must belong to. */
+  queue?: string;
+}
+
 export interface Delayed {
   /** Lists delayed messages, earliest first. */
   listDelayed: {
@@ -9,7 +14,7 @@ export interface Delayed {
     200: P.DuePage;
   };
   /** Reschedules a delayed message. */
-  reschedule: { route: 'POST due/{messageId}'; body: P.DueBody; 200: P.DueChange };
+  reschedule: { route: 'POST due/{messageId}'; query: DueScope; body: P.DueBody; 200: P.DueChange };
   /** Reschedules by `transactionId`. */
   rescheduleByPartitionId: { route: 'POST due/{partitionId}/{transactionId}'; body: P.DueBody; 200: P.DueChange };
   /** Reschedules by `transactionId`. */
@@ -19,7 +24,7 @@ export interface Delayed {
     200: P.DueChange;
   };
   /** Cancels a delayed message. It keeps its offset, and fetch shows it as `cancelled`. */
-  cancelDelayed: { route: 'DELETE due/{messageId}'; 200: P.DueChange };
+  cancelDelayed: { route: 'DELETE due/{messageId}'; query: DueScope; 200: P.DueChange };
   /** Cancels by `transactionId`. */
   cancelDelayedByPartitionId: { route: 'DELETE due/{partitionId}/{transactionId}'; 200: P.DueChange };
   /** Cancels by `transactionId`. */

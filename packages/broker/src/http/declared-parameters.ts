@@ -20,5 +20,7 @@ export const queryParameters: Readonly<Record<string, readonly string[]>> = {
   'POST /queue/v1/namespaces/*/queues/*/messages': ['longs'],
   'DELETE /queue/v1/namespaces/*/queues/*/partitions/*/messages': ['offset', 'watermark', 'id'],
   'DELETE /api/v1/resources/queues/*': ['dryRun', 'force'],
+  'POST /api/v1/due/*': ['queue'],
+  'DELETE /api/v1/due/*': ['queue'],
   'DELETE /api/v1/timers/*/*': ['partition', 'txn'],
 };

@@ -21,6 +21,7 @@ import type { QueueSettings } from '../queues/queue-calls.ts';
 import { type StandardSchema, validated } from '../queues/schema.ts';
 import { arrayIn, badArgument, objectIn, pathSegment, queryOf } from '../transport/answers.ts';
 import { snapshot } from '../transport/snapshot.ts';
+import { sendWithinQueue } from './within-queue.ts';
 
 /** Destination of a replayed message; queue and partition default to its own. */
 export interface ReplayTarget {
@@ -192,8 +193,8 @@ export class DeadLetterQueue<T = unknown> {
    * {@link redrive}, which keeps their order. When the outcome is unknown, look whether the dead letter is
    * still there. `id` is the one of a row of `get()`.
    *
-   * @throws LaneError with status 404 when there is no such dead letter in the builder's partition and group, 409 when its group is gone or the push was
-   * refused.
+   * @throws LaneError with status 404 when there is no such dead letter in the builder's queue, partition and group,
+   * 409 when its group is gone or the push was refused.
    *
    * @example
    * await client.ack(message, 'dlq');
@@ -208,7 +209,9 @@ export class DeadLetterQueue<T = unknown> {
     const path = `/api/v1/dlq/${pathSegment(id)}/replay${partition || group ? queryOf(scope) : ''}`;
     const isElsewhere = (target.queue ?? this.#queue) !== this.#queue;
     const body = replayBody(this.#context.conventions, target, isElsewhere);
-    return objectIn(await this.#context.transport.send({ method: 'POST', path, body, repeatable: false }));
+    const { transport } = this.#context;
+    const call = { method: 'POST', path, body, repeatable: false } as const;
+    return objectIn(await (partition || group ? transport.send(call) : sendWithinQueue(transport, this.#queue, call)));
   }
 
   /**

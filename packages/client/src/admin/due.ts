@@ -2,7 +2,8 @@
 import type { DueChange, DuePage } from '@lanemq/protocol';
 import { warnOfSeconds } from '../option-warnings.ts';
 import { arrayIn, objectIn, pathSegment, queryOf } from '../transport/answers.ts';
-import type { Transport } from '../transport/transport.ts';
+import type { Call, Transport } from '../transport/transport.ts';
+import { sendWithinQueue } from './within-queue.ts';
 
 /** Filter of waiting messages in the queue, or in the partition that was named. */
 export interface DueFilter {
@@ -45,7 +46,6 @@ export async function changeDue(
   if (time !== null && 'dueAt' in time) warnOfSeconds(transport.log, 'dueAt', time.dueAt);
   const place = partition === null ? '' : `queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}/`;
   const path = `/api/v1/due/${place}${pathSegment(id)}`;
-  return objectIn(
-    await transport.send(time === null ? { method: 'DELETE', path } : { method: 'POST', path, body: time }),
-  );
+  const call: Call = time === null ? { method: 'DELETE', path } : { method: 'POST', path, body: time };
+  return objectIn(await (partition === null ? sendWithinQueue(transport, queue, call) : transport.send(call)));
 }

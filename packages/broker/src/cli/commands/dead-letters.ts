@@ -99,7 +99,12 @@ async function startRedrive(call: Call): Promise<void> {
 
 async function followRedrive({ client: { admin }, given, printer }: Call): Promise<void> {
   const cancelled = given.text('--cancel');
-  if (cancelled !== undefined) given.refuseBeside('--cancel', ['--dry-run']);
+  if (cancelled !== undefined) {
+    given.refuseBeside('--cancel', ['--dry-run']);
+    const queue = given.text('queue');
+    if (queue !== undefined && (await admin.getRedrive(cancelled)).queue !== queue)
+      throw new UsageError(`the redrive ${cancelled} is not of the queue ${queue}: nothing was changed`);
+  }
   const state = await (cancelled === undefined
     ? admin.getRedrive(given.required('--id'))
     : admin.cancelRedrive(cancelled));

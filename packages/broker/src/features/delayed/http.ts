@@ -70,10 +70,10 @@ const dueBody = field.object(
 );
 
 /** The message that a path names: by its id; by partition id and id; or by queue, partition and id. */
-function named({ exchange, names }: EndpointRequest<unknown>): Omit<DueChangeRequest, 'due'> {
+function named({ exchange, names, query }: EndpointRequest<unknown>): Omit<DueChangeRequest, 'due'> {
   const name = names.at(-1) ?? '';
   if (name === '') throw new BadParameter('the path ends with the transactionId or the message id');
-  if (names.length === 1) return { partition: null, name };
+  if (names.length === 1) return { partition: null, queue: query.name('queue'), name };
   if (names.length === 3) return { partition: { queue: names[0], partition: names[1] || 'Default' }, name };
   const partition = readPartitionRef(exchange.services.engine.identity, names[0]);
   if (partition === null)

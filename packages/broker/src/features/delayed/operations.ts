@@ -62,7 +62,7 @@ function decideChange(
   bytes: Uint8Array,
 ): ChangedDue | Refusal | NeedsLoad {
   const { hasher, context } = session;
-  const pid = pidOf(session, request.partition, bytes);
+  const pid = pidOf(session, request, bytes);
   if (typeof pid !== 'number') return pid;
   hasher.hash(bytes, 0, bytes.length);
   const name = { bytes, hashHigh: hasher.high, hashLow: hasher.low };
@@ -70,12 +70,16 @@ function decideChange(
   return 'ok' in outcome ? outcome : { ...outcome, pid };
 }
 
-function pidOf(session: Session, partition: DueChangeRequest['partition'], id: Uint8Array): number | Refusal {
+function pidOf(session: Session, request: DueChangeRequest, id: Uint8Array): number | Refusal {
   const { state } = session;
+  const { partition } = request;
   if (partition === null) {
-    if (parseId(state.identity, id, 0, id.length, idParts) && findPartition(session.context, idParts.number) >= 0)
-      return idParts.number;
-    return notFound('no message has this id; with a transactionId name its partition, too');
+    const isId = parseId(state.identity, id, 0, id.length, idParts);
+    const slot = isId ? findPartition(session.context, idParts.number) : -1;
+    if (slot < 0) return notFound('no message has this id; with a transactionId name its partition, too');
+    if (request.queue && state.queueOfSlot(slot).name !== request.queue)
+      return notFound(`queue ${request.queue} has no message with this id`);
+    return idParts.number;
   }
   if ('pid' in partition) {
     return slotOfRef(session.context, partition) < 0 ? notFound('there is no partition with this id') : partition.pid;

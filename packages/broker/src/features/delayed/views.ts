@@ -42,6 +42,8 @@ export interface DuePage {
 export interface DueChangeRequest {
   /** The message's partition, by id or by name; null = the partition that the message id names. */
   readonly partition: PartitionRef | { readonly queue: string; readonly partition: string } | null;
+  /** Without a partition: the queue that the message must belong to; null = any. */
+  readonly queue?: string | null;
   /** transactionId or message id. Without a partition it must be a message id. */
   readonly name: string;
   /** A time in microseconds, or −1 − d for d microseconds from now; null = cancel. */
