@@ -1,11 +1,12 @@
 import asyncio
 import subprocess
 import sys
+import time
 
 import pytest
 from servers import beside, until
 
-from lanemq import Entry, LaneError, Push
+from lanemq import Client, Entry, LaneError, Push
 
 
 def test_a_large_batch_keeps_its_order_and_reports_duplicates(lanemq):
@@ -117,3 +118,54 @@ threading.Thread(target=lambda: threading.main_thread().join() or count()).start
     (token := tmp_path / "token").write_text(lanemq.token)
     ran = subprocess.run([sys.executable, "-uc", program, token], capture_output=True, text=True, timeout=20)
     assert (ran.stdout, ran.stderr) == ("1\n2\nrefused", "")
+
+
+@pytest.mark.parametrize("name", [None, ""])
+def test_a_missing_name_does_not_mean_the_default(name):
+    client = Client("http://127.0.0.1:0")
+    for call in (
+        lambda: Push("q", 1, partition=name),
+        lambda: Push("q", 1, key=""),
+        lambda: client.consume(name, print),
+        lambda: client.consume("q", print, group=name),
+        lambda: client.status("q", "p", "k", group=name),
+        lambda: client.schedule("q", "daily", 1, cron="0 0 * * *", partition=name),
+    ):
+        with pytest.raises(ValueError, match="non-empty"):
+            call()
+
+
+@pytest.mark.parametrize("ttl", [0, "9999w"])
+def test_a_result_ttl_that_would_fail_every_ack_is_refused(ttl):
+    with pytest.raises(ValueError, match="result_ttl"):
+        Client().consume("q", print, result_ttl=ttl)
+
+
+def test_the_result_of_a_transaction_follows_the_rules_of_its_consumer(lanemq):
+    client = lanemq.client
+
+    def handle(message):
+        with pytest.raises(ValueError, match="limit"):
+            client.transaction().ack(message, "x" * 70_000)
+        client.transaction().ack(message, "brief").commit()
+
+    client.push("q", 1, key="k")
+    consumer = client.consume("q", handle, result_ttl=2)
+    assert beside([consumer], lambda: client.status("q", "Default", "k", wait=20)).result == "brief"
+    until(lambda: time.sleep(0.2) or client.status("q", "Default", "k").result is None)
+
+
+def test_calls_for_a_full_account_do_not_hold_up_others(lanemq, monkeypatch):
+    monkeypatch.setattr("lanemq._transport._CONCURRENT_CALLS_MAX", 1)
+    client = Client()
+    client.configure("q", accountSeparator=":", maxSizePerAccount=1)
+    client.push("q", 1, partition="full:1")
+
+    async def main():
+        refused = asyncio.create_task(client.apush("q", 2, partition="full:1"))
+        await asyncio.sleep(0)
+        await client.apush("q", 1, partition="other:1")
+        await client.aconfigure("q", maxSizePerAccount=2)
+        assert (await refused).offset == 1
+
+    asyncio.run(main())

@@ -94,3 +94,17 @@ def test_a_process_that_has_not_imported_a_task_finds_its_result(shop, own):
     program += "print(django.tasks.default_task_backend.get_result(sys.argv[1]).status)"
     reader = own(Process([sys.executable, "-c", program, tasks.add.enqueue(1, 2).id], cwd=PROGRAMS))
     assert (reader.wait(), reader.output()) == (0, "READY\n")
+
+
+@needs_tasks
+def test_return_values_follow_the_rules_of_django(shop, lanemq):
+    from shop import tasks
+
+    from lanemq.django import worker_app
+
+    usable, unusable = tasks.encode.enqueue("text"), tasks.encode.enqueue("")
+    lanemq.drain(worker_app())
+    assert tasks.encode.get_result(usable.id).return_value == "text"
+    unusable.refresh()
+    assert unusable.status == "FAILED"
+    assert "Unsupported type" in unusable.errors[0].traceback

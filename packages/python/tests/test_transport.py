@@ -199,11 +199,28 @@ def test_a_token_cache_may_return_the_expired_token(lanemq, own):
     assert [client.push("docs", n).offset for n in range(2)] == [0, 1]
 
 
-def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
-    cert, key, token_file = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "token"
+def create_certificate(cert, key):
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
     command += " -addext subjectAltName=IP:127.0.0.1"
     subprocess.run([*command.split(), "-out", cert, "-keyout", key], check=True, capture_output=True)
+
+
+def test_a_client_follows_rotated_tls_files(tmp_path, own):
+    cert, key, new_cert, new_key = (tmp_path / name for name in ("cert", "key", "new-cert", "new-key"))
+    create_certificate(cert, key)
+    create_certificate(new_cert, new_key)
+    options = ["--tls-cert", new_cert, "--tls-key", new_key, "--tls-client-ca", new_cert]
+    client = Client(own(Broker(tmp_path / "data", *options)).url, tls=TLS(ca=cert, cert=cert, key=key), retry_for=0)
+    for file, new in ((cert, new_cert), (key, new_key)):
+        with pytest.raises(LaneError, match="certificate"):
+            client.push("docs", 1)
+        file.write_bytes(new.read_bytes())
+    assert client.push("docs", 1).offset == 0
+
+
+def test_tokens_and_mutual_tls(tmp_path, own, caplog, monkeypatch):
+    cert, key, token_file = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "token"
+    create_certificate(cert, key)
     broker = own(
         Broker(tmp_path / "data", "--auth", "tokens", "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", cert)
     )
@@ -279,3 +296,30 @@ def test_a_stopping_worker_uses_its_grace_time_to_deliver_acks(tmp_path, own, mo
 
     job, worker = last.enqueue(), Worker(app)
     beside([worker], test)
+
+
+def test_a_job_and_those_who_wait_for_it_outlast_a_long_outage(tmp_path, own, caplog):
+    broker = own(Broker(tmp_path / "data", port=(port := free_port())))
+    app = App(broker.url, retry_for=0)
+
+    @app.queue("docs", lease=1).task
+    async def slow(job: Job) -> str:
+        if job.attempt == 1:
+            await asyncio.Event().wait()
+        return "done"
+
+    async def main():
+        job = await slow.aenqueue()
+        updates = aiter(job.updates())
+        async with Worker(app):
+            while (await anext(updates)).state != "leased":
+                pass
+            broker.kill()
+            waiting = asyncio.gather(job.aresult(60), anext(updates))
+            with pytest.raises(LaneError):
+                await slow.aenqueue()
+            await asyncio.to_thread(until, lambda: "lease_lost" in caplog.text)
+            own(Broker(broker.data, port=port))
+            assert (await waiting)[0] == "done"
+
+    asyncio.run(main())

@@ -2,12 +2,14 @@
 
 import asyncio
 import re
+import signal
+import sys
 import threading
 import time
 from datetime import datetime
 
 import pytest
-from servers import beside, until
+from servers import Process, beside, until
 
 from lanemq import App, Job, JobFailed, Limits, Worker
 
@@ -254,3 +256,13 @@ def test_a_queue_of_slow_jobs_leaves_slots_to_another_queue(lanemq, app):
             release.release(10)
 
     beside([Worker(app, concurrency=3)], test)
+
+
+def test_a_signal_during_the_import_ends_the_worker(tmp_path, own):
+    """It starts with SIGTERM ignored, like the first process of a container."""
+    (tmp_path / "slow.py").write_text("import time; print('importing', flush=True); time.sleep(600)")
+    command = ["sh", "-c", 'trap "" TERM; exec "$0" -m lanemq worker slow:app', sys.executable]
+    worker = own(Process(command, cwd=tmp_path))
+    worker.wait_for("importing")
+    worker.signal(signal.SIGTERM)
+    assert worker.wait() == 0

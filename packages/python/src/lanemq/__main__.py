@@ -5,9 +5,11 @@ from __future__ import annotations
 import argparse
 import importlib
 import logging
+import os
 import sys
 
 from ._app import App
+from ._consumer import handling_signals
 from ._errors import LaneError
 from ._worker import LOG_FORMAT, Worker
 
@@ -33,7 +35,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def main() -> None:
+def _load_worker() -> Worker:
     parser = _parser()
     options = vars(parser.parse_args())
     module_name, _, name = options.pop("app").partition(":")
@@ -48,9 +50,15 @@ def main() -> None:
         parser.error(f"{module_name} has no lanemq.App named {name or 'app'!r}")
     logging.basicConfig(level=options.pop("log_level").upper(), format=LOG_FORMAT)
     try:
-        worker = Worker(app, **options)
+        return Worker(app, **options)
     except (TypeError, ValueError) as error:
         parser.error(str(error))
+
+
+def main() -> None:
+    # The first process of a container ignores a signal that it has no handler for, and would go on to take jobs.
+    with handling_signals(lambda *_: os._exit(0)):
+        worker = _load_worker()
     try:
         worker.run()
     except (LaneError, OSError, ValueError):

@@ -48,8 +48,8 @@ class Acks:
         entries = self._entries
         return len(entries) > 1000 or (len(entries) > 0 and time.monotonic() - entries[0].added_at > 1)
 
-    def add(self, message: Message, ack: Ack, result_ttl: int, on_response: Callable[[bool], None]) -> None:
-        self._entries.append(_Entry(ack.encode(message, result_ttl), message, ack, on_response, time.monotonic()))
+    def add(self, message: Message, ack: Ack, on_response: Callable[[bool], None]) -> None:
+        self._entries.append(_Entry(ack.encode(message), message, ack, on_response, time.monotonic()))
         if self._sender is None:
             self._sender = runtime().spawn(self._send_all())
 

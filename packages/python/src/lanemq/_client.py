@@ -20,7 +20,7 @@ from ._push import Push, Pushed, push_all
 from ._runtime import blocking, log, wait_for
 from ._transaction import Transaction, incr_operation, key_operation, put_operation
 from ._transport import Request, Settings, Transport
-from ._values import Duration, check_options, path, seconds, to_json, whole_seconds
+from ._values import Duration, check_names, check_options, path, result_seconds, seconds, to_json
 
 _STATUS_WAIT_MAX = 60.0
 
@@ -134,6 +134,7 @@ class Client:
         Returning acks the message and stores the result. Raising retries it by the queue's policy. A new group starts
         at the oldest message.
         """
+        check_names(queue, group)
         name = getattr(handler, "__name__", "handler")
         wrapped = Handler(handler, name, "loop" if inspect.iscoroutinefunction(handler) else "thread", self._hooks)
         return Consumer(
@@ -143,7 +144,7 @@ class Client:
             group=group,
             concurrency=concurrency,
             grace=grace,
-            result_ttl=whole_seconds(result_ttl),
+            result_ttl=result_seconds(result_ttl),
         )
 
     def transaction(self) -> Transaction:
@@ -161,6 +162,7 @@ class Client:
         wait_if_unknown: bool = False,
     ) -> Status:
         """`wait`, up to a minute, waits for a final state, or for a `progress_version` above `progress_after`."""
+        check_names(group)
         wait = min(seconds(wait), _STATUS_WAIT_MAX)
         query: dict[str, Any] = {"group": group}
         if progress_after is not None:
@@ -194,6 +196,7 @@ class Client:
         self, queue: str, name: str, data: Any, *, cron: str, tz: str = "UTC", partition: str = "Default"
     ) -> None:
         """Pushes `data` at each time of a cron expression. Repeating the call keeps the next run."""
+        check_names(queue, name, partition)
         timer = {"op": "schedule", "queue": queue, "timerKey": name, "txn": name, "partition": partition}
         timer |= {"cron": cron, "timeZone": tz, "payload": base64.b64encode(to_json(data)).decode()}
         await self._transport.send(Request("POST", "/api/v1/timers", to_json({"operations": [timer]})))

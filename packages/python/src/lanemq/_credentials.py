@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from ._errors import LaneError
+from ._runtime import log
 
 TokenSource: TypeAlias = str | os.PathLike[str] | Callable[[], str | Awaitable[str]]
 """A token, the `Path` of a file with one, or a function. The last two are read again when the broker refuses it."""
@@ -83,22 +84,40 @@ class TLS:
     cert: str | os.PathLike[str] | None = None
     key: str | os.PathLike[str] | None = None
 
-    def _file(self, name: str) -> str | os.PathLike[str] | None:
-        return getattr(self, name) or os.environ.get(f"LANEMQ_CLIENT_{name.upper()}") or None
 
-    def _context(self) -> ssl.SSLContext:
+class TLSContext:
+    """Follows the files as they are rotated."""
+
+    def __init__(self, tls: TLS) -> None:
+        self._files = [
+            getattr(tls, name) or os.environ.get(f"LANEMQ_CLIENT_{name.upper()}") or None
+            for name in ("ca", "cert", "key")
+        ]
+        self._version = self._read_version()
+        self._context = self._load()
+
+    def current(self) -> ssl.SSLContext:
+        if (version := self._read_version()) != self._version:
+            self._version = version
+            try:
+                self._context = self._load()
+            except ValueError as error:
+                # The certificate may have been replaced, and its key not yet.
+                log.warning("the previous TLS files stay in use: %s", error)
+        return self._context
+
+    def _read_version(self) -> object:
+        with contextlib.suppress(OSError):
+            return [(stat.st_ino, stat.st_size, stat.st_ctime_ns) for stat in map(os.stat, filter(None, self._files))]
+        return None
+
+    def _load(self) -> ssl.SSLContext:
+        ca, cert, key = self._files
         try:
-            context = ssl.create_default_context(cafile=self._file("ca"))
-            self._load_certificate(context)
+            context = ssl.create_default_context(cafile=ca)
+            if cert:
+                context.load_cert_chain(cert, key, password="")
         except OSError as error:
-            files = ", ".join(str(file) for name in ("ca", "cert", "key") if (file := self._file(name)))
+            files = ", ".join(str(file) for file in self._files if file)
             raise ValueError(f"the TLS files cannot be used ({files}): {error}") from error
         return context
-
-    def _load_certificate(self, context: ssl.SSLContext) -> None:
-        if cert := self._file("cert"):
-            context.load_cert_chain(cert, self._file("key"), password="")
-
-    def _reload_certificate(self, context: ssl.SSLContext) -> None:
-        with contextlib.suppress(OSError):
-            self._load_certificate(context)

@@ -15,7 +15,7 @@ from urllib.parse import unquote
 from ._client import Client, Status
 from ._errors import JobFailed, LaneError
 from ._message import Message
-from ._runtime import blocking, wait_for
+from ._runtime import blocking, log, wait_for
 from ._values import Duration, seconds
 
 R_co = TypeVar("R_co", covariant=True)
@@ -130,15 +130,26 @@ class JobRef(Generic[R_co]):
             return replace(status, state="pending", final=False)
         return status
 
+    async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
+        while True:
+            try:
+                return await self._poll(wait, progress_after)
+            except LaneError as error:
+                if not error.retriable:
+                    raise
+                log.warning("still waiting for %s: %s", self, error)
+                await asyncio.sleep(error.retry_after or 1)
+
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""
         limit = math.inf if timeout is None else seconds(timeout)
         deadline = time.monotonic() + limit
         # The margin lets the last request end; the limit applies if the broker is unreachable.
         async with asyncio.timeout(None if timeout is None else limit + 2):
-            while not (
-                status := await self._poll(max(0, min(_RESULT_POLL_SECONDS, deadline - time.monotonic())))
-            ).final:
+            while True:
+                status = await self._poll_through_outage(max(0, min(_RESULT_POLL_SECONDS, deadline - time.monotonic())))
+                if status.final:
+                    break
                 if time.monotonic() >= deadline:
                     raise TimeoutError(f"the job is still {status.state} after {limit:g} s")
         if status.state == "dead":
@@ -186,7 +197,7 @@ class Updates:
         if last is None:
             return await self._job.astatus()
         version = last.progress_version
-        while (status := await self._job._poll(_UPDATE_POLL_SECONDS, version)) == last:
+        while (status := await self._job._poll_through_outage(_UPDATE_POLL_SECONDS, version)) == last:
             version = status.progress_version
         return status
 

@@ -110,10 +110,9 @@ class Lease:
 class ProgressReporter:
     """Sends the first report at once, and then the latest a few times a second."""
 
-    def __init__(self, transport: Transport, message: Message, ttl: int, on_cancelled: Callable[[], None]) -> None:
+    def __init__(self, transport: Transport, message: Message, on_cancelled: Callable[[], None]) -> None:
         self._transport = transport
         self._message = message
-        self._ttl = ttl
         self._on_cancelled = on_cancelled
         self._unsent: bytes | None = None
         self._sender: asyncio.Task[None] | None = None
@@ -133,7 +132,7 @@ class ProgressReporter:
 
     async def _send_all(self) -> None:
         wire = self._message._wire
-        fields = {"partitionId": wire["partitionId"], "offset": wire["offset"], "ttlSeconds": self._ttl}
+        fields = {"partitionId": wire["partitionId"], "offset": wire["offset"], "ttlSeconds": wire["resultTtlSeconds"]}
         route = path("lease/{}/progress", wire["leaseId"])
         while self._unsent is not None:
             body, self._unsent = with_field(fields, "progress", self._unsent), None

@@ -23,7 +23,7 @@ StopReason: TypeAlias = Literal["cancelled", "timeout", "lease_lost", "shutdown"
 DEFAULT_GROUP = "__QUEUE_MODE__"
 RESULT_ERROR = "lanemq-result-error"
 """The only key of the result that stands for an unusable one, which would otherwise look like None."""
-_RESULT_BYTES_MAX = 64 * 1024
+RESULT_BYTES_MAX = 64 * 1024
 _PROGRESS_BYTES_MAX = 8 * 1024
 _ERROR_BYTES_MAX = 4096
 _DELAY_SECONDS_MAX = 366 * 86_400
@@ -76,7 +76,7 @@ class Message:
     def progress(self, value: Any) -> None:
         """Reports progress as JSON of up to 8 KiB. It never blocks or raises, and the latest value wins."""
         try:
-            self._on_progress(self, _within(to_json(value), _PROGRESS_BYTES_MAX))
+            self._on_progress(self, within(to_json(value), _PROGRESS_BYTES_MAX))
         except Exception as error:
             log.warning("the progress of %s was not stored: %s", self, error)
 
@@ -94,7 +94,7 @@ class Message:
         return f"message {self.key!r} in partition {self.partition!r} of queue {self.queue!r}"
 
 
-def _within(text: bytes, limit: int) -> bytes:
+def within(text: bytes, limit: int) -> bytes:
     if len(text) > limit:
         raise ValueError(f"it has {len(text)} bytes of JSON, and the limit is {limit}")
     return text
@@ -124,7 +124,7 @@ class Ack:
             stack = "".join(traceback.format_tb(error.__traceback__, limit=-10))
             return Ack("failed", f"{type(error).__qualname__}: it cannot be described\n\nTraceback:\n{stack}")
 
-    def encode(self, message: Message, result_ttl: int, **more: str) -> bytes:
+    def encode(self, message: Message, result_ttl: int | None = None, **more: str) -> bytes:
         wire = message._wire
         item = {
             "transactionId": wire["transactionId"],
@@ -140,7 +140,7 @@ class Ack:
         if self.is_unhandled:
             item["unhandled"] = True
         if self.result is not None:
-            item["resultTtlSeconds"] = result_ttl
+            item["resultTtlSeconds"] = result_ttl or wire["resultTtlSeconds"]
         return with_field(item, "result", self.result)
 
 
@@ -220,7 +220,7 @@ class Handler:
     def _completed(self, message: Message, value: Any) -> Ack:
         """The work is done, so an unusable result must not make it run again."""
         try:
-            result = None if value is None else _within(self.encode_result(value), _RESULT_BYTES_MAX)
+            result = None if value is None else within(self.encode_result(value), RESULT_BYTES_MAX)
         except BaseException as error:
             log.error("the result of %s was not stored: %s", message, error)
             result = to_json({RESULT_ERROR: ascii(error)[:500]})

@@ -10,7 +10,7 @@ from typing import Any
 
 from ._errors import LaneError
 from ._transport import Request, Transport, is_stored_in_part
-from ._values import Duration, timing, to_json, with_field
+from ._values import Duration, check_names, timing, to_json, with_field
 
 # The broker stores a push of up to this many items whole or not at all.
 _PUSH_ITEMS_MAX = 4096
@@ -37,6 +37,7 @@ class Push:
         self.queue = queue
         self.partition = partition
         self.key = new_key() if key is None else key
+        check_names(queue, partition, self.key)
         self.headers = dict(headers or {})
         self._payload = data.text if isinstance(data, EncodedJson) else to_json(data)
         self._timing = timing(delay)

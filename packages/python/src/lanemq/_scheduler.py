@@ -125,12 +125,13 @@ class Scheduler:
     async def _accept(self, queue: str, response: dict[str, Any], asked_at: float) -> None:
         global _suspect
         lease = Lease(self._transport, response["leaseId"], response["leaseMs"] / 1000, asked_at, self._interrupt)
-        now = time.monotonic()
+        now, result_ttl = time.monotonic(), self._result_ttls[queue]
         for wire in response["messages"]:
             partition_id = wire["partitionId"]
             lane = lease.lanes.get(partition_id)
             if lane is None:
                 lane = lease.lanes[partition_id] = Lane(lease, partition_id, now)
+            wire["resultTtlSeconds"] = result_ttl
             lane.messages.append(self._message_type(queue, wire, self._post_progress))
         is_refused = False
         try:
@@ -211,9 +212,7 @@ class Scheduler:
         if lane is not None and lane.message is message:
             if lane.reporter is None:
                 on_cancelled = functools.partial(self._interrupt, lane, "cancelled")
-                lane.reporter = ProgressReporter(
-                    self._transport, message, self._result_ttls[message.queue], on_cancelled
-                )
+                lane.reporter = ProgressReporter(self._transport, message, on_cancelled)
             lane.reporter.report(value)
 
     # Acking
@@ -269,7 +268,7 @@ class Scheduler:
 
     def _ack(self, lane: Lane, message: Message, ack: Ack) -> None:
         lane.unconfirmed_acks += 1
-        self._acks.add(message, ack, self._result_ttls[message.queue], functools.partial(self._confirmed, lane))
+        self._acks.add(message, ack, functools.partial(self._confirmed, lane))
 
     def _ack_and_end(self, lane: Lane, message: Message, ack: Ack) -> None:
         """A nack also returns the messages after it."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Self
 
 from ._errors import LaneError
-from ._message import Ack, Message
+from ._message import RESULT_BYTES_MAX, Ack, Message, within
 from ._push import Push
 from ._runtime import blocking, on_io_thread
 from ._transport import Request
-from ._values import Duration, to_json, whole_seconds
+from ._values import Duration, result_seconds, to_json, whole_seconds
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -41,11 +41,11 @@ class Transaction:
         self._pushes: list[Push] = []
         self._keys: list[bytes] = []
 
-    def ack(self, message: Message, result: Any = None, *, result_ttl: Duration = "1h") -> Self:
-        """Completes a message, in place of the ack that follows its handler."""
-        ack = Ack("completed", result=None if result is None else to_json(result))
-        group = message._wire["consumerGroup"]
-        self._acks.append(ack.encode(message, whole_seconds(result_ttl), type="ack", consumerGroup=group))
+    def ack(self, message: Message, result: Any = None, *, result_ttl: Duration | None = None) -> Self:
+        """Completes a message, in place of the ack after its handler. `result_ttl` defaults to the consumer's."""
+        ack = Ack("completed", result=None if result is None else within(to_json(result), RESULT_BYTES_MAX))
+        ttl = None if result_ttl is None else result_seconds(result_ttl)
+        self._acks.append(ack.encode(message, ttl, type="ack", consumerGroup=message._wire["consumerGroup"]))
         self._messages.append(message)
         return self
 

@@ -21,7 +21,7 @@ import aiohttp
 from yarl import URL
 
 from ._addresses import Address, Addresses
-from ._credentials import TLS, Token, TokenSource
+from ._credentials import TLS, TLSContext, Token, TokenSource
 from ._errors import LaneError
 from ._runtime import log, on_io_thread, runtime
 from ._values import from_json
@@ -116,7 +116,7 @@ class _Connection:
         self._settings = settings
         self._addresses = Addresses(urls, self._probe)
         self._token = Token(token)
-        self._tls = settings.tls._context() if any("https:" in each.lower() for each in urls) else None
+        self._tls = TLSContext(settings.tls) if any("https:" in each.lower() for each in urls) else None
         self._calls = asyncio.Semaphore(_CONCURRENT_CALLS_MAX)
         self._sessions: list[_Session] = []
         self._clock_offset = 0.0
@@ -125,14 +125,15 @@ class _Connection:
         self._warnings: set[str] = set()
 
     async def send(self, request: Request) -> Any:
-        async with contextlib.nullcontext() if request.is_background or request.wait else self._calls:
+        async with contextlib.AsyncExitStack() as turn:
+            await self._take_turn(request, turn)
             session = None
             if request.method != "GET" and not request.is_background:
                 session = self._sessions.pop() if self._sessions else _Session()
                 session.sequence += 1
             tries = _Tries(session, time.time() + self._clock_offset)
             try:
-                return await self._retry(request, tries)
+                return await self._retry(request, tries, turn)
             except LaneError as error:
                 # A recorded error is the outcome of every copy.
                 if tries.has_lost_response and not (tries.is_strict and error.body.get("isRecorded")):
@@ -145,7 +146,11 @@ class _Connection:
                 if session is not None:
                     self._sessions.append(session)
 
-    async def _retry(self, request: Request, tries: _Tries) -> Any:
+    async def _take_turn(self, request: Request, turn: contextlib.AsyncExitStack) -> None:
+        if not (request.is_background or request.wait):
+            await turn.enter_async_context(self._calls)
+
+    async def _retry(self, request: Request, tries: _Tries, turn: contextlib.AsyncExitStack) -> Any:
         deadline = None
         rounds = refusals = redates = 0
         is_token_new = False
@@ -200,7 +205,10 @@ class _Connection:
                     raise error from error.__cause__
                 if rounds + refusals == 5:
                     log.warning("%s is being retried: %s", request, error)
+                # Calls that wait for a full account must not hold up those for other accounts.
+                await turn.aclose()
                 await asyncio.sleep(pause * random.uniform(1, 1.2))
+                await self._take_turn(request, turn)
 
     def _redate(self, tries: _Tries, facts: Mapping[str, Any]) -> bool:
         """Adopts the broker's clock. False if an earlier copy may have been applied and forgotten since."""
@@ -250,14 +258,12 @@ class _Connection:
                     URL(address.url + request.path.replace("{wait}", str(round(request.wait * 1000))), encoded=True),
                     data=request.body,
                     headers=headers,
-                    ssl=self._tls or True,
+                    ssl=self._tls.current() if self._tls else True,
                     allow_redirects=False,
                 ) as response:
                     address.heard_at, address.is_frozen = time.monotonic(), False
                     text = await response.read()
         except (aiohttp.ClientError, OSError) as cause:
-            if self._tls is not None:
-                self._settings.tls._reload_certificate(self._tls)
             error = LaneError(f"no response to {request} from {address.url}: {str(cause) or 'timed out'}", "network")
             error.outcome_unknown = not isinstance(cause, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
             raise error from cause

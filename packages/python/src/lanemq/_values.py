@@ -21,6 +21,7 @@ Duration: TypeAlias = float | str | timedelta
 
 JSON_CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
 
+_RESULT_SECONDS_MAX = 100 * 366 * 86_400
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _PART = r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d|w)\s*"
 
@@ -60,10 +61,23 @@ def check_options(given: Collection[str], known: Collection[str]) -> None:
         raise TypeError(f"unknown option {min(unknown)!r}: the options are {', '.join(known)}")
 
 
+def check_names(*names: str) -> None:
+    """The broker would take None or an empty name for the default one."""
+    for name in names:
+        if not (isinstance(name, str) and name):
+            raise ValueError(f"names must be non-empty strings, got {names!r}")
+
+
+def result_seconds(ttl: Duration) -> int:
+    """The broker refuses a whole batch of acks for one time that is out of range."""
+    if not 1 <= (value := whole_seconds(ttl)) <= _RESULT_SECONDS_MAX:
+        raise ValueError(f"result_ttl must be from a second to 100 years, got {ttl!r}")
+    return value
+
+
 def path(template: str, *names: str) -> str:
     """Fills the `{}` of an API path with percent-encoded names."""
-    if not all(isinstance(name, str) and name for name in names):
-        raise ValueError(f"names must be non-empty strings, got {names!r}")
+    check_names(*names)
     return "/api/v1/" + template.format(*(quote(name, safe="") for name in names))
 
 

@@ -11,7 +11,7 @@ import re
 import socket
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from typing import Annotated, Any
 
 import django
 from django.apps import apps
@@ -25,6 +25,7 @@ from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
+from pydantic import AfterValidator
 
 from ._app import App
 from ._client import ClientOptions
@@ -43,6 +44,7 @@ _STATUSES = {
     "dead": TaskResultStatus.FAILED,
     "cancelled": TaskResultStatus.FAILED,
 }
+_ReturnValue = Annotated[Any, AfterValidator(normalize_json)]
 
 # Django creates a backend for each thread, and again when a test overrides the settings.
 _apps: dict[tuple[str, str], App] = {}
@@ -105,7 +107,7 @@ class Backend(BaseTaskBackend):
             if getattr(task, option, None) is not None:
                 options[option] = getattr(task, option)
 
-        def run(job: Job, args: list[Any], kwargs: dict[str, Any]) -> Any:
+        def run(job: Job, args: list[Any], kwargs: dict[str, Any]) -> _ReturnValue:
             return self._run(task, job, args, kwargs)
 
         for name in self.queues or {task.queue_name}:
@@ -145,17 +147,17 @@ class Backend(BaseTaskBackend):
         # A job in the outbox, or a dead letter whose message is forgotten, has no record.
         record = next((each for each in records if each["transactionId"] == address.key), None)
         given = record["data"]["args"] if record else {"args": [], "kwargs": {}}
-        state = _STATUSES.get(status.state, TaskResultStatus.READY)
+        state = TaskResultStatus.FAILED if status.result_error else _STATUSES.get(status.state, TaskResultStatus.READY)
         result = self._result(
             task, address, state, given["args"], given["kwargs"], record and _time(record["createdAt"])
         )
         result.worker_ids.extend(["unknown"] * max(status.attempts, status.state == "completed"))
         if status.state == "cancelled":
             result.errors.append(tasks.TaskError(exception_class_path="asyncio.CancelledError", traceback=""))
-        elif status.error is not None and state != TaskResultStatus.SUCCESSFUL:
-            result.errors.append(_task_error(status.error))
         elif status.result_error:
             result.errors.append(_task_error(f"ValueError: the result was not stored: {status.result_error}"))
+        elif status.error is not None and state != TaskResultStatus.SUCCESSFUL:
+            result.errors.append(_task_error(status.error))
         object.__setattr__(result, "_return_value", status.result)
         return result
 

@@ -24,3 +24,8 @@ def charge(context, customer, order):
 @task
 def fail():
     raise KeyError("sku")
+
+
+@task
+def encode(text):
+    return text.encode() if text else {"a set"}
