@@ -21,7 +21,7 @@ for (const { workload, system, 'msg/s': rate } of rows) {
   }
   shapes.push(
     `<rect x="${barLeft}" y="${y}" width="${width}" height="14" fill="${isOurs ? '#1f6feb' : '#9aa4af'}"/>`,
-    `<text x="${barLeft + width + 6}" y="${y + 12}">${system} ${Math.round(Number(rate)).toLocaleString('en')}</text>`,
+    `<text x="${barLeft + width + 6}" y="${y + 12}">${system} ${Number(rate).toLocaleString('en', { maximumSignificantDigits: 2 })}</text>`,
   );
   y += 17;
 }

@@ -66,7 +66,7 @@ function chartOf(waits: ReadonlyMap<string, number>, jobs: number): string {
     const [y, width] = [58 + 24 * i, Math.max(2, Math.round(ms * pixelsPerMs))];
     return `<text x="12" y="${y + 13}">${name}</text>
 <rect x="170" y="${y}" width="${width}" height="16" fill="${i === 0 ? '#1f6feb' : '#9aa4af'}"/>
-<text x="${176 + width}" y="${y + 13}">${Math.round(ms).toLocaleString('en')} ms</text>`;
+<text x="${176 + width}" y="${y + 13}">${ms.toLocaleString('en', { maximumSignificantDigits: 2 })} ms</text>`;
   });
   const title = `Median wait of ${customers} other customers during a flood (less is better)`;
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 740 ${64 + 24 * waits.size}" font-family="sans-serif" font-size="13">
