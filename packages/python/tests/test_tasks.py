@@ -399,3 +399,16 @@ def test_hooks_surround_each_job(lanemq, app):
     app.queue("docs").task(name="leave", lane="a", retries=0)(lambda: sys.exit(1)).enqueue()
     assert lanemq.drain(app).dead == 1
     assert events == ["before succeed", "run", "after", "before leave", "failed"]
+
+
+def test_a_worker_raises_the_limits_that_its_tasks_need_unless_an_operator_has_lowered_them(app, lanemq):
+    lanemq.client.configure("lowered", retryLimit=5, dedupWindowSeconds=60)
+    for name in ("lowered", "plain"):
+
+        @app.queue(name, forget_after="2h").task(retries=30)
+        def work() -> None: ...
+
+    lanemq.drain(app)
+    for name, expected in {"lowered": (5, 60), "plain": (30, 7200)}.items():
+        options = lanemq.client.configure(name)["options"]
+        assert (options["retryLimit"], options["dedupWindowSeconds"]) == expected

@@ -19,6 +19,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 FORGET_SECONDS_DEFAULT = 3600
+_DEDUP_SECONDS_DEFAULT = 3600
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -194,11 +195,12 @@ class Queue:
         forget = self._options.get("forgetAfterSeconds") or 0
         retries = max((task._handler.retries for task in self.tasks.values()), default=0)
         limit = response["options"]["retryLimit"] if "retryLimit" in is_set else DEFAULT_RETRIES
-        # The broker dead-letters at its own limit, whatever the task allows.
-        if retries > max(limit, DEFAULT_RETRIES) and "retryLimit" not in self._options:
+        # The broker dead-letters at its own limit, whatever the task allows. One below the default is an operator's.
+        if retries > limit >= DEFAULT_RETRIES and "retryLimit" not in self._options:
             defaults["retryLimit"] = retries
         # Keys have a window of their own, which `forgetAfterSeconds` only shortens.
-        if "dedupWindowSeconds" not in self._options and 0 < response["options"]["dedupWindowSeconds"] < forget:
+        window = response["options"]["dedupWindowSeconds"]
+        if forget > window >= _DEDUP_SECONDS_DEFAULT and "dedupWindowSeconds" not in self._options:
             defaults["dedupWindowSeconds"] = forget
         if defaults:
             response = await client.aconfigure(self.name, **defaults)
