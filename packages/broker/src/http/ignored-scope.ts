@@ -86,7 +86,11 @@ function emptyScope(name: string): string {
 /** The reason to refuse a body with these unread fields; null if there is none. */
 export function ignoredField(unread: readonly string[], narrows = isNarrowing): string | null {
   const name = unread.find(narrows);
-  return name === undefined ? null : `nothing was changed: this request would ignore the field ${name}`;
+  return name === undefined ? null : ignoredText(name);
+}
+
+function ignoredText(name: string): string {
+  return `nothing was changed: this request would ignore the field ${name}`;
 }
 
 /** True if the URL has the value, and not as another kind of name: the account `acme` does not repeat `queues/acme`. */
@@ -114,6 +118,16 @@ export function narrowingField(
   )?.[0];
 }
 
+/** Throws BadBody if one of these ignored fields would narrow the request. */
+export function refuseIgnoredFields(
+  fields: readonly (readonly [string, unknown])[],
+  narrows: (name: string) => boolean,
+  url?: string,
+): void {
+  const name = narrowingField(fields, url, narrows);
+  if (name !== undefined) throw new BadBody(ignoredText(name));
+}
+
 /** Throws BadBody for a validated body with a narrowing field that was ignored, or is empty. */
 export function refuseWideBody(
   route: Route,
@@ -122,8 +136,7 @@ export function refuseWideBody(
   url?: string,
 ): void {
   const narrows = narrowingOf(route);
-  const name = narrowingField(ignored, url, narrows);
-  if (name !== undefined) throw new BadBody(ignoredField([name]) as string);
+  refuseIgnoredFields(ignored, narrows, url);
   const empty = Object.entries(sent).find(
     ([each, value]) => value === '' && narrowingNames.includes(each) && narrows(each),
   );

@@ -25,7 +25,7 @@ import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts
 import { isObject } from '../exchange/small-body.ts';
 import { unknownName } from '../exchange/unknown-names.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
-import { ignoredField, isDryRun, narrowingField } from '../ignored-scope.ts';
+import { isDryRun, refuseIgnoredFields } from '../ignored-scope.ts';
 import { BadEphemeralRequest, ephemeralName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
 
@@ -74,10 +74,10 @@ export const ackEphemeral = withBody(ackBody, ackOptions, (exchange, body) => {
   // A misspelt status would complete the message.
   const names = (body.acks as object[]).flatMap(Object.keys);
   const unknown = unknownName(names, ['id', 'status', 'error']);
-  const dryRun =
-    unknown === null ? undefined : narrowingField((body.acks as object[]).flatMap(Object.entries), '', isDryRun);
-  if (dryRun !== undefined) throw new BadBody(ignoredField([dryRun]) as string);
-  if (unknown !== null) exchange.warnings = [...exchange.warnings, `the field ${unknown} is ignored`];
+  if (unknown !== null) {
+    refuseIgnoredFields((body.acks as object[]).flatMap(Object.entries), isDryRun);
+    exchange.warnings = [...exchange.warnings, `the field ${unknown} is ignored`];
+  }
   const { caller } = exchange;
   const { ephemeral } = exchange.services.engine;
   const items = acks.map(({ item }) => item);
