@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import fcntl
 import functools
 import importlib
@@ -17,7 +16,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from ._consumer import handling_signals
+from ._consumer import flush_output, handling_signals
 from ._jobs import Job
 from ._message import Ack
 from ._processes import handler_in
@@ -89,7 +88,5 @@ def _serve(connection: socket.socket, log_level: int) -> None:
             ack = handler.run(
                 ChildJob(request["queue"], request["message"], lambda _, value: send("progress", value.decode()))
             )
-        for stream in (sys.stdout, sys.stderr):
-            with contextlib.suppress(Exception):
-                stream.flush()
+        flush_output()
         send("ack", ack.status, ack.error and ack.error[:4096], ack.delay, ack.result and ack.result.decode())

@@ -164,8 +164,12 @@ def handling_signals(handle: Callable[[int, object], None]) -> Iterator[None]:
         restore()
 
 
-def _exit(code: int) -> None:
+def flush_output() -> None:
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(Exception):
             stream.flush()
+
+
+def _exit(code: int) -> None:
+    flush_output()
     os._exit(code)
