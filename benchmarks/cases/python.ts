@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { Postgres } from '../../scripts/lib/postgres.ts';
 import { type BenchOptions, chosen } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
+import { processUsage } from '../support/process-usage.ts';
 import { RedisServer } from '../support/redis-server.ts';
 import type { BenchCase } from './case.ts';
 
@@ -82,7 +83,7 @@ const workloads: Readonly<Record<string, Workload>> = {
 /** Resident memory of a process and its descendants. */
 function residentMb(pid: number): number {
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').match(/\d+/g) ?? [];
-  const own = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1] ?? 0) / 1024;
+  const own = processUsage(pid).rssBytes / 1024 ** 2;
   return children.reduce((sum, child) => sum + residentMb(Number(child)), own);
 }
 
