@@ -344,10 +344,7 @@ for (const path of ['README.md', 'packages/client/README.md', ...manual.filter((
       /^(<!-- (examples\/\S+) -->\n```ts\n).*?(?=^```)/gms,
       (_, opening, example) => opening + readFileSync(new URL(example, root), 'utf8'),
     )
-    .replace(
-      /(?<=\.\/lanemq-(?:client-)?|newTag: |^lanemq |lanemq(?:_server)?-(?=[\d.]+-py3))\d+\.\d+\.\d+/gm,
-      version,
-    );
+    .replace(/(?<=\.\/lanemq-(?:client-)?|newTag: |^lanemq )\d+\.\d+\.\d+/gm, version);
 }
 
 const reference = withApiReference(pages, routes, version);
