@@ -74,9 +74,9 @@ class Fetcher:
         ahead = int(min(slots * per_slot, _AHEAD_MESSAGES_MAX) / self._lane_depth)
         per_lane = max(1, min(_PARTITIONS_MAX, int(per_slot)))
         now = time.monotonic()
-        while (room := free + ahead - self._expected) > 0:
+        while (capacity := free + ahead - self._expected) > 0:
             # While the slots have work, wait until a wide pop is possible.
-            if free <= self._expected and room < min(_PARTITIONS_MAX, ahead / 2):
+            if free <= self._expected and capacity < min(_PARTITIONS_MAX, ahead / 2):
                 return
             ready = (each for each in self._sources if self._may_pop(each, now))
             source = min(ready, key=lambda each: self.occupied[each.queue], default=None)
@@ -84,7 +84,7 @@ class Fetcher:
                 return
             self._sources.remove(source)
             self._sources.append(source)
-            self._start(source, min(room, _PARTITIONS_MAX), per_lane)
+            self._start(source, min(capacity, _PARTITIONS_MAX), per_lane)
 
     def _may_pop(self, source: _Source, now: float) -> bool:
         if now < source.retry_at:

@@ -121,7 +121,7 @@ export class MessageOperations implements LargePushHost {
     let ready: PushItems | null = null;
     let readyFor: ReadonlySet<string> | null = null;
     return () => {
-      if (this.#lacksRoom(note)) return storageFull;
+      if (this.#lacksDiskSpace(note)) return storageFull;
       if (ready === null || readyFor !== this.encryptedQueues) {
         readyFor = this.encryptedQueues;
         const sealed = this.isEncrypting ? this.#encrypted(items) : items;
@@ -138,12 +138,12 @@ export class MessageOperations implements LargePushHost {
   }
 
   /** The repetition of a push stores nothing, and must not be told that nothing was stored. */
-  #lacksRoom(note: RequestNote | undefined): boolean {
+  #lacksDiskSpace(note: RequestNote | undefined): boolean {
     return this.#session.host.isDiskFull() && note?.isRepeat !== true;
   }
 
   refuseWhole(items: PushItems, { request }: Caller): Refusal | null {
-    if (this.#lacksRoom(request)) return storageFull;
+    if (this.#lacksDiskSpace(request)) return storageFull;
     return items.due ? tooDistantRefusal(this.#session.context, items, items.due) : null;
   }
 
