@@ -4,7 +4,7 @@
 x-nats: &nats
   image: nats:2.15.3
   restart: always
-  command: [--config, /etc/nats.conf]
+  command: [--config, /etc/nats.conf, --routes, "nats://nats-1:6222,nats://nats-2:6222,nats://nats-3:6222"]
 x-broker: &broker # Built by the service `create`.
   image: lanemq
   pull_policy: never
@@ -23,15 +23,15 @@ services:
   nats-1:
     <<: *nats
     environment: { SERVER_NAME: nats-1 }
-    volumes: ["nats-1:/data", "./nats.conf:/etc/nats.conf:ro"]
+    volumes: ["nats-1:/data", "../kubernetes/cluster/nats.conf:/etc/nats.conf:ro"]
   nats-2:
     <<: *nats
     environment: { SERVER_NAME: nats-2 }
-    volumes: ["nats-2:/data", "./nats.conf:/etc/nats.conf:ro"]
+    volumes: ["nats-2:/data", "../kubernetes/cluster/nats.conf:/etc/nats.conf:ro"]
   nats-3:
     <<: *nats
     environment: { SERVER_NAME: nats-3 }
-    volumes: ["nats-3:/data", "./nats.conf:/etc/nats.conf:ro"]
+    volumes: ["nats-3:/data", "../kubernetes/cluster/nats.conf:/etc/nats.conf:ro"]
 
   # Creates the shared log once NATS is up, unless it exists.
   create:

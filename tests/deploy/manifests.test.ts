@@ -1,20 +1,23 @@
 /** Renders the Kubernetes manifests and compose.yaml, and starts real processes from the result. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
 import { repositoryRoot } from '../e2e/broker-process.ts';
 import { type Container, Containers, image } from './containers.ts';
+import { bases, kustomize, ofKind, type Rendered } from './kustomize.ts';
+import { type Pod, podsOf, portOf } from './pods.ts';
 import { without } from './programs.ts';
 import { scrape } from './scrape.ts';
 
-// biome-ignore lint/suspicious/noExplicitAny: objects of the Kubernetes and Compose schemas
-type Rendered = any;
-
 const skip = ['kustomize', 'yq', 'docker-compose', 'nats-server', 'promtool'].map(without).find(Boolean) ?? false;
 const options = { cwd: join(repositoryRoot, 'deploy'), encoding: 'utf8' } as const;
-/** The Secret that the manual tells operators to create. */
-const secrets: Rendered = { 'lanemq-cluster': { token: '5'.repeat(64) } };
+
+/** For a claim in Gi. */
+const claimedBytes = ({ spec }: Rendered): number =>
+  Number.parseInt(spec.volumeClaimTemplates[0].spec.resources.requests.storage, 10) * 1024 ** 3;
 
 function composeServices(): Container[] {
   const json = execFileSync('docker-compose', ['-f', 'cluster/compose.yaml', 'config', '--format', 'json'], options);
@@ -26,31 +29,6 @@ function composeServices(): Container[] {
     const files = Object.fromEntries(mounts.map(({ source, target }) => [target, source]));
     return { host, command: command ?? undefined, env: service.environment, files };
   });
-}
-
-function kustomize(name: string): Rendered[] {
-  const input = execFileSync('kustomize', ['build', `kubernetes/${name}`], options);
-  const documents = execFileSync('yq', ['-r', '@json'], { ...options, input }).match(/^\{.*/gm) ?? [];
-  return documents.map((line) => JSON.parse(line));
-}
-
-/** Resolves the environment and command of a pod as the kubelet does. */
-function podOf(objects: Rendered[], { spec }: Rendered, name: string): Container {
-  const [container] = spec.template.spec.containers;
-  const env: Record<string, string> = {};
-  const expand = (text: string): string => text.replace(/\$\((\w+)\)/g, (whole, variable) => env[variable] ?? whole);
-  for (const { configMapRef } of container.envFrom) {
-    Object.assign(env, objects.find(({ metadata }) => metadata.name === configMapRef.name).data);
-  }
-  for (const { name: variable, value, valueFrom: { fieldRef, secretKeyRef } = {} as Rendered } of container.env ?? []) {
-    if (fieldRef?.fieldPath === 'metadata.name') env[variable] = name;
-    else env[variable] = secretKeyRef ? secrets[secretKeyRef.name][secretKeyRef.key] : expand(value);
-  }
-  return {
-    host: spec.serviceName ? `${name}.${spec.serviceName}` : name,
-    command: container.command?.map(expand),
-    env,
-  };
 }
 
 /** Pushes through every broker, which needs forwarding in a cluster, and reads the messages back. */
@@ -71,48 +49,97 @@ async function assertServes(containers: Containers, urls: readonly string[], tok
   assert.deepEqual(ids.sort(), urls.toSorted());
 }
 
-for (const [name, replicas] of Object.entries({ single: 1, cluster: 3 })) {
-  it(`kubernetes/${name} passes its probes and stores messages`, { skip }, async (t) => {
-    const objects = kustomize(name);
-    const ofKind = (wanted: string): Rendered[] => objects.filter(({ kind }) => kind === wanted);
-    const [set] = ofKind('StatefulSet');
-    const { template } = set.spec;
-    assert.equal(set.spec.replicas, replicas);
-    for (const { spec } of [set, ...ofKind('Service'), ofKind('PodDisruptionBudget')[0]]) {
-      assert.deepEqual(spec.selector.matchLabels ?? spec.selector, template.metadata.labels);
+/** Waits until every probe of every pod passes. */
+async function assertProbesPass(containers: Containers, set: Rendered, pods: readonly Pod[]): Promise<void> {
+  const [{ startupProbe, livenessProbe, readinessProbe }] = set.spec.template.spec.containers;
+  for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
+    for (const { main } of pods) {
+      const url = `http://${containers.addressOf(main.host)}:${portOf(set, httpGet.port)}${httpGet.path}`;
+      await containers.until(async () => (await fetch(url)).ok, `${url} passes`);
     }
-    const [service, peers] = ofKind('Service');
-    assert.equal(peers.metadata.name, set.spec.serviceName);
+  }
+}
 
-    const pods = Array.from({ length: replicas }, (_, i) => podOf(objects, set, `${set.metadata.name}-${i}`));
-    const jobs = ofKind('Job').map((job) => podOf(objects, job, job.metadata.name));
-    const nats = replicas === 1 ? [] : composeServices().filter(({ host }) => host.startsWith('nats'));
-    const containers = new Containers(
-      [...pods, ...jobs, ...nats].map(({ host }) => host),
-      { nats: 'nats-1' },
+for (const [base, replicas] of Object.entries({ single: [1], cluster: [3, 3] })) {
+  it(`kubernetes/${base} passes its probes and stores messages`, { skip }, async (t) => {
+    const objects = kustomize(join(bases, base));
+    const sets = ofKind(objects, 'StatefulSet');
+    const podsBySet = sets.map((set) => podsOf(objects, set));
+    assert.deepEqual(
+      podsBySet.map(({ length }) => length),
+      replicas,
     );
+    const [brokers, nats = []] = podsBySet;
+    const containers = new Containers(podsBySet.flat().map(({ main }) => main.host));
     t.after(() => containers.stop());
-    // Kubernetes starts everything at once.
-    for (const container of [...nats, ...pods]) containers.start(container);
-    for (const job of jobs) await containers.complete(job);
-
-    const [{ ports, startupProbe, livenessProbe, readinessProbe }] = template.spec.containers;
-    const urlsOf = (port: string): string[] => {
-      const { containerPort } = ports.find((each: Rendered) => each.name === port);
-      return pods.map(({ host }) => `http://${containers.addressOf(host)}:${containerPort}`);
+    const initialize = async ({ init }: Pod): Promise<void> => {
+      for (const container of init) await containers.complete(container);
     };
-    for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
-      for (const url of urlsOf(httpGet.port)) {
-        await containers.until(async () => (await fetch(url + httpGet.path)).ok, `${url}${httpGet.path} passes`);
-      }
-    }
-    const urls = urlsOf(service.spec.ports[0].targetPort);
+    // Kubernetes starts everything at once.
+    await Promise.all(
+      podsBySet.flat().map(async (pod) => {
+        await initialize(pod);
+        containers.start(pod.main);
+      }),
+    );
+    for (const [i, set] of sets.entries()) await assertProbesPass(containers, set, podsBySet[i]);
+
+    const port = portOf(sets[0], ofKind(objects, 'Service')[0].spec.ports[0].targetPort);
+    const urls = brokers.map(({ main }) => `http://${containers.addressOf(main.host)}:${port}`);
     const command = 'lanemq token create --data /data/lanemq --role admin --name me'.split(' ');
-    await assertServes(containers, urls, (await containers.complete({ ...pods[0], command })).trim());
+    await assertServes(containers, urls, (await containers.complete({ ...brokers[0].main, command })).trim());
     const refuses = async () => (await fetch(`${urls[0]}/api/v1/resources/queues`)).status === 401;
     await containers.until(refuses, 'a request without a token is refused');
+
+    for (const { main } of nats) {
+      const url = `http://${containers.addressOf(main.host)}:${portOf(sets[1], 'monitor')}/varz`;
+      const { jetstream }: Rendered = await (await fetch(url)).json();
+      assert.equal(jetstream.config.sync_always, true);
+      assert.ok(jetstream.config.max_storage < claimedBytes(sets[1]));
+      containers.kill(main.host);
+    }
+    // A restarted pod does not create the cluster again, which would fail now that NATS is gone.
+    for (const pod of brokers) await initialize(pod);
   });
 }
+
+for (const base of readdirSync(bases)) {
+  it(`kubernetes/${base} gives each StatefulSet its services and a disruption budget`, { skip }, () => {
+    const objects = kustomize(join(bases, base));
+    for (const set of ofKind(objects, 'StatefulSet')) {
+      const selects = ({ spec }: Rendered): boolean =>
+        isDeepStrictEqual(spec.selector.matchLabels ?? spec.selector, set.spec.template.metadata.labels);
+      const services = ofKind(objects, 'Service').filter(selects);
+      for (const { targetPort } of services.flatMap(({ spec }) => spec.ports)) assert.ok(portOf(set, targetPort));
+      const headless = services.find(({ metadata }) => metadata.name === set.spec.serviceName);
+      assert.equal(headless.spec.publishNotReadyAddresses, true);
+      assert.equal(ofKind(objects, 'PodDisruptionBudget').filter(selects).length, 1);
+    }
+  });
+}
+
+it('the network policies admit clients to the brokers, and only brokers to NATS', { skip }, () => {
+  const objects = kustomize(join(bases, 'cluster'));
+  const sets = ofKind(objects, 'StatefulSet');
+  const selected = ({ matchLabels }: Rendered): Rendered =>
+    sets.find(({ spec }) => isDeepStrictEqual(spec.template.metadata.labels, matchLabels));
+  const sourceOf = ({ podSelector, namespaceSelector }: Rendered): string => {
+    if (namespaceSelector) return `namespaces with ${Object.keys(namespaceSelector.matchLabels)}`;
+    return podSelector.matchLabels ? selected(podSelector).metadata.name : 'this namespace';
+  };
+  const rules = ofKind(objects, 'NetworkPolicy').flatMap(({ spec }) => {
+    const target = selected(spec.podSelector);
+    return spec.ingress.map(({ from, ports }: Rendered) => {
+      const numbers = ports.map(({ port }: Rendered) => portOf(target, port));
+      return `${from.map(sourceOf).join(', ')} -> ${target.metadata.name}:${numbers}`;
+    });
+  });
+  assert.deepEqual(rules, [
+    'this namespace, namespaces with lanemq-client -> lanemq:6632',
+    'lanemq -> lanemq-nats:4222,8222',
+    'lanemq-nats -> lanemq-nats:6222',
+  ]);
+});
 
 it('compose.yaml forms a cluster, whose brokers are live but not ready without NATS', { skip }, async (t) => {
   const services = composeServices();

@@ -1,11 +1,14 @@
-# Three brokers. Needs a NATS cluster and the Secret lanemq-cluster: see docs/operations/deploy.md.
+# Three brokers and three NATS servers. Needs the Secret lanemq-cluster: see docs/operations/deploy.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [../single, create.yaml]
+resources: [../external-nats, nats.yaml, network-policies.yaml]
 patches:
-  - path: members.yaml
+  - path: verify-sync.yaml
 configMapGenerator:
   - name: lanemq
     behavior: merge
     literals:
-      - LANEMQ_CLUSTER=nats://nats:4222
+      - LANEMQ_CLUSTER=nats://lanemq-nats-0.lanemq-nats:4222,nats://lanemq-nats-1.lanemq-nats:4222,nats://lanemq-nats-2.lanemq-nats:4222
+  # A change restarts the NATS servers one at a time.
+  - name: lanemq-nats
+    files: [nats.conf]
