@@ -67,7 +67,7 @@ describe('bodies that are too large', () => {
   });
 
   // S-075
-  it('a gzip bomb is refused by its unpacked size and costs no memory', async (context) => {
+  it('a gzip bomb is refused by its unpacked size and costs no memory (RSS is checked only in the soak)', async (context) => {
     // One unpacked body may be in memory, plus the garbage that is not yet collected.
     const limits = { growthBytesMax: 128 * miB, peakBytesMax: 256 * miB };
     // Created before the watch begins, because the good client shares this thread.
@@ -85,7 +85,7 @@ describe('bodies that are too large', () => {
   });
 
   // S-075, contract 14.1: admission
-  it('many bodies of the largest size at once stay within the admission budget', async (context) => {
+  it('many bodies of the largest size at once stay within the admission budget (RSS is checked only in the soak)', async (context) => {
     const args = ['--max-body-bytes', '4MiB', '--admission-bytes', '16MiB', '--admission-wait-ms', '30000'];
     const limits = { growthBytesMax: 256 * miB, peakBytesMax: 384 * miB };
     await underWatch(context, { args }, limits, async (broker) => {

@@ -202,7 +202,7 @@ describe('clients that are slow', () => {
   });
 
   // S-078
-  it('readers that do not read are cut, cost bounded memory, and their messages come back at lease end', async (context) => {
+  it('readers that do not read are cut, cost bounded memory, and their messages come back at lease end (RSS is checked only in the soak)', async (context) => {
     const args = ['--slow-reader-seconds', '1', '--answer-bytes', '32MiB'];
     // Memory for these readers is freed at the next garbage collection, which an idle broker does not hurry.
     await underWatch(context, { args }, { growthBytesMax: 352 * miB, peakBytesMax: 512 * miB }, async (broker) => {
@@ -309,7 +309,7 @@ describe('clients that send ahead', () => {
 });
 
 describe('pops whose answers nobody reads', () => {
-  it('many of 16 MB take no more memory than answers may have, and give it back', async (context) => {
+  it('many of 16 MB take no more memory than answers may have, and give it back (RSS is checked only in the soak)', async (context) => {
     const args = ['--answer-bytes', '64MiB', '--tail-bytes', '16MiB', '--cold-bytes', '16MiB'];
     // The memory includes the threads for large bodies and for indexes, which are still running.
     const limits = { growthBytesMax: 160 * miB, peakBytesMax: 384 * miB };
@@ -402,7 +402,7 @@ describe('large reads whose answers nobody reads', () => {
     return sockets;
   }
 
-  it('many of each route cost bounded memory, and others are served', async (context) => {
+  it('many of each route cost bounded memory, and others are served (RSS is checked only in the soak)', async (context) => {
     const args = ['--answer-bytes', '64MiB', '--slow-reader-seconds', '5'];
     // Sixteen running requests, the answers of the others, and memory that kernel and collector have not yet freed.
     // TLS keeps an encrypted copy of each unsent response.
@@ -550,7 +550,7 @@ describe('crowds', () => {
   });
 
   // S-077, small
-  it('idle connections cost little and are gone when they leave', async (context) => {
+  it('idle connections cost little and are gone when they leave (RSS is checked only in the soak)', async (context) => {
     // Nobody is to be idle for too long before the last has come.
     const args = ['--keep-alive-ms', '3600000'];
     // The allocator keeps what OpenSSL has freed, for the next connections.

@@ -20,7 +20,7 @@ async function figure(broker: BrokerProcess, name: string): Promise<number> {
   return Number((await broker.client.metrics())[name]);
 }
 
-it('many messages through a queue of 16 MiB leave memory as it was', async (context) => {
+it('many messages through a queue of 16 MiB leave memory as it was (RSS is checked only in the soak)', async (context) => {
   const requests = sized(40, 1000);
   const messages = Array.from({ length: 10_000 }, (_, n) => ({ payload: { n, text: 'x'.repeat(50) } }));
   await underWatch(context, {}, { growthBytesMax: 96 * miB, peakBytesMax: 256 * miB }, async (broker) => {
@@ -34,7 +34,7 @@ it('many messages through a queue of 16 MiB leave memory as it was', async (cont
   });
 });
 
-it('queues, partitions, groups and leases without end are refused before they take more than their memory', async (context) => {
+it('queues, partitions, groups and leases without end are refused before they take more than their memory (RSS is checked only in the soak)', async (context) => {
   const bytesMax = sized(8, 32) * miB;
   const settings = { args: ['--ephemeral-bytes', String(bytesMax)] };
   await underWatch(context, settings, { growthBytesMax: 128 * miB, peakBytesMax: 256 * miB }, async (broker) => {

@@ -126,7 +126,7 @@ describe('an import that is sent again', () => {
 });
 
 describe('one ack for many partitions', () => {
-  it('is resolved with a few blocks in memory at a time', (context) =>
+  it('is resolved with a few blocks in memory at a time (RSS is checked only in the soak)', (context) =>
     onFolder(async (settings) => {
       const queue = freshName('acked');
       const partitions = Array.from({ length: sized(12, 60) }, (_, n) => `p${n}`);
