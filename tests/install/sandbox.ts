@@ -57,6 +57,7 @@ export async function createSandbox(): Promise<Sandbox> {
     'ARCHITECTURE.md',
     'CHANGELOG.md',
     'CONTRIBUTING.md',
+    'SECURITY.md',
     'LICENSE',
     'README.md',
     'benchmarks/README.md',
