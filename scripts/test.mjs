@@ -127,16 +127,13 @@ if (values.changed !== undefined) {
   jobs = [...edited, ...jobs.filter(({ file }) => isAffected(file))];
 }
 if (isSlow) print(`LANEMQ_TEST_SEED=${process.env.LANEMQ_TEST_SEED}`);
-if (
-  values.soak === undefined ? ['extended', 'full'].includes(suite) : jobs.some(({ file }) => file.startsWith('tests/'))
-) {
-  const { buildReleases, missingPrerequisites } = await import('../dist/tests/prerequisites.js');
-  const missing = await missingPrerequisites();
+if (values.soak !== undefined || ['extended', 'full'].includes(suite)) {
+  const { missingPrerequisites } = await import('../dist/tests/prerequisites.js');
+  const missing = await missingPrerequisites(jobs.map(({ file }) => file));
   if (missing.length > 0) {
     print(`These tests cannot run:\n${missing.join('\n')}\n\n0 passed, ${missing.length} failed`);
     process.exit(1);
   }
-  await buildReleases();
 }
 
 const results = [];

@@ -5,6 +5,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { ProxyMock } from '../../scripts/lib/proxy-mock.ts';
+import { without } from '../deploy/programs.ts';
 import { repositoryRoot } from '../e2e/broker-process.ts';
 import { Program } from './command.ts';
 
@@ -12,7 +13,7 @@ const { proxyFor } = await import(
   join(repositoryRoot, 'packages/broker/dist/src/platform/system/proxy/proxy-variables.js')
 );
 
-it('uses a proxy when curl does', async (t) => {
+it('uses a proxy when curl does', { skip: without('curl') }, async (t) => {
   const proxy = await ProxyMock.start(t);
   proxy.fault = 'refuse';
   const server = createServer((_, response) => response.end());

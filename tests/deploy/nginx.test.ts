@@ -16,6 +16,7 @@ import { TestAuthority } from '../e2e/certificates.ts';
 import { browserPath, withoutBrowser } from '../e2e/chromium.ts';
 import { EventReader } from '../e2e/event-reader.ts';
 import { type Nginx, startNginx, withoutNginx } from './nginx.ts';
+import { without } from './programs.ts';
 
 const run = promisify(execFile);
 const args = ['--trusted-proxies', '127.0.0.1', '--trust-tenant-header', 'true'];
@@ -31,7 +32,7 @@ async function auditedAddress(url: string, tenant: string, ...options: string[])
   return (JSON.parse(stdout) as AuditPage).entries[0].address;
 }
 
-describe('a broker behind nginx', { skip: withoutNginx }, () => {
+describe('a broker behind nginx', { skip: withoutNginx || without('curl') }, () => {
   let broker: BrokerProcess;
   let nginx: Nginx;
   let client: LaneClient;

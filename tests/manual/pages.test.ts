@@ -5,10 +5,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { without } from '../deploy/programs.ts';
 import { BrokerProcess, brokerMain, repositoryRoot } from '../e2e/broker-process.ts';
 import { followPage } from './follow-page.ts';
 import { matchShown } from './shown-output.ts';
+import { withoutTerminal } from './terminal.ts';
 
 const pages = readdirSync(join(repositoryRoot, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.md') && !/^tutorial|python\.md$/.test(name))
@@ -31,7 +31,7 @@ it('has a request and a response on every page of the HTTP reference', () => {
   assert.deepEqual(reference.filter(hasSession), reference);
 });
 
-describe('the sessions of the manual', { skip: without('curl') || without('script') }, () => {
+describe('the sessions of the manual', { skip: withoutTerminal }, () => {
   for (const page of pages.filter(hasSession)) {
     it(`${page} shows the real output`, async (t) => {
       const broker = await BrokerProcess.pooled();

@@ -2,7 +2,11 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { stripVTControlCharacters } from 'node:util';
+import { without } from '../deploy/programs.ts';
 import { until } from '../e2e/clock.ts';
+
+/** Reason to skip tests that type the manual's commands; false if they can run. */
+export const withoutTerminal = without('script') || without('curl');
 
 /** A virtual environment puts its name before the prompt. */
 const prompt = /(?:\(\S+\) )?<exit (\d+)>$/;

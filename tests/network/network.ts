@@ -9,6 +9,7 @@ import { readFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { without } from '../deploy/programs.ts';
 
 export const hostNames = ['a', 'b', 'c'] as const;
 export type HostName = (typeof hostNames)[number];
@@ -31,7 +32,7 @@ export const isolated = ['unshare', '--net', '--pid', '--fork', '--kill-child', 
 export function withoutNamespaces(): string | false {
   const check = 'ip link add br0 type bridge && nft add table inet faults';
   const { status } = spawnSync(isolated[0], [...isolated.slice(1), 'sh', '-c', check]);
-  return status !== 0 && 'cannot create network namespaces: this needs root, iproute2 and nftables';
+  return without('ip') || without('nft') || (status !== 0 && 'cannot create network namespaces: this needs root');
 }
 
 const numberOf = (party: Party): number => ['client', ...hostNames].indexOf(party) + 1;

@@ -4,9 +4,13 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { withoutPostgres } from '../../scripts/lib/postgres.ts';
+import { withoutNats } from '../cluster/nats-servers.ts';
+import { without } from '../deploy/programs.ts';
 import { checkout, environment, run } from '../install/sandbox.ts';
 
 const sdk = join(checkout, 'packages/python');
+const skip = withoutNats || withoutPostgres(['postgres']) || without('openssl');
 const interpreters = (process.env['LANEMQ_PYTHONS'] ?? 'python3').split(' ');
 
 for (const interpreter of interpreters) {
@@ -42,7 +46,7 @@ for (const interpreter of interpreters) {
       });
     }
 
-    it('passes its tests', async (t) => {
+    it('passes its tests', { skip }, async (t) => {
       const report = join(home, 'report.xml');
       const failure = await python(sdk, 'pytest', '--quiet', `--junitxml=${report}`).then(
         () => undefined,
