@@ -118,6 +118,17 @@ for (const base of readdirSync(bases)) {
   });
 }
 
+it('only the first broker creates the cluster, after it has checked that NATS syncs', { skip }, async (t) => {
+  const objects = kustomize(join(bases, 'cluster'));
+  const [brokers, nats] = ofKind(objects, 'StatefulSet').map((set) => podsOf(objects, set));
+  const containers = new Containers([...brokers, ...nats].map(({ main }) => main.host));
+  t.after(() => containers.stop());
+  const dryRun = ({ init: [container] }: Pod): Promise<string> =>
+    containers.complete({ ...container, command: container.command?.map((word) => word.replace('exec', 'echo')) });
+  const monitors = nats.map(({ main }) => `http://${containers.addressOf(main.host)}:8222`);
+  assert.deepEqual(await Promise.all(brokers.map(dryRun)), [`lanemq cluster create --monitor ${monitors}\n`, '', '']);
+});
+
 it('the network policies admit clients to the brokers, and only brokers to NATS', { skip }, () => {
   const objects = kustomize(join(bases, 'cluster'));
   const sets = ofKind(objects, 'StatefulSet');
