@@ -1,4 +1,7 @@
-/** Installs the Python SDK for each interpreter in LANEMQ_PYTHONS (default: python3), and runs its checks. Needs PyPI. */
+/**
+ * Installs the Python SDK for the last interpreter in LANEMQ_PYTHONS (default: python3), or in the soak for each, and runs
+ * its checks. Needs PyPI.
+ */
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -7,17 +10,23 @@ import { after, before, describe, it } from 'node:test';
 import { withoutPostgres } from '../../scripts/lib/postgres.ts';
 import { withoutNats } from '../cluster/nats-servers.ts';
 import { without } from '../deploy/programs.ts';
+import { slow } from '../e2e/broker-process.ts';
 import { checkout, environment, run } from '../install/sandbox.ts';
 
 const sdk = join(checkout, 'packages/python');
 const skip = withoutNats || withoutPostgres(['postgres']) || without('openssl');
 const interpreters = (process.env['LANEMQ_PYTHONS'] ?? 'python3').split(' ');
 
-for (const interpreter of interpreters) {
+for (const interpreter of slow ? interpreters : interpreters.slice(-1)) {
   describe(`the Python SDK on ${await run(checkout, [interpreter, '--version'])}`, () => {
     let home: string;
+    // Bytecode stays out of the checkout. Without any, each worker would compile its libraries again.
     const python = (cwd: string, ...args: string[]) =>
-      run(cwd, [join(home, 'bin/python'), '-m', ...args], { ...environment, PYTHONDONTWRITEBYTECODE: '1' });
+      run(cwd, [join(home, 'bin/python'), '-m', ...args], {
+        ...environment,
+        PYTHONDONTWRITEBYTECODE: undefined,
+        PYTHONPYCACHEPREFIX: join(home, 'bytecode'),
+      });
 
     before(async () => {
       home = await mkdtemp(join(tmpdir(), 'lanemq-python-'));
