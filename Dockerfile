@@ -1,16 +1,24 @@
-# docker build --tag lanemq . && docker run --publish 6632:6632 --volume lanemq:/data lanemq
-FROM node:24-slim AS build
+# docker build --tag lanemq . && docker run --stop-timeout 60 --publish 6632:6632 --volume lanemq:/data lanemq
+
+# Only the manifests, so that this stage stays cached when the sources change.
+FROM node:24-slim AS dependencies
 WORKDIR /source
+COPY package.json package-lock.json ./
+COPY packages/broker/package.json packages/broker/
+COPY packages/client/package.json packages/client/
+COPY packages/dashboard/package.json packages/dashboard/
+COPY packages/protocol/package.json packages/protocol/
+RUN npm ci --ignore-scripts --no-audit --no-fund --cache /tmp/npm && rm -r /tmp/npm
+
+# scripts/release.mjs makes the other artifacts from this stage too.
+FROM dependencies AS build
 COPY . .
-RUN npm ci --no-audit --no-fund
-RUN mkdir /packages && npm pack --pack-destination /packages
+RUN node scripts/install-broker.mjs /app
 
 FROM node:24-slim
 WORKDIR /app
-COPY --from=build /packages /packages
-RUN echo '{"private":true}' > package.json \
-  && npm install --no-audit --no-fund /packages/*.tgz @aws-sdk/credential-providers@3 \
-  && rm -rf /packages /root/.npm \
+COPY --from=build /app /app
+RUN mkdir node_modules/.bin && ln -s ../lanemq/bin/lanemq.js node_modules/.bin/lanemq \
   && mkdir /data && chown node:node /data
 ENV PATH=/app/node_modules/.bin:$PATH \
   LANEMQ_HOST=0.0.0.0 \
@@ -24,4 +32,5 @@ EXPOSE 6632
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s \
   CMD ["node", "-e", "fetch('http://127.0.0.1:' + process.env.LANEMQ_HEALTH_PORT + '/health').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 # The broker is process 1 and gets SIGTERM itself: it answers open requests and closes its log.
+# An image cannot set its stop timeout, and Docker's 10 seconds are too short for a cluster member: pass --stop-timeout 60.
 CMD ["node", "/app/node_modules/lanemq/bin/lanemq.js", "serve"]

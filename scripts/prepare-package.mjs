@@ -29,6 +29,8 @@ const node = (...args) => execFileSync(process.execPath, args, inRoot);
 const isWithin = (path, directory) => (realpathSync(path) + sep).startsWith(realpathSync(directory) + sep);
 
 function build() {
+  // The release command packs several packages from one build.
+  if (env.LANEMQ_SKIP_BUILD === '1') return;
   // The flags override those of the outer npm command, which are inherited through the environment.
   if (!existsSync(compiler)) {
     execSync(

@@ -5,7 +5,7 @@
  *   node scripts/standalone.mjs DIRECTORY
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -43,36 +43,12 @@ function runtimeLicense() {
   return candidates.find(existsSync) ?? refuseRuntime(`its licence is not at ${candidates.join(' or ')}`);
 }
 
-/** @returns {Set<string>} the installed packages that the broker loads, as paths of the lock file */
-function dependencyPaths() {
-  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
-  const paths = new Set();
-  /** @type {(from: string, names: string[]) => void} */
-  const visit = (from, names) => {
-    for (const name of names) {
-      const parents = from.split('/').map((_, i, parts) => parts.slice(0, parts.length - i).join('/'));
-      const path = [...parents, ''].map((parent) => join(parent, 'node_modules', name)).find((at) => at in packages);
-      // Workspaces are links, and are bundled in the broker's package.
-      if (packages[path].link || paths.has(path)) continue;
-      paths.add(path);
-      visit(path, Object.keys(packages[path].dependencies ?? {}));
-    }
-  };
-  const { dependencies, peerDependencies } = packages['packages/broker'];
-  visit('packages/broker', Object.keys({ ...dependencies, ...peerDependencies }));
-  return paths;
-}
-
 const target = resolve(process.argv[2]);
 const glibc = requiredGlibc();
 cpSync(runtimeLicense(), join(target, 'LICENSE.node'));
 cpSync(runtime, join(target, 'node'));
-
-const broker = join(target, 'node_modules/lanemq');
-mkdirSync(broker, { recursive: true });
-const packed = output('npm', 'pack', '--loglevel=warn', '--workspace=packages/broker', '--pack-destination', target);
-const tarball = join(target, packed.split('\n').at(-1));
-output('tar', '--extract', '--strip-components=1', '--file', tarball, '--directory', broker);
-rmSync(tarball);
-for (const path of dependencyPaths()) cpSync(join(root, path), join(target, path), { recursive: true });
+// The release command has already installed the broker.
+const installed = process.env.LANEMQ_INSTALLED_BROKER;
+if (installed) cpSync(installed, target, { recursive: true });
+else output(process.execPath, 'scripts/install-broker.mjs', target);
 process.stdout.write(`${glibc}\n`);

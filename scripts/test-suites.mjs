@@ -73,6 +73,8 @@ const soakOnly = [
   'tests/e2e/contract-on-shards',
   'tests/e2e/tenants-on-shards',
   'tests/hostile/connections-over-tls',
+  'tests/install/git',
+  'tests/install/tarball',
   'tests/tier/cluster.',
 ];
 

@@ -8,7 +8,7 @@ x-nats: &nats
 x-broker: &broker # Built by the service `create`.
   image: lanemq
   pull_policy: never
-  stop_grace_period: 1m
+  stop_grace_period: 60s
   restart: always
   depends_on:
     create: { condition: service_completed_successfully }

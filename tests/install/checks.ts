@@ -17,14 +17,22 @@ const compile = [
   join(checkout, 'node_modules/@types'),
 ];
 
-/** Starts a process, calls `use` once its stdout matches `ready`, and stops it with SIGTERM. */
+/** The last in the chain of processes that this one has started. */
+function innermostProcess(pid: number): number {
+  const [child] = readdirSync(`/proc/${pid}/task`).flatMap(
+    (thread) => readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8').match(/\d+/g) ?? [],
+  );
+  return child === undefined ? pid : innermostProcess(Number(child));
+}
+
+/** Starts a process, calls `use` once its stdout matches `ready`, and stops it with SIGTERM. Resolves with its stderr. */
 async function whileRunning(
   cwd: string,
   [command, ...args]: readonly string[],
   env: NodeJS.ProcessEnv,
   ready: RegExp,
   use: (match: RegExpExecArray) => unknown,
-): Promise<void> {
+): Promise<string> {
   const child = spawn(command, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
   const closed = once(child, 'close');
   let stdout = '';
@@ -43,35 +51,66 @@ async function whileRunning(
   try {
     await use(await matched);
   } finally {
-    child.kill();
+    // Buildah turns SIGTERM into SIGKILL, whereas a container engine passes it on.
+    if (command === 'buildah' && child.exitCode === null) process.kill(innermostProcess(child.pid!));
+    else child.kill();
     await closed;
   }
+  return stderr;
 }
 
-function withBroker(
-  cwd: string,
-  lanemq: string,
-  use: (env: NodeJS.ProcessEnv, url: string) => Promise<void>,
+export interface Installation {
+  readonly cwd: string;
+  /** The `lanemq` command. */
+  readonly lanemq: readonly string[];
+  /** The command that starts the broker. Default: `lanemq serve` on a free port. */
+  readonly serve?: readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+/** Calls `use` while the broker runs, and then requires a graceful shutdown. */
+async function withBroker(
+  { cwd, lanemq, serve = [...lanemq, 'serve', '--port', '0'], env = environment }: Installation,
+  use: (env: NodeJS.ProcessEnv, url: string) => Promise<unknown>,
 ): Promise<void> {
-  return whileRunning(cwd, [lanemq, 'serve', '--port', '0'], environment, /listening on (\S+) /, ([, url]) =>
-    use({ ...environment, LANEMQ_URL: url }, url),
+  const log = await whileRunning(cwd, serve, env, /listening on (\S+) /, ([, url]) =>
+    use({ ...env, LANEMQ_URL: url }, url),
   );
+  assert.match(log, /SIGTERM: stopping\n.* stopped$/ms);
 }
 
-/** The command serves the dashboard, and a pushed message survives a restart. */
-export async function checkCommand(cwd: string, lanemq = join(cwd, 'node_modules/.bin/lanemq')): Promise<void> {
-  await withBroker(cwd, lanemq, async (env, url) => {
+/**
+ * The broker serves the dashboard, and messages are pushed, consumed and acked. After a restart, only the unacked one is left.
+ * @param onStart called when the broker first runs
+ */
+export async function checkMainJob(
+  installation: Installation,
+  onStart?: (env: NodeJS.ProcessEnv) => Promise<void>,
+): Promise<void> {
+  const { cwd, lanemq, env } = installation;
+  const call = (url: string, args: string[], input?: string) =>
+    run(cwd, [...lanemq, ...args, '--url', url], env, input);
+  async function consume(url: string, order: number): Promise<void> {
+    const popped = await call(url, ['pop', 'main-job']);
+    assert.deepEqual(JSON.parse(popped).data, { order });
+    await call(url, ['ack'], popped);
+  }
+  await withBroker(installation, async (variables, url) => {
+    await onStart?.(variables);
     const response = await fetch(`${url}/ui/`, { headers: { accept: 'text/html' } });
     const [script] = /assets\/main-\w+\.js/.exec(await response.text()) ?? assert.fail('no dashboard');
     const asset = await fetch(new URL(script, response.url));
     assert.match(asset.headers.get('content-type') ?? '', /javascript/);
     assert.notEqual(await asset.text(), '');
-    await run(cwd, [lanemq, 'push', 'orders', 'customer-42', '{"order":9137}'], env);
+    for (const order of [1, 2]) await call(url, ['push', 'main-job', 'customer-42', JSON.stringify({ order })]);
+    await consume(url, 1);
   });
-  await withBroker(cwd, lanemq, async (env) => {
-    assert.match(await run(cwd, [lanemq, 'pop', 'orders'], env), /"order":9137/);
-  });
+  await withBroker(installation, (_, url) => consume(url, 2));
 }
+
+/** The main job, with the command of a project or with the given executable. */
+export const checkCommand = (cwd: string, lanemq = join(cwd, 'node_modules/.bin/lanemq')): Promise<void> =>
+  checkMainJob({ cwd, lanemq: [lanemq] });
 
 /** Without the manual, the installed package is under 11 MB, and the links of its pages lead to files in it. */
 export function checkContents(cwd: string): void {
@@ -113,11 +152,11 @@ export async function checkExamples(cwd: string): Promise<void> {
   for (const name of files) await copyFile(join(checkout, 'examples', name), join(cwd, name));
   await run(cwd, [...compile, ...files]);
   // The path that service units and the Dockerfile use.
-  const lanemq = join(cwd, 'node_modules/lanemq/bin/lanemq.js');
-  await withBroker(cwd, lanemq, async (env) => {
+  const installation = { cwd, lanemq: [join(cwd, 'node_modules/lanemq/bin/lanemq.js')] };
+  await withBroker(installation, async (env) => {
     assert.match(await run(cwd, [process.execPath, 'quickstart-shop.js'], env), /queued/);
   });
-  await withBroker(cwd, lanemq, (env) =>
+  await withBroker(installation, (env) =>
     whileRunning(cwd, [process.execPath, 'quickstart-billing.js'], env, /shipped/, ({ input }) =>
       assert.match(input, /created.*paid.*shipped/s),
     ),

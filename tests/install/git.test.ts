@@ -1,11 +1,10 @@
-/** Installs from a git URL, for which npm builds the sources. Needs git and the npm registry. */
+/** Installs from a git URL, for which npm builds the sources. Needs git, npm and PyPI. */
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { soakTest } from '../e2e/broker-process.ts';
 import { checkCommand, checkContents, checkExamples, followTutorial } from './checks.ts';
-import { createSandbox, run, type Sandbox } from './sandbox.ts';
+import { createSandbox, environment, run, type Sandbox } from './sandbox.ts';
 
 describe('installing from a git URL', () => {
   let sandbox: Sandbox;
@@ -22,13 +21,13 @@ describe('installing from a git URL', () => {
     await checkExamples(project);
   });
 
-  soakTest('works globally', async () => {
+  it('works globally', async () => {
     const prefix = await sandbox.project();
     await run(prefix, ['npm', 'install', '--global', '--prefix', prefix, sandbox.gitUrl]);
     await checkCommand(prefix, join(prefix, 'bin/lanemq'));
   });
 
-  soakTest('works with npx', async (t) => {
+  it('works with npx', async (t) => {
     const project = await sandbox.project();
     // npx installs into npm's cache; the command reports where, so that the test can clean up.
     const script = 'lanemq --version && command -v lanemq';
@@ -39,5 +38,20 @@ describe('installing from a git URL', () => {
     t.after(() => rm(installed, { recursive: true }));
     assert.match(version, /^\d+\.\d+\.\d+$/);
     await checkCommand(project, command);
+  });
+
+  it('works for the Python SDK', async () => {
+    const project = await sandbox.directory();
+    await run(project, ['python3', '-m', 'venv', '.']);
+    await run(project, ['bin/pip', 'install', `${sandbox.gitUrl}#subdirectory=packages/python`]);
+    assert.match(await run(project, ['bin/python', '-m', 'lanemq', 'worker', '--help']), /--concurrency/);
+  });
+
+  it('works for the server wheel, which pip builds in a fresh clone', async () => {
+    const project = await sandbox.directory();
+    const env = { NODE_EXTRA_CA_CERTS: environment['NPM_EXTRA_CA_CERTS'], ...environment };
+    await run(project, ['python3', '-m', 'venv', '.']);
+    await run(project, ['bin/pip', 'install', `${sandbox.gitUrl}#subdirectory=packages/python_server`], env);
+    await checkCommand(project, join(project, 'bin/lanemq'));
   });
 });

@@ -27,10 +27,17 @@ export const environment: NodeJS.ProcessEnv = Object.fromEntries([
 ]);
 
 /** Resolves with stdout. Rejects with all output when the command fails. */
-export async function run(cwd: string, [command, ...args]: readonly string[], env = environment): Promise<string> {
+export async function run(
+  cwd: string,
+  [command, ...args]: readonly string[],
+  env = environment,
+  input?: string,
+): Promise<string> {
   // The test runner renames this variable, which slows the start of every Node process.
   const trust = /^np[mx]$/.test(command) ? { NODE_EXTRA_CA_CERTS: env['NPM_EXTRA_CA_CERTS'] } : {};
-  const { stdout } = await promisify(execFile)(command, args, { cwd, env: { ...trust, ...env } }).catch((error) => {
+  const running = promisify(execFile)(command, args, { cwd, env: { ...trust, ...env } });
+  if (input !== undefined) running.child.stdin?.end(input);
+  const { stdout } = await running.catch((error) => {
     throw new Error(`${error.message}\n${error.stdout}`);
   });
   return stdout.trim();
@@ -53,11 +60,13 @@ export async function createSandbox(): Promise<Sandbox> {
   await mkdir(source);
   const filter = (path: string) => !['node_modules', 'dist', 'tests'].includes(basename(path));
   for (const name of [
+    '.dockerignore',
     '.gitignore',
     'ARCHITECTURE.md',
     'CHANGELOG.md',
     'CONTRIBUTING.md',
     'SECURITY.md',
+    'Dockerfile',
     'LICENSE',
     'README.md',
     'benchmarks/README.md',

@@ -74,12 +74,14 @@ const flagSources: readonly RegExp[] = [
 ];
 /** Flags of other programs that documents mention. */
 const foreignFlags: readonly string[] = [
+  '--access',
   '--cacert',
   '--cpu-prof',
   '--enable-source-maps',
   '--expose-gc',
   '--from-literal',
   '--home-dir',
+  '--ignore-missing',
   '--test',
   '--no-audit',
   '--no-fund',
