@@ -11,7 +11,7 @@ import { without } from './programs.ts';
 const workflow = '.github/workflows/ci.yml';
 const options = { cwd: repositoryRoot, encoding: 'utf8' } as const;
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
-const { version } = JSON.parse(read('package.json'));
+const { version, scripts } = JSON.parse(read('package.json'));
 
 function runStep(id: string, variables: Readonly<Record<string, string>>): SpawnSyncReturns<string> {
   const script = execFileSync('yq', ['-e', `.jobs[].steps[] | select(.id == "${id}") | .run`, workflow], options);
@@ -22,6 +22,14 @@ describe('the workflow', { skip: without('actionlint') || without('yq') }, () =>
   it('passes actionlint', () => {
     const { status, stdout, stderr } = spawnSync('actionlint', [workflow], options);
     assert.equal(status, 0, stdout + stderr);
+  });
+
+  it('calls npm scripts that exist', () => {
+    const called = [...read(workflow).matchAll(/npm run ([\w:-]+)/g)].map(([, name]) => name);
+    assert.deepEqual(
+      called.filter((name) => name in scripts),
+      ['test:soak', 'release'],
+    );
   });
 
   it('has a job for every part of the soak', async (t) => {
