@@ -99,7 +99,11 @@ const tokens = () => import('../http/tokens/mod.ts');
 
 const tools: Tools = {
   version,
-  startBroker: async (config, log) => (await server()).startBroker(config, log),
+  startBroker: async (config, log) => {
+    const { collectBuffersEarly, startBroker } = await server();
+    collectBuffersEarly();
+    return startBroker(config, log);
+  },
   inspectFolder: async (folder) => (await checks()).inspectDataFolder(await requireDataFolder(folder)),
   verifyFolder: async (folder, tierUrl) =>
     (await tier()).withBucket(tierUrl, async (objects) =>

@@ -18,15 +18,40 @@ function oldSpaceBytes(): number {
   return mebibytes > 0 ? Math.min(limit, mebibytes * 2 ** 20) : limit * 0.9;
 }
 
-let collect: (() => void) | undefined;
+let collect: ((options?: { type: 'minor' }) => void) | undefined;
 
 /** Of the calling thread. */
-export function collectGarbage(): void {
+export function collectGarbage(generations: 'all' | 'young' = 'all'): void {
   if (collect === undefined) {
     setFlagsFromString('--expose-gc');
     collect = runInNewContext('gc') as () => void;
   }
-  collect();
+  if (generations === 'all') collect();
+  else collect({ type: 'minor' });
+}
+
+const bufferGrowthMax = 12 * 1024 * 1024;
+/** Between two looks at the buffers, while they grow and while they do not. */
+const bufferLookMs = { busy: 20, idle: 1000 } as const;
+
+/**
+ * Collects the calling thread's young generation whenever its buffers have grown. A thread that mostly moves bytes allocates few
+ * objects, so V8 would rather mark the whole heap for every 30 MB of buffers, which costs thirty times as much.
+ */
+export function collectBuffersEarly(): void {
+  let lowBytes = Number.POSITIVE_INFINITY;
+  let lastBytes = 0;
+  const look = (afterMs: number): void => {
+    const bytes = getHeapStatistics().external_memory;
+    const isBusy = Math.abs(bytes - lastBytes) > bufferGrowthMax / 16;
+    const isDue = bytes - lowBytes > bufferGrowthMax;
+    if (isDue) collectGarbage('young');
+    lowBytes = isDue ? bytes : Math.min(lowBytes, bytes);
+    lastBytes = bytes;
+    const nextMs = isBusy ? Math.max(bufferLookMs.busy, afterMs / 4) : Math.min(bufferLookMs.idle, afterMs * 2);
+    setTimeout(look, nextMs, nextMs).unref();
+  };
+  look(bufferLookMs.idle);
 }
 
 export class SystemMemory implements Memory {
