@@ -62,7 +62,8 @@ for (const spread of [false, true]) {
   });
 
   test(`the error of a large pushMany says which items were stored${spread ? ', across shards' : ''}`, async () => {
-    const queue = await limitedQueue(5000, { spread, dedupWindowSeconds: 0 });
+    // The broker decides a third of the partitions at a time, chosen at random. The first third must fit.
+    const queue = await limitedQueue(8500, { spread, dedupWindowSeconds: 0 });
     const names = Array.from({ length: 40 }, (_, n) => (n < 32 ? `full:${n}` : `other${n}:1`));
     const entries = Array.from({ length: 12_000 }, (_, value) => ({ partition: names[value % 40], value }));
     const error = await queue.pushMany(entries).then(assert.fail, (refusal) => refusal);
