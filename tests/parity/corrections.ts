@@ -26,6 +26,11 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
+    reason: 'Responses to pushes, pops and acks have routing hints',
+    request: /./,
+    accepts: /^\/headers\/lanemq-(leads|thread|shards): was absent/,
+  },
+  {
     reason: 'A field beside the operations of a lock call gets a warning',
     request: /^POST \S+\/locks \[unknown member\]/,
     accepts: /^\/headers\/lanemq-warning: was absent/,

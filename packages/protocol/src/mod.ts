@@ -287,6 +287,7 @@ export type {
   RouteSource,
 } from './reading-queues.ts';
 export { type QueueSeries, type SeriesFigure, type SeriesPoint, seriesFigures } from './series.ts';
+export { accountEnd, shardHints, shardOfPartition } from './shards.ts';
 export type {
   AnalyticsPage,
   BucketFigures,

@@ -48,6 +48,7 @@ import { tierOf } from './tier.ts';
 import { WorkerBackground } from './worker-background.ts';
 
 export { type BrokerConfig, parseConfig } from '../platform/config/mod.ts';
+export { collectBuffersEarly } from '../platform/system/system-memory.ts';
 
 export interface Broker {
   readonly url: string;
@@ -239,7 +240,7 @@ export async function startBroker(
   const stopServing = async (): Promise<void> => {
     if (cluster !== null && !failure.signal.aborted) await Promise.race([failed, http.handOverEphemeral()]);
     // After a failure, some requests never get a response.
-    const closed = Promise.all([http.close(failure.signal.aborted ? 0 : undefined), threads?.stopListening()]);
+    const closed = http.close(failure.signal.aborted ? 0 : undefined, threads?.stopListening());
     cluster?.leave();
     further?.leave();
     try {
@@ -261,12 +262,18 @@ export async function startBroker(
       if (files.length === 0) say('warn', 'there is no dashboard at /, because it was not built: run npm run build');
       http.servePages(files);
     }
-    if (config.shards > 1 && !isClustered && !sharesPort) {
-      say('info', 'the main thread takes all connections: with node 22.12 or later, on Linux, all shards would do so');
+    if (config.shards > 1 && !sharesPort) {
+      say(
+        'warn',
+        'the main thread accepts all connections, so the shards share the work of storing messages but will not raise the ' +
+          'throughput: that needs Node 22.12 or newer, on Linux',
+      );
     }
     const listening = await http.listen();
     url = listening.url;
-    await threads?.listen(listening.port);
+    // In a cluster, each thread listens once it has opened its replica.
+    if (isClustered) threads?.listen(listening.port).catch(fail);
+    else await threads?.listen(listening.port);
     failure.signal.throwIfAborted();
   } catch (error) {
     await Promise.allSettled([http.close(0), shutDown()]);

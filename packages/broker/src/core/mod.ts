@@ -1,3 +1,4 @@
+export { shardOfPartition } from '@lanemq/protocol';
 export { accountRules } from './accounts/account-settings.ts';
 export { assert, InvariantBroken } from './assert.ts';
 export { accountRecord, accountRefusal, decideAccountSettings } from './decisions/accounts.ts';
@@ -436,7 +437,6 @@ export {
   resultKinds,
 } from './state/request-table.ts';
 export { type PartitionScope, scopedNamespace, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
-export { shardOfPartition } from './state/spread-place.ts';
 export { remainsOf } from './state/state-remains.ts';
 export { cancellationRows, StateLoader, type StatePiece, saveState, stateFormat } from './state/state-snapshot.ts';
 export { stateNamespace, stateScope, streamNamespace } from './state/stream-keys.ts';

@@ -9,10 +9,12 @@ import { ShardMap } from '../routing/shard-map.ts';
 import { Introductions } from './access/introductions.ts';
 import { Listener } from './access/listener.ts';
 import { ClusterGate } from './forwarding/cluster-gate.ts';
+import { publishCluster } from './forwarding/cluster-publisher.ts';
 import { backendOptions, LocalTransport } from './forwarding/local-transport.ts';
 import { Placement } from './forwarding/placement.ts';
 import { ReplicaTenants } from './forwarding/replica-tenants.ts';
 import { ShardGate } from './forwarding/shard-gate.ts';
+import { ThreadGate } from './forwarding/thread-gate.ts';
 import type { OtherShards } from './gates.ts';
 import type { HttpOptions } from './options.ts';
 import { Services } from './services.ts';
@@ -21,26 +23,34 @@ export function buildServices(engine: Engine, options: HttpOptions, front: Servi
   const services = new Services(engine, options, front);
   const { ownShard: own, shardPorts, sharesPort, identifier, trustsTenantHeader } = options;
   const { supervisor, time, times } = services;
-  const cluster = options.cluster && new ClusterGate(options.cluster, services);
+  const cluster = options.cluster && own === 0 ? new ClusterGate(options.cluster, services) : null;
+  const mirror = options.cluster && own > 0 ? new ThreadGate(options.cluster, services) : null;
+  const peers = cluster ?? mirror;
   const isSharded = shardPorts.length > 0;
   const shardView = options.cluster?.view;
   const backend =
     isSharded || cluster ? buildServices(engine, { ...options, ...backendOptions, shardView }, services) : null;
   const replica = options.cluster?.further ? new ReplicaTenants(options.cluster.further) : null;
-  const threads = shardPorts
-    .map((port) => new ThreadTransport(port, supervisor.memory, options.log))
-    .map((thread): HttpTransport => replica?.watching(thread) ?? thread);
-  const transports = backend ? threads.toSpliced(own, 0, new LocalTransport(backend)) : [];
-  const router = new Router({ own, transports, cluster, time, times });
+  const threads = shardPorts.map((port) => new ThreadTransport(port, supervisor.memory, options.log));
+  const introductions = new Introductions(sharesPort ? threads : []);
+  const watched = threads.map(
+    (thread): HttpTransport => replica?.watching(thread, (name) => introductions.forget(name)) ?? thread,
+  );
+  const transports = backend ? watched.toSpliced(own, 0, new LocalTransport(backend)) : [];
+  const router = new Router({ own, transports, cluster: peers, time, times });
   services.cluster = cluster;
+  services.peers = peers;
   services.backend = backend;
   services.router = router;
   if (!isSharded) return services;
   const raiseEpoch = (tenant: TenantPlace) => (services.shards as OtherShards).coordinator.raiseEpoch(tenant);
   const routing = { engine, router, map: new ShardMap(shardPorts.length + 1), time, raiseEpoch };
   services.placement = new Placement(routing);
-  if (own === 0)
-    services.shards = new ShardGate(services, routing, replica, new Introductions(sharesPort ? threads : []));
-  else services.listener = new Listener(engine, router, { asksForTokens: identifier.isStrict, trustsTenantHeader });
+  if (own === 0) services.shards = new ShardGate(services, routing, replica, introductions);
+  else {
+    const senders = { asksForTokens: identifier.isStrict, trustsTenantHeader };
+    services.listener = new Listener(engine, router, mirror, senders);
+  }
+  if (cluster !== null && sharesPort) publishCluster(cluster, threads, time, () => introductions.refresh(services));
   return services;
 }

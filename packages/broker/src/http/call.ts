@@ -113,4 +113,6 @@ export interface Routed extends TenantPlace {
   /** A queue of the request that is being created or deleted. */
   changingQueue: string;
   isRerouted: boolean;
+  /** The response has the headers of forwarding/shard-hints.ts. */
+  isDescribed: boolean;
 }

@@ -60,8 +60,10 @@ export interface HttpServer {
   /**
    * Stops accepting connections at once and ends each open one with its current answer. The engine answers requests in
    * flight while it stops; connections still open after the grace time are cut. Resolves when all are closed.
+   *
+   * @param otherThreads resolves when they are closed too: until then they refer requests to this one
    */
-  close(graceMs?: number): Promise<void>;
+  close(graceMs?: number, otherThreads?: Promise<void>): Promise<void>;
 }
 
 /** Answers input that is not HTTP, after the answers still due on the connection, and ends the connection. */
@@ -333,13 +335,13 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
 
     noteRefusals: () => services.refusalNotes.close(),
 
-    async close(graceMs = options.stopGraceMs) {
+    async close(graceMs = options.stopGraceMs, otherThreads = undefined) {
       services.closing = true;
-      if (services.cluster !== null) {
+      if (services.peers !== null) {
         await new Promise((resolve) => {
           setTimeout(resolve, farewellMs);
         });
-        services.cluster.drain();
+        services.peers.drain();
       }
       void services.refusalNotes.close();
       options.tls?.certificate.close();
@@ -350,6 +352,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
         server.close(resolve);
       });
       clearTimeout(grace);
+      await otherThreads;
       closeHealthPort?.();
       stopLooking();
       services.close();

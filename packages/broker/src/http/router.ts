@@ -19,6 +19,7 @@ import { actionbaseErrors, errorsBeforeRouting } from './exchange/error-format.t
 import { exchangeByPath, exchangeOf } from './exchange/exchange.ts';
 import { originForm } from './exchange/request-target.ts';
 import { failUnexpectedly } from './exchange/unexpected-error.ts';
+import { describeBroker } from './forwarding/shard-hints.ts';
 import { ignoredBodyScope, ignoredScope } from './ignored-scope.ts';
 import { ack } from './messages/ack-route.ts';
 import { PopExchange, pop } from './messages/pop-route.ts';
@@ -67,7 +68,9 @@ function methodOf(request: ClientRequest, segments: readonly string[]): string |
   return request.method === 'HEAD' && segments[0] !== 'api' ? 'GET' : request.method;
 }
 
-function count({ counters, referred }: Services, request: ClientRequest, route: Route | undefined): void {
+/** Counts a request, and adds the hints that pushes, pops and acks get. */
+function note(services: Services, request: ClientRequest, response: ClientResponse, route: Route | undefined): void {
+  const { counters, referred } = services;
   // The thread that got it from the client has counted it.
   if (referred.size > 0 && referred.has(request)) return;
   switch (route?.handler) {
@@ -82,7 +85,9 @@ function count({ counters, referred }: Services, request: ClientRequest, route: 
       break;
     default:
       counters.otherRequests++;
+      return;
   }
+  describeBroker(services, request, response);
 }
 
 /** True for paths outside of the table. */
@@ -124,11 +129,11 @@ function serveBroker(
   response: ClientResponse,
   sender: 'broker' | 'stranger',
 ): boolean {
-  const { cluster } = services;
+  const { peers } = services;
   const visit: Visit = { services, request, response, names: noNames, query: '' };
-  if (sender === 'stranger') cluster?.refuseStranger(visit);
+  if (sender === 'stranger') peers?.refuseStranger(visit);
   else if (request.url?.startsWith(internalPrefix) !== true) return false;
-  else cluster?.serveInternal(visit, (linked, answer) => runWhole(services, linked, answer));
+  else peers?.serveInternal(visit, (linked, answer) => runWhole(services, linked, answer));
   return true;
 }
 
@@ -148,7 +153,7 @@ export function runWhole(services: Services, request: ClientRequest, response: C
  * request passes through here. False when the path is not under a prefix of the table.
  */
 export function dispatch(services: Services, request: ClientRequest, response: ClientResponse): boolean {
-  const sender = services.cluster?.senders.look(request) ?? 'client';
+  const sender = services.peers?.senders.look(request) ?? 'client';
   if (sender === 'client') {
     const finding = services.admission.look(request);
     if (finding !== null && turnAway(services, request, response, finding)) return true;
@@ -156,7 +161,7 @@ export function dispatch(services: Services, request: ClientRequest, response: C
   const url = request.url ?? '';
   const fixed = request.method === 'POST' ? services.options.routes.fixedPosts.get(url) : undefined;
   if (fixed === undefined) return dispatchPath(services, request, response, originForm(url));
-  count(services, request, fixed);
+  note(services, request, response, fixed);
   enter({ services, request, response, names: noNames, query: '' }, fixed);
   return true;
 }
@@ -170,7 +175,7 @@ function dispatchPath(services: Services, request: ClientRequest, response: Clie
   const candidates = routes.matching(segments);
   const method = methodOf(request, segments);
   const found = candidates.find(({ route }) => route.method === method);
-  count(services, request, found?.route);
+  note(services, request, response, found?.route);
   const shape = found ?? candidates[0];
   const names = shape === undefined ? noNames : decodeNames(shape.segments, segments);
   const sent = question < 0 ? '' : target.slice(question + 1);

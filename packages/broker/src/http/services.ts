@@ -25,7 +25,7 @@ import { LargeBodies } from './exchange/large-bodies.ts';
 import { Slices } from './exchange/slices.ts';
 import { Supervisor } from './exchange/supervisor.ts';
 import { addressOf, staleName } from './forwarding/headers.ts';
-import type { Cluster, ListeningThread, OtherShards, ShardFinder } from './gates.ts';
+import type { Cluster, ListeningThread, OtherMembers, OtherShards, ShardFinder } from './gates.ts';
 import { LoopLag } from './loop-lag.ts';
 import type { HttpOptions } from './options.ts';
 import type { HttpCounters } from './thread-messages.ts';
@@ -85,8 +85,10 @@ export class Services {
   };
   /** How long the engine worked on requests, by route. */
   readonly requestTimes = { push: new Histogram(), ack: new Histogram(), other: new Histogram() } as const;
-  /** Null = the broker runs alone. */
+  /** Null = the broker runs alone, or this is not its main thread. */
   cluster: Cluster | null = null;
+  /** Null = the broker runs alone. On the main thread, it is `cluster`. */
+  peers: OtherMembers | null = null;
   /** Has no transports if all requests are for this thread's engine. */
   router!: Router<HttpTransport>;
   readonly time: ShardTime;
@@ -169,7 +171,7 @@ export class Services {
     this.supervisor.close();
     this.loopLag.stop();
     this.largeBodies.close();
-    this.cluster?.close();
+    this.peers?.close();
     this.backend?.close();
   }
 
@@ -180,7 +182,7 @@ export class Services {
 
   /** On whose behalf requests of the tenant with this name run; undefined = it is not known. */
   callerOf(name: string): Caller | undefined {
-    const view = this.shards === null ? (this.options.shardView ?? this.options.cluster?.view) : undefined;
+    const view = this.placement === null ? (this.options.shardView ?? this.options.cluster?.view) : undefined;
     return view?.callerOf ? view.callerOf(name) : (this.listener ?? this.tenants).callerOf(name);
   }
 

@@ -2,7 +2,9 @@
 
 import type { Role } from '@lanemq/protocol';
 import type { GrantList, Refusal, TenantPlacements } from '../core/mod.ts';
-import type { Durations, HealthReport, Measurements } from '../engine/mod.ts';
+import type { Durations, HealthReport, KnownNode, Measurements } from '../engine/mod.ts';
+import type { OwnerState } from '../routing/mirrored-owner.ts';
+import type { KnownOwner } from '../routing/shard-owner.ts';
 
 /** Counters since the start of the process. */
 export interface HttpCounters {
@@ -46,6 +48,24 @@ export interface ShardReport {
   readonly loopLag: Durations;
   /** What its thread counts of the requests that clients send to it; null = it does not listen, or is the main thread. */
   readonly http: ThreadFigures | null;
+  /** Of a listening thread in a cluster, by the shard that the requests were for. */
+  readonly forwarding?: readonly ForwardingCounts[] | undefined;
+}
+
+export interface ForwardingCounts {
+  /** Since the last report. */
+  readonly counters: KnownOwner['counters'];
+  readonly held: number;
+  readonly running: number;
+}
+
+export type MemberFacts = Pick<KnownNode, 'features' | 'knowsMembers' | 'timeMs' | 'heardMs'>;
+
+/** What a listening thread needs to know of its cluster. */
+export interface ClusterState {
+  /** By shard. */
+  readonly owners: readonly OwnerState[];
+  readonly nodes: readonly MemberFacts[];
 }
 
 export interface NumberedReport {

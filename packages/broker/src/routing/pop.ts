@@ -45,6 +45,8 @@ export interface PopSource<Response> {
   readonly shards: readonly number[];
   readonly waitMs: number;
   readonly commitsOnDelivery: boolean;
+  /** The client takes turns among the shards itself, and has sent the pop to this one. */
+  readonly firstShard?: number;
   tenant(): SpreadTenant;
   attempt(shard: number, attempt: PopAttempt): Pending<Popped<Response>>;
 }
@@ -131,8 +133,8 @@ export class RoutedPop<Response> {
 
   async #tryInTurn(): Promise<Popped<Response> | null> {
     const { router } = this.#routing;
-    const { key, shards, waitMs } = this.#source;
-    const last = this.#source.tenant().turns.get(key) ?? 0;
+    const { key, shards, waitMs, firstShard = -1 } = this.#source;
+    const last = shards.includes(firstShard) ? firstShard - 1 : (this.#source.tenant().turns.get(key) ?? 0);
     const order = [...shards.filter((shard) => shard > last), ...shards.filter((shard) => shard <= last)];
     let kept: Popped<Response> | null = null;
     for (const [index, shard] of order.entries()) {

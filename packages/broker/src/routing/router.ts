@@ -7,7 +7,7 @@ import { Delivery, type Path, type Receiver, type Work } from './delivery.ts';
 import type { Peer } from './operation.ts';
 import { type Input, kernelCalls, type OperationName, type Output } from './operations.ts';
 import type { ShardMap, TenantPlace } from './shard-map.ts';
-import type { ShardOwner } from './shard-owner.ts';
+import type { KnownOwner } from './shard-owner.ts';
 import type { ShardTime } from './shard-time.ts';
 import { type CallResult, type Cancel, type Context, noTenant, type ShardTransport } from './transport.ts';
 
@@ -29,7 +29,7 @@ export interface RouterParts<Transport> {
   readonly transports: readonly Transport[];
   /** Null = standalone. */
   readonly cluster: {
-    readonly owners: readonly ShardOwner[];
+    readonly owners: readonly KnownOwner[];
     transportTo(node: ClusterNode, shard: number): Transport;
   } | null;
   readonly time: ShardTime;
@@ -46,7 +46,7 @@ export class Router<Transport extends ShardTransport = ShardTransport> {
   readonly own: number;
   readonly transports: readonly Transport[];
   /** By shard; empty on a standalone broker. */
-  readonly owners: readonly ShardOwner[];
+  readonly owners: readonly KnownOwner[];
   readonly #paths: readonly Path<Transport>[];
   readonly #times: Times;
 
@@ -72,9 +72,12 @@ export class Router<Transport extends ShardTransport = ShardTransport> {
     return !this.isClustered || this.owners[shard]?.isSelf === true;
   }
 
-  /** This thread's engine serves the shard. */
+  /**
+   * Handlers on this thread use its engine directly. In a cluster, those of shards other than 0 do not: these shards move
+   * between healthy brokers, and only a delivery takes a request along.
+   */
   isLocal(shard: number): boolean {
-    return shard === this.own && this.isOwner(shard);
+    return shard === this.own && (!this.isClustered || (shard === 0 && this.isOwner(0)));
   }
 
   /** The shard has been without an owner for so long that optional work should not wait for one. */

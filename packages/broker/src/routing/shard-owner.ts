@@ -20,15 +20,16 @@ export const lateAnswerMs = { handedOver: 2000, replaced: 250 } as const;
 
 /** What a delivery needs to know of the broker that serves its work. */
 export interface Owner
-  extends Pick<ShardOwner, 'shard' | 'holdMs' | 'counters' | 'running' | 'isDown' | 'isSelf' | 'node' | 'noLeader'> {
+  extends Pick<KnownOwner, 'shard' | 'holdMs' | 'counters' | 'running' | 'isDown' | 'isSelf' | 'node' | 'noLeader'> {
   readonly view: Pick<ClusterView, 'forgetfulQueues'>;
   /** How long to wait for the answer of the former owner at this URL. */
   lateAnswerMs(url: string | undefined): number;
 }
 
-export class ShardOwner {
+/** What a thread knows of a shard's leader, and the requests of that thread which depend on it. */
+export abstract class KnownOwner implements Owner {
   readonly shard: number;
-  readonly view: ClusterView;
+  abstract readonly view: Owner['view'];
   readonly #holdMs: number;
   /** Requests since the start: answered by the owner, retried, ended as `outcome_unknown`, ended as `no_leader`. */
   readonly counters = { answered: 0, repeated: 0, unknown: 0, unserved: 0 };
@@ -38,6 +39,56 @@ export class ShardOwner {
   readonly held = new Set<Dependent>();
   /** The last delivery waited for an owner in vain. */
   isDown = false;
+
+  constructor(shard: number, holdMs: number) {
+    this.shard = shard;
+    this.#holdMs = holdMs;
+  }
+
+  abstract get isSelf(): boolean;
+  /** Other members may have an owner, but this one cannot reach it. */
+  abstract get isCutOff(): boolean;
+  /** Where requests go. Null = no owner is known, or it does not respond. */
+  abstract get node(): ClusterNode | null;
+  /** URL of the last other broker that lost the shard without releasing it. */
+  abstract get replaced(): string | undefined;
+
+  /** How long a request waits for an owner. A member that is cut off sends its clients elsewhere at once. */
+  get holdMs(): number {
+    return this.isCutOff ? 0 : this.#holdMs;
+  }
+
+  get noLeader(): Refusal {
+    const message = this.isCutOff
+      ? 'this broker is cut off from the leader: nothing was done'
+      : `the cluster had no leader within ${this.holdMs} ms: nothing was done`;
+    return { ok: false, code: 'no_leader', message };
+  }
+
+  lateAnswerMs(url: string | undefined): number {
+    return url === this.replaced ? lateAnswerMs.replaced : lateAnswerMs.handedOver;
+  }
+
+  drain(): void {
+    for (const each of [...this.held, ...this.running]) each.stop();
+  }
+
+  protected tellSilence(): void {
+    for (const each of [...this.running]) each.ownerSilent?.();
+  }
+
+  protected tellChange(): void {
+    if (this.node === null && !this.isCutOff) return;
+    for (const each of [...this.held, ...this.running]) each.ownerChanged();
+  }
+}
+
+/** On the main thread, which has the shared log's view and the heartbeats. */
+export class ShardOwner extends KnownOwner {
+  readonly view: ClusterView;
+  /** How often the owner has stopped responding. */
+  silences = 0;
+  onChange: () => void = () => undefined;
   /** An owner that announced itself. It counts for as long as the shared log names `insteadOf`. */
   #announced: { readonly node: ClusterNode; readonly insteadOf: string | undefined } | null = null;
   /** The URL that the shared log named last; undefined = none. */
@@ -49,9 +100,8 @@ export class ShardOwner {
   #isCutOff = false;
 
   constructor(shard: number, view: ClusterView, holdMs: number) {
-    this.shard = shard;
+    super(shard, holdMs);
     this.view = view;
-    this.#holdMs = holdMs;
     this.#logged = view.owner?.url;
     view.watch(() => this.#changed());
   }
@@ -60,17 +110,10 @@ export class ShardOwner {
     return this.view.decidesHere;
   }
 
-  /** Other members may have an owner, but this one cannot reach it. */
   get isCutOff(): boolean {
     return this.#isCutOff && !this.isSelf;
   }
 
-  /** How long a request waits for an owner. A member that is cut off sends its clients elsewhere at once. */
-  get holdMs(): number {
-    return this.isCutOff ? 0 : this.#holdMs;
-  }
-
-  /** Where requests go. Null = no owner is known, or it does not respond. */
   get node(): ClusterNode | null {
     const { named } = this;
     return this.isCutOff || (named?.url === this.#silent && !this.isSelf) ? null : named;
@@ -84,16 +127,8 @@ export class ShardOwner {
     return owner === null || owner.url === self.url ? null : owner;
   }
 
-  get noLeader(): Refusal {
-    const message = this.isCutOff
-      ? 'this broker is cut off from the leader: nothing was done'
-      : `the cluster had no leader within ${this.holdMs} ms: nothing was done`;
-    return { ok: false, code: 'no_leader', message };
-  }
-
-  lateAnswerMs(url: string | undefined): number {
-    const isReplaced = url === this.#replaced && url !== this.view.self.url;
-    return isReplaced ? lateAnswerMs.replaced : lateAnswerMs.handedOver;
+  get replaced(): string | undefined {
+    return this.#replaced === this.view.self.url ? undefined : this.#replaced;
   }
 
   /** `node` has responded as the owner. A broker that is cut off from the shared log has no other way to learn that. */
@@ -109,7 +144,9 @@ export class ShardOwner {
   /** The owner has stopped responding to heartbeats. Requests wait for its return, or for another one. */
   silent(): void {
     this.#silent = this.named?.url;
-    for (const each of [...this.running]) each.ownerSilent?.();
+    this.silences++;
+    this.onChange();
+    this.tellSilence();
   }
 
   /** Refuses all requests until an owner responds. */
@@ -117,10 +154,6 @@ export class ShardOwner {
     this.#isCutOff = true;
     this.silent();
     this.#changed();
-  }
-
-  drain(): void {
-    for (const each of [...this.held, ...this.running]) each.stop();
   }
 
   #changed(): void {
@@ -131,7 +164,7 @@ export class ShardOwner {
     }
     this.#logged = logged;
     if (this.isSelf) this.#isCutOff = false;
-    if (this.node === null && !this.isCutOff) return;
-    for (const each of [...this.held, ...this.running]) each.ownerChanged();
+    this.onChange();
+    this.tellChange();
   }
 }

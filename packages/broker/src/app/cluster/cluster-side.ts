@@ -270,7 +270,7 @@ export class ClusterSide implements ClusterView {
     return this.#nodes.others(this.self.url);
   }
 
-  #hear(facts: NodeFacts, heardMs = 0): void {
+  note(facts: NodeFacts, heardMs = 0): void {
     const { tokenProposal: _, ...relayed } = facts;
     this.#nodes.hear(relayed, heardMs);
     this.#tokens?.hear({ ...facts, heardMs });
@@ -434,12 +434,12 @@ export class ClusterSide implements ClusterView {
   }
 
   hear(facts: NodeFacts): ClusterReport {
-    this.#hear(facts);
+    this.note(facts);
     return { nodes: this.nodes(), removed: this.removed };
   }
 
   learn({ nodes, removed }: ClusterReport): void {
-    for (const { heardMs, ...facts } of nodes) this.#hear(facts, heardMs);
+    for (const { heardMs, ...facts } of nodes) this.note(facts, heardMs);
     this.#joinedMs ??= performance.now();
     this.#tokens?.hearLeader(nodes);
     this.member.hearOwner(nodes[0]);

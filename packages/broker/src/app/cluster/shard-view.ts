@@ -26,6 +26,7 @@ interface Picture extends ClusterReport {
 }
 
 interface Asked {
+  /** 0 = nobody waits for the result. */
   readonly number: number;
   readonly name: CallName;
   readonly argument: unknown;
@@ -36,9 +37,7 @@ type Told =
   | { readonly number: number; readonly result: unknown; readonly failure: string | null };
 
 const calls = {
-  hear: async (side: ClusterSide, facts: NodeFacts): Promise<void> => {
-    side.hear(facts);
-  },
+  hear: async (side: ClusterSide, facts: NodeFacts): Promise<void> => side.note(facts),
   learn: async (side: ClusterSide, report: ClusterReport): Promise<void> => side.learn(report),
   forgetfulQueues: (side: ClusterSide, _: null): Promise<ReadonlySet<string> | null> => side.forgetfulQueues(),
   handOver: (side: ClusterSide, to: string): Promise<HandedOver> => side.handOver(to),
@@ -68,8 +67,8 @@ export function tellView(port: MessagePort, side: ClusterSide): () => void {
   port.on('message', ({ number, name, argument }: Asked) => {
     const answer = calls[name] as (side: ClusterSide, argument: unknown) => Promise<unknown>;
     answer(side, argument).then(
-      (result) => tell({ number, result, failure: null }),
-      (error: Error) => tell({ number, result: null, failure: error.message }),
+      (result) => number > 0 && tell({ number, result, failure: null }),
+      (error: Error) => number > 0 && tell({ number, result: null, failure: error.message }),
     );
   });
   side.watch(tellPicture);
@@ -144,6 +143,10 @@ export class ShardView implements ClusterView {
     }) as ReturnType<Calls[Name]>;
   }
 
+  #tell<Name extends CallName>(name: Name, argument: ArgumentOf<Name>): void {
+    this.#port.postMessage({ number: 0, name, argument } satisfies Asked);
+  }
+
   get owner(): ClusterNode | null {
     return this.#picture.owner;
   }
@@ -161,7 +164,7 @@ export class ShardView implements ClusterView {
   }
 
   facts(): NodeFacts {
-    return this.nodes()[0];
+    return this.#picture.nodes[0] ?? this.#unknownSelf();
   }
 
   /** This broker, until the thread has told something. */
@@ -195,12 +198,12 @@ export class ShardView implements ClusterView {
   }
 
   hear(facts: NodeFacts): ClusterReport {
-    this.#call('hear', facts).catch(() => undefined);
+    this.#tell('hear', facts);
     return { nodes: this.nodes(), removed: this.#picture.removed };
   }
 
   learn(report: ClusterReport): void {
-    this.#call('learn', report).catch(() => undefined);
+    this.#tell('learn', report);
   }
 
   handOver(to: string): Promise<HandedOver> {
@@ -208,11 +211,11 @@ export class ShardView implements ClusterView {
   }
 
   stepDown(reason: string): void {
-    this.#call('stepDown', reason).catch(() => undefined);
+    this.#tell('stepDown', reason);
   }
 
   halt(reason: string): void {
-    this.#call('halt', reason).catch(() => undefined);
+    this.#tell('halt', reason);
   }
 
   remove(node: KnownNode): Promise<void> {

@@ -161,8 +161,8 @@ export async function readCertificate(config: BrokerConfig, log: (line: LogLine)
 const sharingVersions: Readonly<Record<number, number>> = { 22: 12, 23: 1 };
 
 /** True when the threads of all shards take connections. Otherwise the main thread does that for all of them. */
-export function threadsListen({ cluster, shards }: BrokerConfig): boolean {
+export function threadsListen({ shards }: BrokerConfig): boolean {
   const [major, minor] = process.versions.node.split('.').map(Number);
   const canShare = minor >= (sharingVersions[major] ?? (major > 23 ? 0 : Number.POSITIVE_INFINITY));
-  return shards > 1 && cluster.length === 0 && process.platform === 'linux' && canShare;
+  return shards > 1 && process.platform === 'linux' && canShare;
 }

@@ -16,6 +16,7 @@ import { version } from '../../platform/config/version.ts';
 import { CronCalendar } from '../../platform/system/cron-calendar.ts';
 import { NodeDisk } from '../../platform/system/node-disk.ts';
 import { hostSources, SystemClock } from '../../platform/system/system-clock.ts';
+import { collectBuffersEarly } from '../../platform/system/system-memory.ts';
 import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { Shard } from '../../runtime/mod.ts';
@@ -155,6 +156,7 @@ async function serve(): Promise<void> {
     },
     shardOptions(config, () => 1),
   );
+  const opened = member && firstOpening(member.side, shard);
   const { answerMemory, askedPorts, askingPorts, instance, openConnections } = order;
   const options: HttpOptions = {
     ...httpOptions(config, cipher, { version, instance, log }),
@@ -164,19 +166,27 @@ async function serve(): Promise<void> {
     admission: admissionOf(config),
     identifier: config.auth === 'off' ? withoutAuthentication : introducedOnly,
     trustsTenantHeader: config.trustTenantHeader === 'true',
-    cluster: null,
+    cluster: member && {
+      view: member.side,
+      peers: member.side.peers,
+      holdMs: config.clusterHoldMs,
+      leaseMs: config.clusterLeaseMs,
+    },
     ownShard: identity.shard,
     shardPorts: askingPorts,
     sharesPort: true,
-    shardView: member?.side,
   };
   const http = openConnections === null ? null : buildHttpServer(shard, options);
   if (http !== null && config.dashboard === 'on') http.servePages(await readDashboard());
-  const serving = http?.serveThreads(askedPorts) ?? serveShard(askedPorts, shard, options, null);
+  const serving =
+    http?.serveThreads(askedPorts) ?? serveShard(askedPorts, shard, { ...options, shardView: member?.side }, null);
   server = serving;
   member?.begin(shard);
+  let isClosing = false;
   const obey = async (command: ShardCommand): Promise<void> => {
     if (typeof command === 'object') {
+      await opened;
+      if (isClosing) return;
       const problem = await http?.listen(command.listenAt).then(
         () => null,
         (error: Error) => error.message,
@@ -184,6 +194,7 @@ async function serve(): Promise<void> {
       tell({ kind: 'listening', problem: problem ?? null });
     } else if (command === 'reload certificate') await options.tls?.certificate.reload();
     else if (command === 'stop listening') {
+      isClosing = true;
       await http?.close();
       tell({ kind: 'closed' });
     } else if (command === 'stop') {
@@ -200,6 +211,13 @@ async function serve(): Promise<void> {
   };
   control.on('message', (command: ShardCommand) => void obey(command).catch(fail));
   tell({ kind: 'ready', recovered: store?.recovered ?? '' });
+}
+
+/** Resolves with the shard's identity, without which this thread can neither read nor write IDs. The shard keeps it from then on. */
+function firstOpening({ member }: ClusterSide, shard: Shard): Promise<BrokerIdentity> {
+  return new Promise((resolve) => {
+    member.onOpened = () => resolve(shard.identity);
+  });
 }
 
 interface Member {
@@ -255,4 +273,5 @@ async function fail(error: Error & { readonly code?: string }): Promise<void> {
   process.exit(0);
 }
 
+collectBuffersEarly();
 serve().catch(fail);

@@ -156,7 +156,8 @@ class ShardThread {
   /** Null = it was not started. */
   #worker: Worker | null = null;
   #stopped: Promise<void> = Promise.resolve();
-  #listening: Settled = settled();
+  readonly #listening: Settled = settled();
+  readonly #ready: Settled = settled();
   readonly #closed: Settled = settled();
   #ended: Promise<number> = Promise.resolve(0);
   #isStopping = false;
@@ -208,6 +209,7 @@ class ShardThread {
       cluster: isAlone ? null : { port: viewPort, isNew: tenantsOf(shard) === 0 },
     };
     const worker = startThread(new URL('./shard-thread.js', import.meta.url), {
+      name: `shard ${shard}`,
       workerData: order,
       transferList: [order.siblingPort, ...askedPorts, ...askingPorts, ...(isAlone ? [] : [viewPort])],
     });
@@ -215,9 +217,8 @@ class ShardThread {
     this.#ended = new Promise((resolve) => {
       worker.once('exit', resolve);
     });
-    const ready = settled();
+    const ready = this.#ready;
     const stopped = settled();
-    this.#listening = settled();
     this.#stopped = stopped.promise;
     let isReady = false;
     let cause: Error | undefined;
@@ -257,7 +258,9 @@ class ShardThread {
       const reason = cause === undefined ? '' : `: ${cause.message}`;
       const error = new Error(`the thread of shard ${shard} exited with code ${code}${reason}`, { cause });
       if (isReady && !(this.#isStopping && code === 0)) fail(error);
-      for (const awaited of [ready, stopped, this.#listening]) awaited.reject(error);
+      for (const awaited of [ready, stopped]) awaited.reject(error);
+      if (this.#isStopping) this.#listening.resolve();
+      else this.#listening.reject(error);
       this.#closed.resolve();
     });
     await ready.promise;
@@ -276,14 +279,19 @@ class ShardThread {
     await this.#ended;
   }
 
-  listen(port: number): Promise<void> {
-    this.#command({ listenAt: port });
-    return this.#listening.promise;
+  /** Never settles for a thread that does not start. */
+  async listen(port: number): Promise<void> {
+    this.#ready.promise.then(
+      () => this.#command({ listenAt: port }),
+      () => undefined,
+    );
+    await this.#listening.promise;
   }
 
-  stopListening(): Promise<void> {
+  async stopListening(): Promise<void> {
+    if (this.#worker === null) return;
     this.#command('stop listening');
-    return this.#closed.promise;
+    await this.#closed.promise;
   }
 
   reloadCertificate(): void {

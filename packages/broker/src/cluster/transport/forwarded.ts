@@ -7,7 +7,7 @@ export interface ForwardedRequest {
   readonly target: string;
   /** Network address of the client; '' = the broker itself. */
   readonly client: string;
-  /** The authenticated identity, within one broker; '' = the receiver authenticates the request. */
+  /** The authenticated identity, within one broker; '' or `unknownClient` = the receiver authenticates the request. */
   readonly sender: string;
   /** Names and values in turn. */
   readonly headers: readonly string[];

@@ -2,18 +2,6 @@
 import type { AccountSettings, QueueOptions } from '@lanemq/protocol';
 import type { AccountRecord } from '../record-kinds.ts';
 
-/** Where the account ends in the partition name `bytes[start, end)`. Like `accountOf`; '' = the whole name. */
-export function accountEnd(bytes: Uint8Array, start: number, end: number, separator: string): number {
-  const { length } = separator;
-  if (length === 0) return end;
-  for (let at = start + 1; at + length <= end; at++) {
-    let same = 0;
-    while (same < length && bytes[at + same] === separator.charCodeAt(same)) same++;
-    if (same === length) return at;
-  }
-  return end;
-}
-
 /** What applies to an account. */
 export interface AccountRules extends AccountSettings {
   readonly isPaused: boolean;

@@ -2,14 +2,13 @@
  * The accounts of a shard: a table for each queue that has a separator, and a line for each group on it. All of it is
  * derived, and kept by the schedule. Without such a queue nothing is allocated.
  */
-import { accountOf } from '@lanemq/protocol';
+import { accountEnd, accountOf } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { readiness } from '../readiness/conditions.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { grownInt32 } from '../state/columns.ts';
 import { type Queue, type Subscription, usPerSecond } from '../state/queue.ts';
 import { AccountLine, type LineListener } from './account-line.ts';
-import { accountEnd } from './account-settings.ts';
 import { AccountTable } from './account-table.ts';
 import { ReadyLinks } from './ready-lists.ts';
 

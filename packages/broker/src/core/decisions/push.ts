@@ -5,8 +5,7 @@
  * that every queue has room, and gives each new item its place. `emit` writes one append per group. Scratch memory is
  * reused between calls.
  */
-import { counted, limits } from '@lanemq/protocol';
-import { accountEnd } from '../accounts/account-settings.ts';
+import { accountEnd, counted, limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { type IdParts, idIndexMax, parseId, resemblesId } from '../ids.ts';
 import type { PlannedLinks, Run } from '../links/fan-out.ts';

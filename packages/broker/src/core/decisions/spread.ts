@@ -2,9 +2,10 @@
  * Queues whose partitions are spread over the shards of a broker. Each shard has a queue of that name, with the partitions whose names fall to
  * it. Partitions of one name are together in all queues that are spread over the same shards.
  */
+
+import { shardOfPartition } from '@lanemq/protocol';
 import type { BrokerState } from '../state/broker-state.ts';
 import type { Queue } from '../state/queue.ts';
-import { shardOfPartition } from '../state/spread-place.ts';
 import type { TransactionRequest } from '../transaction.ts';
 import { pushSlice } from './commands.ts';
 import { type DecisionContext, findPartition, findQueue } from './decision.ts';

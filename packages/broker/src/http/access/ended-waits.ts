@@ -20,9 +20,9 @@ export function endWaitsInTime(services: Services): () => void {
   return () => clearInterval(timer);
 }
 
-function endWaits({ cluster, connections, identifier, referred }: Services): void {
+function endWaits({ connections, identifier, peers, referred }: Services): void {
   for (const { current } of connections) if (current !== null) endWait(current, identifier);
-  for (const request of cluster?.links.running() ?? []) endWait(request, identifier);
+  for (const request of peers?.links.running() ?? []) endWait(request, identifier);
   for (const request of referred) endWait(request, identifier);
 }
 

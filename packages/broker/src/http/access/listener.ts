@@ -9,10 +9,11 @@ import type { Router } from '../../routing/router.ts';
 import { tenantChanging } from '../../routing/shard-map.ts';
 import type { Call, Route } from '../call.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
-import { coordinator } from '../forwarding/forward.ts';
+import { mainThread } from '../forwarding/forward.ts';
+import { addressOf } from '../forwarding/headers.ts';
 import { type RelayedRoute, relay } from '../forwarding/relay.ts';
 import { callThread } from '../forwarding/thread-calls.ts';
-import type { ListeningThread } from '../gates.ts';
+import type { ClusterMirror, ListeningThread } from '../gates.ts';
 import type { Introduction, RefusedRequest } from '../thread-messages.ts';
 import { entryRefusal } from './authorize.ts';
 import { isPublicPath } from './enter.ts';
@@ -47,13 +48,20 @@ const refusedRoute: RelayedRoute & Pick<Route, 'target'> = {
 
 export class Listener implements ListeningThread {
   readonly senders: KnownSenders;
+  readonly mirror: ClusterMirror | null;
   readonly #engine: Engine;
   readonly #router: Router;
   readonly #tenants = new Map<string, Introduction>();
   /** The last change of a tenant of which the main thread has told. */
   #version = 0;
 
-  constructor(engine: Engine, router: Router, source: Pick<SenderSource, 'asksForTokens' | 'trustsTenantHeader'>) {
+  constructor(
+    engine: Engine,
+    router: Router,
+    mirror: ClusterMirror | null,
+    source: Pick<SenderSource, 'asksForTokens' | 'trustsTenantHeader'>,
+  ) {
+    this.mirror = mirror;
     this.#engine = engine;
     this.#router = router;
     this.senders = new KnownSenders({
@@ -89,6 +97,8 @@ export class Listener implements ListeningThread {
     const known = this.#tenants.get(name);
     if (known === undefined) return undefined;
     const { number, home } = known;
+    // In a cluster, no handler of this thread uses its engine, whose tenants change with the leadership.
+    if (this.mirror !== null) return { tenant: number, shard: home };
     const here = this.#engine.tenants.callerOf(name);
     if (here !== undefined) return { tenant: here.tenant, shard: home };
     // The shard of this thread has nothing of the tenant, and no number for him.
@@ -102,8 +112,9 @@ export class Listener implements ListeningThread {
 
   /** Deals with a request whose route is found: calls `handle` on behalf of its sender, or gives it to the main thread. */
   take(call: Call, route: Route, handle: (call: Call) => void): void {
-    const isOwn = isDaily(route);
-    if (!isOwn && (route.access === 'public' || !route.takesBody)) {
+    // Another broker sends a request without a shard when it needs the current map. The main thread has the ephemeral queues' owners.
+    const needsMain = route.ephemeral !== undefined || (call.request.forwardedFor !== null && !addressOf(call.request));
+    if ((this.mirror !== null && needsMain) || (!isDaily(route) && (route.access === 'public' || !route.takesBody))) {
       this.refer(call, route);
       return;
     }
@@ -117,8 +128,8 @@ export class Listener implements ListeningThread {
       (refusal) => {
         // The client may have gone meanwhile, and no handler would hear of it any more.
         if (response.destroyed) return;
-        // The main thread refuses it without its body.
-        if (refusal !== null && !isPublicPath(call)) this.refer(call);
+        // The main thread refuses it without its body. In a cluster, it asks the leader, which may know the token.
+        if (refusal !== null && this.mirror === null && !isPublicPath(call)) this.refer(call);
         else this.#takeOf(this.#find(call), call, route, handle);
       },
       () => this.refer(call, route),
@@ -137,6 +148,7 @@ export class Listener implements ListeningThread {
       return;
     }
     const caller = sender.tenant === defaultTenantName ? this.callerOf(defaultTenantName) : undefined;
+    call.services.peers?.keys.protect(call, route);
     handle({ ...call, identity: sender, caller: caller ?? call.caller });
   }
 
@@ -144,7 +156,7 @@ export class Listener implements ListeningThread {
   refer(call: Call, route: RelayedRoute & Pick<Route, 'target'> = refusedRoute): void {
     const isReading = route.access === 'read-only' && route.target !== 'node';
     if (isReading && !call.services.supervisor.hasRoomForAnswer()) exchangeOf(call).failWithoutRoom();
-    else relay(call, route, coordinator);
+    else relay(call, route, mainThread);
   }
 
   /** Has the main thread note a request that was refused here. */

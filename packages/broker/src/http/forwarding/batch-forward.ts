@@ -29,11 +29,11 @@ export class BatchForward extends Forward {
 
 /** Null = the transactions must be routed one by one. */
 export function batchForward(call: Call, body: Uint8Array): BatchForward | null {
-  const { cluster, placement, router } = call.services;
-  if (cluster === null || call.request.forwardedFor !== null) return null;
+  const { peers, placement, router } = call.services;
+  if (peers === null || call.request.forwardedFor !== null) return null;
   const name = tenantWanted(call) ?? defaultTenantName;
   if (typeof name !== 'string') return null;
   const to = placement === null ? coordinator : placement.homeOf(call, name);
-  if (to === null || router.isOwner(to.shard) || !cluster.allHave('forwarded-batches')) return null;
+  if (to === null || router.isOwner(to.shard) || !peers.allHave('forwarded-batches')) return null;
   return new BatchForward(call, batchRoute, to, { body });
 }

@@ -1,5 +1,6 @@
 /** POST /internal/shards/N/call: another broker runs an operation in a shard that this one owns. */
 
+import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { callType, decodeCall, encodeCall, scopedCallPrefix } from '../../cluster/transport/peer/call-encoding.ts';
 import type { Refusal } from '../../core/mod.ts';
 import { isRefused } from '../../routing/called.ts';
@@ -9,6 +10,9 @@ import type { Call } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 import { headerOf } from '../exchange/client-request.ts';
+import { Forward, internalRoute, mainThread } from './forward.ts';
+import { respond } from './relay.ts';
+import { isTenantCall } from './replica-tenants.ts';
 
 /** A scanned batch of tiny items is several times as large as the body that it came from. */
 const scannedGrowthMax = 16;
@@ -47,7 +51,11 @@ export class CallExchange extends BodyExchange {
       this.badBody((error as Error).message);
       return;
     }
-    const { router } = this.services;
+    const { listener, router } = this.services;
+    if (listener !== null && isTenantCall(sent)) {
+      this.#refer(body);
+      return;
+    }
     if (!router.isOwner(this.#shard)) {
       this.#finish(ownerMoved);
       return;
@@ -60,6 +68,14 @@ export class CallExchange extends BodyExchange {
         this.#finish(failure === 'unknown' ? { ok: false, code: 'outcome_unknown', message } : ownerMoved),
     });
     this.response.once('close', cancel);
+  }
+
+  #refer(body: Uint8Array): void {
+    const finish = (response: ForwardedResponse | Refusal): void => {
+      this.releaseBody();
+      respond(this, response);
+    };
+    new Forward(this.call, internalRoute, mainThread, { body }).send({ answered: finish, refused: finish });
   }
 
   #finish(result: CallResult | Refusal): void {

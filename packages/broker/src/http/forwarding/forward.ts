@@ -5,7 +5,7 @@ import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/f
 import type { Refusal } from '../../core/mod.ts';
 import { resultsNotUpgraded } from '../../engine/mod.ts';
 import { Delivery, type Receiver, type Work } from '../../routing/delivery.ts';
-import type { ShardOwner } from '../../routing/shard-owner.ts';
+import type { KnownOwner } from '../../routing/shard-owner.ts';
 import { type Cancel, noTenant, type Sink } from '../../routing/transport.ts';
 import type { Call, Route } from '../call.ts';
 import { smallBytes } from '../exchange/body-exchange.ts';
@@ -15,7 +15,7 @@ import { forwardedHeaders } from './headers.ts';
 import { isIdempotent, isWrite } from './idempotent-requests.ts';
 import { isStrict } from './key-issuer.ts';
 import { wouldLoseResult } from './result-gate.ts';
-import { senderText } from './sender.ts';
+import { senderText, unknownClient } from './sender.ts';
 import { waitedFor } from './waited-for.ts';
 
 export const noBody = new Uint8Array(0);
@@ -24,6 +24,12 @@ export type ForwardedRoute = Pick<Route, 'method' | 'path' | 'access'>;
 
 /** The main thread of the owner of shard 0. It knows every tenant, and authenticates and routes the request itself. */
 export const coordinator: Destination = { ...noTenant, shard: 0, number: 0 };
+
+/** The main thread of this broker, which takes the request as if it had accepted the connection itself. */
+export const mainThread: Destination = { ...coordinator, isPinned: true };
+
+/** Stands for the requests between brokers. */
+export const internalRoute = { method: 'POST', path: '', access: 'admin', takesBody: true } as const;
 
 export interface ForwardOptions {
   readonly body?: Uint8Array;
@@ -47,7 +53,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
   readonly #options: ForwardOptions;
   readonly #query: string;
   readonly #key: string;
-  /** Null on a standalone broker, which never waits or retries. */
+  /** Null if it never waits or retries: on a standalone broker, or on its way to the main thread. */
   readonly #sinceMs: number | null;
 
   constructor(call: Call, route: ForwardedRoute, to: Destination, options: ForwardOptions) {
@@ -57,7 +63,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     this.#options = options;
     this.#query = options.query ?? call.query;
     this.#key = options.key ?? keyTextOf(call.request);
-    this.#sinceMs = call.services.router.isClustered ? call.services.time.nowMs() : null;
+    this.#sinceMs = call.services.router.isClustered && to !== mainThread ? call.services.time.nowMs() : null;
     this.isWrite = isWrite(route, this.#query);
     this.failsFast = options.failsFast;
   }
@@ -72,24 +78,26 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     const { request, identity, services } = this.#call;
     const { body = noBody, isRaw = false, headers: added } = this.#options;
     const to = this.#to;
+    const isAddressed = to !== coordinator && to !== mainThread;
     // The shard would recreate a tenant that was deleted in the meantime.
-    const gone = to === coordinator ? null : services.whyGone(to.tenant, to.number);
+    const gone = isAddressed ? services.whyGone(to.tenant, to.number) : null;
     if (gone !== null) return gone;
     if (transport.kind === 'peer' && wouldLoseResult(this.#call, this.#route.path, body)) return resultsNotUpgraded;
     const sinceMs = this.#sinceMs;
     const query = sinceMs === null ? this.#query : waitedFor(this.#query, services.time.nowMs() - sinceMs);
     const { method = 'GET', url = '' } = request;
     const isUnchanged = query === '' || (sinceMs === null && query === this.#call.query);
-    const isIdentified = to !== coordinator && transport.kind !== 'peer';
+    const isIdentified = isAddressed && transport.kind !== 'peer';
     const scope = isIdentified ? 'content' : sinceMs === null ? 'all' : 'credentials';
     const headers = forwardedHeaders(request, scope, body.length, isRaw, this.#key);
     if (added !== undefined) headers.push(...added);
     const isLastUse = isRaw && sinceMs === null && transport.kind === 'thread';
+    const isOfClient = to === mainThread && request.forwardedFor === null;
     const forwarded = {
       method,
       target: isUnchanged ? url : `${url.split('?', 1)[0]}?${query}`,
       client: request.clientAddress ?? '',
-      sender: isIdentified ? senderText(identity) : '',
+      sender: isIdentified ? senderText(identity) : isOfClient ? unknownClient : '',
       headers,
       body,
       isOwnBody: isLastUse && body.length > smallBytes && body.byteOffset === 0,
@@ -102,7 +110,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     return this.#to.path !== undefined && this.#route.method === 'GET';
   }
 
-  get reaches(): readonly ShardOwner[] | undefined {
+  get reaches(): readonly KnownOwner[] | undefined {
     return this.#to === coordinator ? this.#call.services.router.owners : undefined;
   }
 

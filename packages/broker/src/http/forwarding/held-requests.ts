@@ -1,7 +1,7 @@
 /** Holds requests, with their bodies unread, while their shard has no owner. Then they are routed anew. */
 
 import type { Refusal } from '../../core/mod.ts';
-import type { Dependent, ShardOwner } from '../../routing/shard-owner.ts';
+import type { Dependent, KnownOwner } from '../../routing/shard-owner.ts';
 import { anonymousCall, enter } from '../access/enter.ts';
 import type { Route, Visit } from '../call.ts';
 import { announcedBytes } from '../exchange/broker-request.ts';
@@ -16,7 +16,7 @@ const unreadBytesMax = 64 * 1024;
 export class HeldRequests {
   #bytes = 0;
 
-  hold(owner: ShardOwner, visit: Visit, route: Route): void {
+  hold(owner: KnownOwner, visit: Visit, route: Route): void {
     const { services, request, response } = visit;
     const { options, time } = services;
     const bytes = Math.min(announcedBytes(request), unreadBytesMax);

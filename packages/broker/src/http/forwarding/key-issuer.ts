@@ -3,24 +3,25 @@ import { randomBytes } from 'node:crypto';
 import { SessionPool, sessionKey } from '@lanemq/protocol';
 import type { Route, Visit } from '../call.ts';
 import { keyTextOf, takesKey } from '../exchange/idempotency-key.ts';
-import type { Cluster } from '../gates.ts';
+import type { OtherMembers } from '../gates.ts';
 
 /** Time for which the clocks of the members are remembered. */
 const clocksMs = 500;
 
 export class KeyIssuer {
-  readonly #cluster: Pick<Cluster, 'allHave' | 'options'>;
+  readonly #cluster: Pick<OtherMembers, 'allHave' | 'nodes'>;
   readonly #sessions = new SessionPool(() => randomBytes(12).toString('base64url'));
   #clock = { offsetMs: 0, readAtMs: Number.NEGATIVE_INFINITY };
 
-  constructor(cluster: Pick<Cluster, 'allHave' | 'options'>) {
+  constructor(cluster: Pick<OtherMembers, 'allHave' | 'nodes'>) {
     this.#cluster = cluster;
   }
 
   protect({ request, response }: Visit, route: Route): void {
     // Another owner of an ephemeral queue would not know the key.
     const isInMemory = route.ephemeral === 'push' || route.ephemeral === 'ack';
-    if (!takesKey(route) || isInMemory || !this.#cluster.allHave('idempotency')) return;
+    if (request.forwardedFor !== null || !takesKey(route) || isInMemory || !this.#cluster.allHave('idempotency'))
+      return;
     const sent = keyTextOf(request);
     if (sent !== '') {
       if (!isStrict(sent)) request.idempotencyKey = `${sent};strict`;
@@ -35,7 +36,7 @@ export class KeyIssuer {
   #nowMs(): number {
     const atMs = performance.now();
     if (atMs - this.#clock.readAtMs > clocksMs) {
-      const times = this.#cluster.options.view.nodes().map(({ timeMs = 0, heardMs }) => timeMs + heardMs);
+      const times = this.#cluster.nodes().map(({ timeMs = 0, heardMs }) => timeMs + heardMs);
       this.#clock = { offsetMs: Math.max(...times) - atMs, readAtMs: atMs };
     }
     return Math.floor(atMs + this.#clock.offsetMs);

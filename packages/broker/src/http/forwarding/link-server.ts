@@ -13,7 +13,7 @@ import type { ClientResponse } from '../exchange/client-response.ts';
 import { WholeRequest } from '../exchange/whole-request.ts';
 import { Backlog, LinkedResponse } from './linked-response.ts';
 
-/** A broker tells about itself every second: one from which nothing is heard for so long is gone. */
+/** A broker sends heartbeats or pings while it waits for responses: one from which nothing is heard for so long is gone. */
 const silentMs = 15_000;
 
 /** Runs a request as if it had come from a client. */

@@ -9,7 +9,7 @@ import { WholeRequest } from '../exchange/whole-request.ts';
 import { runWhole } from '../router.ts';
 import type { Services } from '../services.ts';
 import { allTaken, LinkedResponse } from './linked-response.ts';
-import { Senders } from './sender.ts';
+import { Senders, unknownClient } from './sender.ts';
 import { answerThreadCall } from './thread-calls.ts';
 
 class RoutedRequest extends WholeRequest {
@@ -59,16 +59,16 @@ export class LocalTransport implements HttpTransport {
   }
 
   forward({ tenant, epoch }: Context, forwarded: ForwardedRequest, sink: Sink<ForwardedResponse>): Cancel {
-    if (this.#host.view?.decidesHere === false && !forwarded.headers.includes(queueName)) {
+    const { method, target, client, sender, headers: fields, body, isOwnBody } = forwarded;
+    const front = sender === '' || sender === unknownClient ? this.#backend.front : null;
+    if (front === null && this.#host.view?.decidesHere === false && !fields.includes(queueName)) {
       sink.failed('not executed', 'it is not the leader');
       return () => undefined;
     }
-    const { method, target, client, sender, headers: fields, body, isOwnBody } = forwarded;
     const head = { method, target, fields };
     const request = new RoutedRequest({ remoteAddress: client }, null, head, isOwnBody ? body : Buffer.from(body));
-    request.forwardedFor = client;
+    if (sender !== unknownClient) request.forwardedFor = client;
     request.epoch = epoch;
-    const front = sender === '' ? this.#backend.front : null;
     if (front === null) request.identity = this.#senders.read(sender, tenant);
     else front.referred.add(request);
     const response = new LinkedResponse(allTaken, (status, headers, pieces, resume) => {

@@ -6,6 +6,9 @@ import type { ShardCall } from '../../routing/transport.ts';
 import type { Call } from '../call.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
 
+/** A heartbeat has a row for each tenant, whatever `--max-body-bytes` is. */
+export const memberBodyBytesMax = 64 * 1024 * 1024;
+
 export class MemberExchange extends BodyExchange {
   protected readonly bodyName = 'bad call';
   protected readonly badBodyCode = 'bad_request';
@@ -25,9 +28,8 @@ export class MemberExchange extends BodyExchange {
     return false;
   }
 
-  /** A heartbeat has a row for each tenant, whatever `--max-body-bytes` is. */
   protected override bodyBytesMax(): number {
-    return 64 * 1024 * 1024;
+    return memberBodyBytesMax;
   }
 
   protected override isBinary(): boolean {

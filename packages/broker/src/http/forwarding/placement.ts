@@ -3,7 +3,7 @@
 import type { Times } from '../../answers/mod.ts';
 import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { soleGroupOf } from '../../codec/mod.ts';
-import type { AckItems, PushNames, Refusal } from '../../core/mod.ts';
+import { type AckItems, type PushNames, pushSlice, type Refusal, type TenantPlacements } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import { AskedShards } from '../../routing/merge/asked-shards.ts';
 import { fenced } from '../../routing/operation.ts';
@@ -17,10 +17,12 @@ import { coordinator, Forward, type ForwardedRoute } from './forward.ts';
 import { addressOf } from './headers.ts';
 import { relay, respond } from './relay.ts';
 import { reroute } from './reroute.ts';
+import { describeHome, describeQueue } from './shard-hints.ts';
 import { SpreadRequest } from './spread-request.ts';
 import { changedStream } from './stream-targets.ts';
 import { configuredQueue, wayOf } from './targets.ts';
 
+const decoder = new TextDecoder();
 const pushRoute: ForwardedRoute = { method: 'POST', path: '/api/v1/push', access: 'write-only' };
 const ackRoute: ForwardedRoute = { method: 'POST', path: '/api/v1/ack', access: 'read-write' };
 
@@ -37,31 +39,32 @@ export class Placement implements ShardFinder {
   route(call: Call, route: Route, caller: Caller, name: string): Caller | null {
     if (route.target === 'node') return caller;
     const { map, router } = this.#routing;
-    const { cluster } = call.services;
+    const { peers } = call.services;
     const { tenant: number, shard: home = router.own } = caller;
-    const address = cluster === null ? null : addressOf(call.request);
+    const address = peers === null ? null : addressOf(call.request);
     if (address !== null) {
       const hasPart = address.shard === home || address.epoch > 0 || map.of(number) !== undefined;
       if (hasPart && router.isOwner(address.shard))
         send(call, route, { ...address, tenant: name, number, isPinned: true });
-      else cluster?.refuseMoved(call);
+      else peers?.refuseMoved(call);
       return null;
     }
-    const epoch = this.#epochOf(call, name, number);
-    const routed = { name, number, home, route, epoch, changingQueue: '', isRerouted: false };
+    const epoch = this.#epochOf(call.services, name, number);
+    const routed = { name, number, home, route, epoch, changingQueue: '', isRerouted: false, isDescribed: false };
     if (route.target !== 'tenant') call.routed = routed;
+    if (home > 0 && route.audit === 'traffic' && map.of(number) === undefined) describeHome(call, home);
     const way = this.#wayOf(call, route, name, number, home);
     const sent = routed.changingQueue === '' ? epoch : 0;
-    const isCoordinated = way === 'coordinator' || (way === 0 && cluster !== null);
+    const isCoordinated = way === 'coordinator' || (way === 0 && peers !== null);
     if (typeof way === 'function') way();
-    else if (way === 'here' || (isCoordinated ? router.isLocal(0) : way === router.own)) {
+    else if (way === 'here' || router.isLocal(isCoordinated ? 0 : (way as number))) {
       return route.target === 'tenant' ? caller : fenced(caller, sent);
     } else send(call, route, isCoordinated ? coordinator : { shard: way as number, tenant: name, number, epoch: sent });
     return null;
   }
 
   /** First updates the map from this broker's replica of shard 0, or from what the main thread has published. */
-  #epochOf({ services }: Call, name: string, number: number): number {
+  #epochOf(services: Call['services'], name: string, number: number): number {
     const { map } = this.#routing;
     const epoch = map.epochOf(number);
     const newer = (services.listener ?? services.options.cluster?.further)?.placementsAfter(name, epoch);
@@ -71,12 +74,17 @@ export class Placement implements ShardFinder {
     return newer.epoch;
   }
 
+  placementsOf(services: Call['services'], name: string, number: number): TenantPlacements | undefined {
+    this.#epochOf(services, name, number);
+    return this.#routing.map.find(number)?.placements;
+  }
+
   /** Where all requests of a tenant go; null = it is unknown, or has spread queues. */
   homeOf(call: Call, name: string): Destination | null {
     const caller = call.services.callerOf(name);
     if (caller === undefined) return null;
     const { tenant: number, shard = 0 } = caller;
-    const epoch = this.#epochOf(call, name, number);
+    const epoch = this.#epochOf(call.services, name, number);
     if (this.#routing.map.of(number) !== undefined) return null;
     return shard === 0 ? coordinator : { shard, tenant: name, number, epoch };
   }
@@ -101,6 +109,17 @@ export class Placement implements ShardFinder {
     return tenant && new AskedShards(this.#routing, tenant, caller, times);
   }
 
+  /** Tells the client where the queue of the first item is. */
+  describePush(call: Call, { bytes, slices, count }: PushNames): void {
+    const tenant = this.#routing.map.of(call.caller.tenant);
+    if (tenant === undefined || count === 0) return;
+    describeQueue(
+      call,
+      tenant,
+      decoder.decode(bytes.subarray(slices[pushSlice.queueStart], slices[pushSlice.queueEnd])),
+    );
+  }
+
   /** Forwards a push whole if all its items belong to one other shard. */
   passesPush(items: PushNames, request: ReadRequest): boolean {
     return this.#passes(this.traffic.soleShardOfPush(items, request.exchange.caller), pushRoute, request);
@@ -109,7 +128,9 @@ export class Placement implements ShardFinder {
   /** Forwards a binary push to one partition before it is parsed, so that only its own shard pays for that. */
   passesBinaryPush(request: ReadRequest): boolean {
     const names = this.#routing.map.of(request.exchange.caller.tenant) === undefined ? null : soleGroupOf(request.body);
-    return names !== null && this.passesPush(names, request);
+    if (names === null) return false;
+    this.describePush(request.exchange.call, names);
+    return this.passesPush(names, request);
   }
 
   passesAck(items: AckItems, request: ReadRequest): boolean {
@@ -132,9 +153,9 @@ export class Placement implements ShardFinder {
 }
 
 function send(call: Call, route: Route, to: Destination): void {
-  const { cluster, supervisor } = call.services;
+  const { peers, supervisor } = call.services;
   // Disconnects slow readers that hold the memory which the shard needs for its response.
   supervisor.hasRoomForAnswer();
-  if (cluster === null) relay(call, route, to);
-  else cluster.relay(call, route, to);
+  if (peers === null) relay(call, route, to);
+  else peers.relay(call, route, to);
 }

@@ -13,7 +13,7 @@ import { errorsOfPath } from '../exchange/error-format.ts';
 import { EventStream } from '../exchange/event-stream.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Destination } from '../gates.ts';
-import { Forward, type ForwardedRoute, noBody } from './forward.ts';
+import { Forward, type ForwardedRoute, mainThread, noBody } from './forward.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 
 export type RelayedRoute = ForwardedRoute & Pick<Route, 'takesBody' | 'isEndless'>;
@@ -30,7 +30,7 @@ export function respond(exchange: Exchange, response: ForwardedResponse | Refusa
 }
 
 /** Keeps the body, within the usual budget, until the response has arrived. */
-class Relay extends BodyExchange {
+export class Relay extends BodyExchange {
   override errors = errorsOfPath(this.request.url ?? '');
   protected readonly bodyName = 'bad body';
   protected readonly badBodyCode = 'bad_request';
@@ -51,7 +51,7 @@ class Relay extends BodyExchange {
     return true;
   }
 
-  protected get budget(): BodyBudget {
+  protected get budget(): BodyBudget | null {
     return this.isSmall ? this.services.smallPushBudget : this.services.pushBudget;
   }
 
@@ -62,7 +62,9 @@ class Relay extends BodyExchange {
 
   protected received(body: Uint8Array): void {
     const { call } = this;
-    const isSpreadPop = this.#to.isPinned === true && headerOf(call.request, askForLease[0]) !== undefined;
+    const isReferred = this.#to === mainThread;
+    const isSpreadPop =
+      this.#to.isPinned === true && !isReferred && headerOf(call.request, askForLease[0]) !== undefined;
     const options = isSpreadPop ? { headers: askForLease } : { body, isRaw: true };
     const finish = (response: ForwardedResponse | Refusal): void => {
       this.releaseBody();
@@ -71,7 +73,7 @@ class Relay extends BodyExchange {
     };
     const cancel = new Forward(call, this.#route, this.#to, options).send({ answered: finish, refused: finish });
     // The shard's thread may have delivered ephemeral messages already.
-    if (this.#to.path !== undefined) this.response.once('cancel', cancel);
+    if (this.#to.path !== undefined || isReferred) this.response.once('cancel', cancel);
     const abandon = (): void => {
       this.answered = true;
       cancel();

@@ -4,9 +4,15 @@ import type { HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Caller } from '../../engine/mod.ts';
 import type { PlacedTenant } from '../../routing/operations.ts';
 import type { TenantDirectory } from '../../routing/placed-tenants.ts';
+import type { ShardCall } from '../../routing/transport.ts';
 
 /** Time in which the replica learns of a deletion. */
 const deletedMs = 10_000;
+
+/** True for the calls that `watching` must see, so that only the main thread may pass them on. */
+export function isTenantCall({ name }: ShardCall): boolean {
+  return name === 'fence' || name === 'deleteTenant';
+}
 
 export class ReplicaTenants implements TenantDirectory {
   readonly #replica: TenantDirectory;
@@ -22,8 +28,12 @@ export class ReplicaTenants implements TenantDirectory {
     return caller !== undefined && this.#deleted.get(name) === caller.tenant ? undefined : caller;
   }
 
-  /** Notes the deletions that pass through a transport, and drops those whose name a newer tenant has. */
-  watching(thread: HttpTransport): HttpTransport {
+  /**
+   * Notes the deletions that pass through a transport, and drops those whose name a newer tenant has.
+   *
+   * @param forget resolves when no other thread sends anything for the tenant any more
+   */
+  watching(thread: HttpTransport, forget: (name: string) => Promise<void>): HttpTransport {
     return {
       kind: thread.kind,
       forward: (context, request, sink) => thread.forward(context, request, sink),
@@ -33,9 +43,10 @@ export class ReplicaTenants implements TenantDirectory {
           sink.failed('not executed', 'it does not know the tenant');
           return () => undefined;
         }
-        const isStale = call.name === 'deleteTenant' && !this.#noteDeleted(call.argument as PlacedTenant);
-        if (!isStale) return thread.call(context, call, sink);
-        sink.answered({ result: { existed: false } });
+        if (call.name !== 'deleteTenant') return thread.call(context, call, sink);
+        const tenant = call.argument as PlacedTenant;
+        if (this.#noteDeleted(tenant)) void forget(tenant.name).then(() => thread.call(context, call, sink));
+        else sink.answered({ result: { existed: false } });
         return () => undefined;
       },
     };

@@ -5,8 +5,8 @@ import { parseJson } from '../exchange/small-body.ts';
 
 const ackPaths: readonly string[] = ['/api/v1/ack', '/api/v1/ack/batch', '/api/v1/transaction'];
 
-export function hasOlderMember({ options }: Call['services']): boolean {
-  return options.cluster?.view.nodes().some((node) => !node.features?.includes('results')) === true;
+export function hasOlderMember({ peers }: Call['services']): boolean {
+  return peers?.nodes().some((node) => !node.features?.includes('results')) === true;
 }
 
 /** A compressed or binary body is not searched. The response to it lacks `resultError`, which tells the client. */

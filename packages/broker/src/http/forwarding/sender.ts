@@ -4,6 +4,9 @@ import type { Role } from '@lanemq/protocol';
 import { type GrantList, Grants } from '../../core/mod.ts';
 import type { Identity } from '../access/identity.ts';
 
+/** In place of that text: the request comes from a client, and nothing about it has been decided. */
+export const unknownClient = 'client';
+
 const texts = new WeakMap<Identity, string>();
 
 export function senderText(identity: Identity): string {

@@ -12,7 +12,7 @@ import { stepOf, withStep } from '../../routing/steps.ts';
 import { noTenant } from '../../routing/transport.ts';
 import type { Introductions } from '../access/introductions.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import type { OtherShards } from '../gates.ts';
+import type { Cluster, OtherShards } from '../gates.ts';
 import type { Services } from '../services.ts';
 import type { Introduction, NumberedReport, ShardReport } from '../thread-messages.ts';
 import { callThread } from './thread-calls.ts';
@@ -85,7 +85,7 @@ export class ShardGate implements OtherShards {
 
   /** Tells another thread who sends requests with these headers. */
   introduce(headers: readonly string[]): Promise<Introduction | Refusal | null> {
-    return this.#threads.introduce(this.#services, headers, this.#routing.map);
+    return this.#threads.introduce(this.#services, headers);
   }
 
   /** Notes refused requests in the audit log of their tenant, which is in another shard. Resolves with false when that was not possible. */
@@ -113,10 +113,18 @@ export class ShardGate implements OtherShards {
   /** What the other shards say of themselves. `health` leaves out their metrics, which are costly to build. */
   reports(kind: 'report' | 'health' = 'report'): Promise<NumberedReport[]> {
     const { cluster, router } = this.#services;
+    // Also for a report that comes too late.
+    const count = (report: Pick<ShardReport, 'health' | 'forwarding'>): typeof report => {
+      for (const [shard, { counters }] of report.forwarding?.entries() ?? []) {
+        const total = router.owners[shard].counters;
+        for (const name of Object.keys(total) as (keyof typeof total)[]) total[name] += counters[name];
+      }
+      return report;
+    };
     const reports = this.#routing.map.further.map(async (shard) => {
       // In a cluster, the thread starts once shard 0 is open.
       const isOpen = cluster === null || cluster.owners[shard].view.facts().epoch > 0;
-      const report = isOpen ? await inTime(callThread(router.transports[shard], kind, null)) : null;
+      const report = isOpen ? await inTime(callThread(router.transports[shard], kind, null).then(count)) : null;
       const figures = kind === 'report' ? (report as ShardReport | null) : null;
       const health = report?.health ?? (isOpen ? silent : notOpen);
       return { shard, health: cluster?.heartbeats.readiness[shard].health(health) ?? health, figures };
@@ -126,7 +134,7 @@ export class ShardGate implements OtherShards {
 
   /** Runs `work` until it succeeds, each time this broker becomes the owner of shard 0. */
   #whenCoordinator(work: () => Promise<void>): void {
-    const [owner] = this.#routing.router.owners;
+    const [owner] = (this.#services.cluster as Cluster).owners;
     let isDone = false;
     let isRunning = false;
     const run = async (): Promise<void> => {

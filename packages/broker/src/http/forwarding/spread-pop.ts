@@ -1,19 +1,23 @@
 /** The targets of pops, and the HTTP side of routing/pop.ts. */
 
-import { limits } from '@lanemq/protocol';
+import { limits, shardHints } from '@lanemq/protocol';
 import { defaultGroup, type GroupStart, groupStart, labelKey } from '../../core/mod.ts';
 import { type PopAttempt, type Popped, RoutedPop, registerGroup } from '../../routing/pop.ts';
 import type { Pending } from '../../routing/router.ts';
 import { changing, changingRefusal } from '../../routing/shard-map.ts';
 import type { Call, Way } from '../call.ts';
 import { BadParameter } from '../exchange/bad-input.ts';
+import { headerOf } from '../exchange/client-request.ts';
 import { exchangeOf } from '../exchange/exchange.ts';
 import { QueryParameters } from '../exchange/query-parameters.ts';
 import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { readStart } from '../messages/pop-parameters.ts';
 import { askForLease, isStale, takeLease } from './headers.ts';
 import { relay, respond } from './relay.ts';
+import { describeQueue } from './shard-hints.ts';
 import { mayHaveApplied, type ShardAnswer, type SpreadRequest, statusOf } from './spread-request.ts';
+
+const firstShardName = shardHints.firstShard.toLowerCase();
 
 interface PopQuery {
   readonly group: string;
@@ -49,6 +53,7 @@ export function poppedPartition(spread: SpreadRequest): Way {
   const { call, route, routing, tenant } = spread;
   const [queue] = call.names;
   const partition = call.names[1] || 'Default';
+  describeQueue(call, tenant, queue);
   const shard = spread.shardOfLane(queue, partition);
   const query = readQuery(call.query);
   // Conflation or a filter is a setting of the whole group, so such a pop registers it as a pop of the queue would.
@@ -73,6 +78,7 @@ export function poppedPartition(spread: SpreadRequest): Way {
 /** Also the target of a discovery pop, which names no queue. */
 export function poppedQueue(spread: SpreadRequest): Way {
   const { call, tenant } = spread;
+  if (call.names.length > 0) describeQueue(call, tenant, call.names[0]);
   const query = call.names.length === 0 || tenant.queues.has(call.names[0]) ? readQuery(call.query) : null;
   if (query === null) return tenant.home;
   return () =>
@@ -99,6 +105,7 @@ function routedPop(
     shards: isByLabels ? spread.shards : spread.laneShards(queue),
     waitMs: isByLabels ? Math.min(waitMs, labelsWaitMs) : waitMs,
     commitsOnDelivery,
+    firstShard: Number(headerOf(spread.call.request, firstShardName)),
     tenant: () => spread.tenant,
     attempt: (shard, how) => attempt(spread, shard, how, commitsOnDelivery && !how.isProbe),
   });

@@ -5,7 +5,7 @@ import type { Durations, EphemeralHolder } from '../../engine/mod.ts';
 import { noTenant, type ShardCall, type ShardTransport } from '../../routing/transport.ts';
 import { joinDurations, threadFigures } from '../http-figures.ts';
 import type { Services } from '../services.ts';
-import type { RefusedRequest, ShardReport } from '../thread-messages.ts';
+import type { ClusterState, RefusedRequest, ShardReport } from '../thread-messages.ts';
 
 /** The shard works for clients of this thread, and for those of others. */
 function timesOf({ requestTimes, front, backend }: Services): Readonly<Record<string, Durations>> {
@@ -28,6 +28,7 @@ export function reportOf(services: Services): ShardReport {
     requestTimes: timesOf(services),
     loopLag: loopLag.times,
     http: front === null ? null : threadFigures(front),
+    forwarding: front?.listener?.mirror?.takeCounts(),
   };
 }
 
@@ -39,6 +40,8 @@ const calls = {
   placed: ({ front }: Services, placements: TenantPlacements) => front?.listener?.placed(placements),
   forgetTenant: ({ front }: Services, { tenant, version }: { tenant: string; version: number }) =>
     front?.listener?.forget(tenant, version),
+  clusterChanged: ({ front }: Services, state: ClusterState) => front?.listener?.mirror?.update(state),
+  forgetfulQueues: ({ options }: Services, _: null) => options.shardView?.forgetfulQueues() ?? null,
   /** Returns when everything that the calling thread sent before has arrived. */
   arrive: (_services: Services, _: null) => null,
   ephemeral: ({ engine }: Services, { name, input }: { name: keyof EphemeralHolder; input: unknown }): unknown =>

@@ -91,6 +91,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
     }
     if (!this.authorize(scanned.items)) return;
     const { placement, supervisor, traffic } = this.services;
+    placement?.describePush(this.call, scanned.items);
     if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
     if (scanned.unread.length > 0) this.warnings = unreadWarnings(scanned.unread, pushFields);
     if (scanned.items.count === 0) {

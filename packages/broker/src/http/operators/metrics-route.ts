@@ -51,7 +51,9 @@ function tlsValues({ options: { tls } }: Services): Partial<Record<keyof typeof 
 type ClusterValues = Partial<Record<keyof typeof clusterMetrics, number>>;
 
 /** Figures of one shard. */
-function clusterValues({ counters, held, running, view }: ShardOwner): ClusterValues {
+function clusterValues(owner: ShardOwner, others: readonly NumberedReport[]): ClusterValues {
+  const { counters, held, running, shard, view } = owner;
+  const threads = others.flatMap(({ figures }) => figures?.forwarding?.[shard] ?? []);
   const nodes = view.nodes();
   const [self] = nodes;
   const { copies, logBytes, skippedFrames } = view.figures();
@@ -64,8 +66,8 @@ function clusterValues({ counters, held, running, view }: ShardOwner): ClusterVa
     clusterCopies: copies,
     ...(logBytes === null ? {} : { clusterStreamBytes: logBytes }),
     clusterSkippedFrames: skippedFrames,
-    clusterHeldRequests: held.size,
-    clusterForwarding: running.size,
+    clusterHeldRequests: threads.reduce((sum, thread) => sum + thread.held, held.size),
+    clusterForwarding: threads.reduce((sum, thread) => sum + thread.running, running.size),
     clusterRepeated: counters.repeated,
   };
 }
@@ -97,7 +99,7 @@ function answerJson(exchange: Exchange, others: readonly NumberedReport[]): void
     http: {
       ...values,
       ...tlsValues(services),
-      ...(services.cluster === null ? {} : clusterValues(services.cluster.owners[0])),
+      ...(services.cluster === null ? {} : clusterValues(services.cluster.owners[0], others)),
     },
     ...engine,
   });
@@ -143,7 +145,7 @@ function answerExposition(exchange: Exchange, others: readonly NumberedReport[],
   for (const [name, value] of Object.entries(tlsValues(services))) {
     parts.push(exposition(name, tlsMetrics[name as keyof typeof tlsMetrics], [` ${value}`]));
   }
-  const ofShards = services.router.owners.map(clusterValues);
+  const ofShards = services.cluster?.owners.map((owner) => clusterValues(owner, others)) ?? [];
   for (const [name, facts] of Object.entries(clusterMetrics)) {
     const samples = samplesOf(ofShards, name);
     if (samples.length > 0) parts.push(exposition(name, facts, samples));

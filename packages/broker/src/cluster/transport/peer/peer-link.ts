@@ -12,6 +12,10 @@ import { connectMs, type PeerAnswer, type PeerRequest } from './plain-client.ts'
 const lookMs = 1000;
 /** A broker from which nothing was heard for so long, while requests wait for it, is frozen or cut off. */
 const silentMs = 5000;
+/** A link without heartbeats may carry only long polls. After this silence it sends a request that is answered at once. */
+const pingMs = 2000;
+const ping = { method: 'GET', target: '/api/v1/raft/liveness', client: '', headers: [], body: new Uint8Array(0) };
+const ignored: PeerAnswer = { replied: () => undefined, lost: () => undefined };
 /** A connection without requests is closed after this time: another broker decides now. */
 const idleMs = 30_000;
 
@@ -134,6 +138,7 @@ export class PeerLink {
       if (nowMs - this.#heardMs > connectMs) this.#end(new Error(`the connection timed out after ${connectMs} ms`));
     } else if (this.#running.size > 0) {
       if (nowMs - this.#heardMs > silentMs) this.#end(new Error(`nothing was received for ${silentMs} ms`));
+      else if (nowMs - this.#heardMs > pingMs) this.send({ ...ping, url: this.#url }, ignored);
     } else if (nowMs - this.#usedMs > idleMs) this.close();
   }
 

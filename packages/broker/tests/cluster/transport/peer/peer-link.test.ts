@@ -7,7 +7,7 @@ import { it } from 'node:test';
 import { PeerLink } from '../../../../src/cluster/transport/peer/peer-link.ts';
 import { Peers } from '../../../../src/cluster/transport/peer/peers.ts';
 
-it('counts silence from the first request after an idle time', async (context) => {
+it('counts silence from the first request after an idle time, and pings before it gives up', async (context) => {
   const server = createServer().listen(0, '127.0.0.1');
   context.after(() => server.close());
   await once(server, 'listening');
@@ -41,11 +41,14 @@ it('counts silence from the first request after an idle time', async (context) =
   await once(socket, 'data');
   cancel();
 
-  advance(5000);
+  // Only the timer of the cancellation sees this time pass.
+  context.mock.timers.tick(5000);
   assert.deepEqual(losses.splice(0), ['it was cancelled']);
-  advance(5000);
+  advance(10_000);
   send();
   advance(5000);
+  let sent = '';
+  while (!sent.includes('/liveness')) sent += String((await once(socket, 'data'))[0]);
   assert.deepEqual(losses, []);
   advance(1000);
   assert.deepEqual(losses, ['nothing was received for 5000 ms']);

@@ -1,7 +1,7 @@
 /** Partitions of spread queues are found by the hash of their names: it must never change. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { shardOfPartition } from '../../../src/core/state/spread-place.ts';
+import { shardOfPartition } from '@lanemq/protocol';
 
 function placeOf(name: string, shards: number): number {
   const bytes = new TextEncoder().encode(name);
