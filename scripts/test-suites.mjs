@@ -153,6 +153,7 @@ const longest = [
 /** Tests that are not run with several shards, by the beginning of their paths, and why. */
 const oneShardFiles = {
   'cluster/dead-leader': 'sets its own shards',
+  'cluster/direct-routing': 'sets its own shards and tenants',
   'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
   'cluster/guides': 'runs commands as they are printed, for a cluster with one shard',
   'cluster/mixed-builds': 'sets its own shards',

@@ -94,6 +94,9 @@ const withoutUnused = {
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]socket-dispatcher\.js$/ }, () => ({
       contents: 'export const socketDispatcher = undefined',
     }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]shard-map\.js$/ }, () => ({
+      contents: 'export class ShardMap { learn() {} ofPartition() {} }',
+    }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]host-fetch\.js$/ }, () => ({
       contents: 'export function hostFetch() { throw new Error("a browser cannot set Host") }',
     }));

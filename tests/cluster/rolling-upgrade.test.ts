@@ -16,6 +16,8 @@ const { BrokerCluster } = await import('./broker-cluster.ts');
 const { ClusterLoad } = await import('./cluster-load.ts');
 const { EphemeralLoad } = await import('./ephemeral-load.ts');
 const { withoutNats } = await import('./nats-servers.ts');
+const { SdkStream } = await import('./sdk-stream.ts');
+const { tenantHeaders } = await import('../e2e/tested-shards.ts');
 
 const patienceMs = 120_000;
 
@@ -227,12 +229,16 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
     const json = [{ op: 'incr', ns: 'upgrade', key: 'count', delta: 1, forever: true }];
     return JSON.parse(await send(client, 'POST', '/api/v1/kv', { json, headers })).results[0].value;
   };
+  await send(brokers[0].client, 'POST', '/api/v1/configure', { json: { queue: 'spread', options: { spread: true } } });
+  const stream = new SdkStream('spread', { urls: brokers.map(({ url }) => url), headers: tenantHeaders });
+  t.after(() => stream.abandon());
   await upgrade(brokers[0]);
   const forgetting = { queue: 'forgetting', options: { forgetAfterSeconds: 60 } };
   let count = 0;
   // The release can lead afterwards only if no key was recorded.
   for (const [shard, to] of handOvers) {
     await lead(shard, to);
+    await stream.goesOn();
     assert.equal(await honoursKeys(brokers[0]), false);
     assert.equal(await increment(brokers[0]), ++count);
     // A new leader refuses the option, and an old one ignores it.
@@ -241,7 +247,7 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   }
   for (const broker of brokers.slice(1)) await upgrade(broker);
   await usePeerProtocol(brokers[2]);
-  await load.audit();
+  await Promise.all([load.audit(), stream.audit()]);
   for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
   for (const broker of brokers) assert.equal(await increment(broker), count + 1);
   assert.match(

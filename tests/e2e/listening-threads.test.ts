@@ -4,11 +4,8 @@ import { spawnSync } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { BrokerProcess, brokerMain } from './broker-process.ts';
 import { passed, until } from './clock.ts';
+import { withoutListeningThreads as skip } from './node-version.ts';
 import { postText, type RawAnswer, RawConnection } from './raw-connection.ts';
-
-const [major, minor] = process.versions.node.split('.').map(Number) as [number, number];
-const skip =
-  major > 23 || (major === 22 && minor >= 12) ? false : 'this version of node lets only one thread listen at a port';
 
 /** So many connections that each of three threads has some of them: all but one time in a billion. */
 const connectionsMax = 50;

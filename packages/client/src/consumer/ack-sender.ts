@@ -69,6 +69,7 @@ export class AckSender {
       items: acks,
       size: items.reduce((sum, item) => sum + ackSize(item), 0),
       keys: items.map(({ partitionId }) => partitionId),
+      shard: this.#transport.shards.ofLease(items[0].leaseId),
     });
   }
 
@@ -94,7 +95,8 @@ export class AckSender {
     const offsets = acks.map(({ offset }) => offset);
     // Only an ack that completes leased messages has the same result when it is retried without a key.
     const hasKey = items.some(({ leaseId, status }) => !leaseId || status !== 'completed');
-    const call = { method: 'POST', path: '/api/v1/ack/batch', callerRepeats, hasKey, ...options } as const;
+    const shard = this.#transport.shards.ofLease(items[0].leaseId);
+    const call = { method: 'POST', path: '/api/v1/ack/batch', shard, callerRepeats, hasKey, ...options } as const;
     const withResults = hasResults(items);
     const list = () => (withResults ? `[${items.map(ackText).join(',')}]` : JSON.stringify(items));
     const json = () => `{"acknowledgments":${list()},"consumerGroup":${JSON.stringify(group)}}`;

@@ -1,5 +1,5 @@
 /** Pops: requests for messages, and their answers. */
-import { binaryForms, type Delivery, type FilterCondition, type WireMessage } from '@lanemq/protocol';
+import { binaryForms, type Delivery, type FilterCondition, shardHints, type WireMessage } from '@lanemq/protocol';
 import type { ClientContext } from '../context.ts';
 import type { RetryPolicy } from '../conventions.ts';
 import { isLaneError, LaneError } from '../errors.ts';
@@ -122,6 +122,9 @@ export async function popMessages(
     shortened: waitInQuery(path, 'timeout'),
     isEmpty: (body: unknown) => !isConsumer && hasNoMessages(body),
   };
+  const { queue, group, partition } = target;
+  const { shards } = context.transport;
+  const firstShard = partition === null ? shards.takeTurn(queue, group) : undefined;
   const call: Call = {
     method: 'GET',
     path,
@@ -131,14 +134,18 @@ export async function popMessages(
     consumes: true,
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
+    shard: firstShard ?? shards.ofPartition(queue, partition ?? ''),
+    ...(firstShard === undefined ? {} : { headers: { [shardHints.firstShard.toLowerCase()]: String(firstShard) } }),
     ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };
   const answer = await (settings.where === null ? context.transport.send(call) : sendFiltered(context, target, call));
   const name = answer.headers.get('lanemq-pop');
+  shards.learn(queue, answer);
   if (answer.body === null) return { messages: [], autopilot: null, leaseMillis: null, name };
   const body = objectIn<Partial<Delivery>>(answer);
   const messages = arrayIn<WireMessage>(answer, body.messages);
+  if (messages.length > 0) shards.delivered(queue, group, messages[0].partition, messages[0].leaseId, firstShard);
   // A binary response has no text, and its reader has set them.
   if (settings.keepsPayloadText && answer.text !== '') {
     for (const [index, payloadText] of textsIn(answer.text, ['messages'], 'data').entries()) {

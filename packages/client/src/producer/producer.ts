@@ -52,7 +52,7 @@ export class Producer {
   /** Sends items of one queue, and resolves with a result for each, refusals included. */
   send(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
     return this.#traced(items, (sent) => {
-      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, signal));
+      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, this.#shardOf(sent), signal));
       return sent.length === 1 ? results : results.catch((error) => Promise.reject(this.#withResults(error, sent)));
     });
   }
@@ -99,6 +99,11 @@ export class Producer {
     );
   }
 
+  /** The broker that gets items of several shards passes the others on. */
+  #shardOf([{ item }]: readonly OutgoingItem[]): number {
+    return this.#transport.shards.ofPartition(item.queue, item.partition);
+  }
+
   #storedResult(item: OutgoingItem): PushResult | undefined {
     return this.#stored?.get(item.original ?? item);
   }
@@ -110,6 +115,7 @@ export class Producer {
     const unsent = this.#stored === null ? items : items.filter((item) => this.#storedResult(item) === undefined);
     try {
       const answer = unsent.length === 0 ? null : await this.#post(unsent, options);
+      if (answer !== null) this.#transport.shards.learn(items[0].item.queue, answer);
       const results = answer === null ? [] : arrayIn<PushResult>(answer, answer.body, unsent.length);
       if (unsent.length === items.length) return results;
       let next = 0;
@@ -138,9 +144,10 @@ export class Producer {
   ): Promise<Answer> {
     const affinityKey = `${items[0].item.queue}:${commonPartition(items) ?? '*'}:__QUEUE_MODE__`;
     const path = '/api/v1/push';
+    const shard = this.#shardOf(items);
     const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
     const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
-    const call = { method: 'POST', path, affinityKey, signal, retriesRefusal, callerRepeats, identity } as const;
+    const call = { method: 'POST', path, affinityKey, shard, signal, retriesRefusal, callerRepeats, identity } as const;
     const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
     const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };
     return sendInBestForm(this.#transport, call, binary, json, () => {
@@ -149,7 +156,11 @@ export class Producer {
   }
 }
 
-function mergedCall(items: readonly OutgoingItem[], signal: AbortSignal | undefined): MergedCall<OutgoingItem> {
+function mergedCall(
+  items: readonly OutgoingItem[],
+  shard: number,
+  signal: AbortSignal | undefined,
+): MergedCall<OutgoingItem> {
   const keys: string[] = [];
   const ids: string[] = [];
   let size = 0;
@@ -161,7 +172,7 @@ function mergedCall(items: readonly OutgoingItem[], signal: AbortSignal | undefi
     size += itemOverhead + `${queue}${partition}${transactionId}`.length + payloadText.length;
     if (headers !== undefined) size += JSON.stringify(headers).length;
   }
-  return { items, size, keys, ids, signal };
+  return { items, size, keys, ids, shard, signal };
 }
 
 function withHeaders(outgoing: OutgoingItem, headers: MessageHeaders): OutgoingItem {

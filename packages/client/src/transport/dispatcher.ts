@@ -13,6 +13,8 @@ export interface DispatchedRequest {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | null;
+  /** As in `Call`. */
+  readonly shard?: number | undefined;
 }
 
 export interface ResponseHandler {

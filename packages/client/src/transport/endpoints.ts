@@ -1,7 +1,9 @@
 /**
  * Chooses among several addresses of a broker: by a consistent hash of the request's subject, in turn, or always the
- * same one. An address that failed comes last until it answers `/health` again.
+ * same one. With the first of these, a request for a shard goes to the address that leads it. An address that failed comes
+ * last until it answers `/health` again.
  */
+import { shardHints } from '@lanemq/protocol';
 
 /** How an address is chosen. */
 export type LoadBalancingStrategy = 'affinity' | 'round-robin' | 'session';
@@ -16,6 +18,8 @@ export interface Endpoint {
   probeAtMs: number;
   /** True when the instance at this address was determined (address-check.ts). */
   isKnown: boolean;
+  /** The shards that it said it leads, as it listed them; null = it has not said. */
+  leads: string | null;
 }
 
 export interface EndpointSettings {
@@ -31,10 +35,13 @@ export class Endpoints {
   readonly #ring: readonly { readonly hash: number; readonly endpoint: Endpoint }[];
   readonly #settings: EndpointSettings;
   #turn = 0;
+  /** By shard. */
+  readonly #leaders = new Map<number, Endpoint>();
+  #hasHints = false;
 
   constructor(urls: readonly string[], settings: EndpointSettings) {
     this.#settings = settings;
-    this.#all = urls.map((url) => ({ url, isDown: false, isFrozen: false, probeAtMs: 0, isKnown: false }));
+    this.#all = urls.map((url) => ({ url, isDown: false, isFrozen: false, probeAtMs: 0, isKnown: false, leads: null }));
     const usesRing = settings.strategy === 'affinity' && urls.length > 1;
     this.#ring = usesRing ? ringOf(this.#all, settings.hashRing) : [];
     // Spreads clients of this strategy over all addresses.
@@ -46,9 +53,9 @@ export class Endpoints {
   }
 
   /** All addresses in the order of trying. Those that are down come last, frozen ones after the others. */
-  order(key: string): readonly Endpoint[] {
+  order(key: string, shard?: number): readonly Endpoint[] {
     if (this.#all.length === 1) return this.#all;
-    const preferred = this.#preferred(key);
+    const preferred = this.#preferred(key, shard);
     const up = preferred.filter((endpoint) => !endpoint.isDown);
     if (up.length === preferred.length) return preferred;
     this.#probeDue();
@@ -58,6 +65,21 @@ export class Endpoints {
 
   get all(): readonly Endpoint[] {
     return this.#all;
+  }
+
+  /** Takes the headers of a response to a request for a shard. */
+  heard(endpoint: Endpoint, headers: Pick<Headers, 'get'>): void {
+    const leads = this.#all.length === 1 ? null : headers.get(shardHints.leads.toLowerCase());
+    if (leads === null || leads === endpoint.leads) return;
+    this.#hasHints = true;
+    endpoint.leads = leads;
+    for (const [shard, leader] of this.#leaders) if (leader === endpoint) this.#leaders.delete(shard);
+    for (const shard of leads.split(',').map(Number).filter(Number.isInteger)) {
+      const previous = this.#leaders.get(shard);
+      // Its next response is read anew, in case it is still the leader.
+      if (previous !== undefined) previous.leads = null;
+      this.#leaders.set(shard, endpoint);
+    }
   }
 
   markDown(endpoint: Endpoint): void {
@@ -76,17 +98,16 @@ export class Endpoints {
     endpoint.isFrozen = false;
   }
 
-  #preferred(key: string): readonly Endpoint[] {
+  #preferred(key: string, shard: number | undefined): readonly Endpoint[] {
     const all = this.#all;
-    switch (this.#settings.strategy) {
-      case 'affinity':
-        return this.#fromRing(key);
-      case 'round-robin':
-        this.#turn = (this.#turn + 1) % all.length;
-        return [...all.slice(this.#turn), ...all.slice(0, this.#turn)];
-      case 'session':
-        return [...all.slice(this.#turn), ...all.slice(0, this.#turn)];
-    }
+    const { strategy } = this.#settings;
+    if (strategy === 'affinity' && (shard === undefined || !this.#hasHints)) return this.#fromRing(key);
+    const leader = strategy === 'affinity' ? this.#leaders.get(shard as number) : undefined;
+    // While the leader is not known, taking turns finds it.
+    const isKnown = leader !== undefined && !leader.isDown;
+    if (!isKnown && strategy !== 'session') this.#turn = (this.#turn + 1) % all.length;
+    const first = isKnown ? all.indexOf(leader) : this.#turn;
+    return [...all.slice(first), ...all.slice(0, first)];
   }
 
   /** All addresses, in the order of the ring from the key's place on. */

@@ -36,6 +36,8 @@ export interface FetchInit {
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
   readonly stop: RequestStop;
+  /** As in `Call`. */
+  readonly shard?: number | undefined;
 }
 
 /** @throws LaneError `bad_argument` where there is no such HTTP client: in browsers, and in Node before 20.16. */

@@ -24,6 +24,8 @@ export interface MergedCall<Item> {
   readonly keys?: readonly string[];
   /** Calls with a common id do not share a request. */
   readonly ids?: readonly string[];
+  /** Only calls for the same shard share a request. */
+  readonly shard?: number;
   /** As in {@link Call}. `mayFollow` must keep calls that differ in this apart. */
   readonly repeatable?: boolean;
   readonly signal?: AbortSignal | undefined;
@@ -35,7 +37,7 @@ export type RequestOptions = Pick<Call, 'signal' | 'retriesRefusal' | 'repeatabl
 /** A route that takes a list. */
 export interface MergedRoute<Item, Result> {
   readonly itemsMax: number;
-  /** Requests in flight per channel. */
+  /** Requests in flight per channel, for each shard that it has calls for. */
   readonly requestsMax: number;
   /** Sends a burst as two requests, so that the broker works on one while the application prepares the other. */
   readonly isPipelined?: boolean;
@@ -103,6 +105,7 @@ class Channel<Item, Result extends object> {
   readonly #keysInFlight = new Set<string>();
   /** One listener per signal, however many calls share it. */
   readonly #bySignal = new Map<AbortSignal, { calls: Set<Pending<Item, Result>>; listener: () => void }>();
+  readonly #shards = new Set<number | undefined>();
   #requests = 0;
   /** Requests of refused calls, which mostly wait for their next attempt. They are not among `#requests`. */
   #refusedRequests = 0;
@@ -133,6 +136,7 @@ class Channel<Item, Result extends object> {
       };
       this.#schedule();
       if (call.signal) this.#watch(call.signal, pending);
+      this.#shards.add(call.shard);
       this.#waiting.push(pending);
     });
   }
@@ -171,7 +175,7 @@ class Channel<Item, Result extends object> {
     this.#isScheduled = true;
     afterTurn(() => {
       this.#isScheduled = false;
-      while (this.#waiting.length > 0 && this.#requests < this.#route.requestsMax) {
+      while (this.#waiting.length > 0 && this.#requests < this.#route.requestsMax * this.#shards.size) {
         const batch = this.#takeBatch();
         if (batch.length === 0) break;
         void (batch.length === 1 ? batch[0].context : sharedContext).runInAsyncScope(() => this.#send(batch));
@@ -206,7 +210,8 @@ class Channel<Item, Result extends object> {
           return previous !== undefined && mayFollow?.(pending.call, previous) === false;
         });
       const lacksSlot = pending.isRefused && this.#refusedRequests >= requestsMax;
-      if (conflicts || lacksSlot || keys.some(isBlocked) || ids.some(isTaken)) {
+      const isElsewhere = batch.length > 0 && pending.call.shard !== batch[0].call.shard;
+      if (conflicts || lacksSlot || isElsewhere || keys.some(isBlocked) || ids.some(isTaken)) {
         for (const key of keys) skippedKeys.add(key);
         skipped.push(pending);
         continue;

@@ -1,6 +1,6 @@
 /**
  * Sends requests without the web streams that make up most of the cost of `fetch`: straight to a socket, or to the undici
- * dispatcher behind `fetch` for HTTPS and wherever an application has installed a proxy, a mock or instrumentation.
+ * dispatcher behind `fetch` wherever an application has installed a proxy, a mock or instrumentation.
  */
 
 import { isProcess } from '../host.ts';
@@ -27,7 +27,6 @@ export interface HttpResponse extends Pick<Response, 'status' | 'ok' | 'arrayBuf
 interface Target {
   readonly origin: string;
   readonly path: string;
-  readonly isPlainHttp: boolean;
   readonly hasCredentials: boolean;
 }
 
@@ -39,9 +38,9 @@ const targets = new Map<string, Target>();
 function targetOf(url: string): Target {
   let target = targets.get(url);
   if (target === undefined) {
-    const { origin, protocol, pathname, search, username, password } = new URL(url);
+    const { origin, pathname, search, username, password } = new URL(url);
     const hasCredentials = username !== '' || password !== '';
-    target = { origin, path: pathname + search, isPlainHttp: protocol === 'http:', hasCredentials };
+    target = { origin, path: pathname + search, hasCredentials };
     if (targets.size >= targetsMax) targets.clear();
     targets.set(url, target);
   }
@@ -49,7 +48,7 @@ function targetOf(url: string): Target {
 }
 
 /** Leaves redirects to the caller, except in a browser, which hides their target. */
-export function plainFetch(url: string, { stop, ...init }: FetchInit): Promise<HttpResponse> {
+export function plainFetch(url: string, { stop, shard: _, ...init }: FetchInit): Promise<HttpResponse> {
   const redirect = isProcess && !('document' in globalThis) ? 'manual' : 'follow';
   // Next.js caches responses, even to a POST.
   return fetch(url, { ...init, signal: stop.signal, redirect, cache: 'no-store' });
@@ -62,16 +61,16 @@ export function plainFetch(url: string, { stop, ...init }: FetchInit): Promise<H
 export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
   // `fetch` acts on these headers, or removes them.
   if (!hasNodeFetch() || 'accept-encoding' in init.headers || 'host' in init.headers) return plainFetch(url, init);
-  const { origin, path, isPlainHttp, hasCredentials } = targetOf(url);
-  const isDirect = isPlainHttp && !('connection' in init.headers) && mayBypassUndici();
+  const { origin, path, hasCredentials } = targetOf(url);
+  const isDirect = !('connection' in init.headers) && mayBypassUndici();
   const dispatcher = isDirect ? socketDispatcher : globalDispatcher();
   if (dispatcher === undefined || hasCredentials) return plainFetch(url, init);
   const headers: Record<string, string> = { accept: '*/*', 'accept-encoding': 'identity', 'user-agent': 'node' };
   for (const name of Object.keys(init.headers)) headers[name] = init.headers[name];
-  const { method, body = null, stop } = init;
+  const { method, body = null, stop, shard } = init;
   return new Promise((resolve, reject) => {
     const response = new BufferedResponse(stop, resolve, reject);
-    dispatcher.dispatch({ origin, path, method, headers, body }, response);
+    dispatcher.dispatch({ origin, path, method, headers, body, shard }, response);
   });
 }
 

@@ -61,6 +61,11 @@ export class ResponseReader {
     this.#step = 'head';
   }
 
+  /** Of the last response. */
+  get fields(): readonly string[] {
+    return this.#head?.fields ?? [];
+  }
+
   /** True when the end of the connection completes the response. */
   get endsWithConnection(): boolean {
     return this.#left === Number.POSITIVE_INFINITY;

@@ -1,62 +1,77 @@
 /**
- * Sends `http:` requests over kept-alive sockets of `node:net`, one request at a time on each. All clients of a process
+ * Sends requests over kept-alive sockets of `node:net` and `node:tls`, one request at a time on each. All clients of a process
  * share the connections, and idle ones do not keep it running.
  */
 import { buffers, builtinModule, type NodeBuffer } from '../host.ts';
+import { ConnectionPool, type Pooled } from './connection-pool.ts';
 import type { DispatchedRequest, Dispatcher, ResponseHandler } from './dispatcher.ts';
 import { ResponseReader } from './response-reader.ts';
 
 interface Socket {
-  readonly connecting: boolean;
   readonly writableLength: number;
   readonly timeout?: number;
   on(event: string, listener: (error: Error) => void): Socket;
   write(bytes: Uint8Array): unknown;
   setTimeout(millis: number): unknown;
+  setNoDelay(isOn: boolean): unknown;
+  setKeepAlive(isOn: boolean, delayMillis: number): unknown;
   ref(): unknown;
   unref(): unknown;
   destroy(): unknown;
 }
 
-/** The connections to one origin. */
-interface Pool {
+interface Origin {
   readonly url: URL;
-  /** The most recently used is last. */
-  readonly idle: Connection[];
+  readonly pool: ConnectionPool<Connection>;
+  /** The latest TLS session, which the next connection resumes. */
+  session?: unknown;
 }
 
 const connectMillisMax = 10_000;
 const probeDelayMillis = 60_000;
-const pools = new Map<string, Pool>();
+const origins = new Map<string, Origin>();
 /** Shared by all sockets: each read is consumed at once. */
 let readBuffer: NodeBuffer | undefined;
 
-class Connection {
-  readonly #pool: Pool;
+class Connection implements Pooled {
+  thread: Pooled['thread'] = null;
+  shard: Pooled['shard'] = null;
+  wanted: Pooled['wanted'] = null;
+  readonly #pool: Origin['pool'];
   readonly #socket: Socket;
   readonly #reader = new ResponseReader();
   /** Null while idle or closed. */
   #handler: ResponseHandler | null = null;
 
-  constructor(pool: Pool) {
-    const { hostname, port, host } = pool.url;
-    const net = builtinModule?.('node:net') as { connect(options: object): Socket };
+  constructor(origin: Origin) {
+    const { hostname, port, host, protocol } = origin.url;
+    const isSecure = protocol === 'https:';
+    const net = builtinModule?.(isSecure ? 'node:tls' : 'node:net') as { connect(options: object): Socket };
+    // Server Name Indication takes no IP address.
+    const servername = /^(\[|[\d.]+$)/.test(hostname) ? '' : hostname;
     readBuffer ??= buffers.allocUnsafe(64 * 1024);
-    this.#pool = pool;
+    this.#pool = origin.pool;
     this.#socket = net.connect({
       host: hostname.replace(/^\[|\]$/g, ''),
-      port: Number(port || 80),
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: probeDelayMillis,
+      port: Number(port || (isSecure ? 443 : 80)),
       timeout: connectMillisMax,
       onread: { buffer: readBuffer, callback: (length: number, bytes: NodeBuffer) => this.#read(bytes, length) },
+      ...(isSecure && { servername, ALPNProtocols: ['http/1.1'], session: origin.session }),
+    });
+    this.#socket.setNoDelay(true);
+    this.#socket.setKeepAlive(true, probeDelayMillis);
+    let isConnected = false;
+    this.#socket.on(isSecure ? 'secureConnect' : 'connect', () => {
+      isConnected = true;
+    });
+    this.#socket.on('session', (session) => {
+      origin.session = session;
     });
     const ended = (): void => this.#close(this.#reader.endsWithConnection ? null : new Error('other side closed'));
     this.#socket.on('end', ended).on('close', ended);
     this.#socket.on('error', (error) => this.#close(error));
     this.#socket.on('timeout', () => {
-      if (this.#handler !== null && !this.#socket.connecting) return;
+      if (this.#handler !== null && isConnected) return;
       const error = new Error(`no connection to ${host} within ${connectMillisMax} ms`);
       this.#close(Object.assign(error, { code: 'UND_ERR_CONNECT_TIMEOUT' }));
     });
@@ -76,14 +91,13 @@ class Connection {
       const idleMillis = handler === null ? 0 : this.#reader.read(bytes, length, handler);
       if (idleMillis === null) return;
       // A server may respond before it has read the whole request.
-      if (idleMillis <= 0 || this.#socket.writableLength > 0) {
+      if (idleMillis <= 0 || this.#socket.writableLength > 0 || !this.#pool.put(this, this.#reader.fields)) {
         this.#close(null);
         return;
       }
       if (this.#socket.timeout !== idleMillis) this.#socket.setTimeout(idleMillis);
       this.#handler = null;
       this.#socket.unref();
-      this.#pool.idle.push(this);
       handler?.onComplete();
     } catch (error) {
       this.#close(error);
@@ -93,8 +107,7 @@ class Connection {
   /** Ends the request under way, if any: with `error`, or as complete if that is null. */
   #close(error: unknown): void {
     const handler = this.#handler;
-    const at = this.#pool.idle.indexOf(this);
-    if (at >= 0) this.#pool.idle.splice(at, 1);
+    this.#pool.remove(this);
     this.#handler = null;
     this.#socket.destroy();
     if (error === null) handler?.onComplete();
@@ -115,14 +128,16 @@ function encode({ method, path, headers, body }: DispatchedRequest, host: string
   return bytes;
 }
 
+function addOrigin(name: string): Origin {
+  const origin: Origin = { url: new URL(name), pool: new ConnectionPool(() => new Connection(origin)) };
+  origins.set(name, origin);
+  return origin;
+}
+
 /** Needs `process.getBuiltinModule`. */
 export const socketDispatcher: Dispatcher = {
   dispatch(request, handler): void {
-    let pool = pools.get(request.origin);
-    if (pool === undefined) {
-      pool = { url: new URL(request.origin), idle: [] };
-      pools.set(request.origin, pool);
-    }
-    (pool.idle.pop() ?? new Connection(pool)).send(encode(request, pool.url.host), handler);
+    const { url, pool } = origins.get(request.origin) ?? addOrigin(request.origin);
+    pool.take(request.shard).send(encode(request, url.host), handler);
   },
 };

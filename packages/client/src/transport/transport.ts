@@ -27,6 +27,7 @@ import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
 import { RequestKey, RequestKeys } from './request-keys.ts';
 import { RequestStop } from './request-stop.ts';
+import { ShardMap } from './shard-map.ts';
 import { SilenceWatch } from './silence-watch.ts';
 import { jsonOf } from './snapshot.ts';
 
@@ -75,6 +76,8 @@ export interface Call {
   readonly retriesRefusal?: ((error: LaneError) => boolean) | undefined;
   /** Subject of the call, for the choice of an address. */
   readonly affinityKey?: string;
+  /** The shard that probably serves the call. It then goes to that shard's leader. */
+  readonly shard?: number | undefined;
   /** True for an answer without an end: its body is the stream itself, and the signal ends it. */
   readonly isStream?: boolean;
   /** Called when the stream is ended because its broker is frozen. */
@@ -146,6 +149,7 @@ export class Transport {
   readonly log: Log;
   /** The client's `parse` option, for payloads that are not in a JSON response. */
   readonly parse: ClientSettings['parse'];
+  readonly shards = new ShardMap();
   readonly #settings: ClientSettings;
   readonly #isPatient: boolean;
   readonly #endpoints: Endpoints;
@@ -282,7 +286,7 @@ export class Transport {
     let refusals = 0;
     // Undefined = the last failure was not a 401.
     let refusedToken: string | null | undefined;
-    let candidates = this.#endpoints.order(call.affinityKey ?? '');
+    let candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
     for (let at = 0; ; ) {
       const endpoint = candidates[at];
       let token: string | null = null;
@@ -356,7 +360,7 @@ export class Transport {
           if (failedRounds === fewAttempts) this.#sayItIsRepeated(call, error);
         }
         await this.#pause(pauseMillis, call.signal);
-        candidates = this.#endpoints.order(call.affinityKey ?? '');
+        candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
         at = 0;
       }
     }
@@ -512,6 +516,7 @@ export class Transport {
       timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
       let response = await sent;
       watch?.heard();
+      if (call.shard !== undefined) this.#endpoints.heard(endpoint, response.headers);
       if (isRedirect(response)) response = await follow(send, url, init, response);
       isStreaming = call.isStream === true && response.ok;
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
@@ -572,9 +577,10 @@ export class Transport {
     if (call.headers !== undefined) Object.assign(headers, call.headers);
     if (key !== null) headers[idempotencyKeyHeader] = key.text;
     if (call.accepts !== undefined) headers['accept'] = `${call.accepts.type}, application/json`;
-    if (body === undefined) return { method: call.method, headers, stop };
+    const { method, shard } = call;
+    if (body === undefined) return { method, headers, stop, shard };
     if (typeof body === 'string') headers['content-type'] = 'application/json';
-    return { method: call.method, headers, body, stop };
+    return { method, headers, body, stop, shard };
   }
 
   /** The body of `/health`; null when the broker is not healthy or does not answer. */

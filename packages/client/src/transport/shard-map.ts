@@ -1,0 +1,73 @@
+/** Which shard has a partition or a lease, as learned from responses. It is a hint: the broker forwards what it sends astray. */
+import { shardHints, shardOfPartition } from '@lanemq/protocol';
+import type { Answer } from './transport.ts';
+
+interface Placement {
+  /** The header that it was read from. */
+  readonly text: string;
+  /** The queue has the shards from `first` on, `width` in all. */
+  readonly first: number;
+  readonly width: number;
+  readonly separator: string;
+  /** By consumer group: the shard at which its next pop starts. */
+  readonly turns: Map<string | null, number>;
+}
+
+const placementPattern = /^(\d{1,3})(?:-(\d{1,3}))?(?:; separator=(\S+))?$/;
+/** Of queues, of leases, and of groups per queue. */
+const entriesMax = 4096;
+const encoder = new TextEncoder();
+
+function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+  if (map.size >= entriesMax && !map.has(key)) map.delete(map.keys().next().value as Key);
+  map.set(key, value);
+}
+
+/** What it does not know is in shard 0. */
+export class ShardMap {
+  readonly #queues = new Map<string, Placement>();
+  readonly #leases = new Map<string, number>();
+
+  /** Takes the response to a push to the queue, or to a pop of it. */
+  learn(queue: string, { headers }: Answer): void {
+    const text = headers.get(shardHints.shards.toLowerCase());
+    if (text === (this.#queues.get(queue)?.text ?? null)) return;
+    const [, first, last = first, separator = ''] = placementPattern.exec(text ?? '') ?? [];
+    const width = Number(last) - Number(first) + 1;
+    if (text === null || !(width > 0)) this.#queues.delete(queue);
+    else remember(this.#queues, queue, { text, first: Number(first), width, separator, turns: new Map() });
+  }
+
+  ofPartition(queue: string, partition: string): number {
+    const placement = this.#queues.get(queue);
+    if (placement === undefined || placement.width === 1) return placement?.first ?? 0;
+    const name = encoder.encode(partition || 'Default');
+    return shardOfPartition(name, 0, name.length, placement.width, placement.separator);
+  }
+
+  ofLease(leaseId: string | undefined): number {
+    return this.#leases.get(leaseId ?? '') ?? 0;
+  }
+
+  /** The shard at which the group's next pop of a spread queue starts; undefined for any other queue. */
+  takeTurn(queue: string, group: string | null): number | undefined {
+    const placement = this.#queues.get(queue);
+    if (placement === undefined || placement.width === 1) return undefined;
+    const { turns, width } = placement;
+    const shard = turns.get(group) ?? Math.floor(Math.random() * width);
+    remember(turns, group, (shard + 1) % width);
+    return shard;
+  }
+
+  /**
+   * Notes where a pop got its messages. If it had to pass empty shards, the turn goes on behind the one that had messages,
+   * which would otherwise get their turns as well.
+   */
+  delivered(queue: string, group: string | null, partition: string, leaseId: string, asked: number | undefined): void {
+    const shard = this.ofPartition(queue, partition);
+    if (shard > 0 && leaseId !== '') remember(this.#leases, leaseId, shard);
+    const placement = this.#queues.get(queue);
+    if (placement !== undefined && asked !== undefined && asked !== shard)
+      remember(placement.turns, group, (shard + 1) % placement.width);
+  }
+}

@@ -1,0 +1,130 @@
+/** In a cluster, every thread accepts connections, and the SDK sends to the leader of each shard. */
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { LaneClient } from '@lanemq/client';
+import { type BrokerProcess, slow } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+import { withoutListeningThreads } from '../e2e/node-version.ts';
+import { postText, type RawAnswer, RawConnection } from '../e2e/raw-connection.ts';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+import { SdkStream } from './sdk-stream.ts';
+
+const shards = 3;
+const tenant = '7e7a2700-0000-4000-8000-000000000001';
+const pushOf = (queue: string, headers = ''): string =>
+  postText('/api/v1/push', JSON.stringify({ items: [{ queue, partition: 'one', payload: 1 }] }), headers);
+
+async function ask(connection: RawConnection, text: string): Promise<RawAnswer> {
+  connection.write(text);
+  return (await connection.nextAnswer()) as RawAnswer;
+}
+
+/** A connection to each thread of the broker. */
+async function connectionsTo({ client }: BrokerProcess): Promise<RawConnection[]> {
+  const byThread = new Map<string, RawConnection>();
+  await until(async () => {
+    const connection = await RawConnection.open(client.port);
+    const [, thread] = /^LaneMQ-Thread: (\d)/m.exec((await ask(connection, pushOf('hello'))).head) as string[];
+    byThread.get(thread)?.socket.destroy();
+    return byThread.set(thread, connection).size === shards;
+  }, 'every thread has accepted a connection');
+  return [...byThread.values()];
+}
+
+describe('direct routing in a cluster', { skip: withoutNats }, () => {
+  let cluster: BrokerCluster;
+  let urls: string[];
+  const configure = (queue: string, options: object): Promise<void> =>
+    until(async () => {
+      const { status } = await cluster.brokers[0].client.request('POST', '/api/v1/configure', {
+        json: { queue, options },
+      });
+      return status === 200;
+    }, `${queue} is configured`);
+
+  /** Resolves with what the brokers send each other while the stream goes on. */
+  async function peerTraffic(stream: SdkStream): Promise<string> {
+    const recordings = cluster.brokers.map((broker) => cluster.networksOf(broker).fromBrokers.record());
+    await stream.goesOn(20);
+    return recordings.map((text) => text()).join();
+  }
+
+  before(async () => {
+    cluster = await BrokerCluster.start({ shards, hasProxies: true, args: ['--trust-tenant-header', 'true'] });
+    urls = cluster.brokers.map(({ url }) => url);
+  });
+  after(() => cluster.dispose());
+
+  it('no push or ack passes between brokers, also after the leaders have changed', async (t) => {
+    await configure('direct', { spread: true, accountSeparator: ':' });
+    const stream = new SdkStream('direct', { urls });
+    t.after(() => stream.abandon());
+    for (const leaders of [
+      [0, 1, 2],
+      [1, 2, 0],
+    ]) {
+      await cluster.arrange(leaders, {});
+      await stream.goesOn(20);
+      assert.doesNotMatch(await peerTraffic(stream), /api\/v1\/(push|ack)|"name":"(push|ack)"/);
+    }
+    await stream.audit();
+  });
+
+  it('a client with one address is served by forwarding, and connects to no other', async (t) => {
+    await configure('forwarded', { spread: true });
+    const stream = new SdkStream('forwarded', { url: urls[0] });
+    t.after(() => stream.abandon());
+    const traffic = await peerTraffic(stream);
+    assert.match(traffic, /api\/v1\/push/);
+    assert.doesNotMatch(traffic, /user-agent/i);
+    await stream.audit();
+  });
+
+  it('an outdated map causes no error and no reordering', async (t) => {
+    const client = new LaneClient({ urls, logger: null });
+    for (const options of [{ spread: 3 }, { spread: 2, accountSeparator: ':' }, {}, { spread: 3 }]) {
+      await configure('changing', options);
+      const stream = new SdkStream('changing', {}, client);
+      t.after(() => stream.abandon());
+      await stream.goesOn();
+      await stream.audit();
+      await cluster.brokers[1].client.request('DELETE', '/api/v1/resources/queues/changing');
+    }
+  });
+
+  it('a forwarded long poll outlasts the silence after which a link counts as broken', {
+    skip: withoutListeningThreads || !slow,
+  }, async () => {
+    const connections = (await Promise.all(cluster.brokers.map(connectionsTo))).flat();
+    const poll = 'GET /api/v1/pop/queue/quiet?wait=true&timeout=7000&autoAck=true HTTP/1.1\r\nHost: localhost\r\n\r\n';
+    const answers = await Promise.all(connections.map((connection) => ask(connection, poll)));
+    for (const { socket } of connections) socket.destroy();
+    assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([204]));
+  });
+
+  it('every thread serves every kind of request', { skip: withoutListeningThreads }, async (t) => {
+    const connections = (await Promise.all(cluster.brokers.map(connectionsTo))).flat();
+    t.after(() => connections.map(({ socket }) => socket.destroy()));
+    const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
+    const ephemeral = JSON.stringify({ queue: 'brief', messages: [{ payload: 1 }] });
+    for (const [text, status] of [
+      [get('/health'), 200],
+      [get('/api/v1/resources/queues/hello'), 200],
+      [postText('/api/v1/ephemeral/push', ephemeral), 201],
+      [get('/api/v1/ephemeral/pop?queue=brief&autoAck=true'), 200],
+      [postText('/internal/shards/1/call', '{}', 'x-queen-forwarded: 1\r\n'), 403],
+      [get('/internal/members'), 404],
+    ] as const) {
+      for (const connection of connections) assert.equal((await ask(connection, text)).status, status, text);
+    }
+    for (let round = 0; round < 3; round++) {
+      for (const [offset, connection] of connections.entries()) {
+        const { status, body } = await ask(connection, pushOf('orders', `x-queen-tenant: ${tenant}\r\n`));
+        assert.deepEqual([status, JSON.parse(body)[0]?.offset], [201, offset], body);
+      }
+      const deletion = postText('/api/v1/resources/tenant', JSON.stringify({ tenant })).replace('POST', 'DELETE');
+      assert.equal((await ask(connections[round * 4], deletion)).status, 200);
+    }
+  });
+});
