@@ -1,5 +1,6 @@
 /**
- * An SDK load on three hosts under real network faults. The soak runs every scenario, and prints and bounds its pauses.
+ * An SDK load on three hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario but those that
+ * combine two faults with a spread queue.
  *
  *   LANEMQ_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
  *   LANEMQ_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)
@@ -23,8 +24,9 @@ import { type Histories, notLinearizable } from './porcupine.ts';
 import type { Result } from './run-scenario.ts';
 import { scenarios } from './scenarios.ts';
 
-const inCi = '^(leader isolated|bridge through leader|client cut from follower)$';
-const selected = new RegExp(process.env['LANEMQ_NETWORK_SCENARIOS'] ?? (slow ? '' : inCi));
+const inCi = '^(leader isolated|bridge through leader|spread, client cut from follower)$';
+const inSoak = '^(?!spread, .* \\+ )';
+const selected = new RegExp(process.env['LANEMQ_NETWORK_SCENARIOS'] ?? (slow ? inSoak : inCi));
 const concurrency = chooseCount('LANEMQ_NETWORK_CONCURRENCY', 2);
 const skip = process.env['CI'] === undefined && (withoutNamespaces() || withoutNats || without('go'));
 const runner = fileURLToPath(new URL('./run-scenario.js', import.meta.url));

@@ -1,5 +1,5 @@
 /** Loops that use the cluster through the SDK, and note when each of them succeeds. */
-import { LaneClient, LaneError } from '@lanemq/client';
+import { LaneClient, LaneError, type LoadBalancingStrategy } from '@lanemq/client';
 import { passed } from '../e2e/clock.ts';
 
 const intervalMs = 100;
@@ -30,12 +30,12 @@ export class Load {
     return this.#stop.signal;
   }
 
-  /** Uses all addresses in turn, so that it meets every fault. */
-  client(urls = this.#urls): LaneClient {
+  /** By default it uses all addresses in turn, so that it meets every fault. With `affinity`, it follows the leaders. */
+  client(urls = this.#urls, loadBalancingStrategy: LoadBalancingStrategy = 'round-robin'): LaneClient {
     const timeout = this.#timeoutMillis === undefined ? {} : { timeoutMillis: this.#timeoutMillis };
     return new LaneClient({
       urls,
-      loadBalancingStrategy: 'round-robin',
+      loadBalancingStrategy,
       logger: null,
       handleSignals: false,
       ...timeout,
@@ -43,8 +43,8 @@ export class Load {
   }
 
   /** Repeats `step` with a client of its own. It has succeeded if it resolves with true. */
-  repeat(name: string, step: (client: LaneClient) => Promise<boolean>): void {
-    const client = this.client();
+  repeat(name: string, step: (client: LaneClient) => Promise<boolean>, strategy?: LoadBalancingStrategy): void {
+    const client = this.client(this.#urls, strategy);
     const successes: number[] = [];
     const run = async (): Promise<void> => {
       for (let steps = 0; steps < stepsMax && !this.signal.aborted; steps++) {

@@ -5,6 +5,7 @@ import { passed } from '../e2e/clock.ts';
 import type { Load } from './load.ts';
 
 const queue = 'orders';
+/** If the queue is spread, each shard has at least one. */
 const partitions = ['p1', 'p2', 'p3', 'p4'];
 const leaseMs = 2000;
 /** A lease ends by the leader's clock. */
@@ -30,19 +31,21 @@ export class QueueLoad {
     this.#load = load;
   }
 
-  async start(): Promise<void> {
-    const options = { leaseTime: leaseMs / 1000, retryLimit: 1000 };
+  async start(spread: boolean): Promise<void> {
+    const options = { leaseTime: leaseMs / 1000, retryLimit: 1000, spread };
     await this.#load.client().queue(queue).config(options).create();
     for (const [name, { acknowledged }] of this.#partitions) {
       let last = 0;
-      this.#load.repeat(`push ${name}`, async (client) => {
+      const push = async (client: LaneClient): Promise<boolean> => {
         last++;
         await client.queue(queue).partition(name).push(last);
         acknowledged.push(last);
         return true;
-      });
+      };
+      this.#load.repeat(`push ${name}`, push, name === partitions[0] ? 'round-robin' : 'affinity');
     }
-    for (const worker of [1, 2]) this.#load.repeat(`consume ${worker}`, (client) => this.#consume(client));
+    this.#load.repeat('consume 1', (client) => this.#consume(client));
+    this.#load.repeat('consume 2', (client) => this.#consume(client), 'affinity');
   }
 
   async #consume(client: LaneClient): Promise<boolean> {

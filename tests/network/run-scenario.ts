@@ -44,6 +44,7 @@ const site = new Site(
   network,
   folder,
   slow ? [] : ['--cluster-hold-ms', String(endlessMs), '--request-timeout-ms', String(endlessMs)],
+  scenario.isSpread ? hostNames.length : 1,
 );
 const load = new Load(urls, slow ? undefined : endlessMs);
 /** When each term was first seen with a working leader. */
@@ -123,7 +124,7 @@ step('started');
 const watching = Promise.all(hostNames.map(watch));
 const histories = startKeyLoad(load, new SeededRandom(Number(process.env['LANEMQ_TEST_SEED'] ?? 1)));
 const queues = new QueueLoad(load);
-await queues.start();
+await queues.start(scenario.isSpread === true);
 startEphemeralLoad(load, ephemeralQueues);
 await eventually(() => site.spreadsEphemeralQueues(), stepTimeoutMs, 'every member holds ephemeral queues');
 await works(0, 'before the fault');

@@ -19,6 +19,8 @@ export interface Scenario extends Fault {
   /** Sent during the fault to the broker that then leads, or to `signalled`. */
   readonly signal?: 'SIGKILL' | 'SIGSTOP';
   readonly signalled?: HostName;
+  /** There are three shards, the queue is spread, and `leader` leads the first shard. Each other broker leads one more. */
+  readonly isSpread?: boolean;
 }
 
 const othersOf = (host: HostName): HostName[] => hostNames.filter((other) => other !== host);
@@ -67,11 +69,16 @@ const faults: readonly Fault[] = [
 
 const signals = ['SIGKILL', 'SIGSTOP'] as const;
 
-export const scenarios: readonly Scenario[] = [
+const withOneShard: readonly Scenario[] = [
   ...faults,
   ...signals.flatMap((signal) => [
     { name: `${signal} of leader`, drops: [], signal },
     { name: `${signal} of follower`, drops: [], signal, signalled: 'c' } as const,
     ...faults.map((fault) => ({ ...fault, name: `${fault.name} + ${signal}`, signal })),
   ]),
+];
+
+export const scenarios: readonly Scenario[] = [
+  ...withOneShard,
+  ...withOneShard.map((scenario) => ({ ...scenario, name: `spread, ${scenario.name}`, isSpread: true })),
 ];

@@ -5,7 +5,7 @@ import { openSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { ClusterMembers, Health } from '@lanemq/protocol';
+import type { ClusterMembers, ClusterStatus, Health } from '@lanemq/protocol';
 import { connect } from '@nats-io/transport-node';
 import { brokerMain } from '../e2e/broker-process.ts';
 import { passed, until } from '../e2e/clock.ts';
@@ -29,31 +29,45 @@ export class Site {
   readonly #network: Network;
   readonly #folder: string;
   readonly #brokerArgs: readonly string[];
+  readonly #shards: number;
   readonly #brokers = new Map<HostName, ChildProcess>();
 
-  constructor(network: Network, folder: string, brokerArgs: readonly string[]) {
+  constructor(network: Network, folder: string, brokerArgs: readonly string[], shards: number) {
+    this.#shards = shards;
     this.#network = network;
     this.#folder = folder;
     this.#brokerArgs = brokerArgs;
   }
 
-  /** Every broker connects to the NATS server on `a`, which also leads the stream. */
+  /** Every broker connects to the NATS server on `a`, which also leads the streams. */
   async start(leader: HostName): Promise<void> {
     await Promise.all(hostNames.map((host) => this.#startNats(host)));
     for (const host of hostNames) {
       await until(async () => (await observe(host, ports.natsMonitor, '/healthz'))?.status === 200, 'NATS is healthy');
     }
-    await this.#command('create', '--cluster', natsUrls.join(), '--stream-bytes', '64MiB');
-    await this.#moveStreamLeader();
+    await this.#command(
+      'create',
+      '--cluster',
+      natsUrls.join(),
+      '--stream-bytes',
+      '64MiB',
+      '--shards',
+      String(this.#shards),
+    );
+    for (let shard = 0; shard < this.#shards; shard++) await this.#moveStreamLeader(shard);
     for (const host of hostNames) this.startBroker(host);
+    const leaders = [leader, ...hostNames.filter((host) => host !== leader)].slice(0, this.#shards);
     await until(async () => {
       await passed(250);
       const members = (await observe<ClusterMembers>(leader, ports.broker, '/api/v1/raft/members'))?.body;
-      if (members?.members.length !== hostNames.length) return false;
-      const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: `{"to":"${leader}"}` };
-      if (members.leaderId !== leader) await observe(leader, ports.broker, '/api/v1/raft/hand-over', init);
-      return members.leaderId === leader;
-    }, `${leader} is the leader`);
+      const status = (await observe<ClusterStatus>(leader, ports.broker, '/api/v1/raft/status'))?.body;
+      if (members?.members.length !== hostNames.length || status === undefined) return false;
+      const shard = leaders.findIndex((host, i) => (status.shards?.[i] ?? status).leaderId !== host);
+      const body = JSON.stringify({ shard, to: leaders[shard] });
+      const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+      if (shard >= 0) await observe(leader, ports.broker, '/api/v1/raft/hand-over', init);
+      return shard < 0;
+    }, `the leaders are ${leaders}`);
     await this.healthy();
   }
 
@@ -76,10 +90,10 @@ export class Site {
     this.#spawn(host, 'nats', ['nats-server', '-c', config]);
   }
 
-  async #moveStreamLeader(): Promise<void> {
+  async #moveStreamLeader(shard: number): Promise<void> {
     const connection = await connect({ servers: natsUrls[0] });
     const request = (action: string, body = '') =>
-      connection.request(`$JS.API.STREAM.${action}.lanemq-0`, body).catch(() => null);
+      connection.request(`$JS.API.STREAM.${action}.lanemq-${shard}`, body).catch(() => null);
     await until(async () => {
       const leader = (await request('INFO'))?.json<{ cluster?: { leader?: string } }>().cluster?.leader;
       if (leader === 'nats-a') return true;
@@ -94,7 +108,7 @@ export class Site {
     const command = [
       ...[process.execPath, brokerMain, 'serve', '--host', '0.0.0.0', '--open-access', 'allowed'],
       ...['--data', join(this.#folder, host), '--node', host, '--advertise', brokerUrlOf(host)],
-      ...['--cluster', natsUrls.join(), ...this.#brokerArgs],
+      ...['--cluster', natsUrls.join(), '--shards', String(this.#shards), ...this.#brokerArgs],
     ];
     this.#brokers.set(host, this.#spawn(host, 'broker', command));
   }
