@@ -26,13 +26,13 @@ import { pendingTimers } from './cases/pending-timers.ts';
 import { python } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { repeatedImport } from './cases/repeated-import.ts';
+import { scaling } from './cases/scaling.ts';
 import { scatteredPushes } from './cases/scattered-pushes.ts';
 import { distance, sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
 import { sdkOverhead } from './cases/sdk-overhead.ts';
 import { severalShards } from './cases/several-shards.ts';
 import { singlePushes } from './cases/single-pushes.ts';
 import { soak } from './cases/soak.ts';
-import { spreadCluster } from './cases/spread-cluster.ts';
 import { streams } from './cases/streams.ts';
 import { syncedBatches, syncedScatter } from './cases/synced-streams.ts';
 import { tieredHistory } from './cases/tiered-history.ts';
@@ -101,9 +101,5 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
   { ...scopedTokens, name: 'grants', summary: 'broker CPU with a scoped token, beside a role' },
   { ...severalShards, name: 'shards', summary: 'one shard beside three' },
-  {
-    ...spreadCluster,
-    name: 'spread-cluster',
-    summary: 'the busiest thread of three brokers, with and without a spread queue',
-  },
+  { ...scaling, name: 'scaling', summary: 'CPU by thread for a spread queue: one broker and three, 1 to 12 shards' },
 ];

@@ -53,12 +53,12 @@ options
   --scale N          case fairness: factor on all sizes and durations (1)
   --chart FILE       case fairness: also write the flood's chart there, as SVG
   --payload N        bytes of each payload (256)
-  --only WORD        cases sdk, python, backlog, fairness, filters, outbox, tier: only the systems or workloads with this in their name; repeatable
+  --only WORD        cases sdk, python, backlog, fairness, filters, outbox, scaling, tier: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
   --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
   --tokens           the broker asks for tokens, and each request carries one (cases a to d)
   --folder DIR       where data directories are created (.bench-data)
-  --baseline DIR     cases baseline, sdk, backlog, fairness and embedded-start: the built checkout to compare with
+  --baseline DIR     cases baseline, sdk, backlog, fairness and embedded-start: the built checkout to compare with; scaling: the one to measure
   --json FILE        also write the results there
   --broker-args=STR  more arguments of "lanemq serve", separated by spaces
   --node-args=STR    arguments of the broker's node, such as --cpu-prof

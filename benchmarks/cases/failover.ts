@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { BrokerChild } from '../../scripts/lib/broker-child.ts';
 import type { BenchOptions } from '../options.ts';
-import { BenchCluster } from '../support/bench-cluster.ts';
+import { BenchCluster, spreadQueue } from '../support/bench-cluster.ts';
 import { healthy } from '../support/nats-servers.ts';
 import type { BenchCase } from './case.ts';
 import { heldAfterElectionMs } from './held-clients.ts';
@@ -104,7 +104,7 @@ async function push(url: string, { shards = 1 }: Fault): Promise<boolean> {
 async function longestPauseMs(options: BenchOptions, fault: Fault): Promise<number> {
   const folder = mkdtempSync(join(options.folder, 'failover-'));
   const cluster = await BenchCluster.start(options, folder, fault.shards);
-  if (fault.shards !== undefined) await cluster.spread('q');
+  if (fault.shards !== undefined) await spreadQueue(cluster.owner.url, 'q', fault.shards);
   const brokers = [cluster.owner, ...cluster.followers];
   const writtenAt: number[] = [];
   let isOver = false;

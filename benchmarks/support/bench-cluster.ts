@@ -64,38 +64,44 @@ export class BenchCluster {
     this.followers = brokers.filter((broker) => broker !== owner);
   }
 
-  /** Retries while a new cluster's members are still reporting. */
-  async spread(queue: string): Promise<void> {
-    const body = JSON.stringify({ queue, options: { spread: true } });
-    for (const endMs = performance.now() + ownerMs; ; await delay(200)) {
-      const response = await fetch(`${this.owner.url}/api/v1/configure`, { method: 'POST', body });
-      const text = await response.text();
-      if (response.ok && JSON.parse(text).options.spread > 1) return;
-      if (response.status !== 503 || performance.now() > endMs) throw new Error(`${queue} was not spread: ${text}`);
-    }
-  }
-
   async end(): Promise<void> {
     for (const broker of [...this.followers, this.owner]) await broker.stop();
     await this.nats.end();
   }
 }
 
-/** Waits until all brokers name the same leader of shard 0, and every shard has a leader of its own. */
+/** Retries while a new cluster's members are still reporting. */
+export async function spreadQueue(url: string, queue: string, shards: number): Promise<void> {
+  const body = JSON.stringify({ queue, options: { spread: shards > 1 } });
+  for (const endMs = performance.now() + ownerMs; ; await delay(200)) {
+    const response = await fetch(`${url}/api/v1/configure`, { method: 'POST', body });
+    const text = await response.text();
+    if (response.ok && (shards === 1 || JSON.parse(text).options.spread === shards)) return;
+    if (response.status !== 503 || performance.now() > endMs) throw new Error(`${queue} was not spread: ${text}`);
+  }
+}
+
+async function leadersAt(url: string): Promise<(string | null)[]> {
+  const answer = await fetch(`${url}/api/v1/raft/status`);
+  const status = (await answer.json()) as { leaderId?: string; shards?: { leaderId?: string }[] };
+  return (status.shards ?? [status]).map(({ leaderId }) => leaderId ?? null);
+}
+
+/** Hands the shards to the brokers in turn, which they would do themselves more slowly. Resolves with the leader of shard 0. */
 async function ownerAmong(brokers: readonly BrokerChild[]): Promise<BrokerChild> {
+  const names = brokers.map((_, i) => `b${i + 1}`);
   for (const endMs = performance.now() + ownerMs; performance.now() < endMs; await delay(100)) {
-    const leaders = await Promise.all(
-      brokers.map(async ({ url }) => {
-        const answer = await fetch(`${url}/api/v1/raft/status`);
-        const { leaderId, shards = [] } = (await answer.json()) as {
-          leaderId?: string;
-          shards?: { leaderId?: string }[];
-        };
-        return new Set(shards.flatMap((shard) => shard.leaderId ?? [])).size === shards.length ? leaderId : undefined;
-      }),
+    const [leaders, ...others] = await Promise.all(brokers.map(({ url }) => leadersAt(url)));
+    if (leaders.includes(null) || others.some((each) => each.join() !== leaders.join())) continue;
+    const first = names.indexOf(leaders[0] as string);
+    const moves = leaders
+      .map((_, shard) => ({ shard, to: names[(first + shard) % names.length] }))
+      .filter(({ shard, to }) => leaders[shard] !== to);
+    if (moves.length === 0) return brokers[first];
+    const url = `${brokers[first].url}/api/v1/raft/hand-over`;
+    await Promise.all(
+      moves.map(async (move) => (await fetch(url, { method: 'POST', body: JSON.stringify(move) })).text()),
     );
-    const owner = brokers.find((_, i) => leaders.every((leader) => leader === `b${i + 1}`));
-    if (owner !== undefined) return owner;
   }
   throw new Error(`no broker decides after ${ownerMs / 1000} s`);
 }

@@ -41,3 +41,12 @@ export function threadUsage(pid: number): Map<number, number> {
     }),
   );
 }
+
+/** Empty for a thread that has ended. */
+export function threadName(thread: number): string {
+  try {
+    return readFileSync(`/proc/${thread}/comm`, 'latin1').trim();
+  } catch {
+    return '';
+  }
+}

@@ -2,11 +2,10 @@
  * Gives threads of a process a slow core each: as much time of the processor as a part of a core has. So a machine with few cores shows what many threads could do that have a core
  * each, and the load has the rest. The kernel's cpu controller does it (cgroup v1), which needs root.
  */
-import { mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { threadUsage } from './process-usage.ts';
 
 const controller = '/sys/fs/cgroup/cpu';
-const periodUs = 20_000;
 
 /** The threads of a process that have worked most while `work` ran, the busiest first. */
 export async function busiestThreads(pid: number, count: number, work: () => Promise<unknown>): Promise<number[]> {
@@ -19,8 +18,8 @@ export async function busiestThreads(pid: number, count: number, work: () => Pro
     .map(({ thread }) => thread);
 }
 
-/** @param share time that each thread gets, as a part of a core. Returns a function for the time when the threads have ended. */
-export function slowDown(threads: readonly number[], share: number): () => void {
+/** @param share time that each thread gets, as a part of a core. Returns a function that releases the threads. */
+export function slowDown(threads: readonly number[], share: number, periodUs = 20_000): () => void {
   const groups = threads.map((thread) => `${controller}/lanemq-bench-${thread}`);
   for (const [i, group] of groups.entries()) {
     try {
@@ -35,6 +34,10 @@ export function slowDown(threads: readonly number[], share: number): () => void 
     }
   }
   return () => {
-    for (const group of groups) rmdirSync(group);
+    for (const group of groups) {
+      const [thread] = readFileSync(`${group}/tasks`, 'latin1').split('\n');
+      if (thread !== '') writeFileSync(`${controller}/tasks`, thread);
+      rmdirSync(group);
+    }
   };
 }

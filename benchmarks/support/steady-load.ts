@@ -1,0 +1,104 @@
+/** Queen MQ's published workload through the SDK with default settings. Each producer and each consumer is a client of its own. */
+import type * as Sdk from '@lanemq/client';
+import { orderEvent } from './order-events.ts';
+
+export const steadyQueue = 'events';
+export const steadyShape = { itemsPerPush: 100, payloadBytes: 290, popBatch: 1000, popPartitions: 10 } as const;
+
+export interface SteadyLoadOptions {
+  readonly sdk: Pick<typeof Sdk, 'LaneClient'>;
+  readonly urls: readonly string[];
+  readonly partitions: number;
+  readonly producers: number;
+  readonly consumers: number;
+}
+
+/** Producers wait while the consumers are this many pops behind, so that the load measures a stream and not a backlog. */
+const popsBehindMax = 4;
+/** A prime, so that consecutive pushes visit every partition. */
+const stride = 7919;
+const events = Array.from({ length: 2000 }, (_, number) => {
+  const event = orderEvent(number);
+  const padding = steadyShape.payloadBytes - JSON.stringify({ event, sequence: 1000, note: '' }).length;
+  return { event, note: 'x'.repeat(padding) };
+});
+
+export class SteadyLoad {
+  readonly #producers: readonly Sdk.LaneClient[];
+  readonly #consumers: readonly Sdk.LaneClient[];
+  readonly #consuming: Promise<unknown>;
+  readonly #stop = new AbortController();
+  /** The next sequence number of each partition, as pushed and as consumed. */
+  readonly #pushedTo: Uint32Array;
+  readonly #consumedTo: Uint32Array;
+  #pushes = 0;
+  #lag = 0;
+  #waiting: (() => void)[] = [];
+  orderViolations = 0;
+
+  constructor({ sdk, urls, partitions, producers, consumers }: SteadyLoadOptions) {
+    const clients = (length: number) => Array.from({ length }, () => new sdk.LaneClient({ urls: [...urls] }));
+    this.#pushedTo = new Uint32Array(partitions);
+    this.#consumedTo = new Uint32Array(partitions);
+    this.#producers = clients(producers);
+    this.#consumers = clients(consumers);
+    this.#consuming = Promise.all(
+      this.#consumers.map((client) =>
+        client
+          .queue<{ sequence: number }>(steadyQueue)
+          .batch(steadyShape.popBatch)
+          .partitions(steadyShape.popPartitions)
+          .consume((messages) => this.#handle(messages), { signal: this.#stop.signal }),
+      ),
+    );
+  }
+
+  #handle(messages: readonly Sdk.Message<{ sequence: number }>[]): void {
+    for (const { partition, data } of messages) {
+      const index = Number(partition.slice(1));
+      if (data.sequence === this.#consumedTo[index]) {
+        this.#consumedTo[index]++;
+        this.#lag--;
+      } else this.orderViolations++;
+    }
+    for (const resume of this.#waiting.splice(0)) resume();
+  }
+
+  async #lagAtMost(messages: number): Promise<void> {
+    while (this.#lag > messages) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Pushes while `mayContinue` allows it, and resolves with the number of messages when all are consumed. */
+  async run(mayContinue: (messages: number) => boolean): Promise<number> {
+    const lagMax = popsBehindMax * steadyShape.popBatch * this.#consumers.length;
+    let messages = 0;
+    const produce = async (client: Sdk.LaneClient): Promise<void> => {
+      while (mayContinue(messages)) {
+        messages += steadyShape.itemsPerPush;
+        await this.#lagAtMost(lagMax);
+        await this.#push(client);
+      }
+    };
+    const work = Promise.all(this.#producers.map(produce)).then(() => this.#lagAtMost(0));
+    await Promise.race([work, this.#consuming]);
+    return messages;
+  }
+
+  #push(client: Sdk.LaneClient): Promise<unknown> {
+    const { itemsPerPush } = steadyShape;
+    const push = this.#pushes++;
+    const index = (push * stride) % this.#pushedTo.length;
+    const values = Array.from({ length: itemsPerPush }, (_, i) => {
+      const { event, note } = events[(push * itemsPerPush + i) % events.length];
+      return { value: { event, note, sequence: this.#pushedTo[index]++ } };
+    });
+    this.#lag += itemsPerPush;
+    return client.queue(steadyQueue).partition(`p${index}`).pushMany(values);
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    await this.#consuming;
+    await Promise.all([...this.#producers, ...this.#consumers].map((client) => client.close()));
+  }
+}
