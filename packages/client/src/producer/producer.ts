@@ -52,7 +52,7 @@ export class Producer {
   /** Sends items of one queue, and resolves with a result for each, refusals included. */
   send(items: readonly OutgoingItem[], signal: AbortSignal | undefined): Promise<PushResult[]> {
     return this.#traced(items, (sent) => {
-      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, this.#shardOf(sent), signal));
+      const results = this.#merger.send(sent[0].item.queue, mergedCall(sent, this.#commonShard(sent), signal));
       return sent.length === 1 ? results : results.catch((error) => Promise.reject(this.#withResults(error, sent)));
     });
   }
@@ -99,9 +99,17 @@ export class Producer {
     );
   }
 
-  /** The broker that gets items of several shards passes the others on. */
-  #shardOf([{ item }]: readonly OutgoingItem[]): number {
+  #shardOf({ item }: OutgoingItem): number {
     return this.#transport.shards.ofPartition(item.queue, item.partition);
+  }
+
+  /** Undefined for items of several shards. */
+  #commonShard(items: readonly OutgoingItem[]): number | undefined {
+    const shard = this.#shardOf(items[0]);
+    const { partition } = items[0].item;
+    return items.every((each) => each.item.partition === partition || this.#shardOf(each) === shard)
+      ? shard
+      : undefined;
   }
 
   #storedResult(item: OutgoingItem): PushResult | undefined {
@@ -144,7 +152,8 @@ export class Producer {
   ): Promise<Answer> {
     const affinityKey = `${items[0].item.queue}:${commonPartition(items) ?? '*'}:__QUEUE_MODE__`;
     const path = '/api/v1/push';
-    const shard = this.#shardOf(items);
+    // The broker that gets items of several shards passes the others on.
+    const shard = this.#shardOf(items[0]);
     const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
     const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
     const call = { method: 'POST', path, affinityKey, shard, signal, retriesRefusal, callerRepeats, identity } as const;
@@ -158,7 +167,7 @@ export class Producer {
 
 function mergedCall(
   items: readonly OutgoingItem[],
-  shard: number,
+  shard: number | undefined,
   signal: AbortSignal | undefined,
 ): MergedCall<OutgoingItem> {
   const keys: string[] = [];

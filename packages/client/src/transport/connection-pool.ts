@@ -2,8 +2,8 @@
  * The idle connections to one origin. It prefers a connection that is held by the thread which leads the request's shard.
  *
  * The broker's kernel assigns connections to threads at random, and the first response tells the outcome. So while requests find
- * no such connection, every few of them open a further one instead of taking another thread's. A client with little traffic
- * thus opens hardly any.
+ * no such connection, every few of them open a further one. A client with little traffic thus opens hardly any. No request waits
+ * for that connection or fails with it: it is used only after it has answered a liveness check.
  */
 import { shardHints } from '@lanemq/protocol';
 import { headerOf } from './dispatcher.ts';
@@ -13,7 +13,7 @@ export interface Pooled {
   thread: string | null;
   /** The shard that this thread leads. */
   shard: number | null;
-  /** Until its first response: the shard for which it was opened although others were idle. */
+  /** Until a response names its thread: the shard for which it was taken although others were idle. */
   wanted: number | null;
 }
 
@@ -34,6 +34,9 @@ export class ConnectionPool<Connection extends Pooled> {
   #leads: readonly string[] = [];
   /** A connection has changed its thread, so it ends at a proxy. */
   #isProxied = false;
+  /** The further connection, until a request takes it. */
+  #candidate: Connection | null = null;
+  #isCandidateReady = false;
   #misses = 0;
   #failedAttempts = 0;
 
@@ -41,28 +44,37 @@ export class ConnectionPool<Connection extends Pooled> {
     this.#open = open;
   }
 
-  take(shard: number | undefined): Connection {
+  /** `check` sends the liveness check on a further connection. */
+  take(shard: number | undefined, check: (connection: Connection) => void): Connection {
     const idle = this.#idle;
     if (shard === undefined || this.#leads.length === 0 || idle.length === 0) return idle.pop() ?? this.#open();
     const at = idle.findLastIndex((each) => each.shard === shard);
     if (at >= 0) return idle.splice(at, 1)[0];
-    const missesMax = missesPerAttempt * 2 ** Math.floor(this.#failedAttempts / attemptsPerDoubling);
-    if (!this.#leads.includes(String(shard)) || ++this.#misses < missesMax) {
-      // The one that other requests are least likely to miss.
-      return idle.splice(
-        Math.max(
-          0,
-          idle.findLastIndex((each) => each.shard === null),
-        ),
-        1,
-      )[0];
+    if (this.#leads.includes(String(shard))) {
+      const candidate = this.#candidate;
+      if (candidate !== null && this.#isCandidateReady) {
+        this.#candidate = null;
+        return Object.assign(candidate, { wanted: shard });
+      }
+      const missesMax = missesPerAttempt * 2 ** Math.floor(this.#failedAttempts / attemptsPerDoubling);
+      if (++this.#misses >= missesMax && candidate === null) {
+        this.#misses = 0;
+        this.#isCandidateReady = false;
+        this.#candidate = this.#open();
+        check(this.#candidate);
+      }
     }
-    this.#misses = 0;
-    return Object.assign(this.#open(), { wanted: shard });
+    // The one that other requests are least likely to miss.
+    const unwanted = idle.findLastIndex((each) => each.shard === null);
+    return idle.splice(Math.max(0, unwanted), 1)[0];
   }
 
   /** Takes a connection back after a response with these header fields. False: it is not needed, and must be closed. */
   put(connection: Connection, fields: readonly string[]): boolean {
+    if (connection === this.#candidate) {
+      this.#isCandidateReady = true;
+      return true;
+    }
     const thread = this.#isProxied ? null : headerOf(fields, threadName);
     if (thread !== null) {
       this.#isProxied = (connection.thread ?? thread) !== thread;
@@ -81,6 +93,10 @@ export class ConnectionPool<Connection extends Pooled> {
   }
 
   remove(connection: Connection): void {
+    if (connection === this.#candidate) {
+      this.#candidate = null;
+      if (!this.#isCandidateReady) this.#failedAttempts += 1;
+    }
     const at = this.#idle.indexOf(connection);
     if (at >= 0) this.#idle.splice(at, 1);
   }

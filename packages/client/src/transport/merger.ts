@@ -24,8 +24,8 @@ export interface MergedCall<Item> {
   readonly keys?: readonly string[];
   /** Calls with a common id do not share a request. */
   readonly ids?: readonly string[];
-  /** Only calls for the same shard share a request. */
-  readonly shard?: number;
+  /** Calls for different shards share neither requests, nor the bound on them, nor failures. */
+  readonly shard?: number | undefined;
   /** As in {@link Call}. `mayFollow` must keep calls that differ in this apart. */
   readonly repeatable?: boolean;
   readonly signal?: AbortSignal | undefined;
@@ -105,7 +105,8 @@ class Channel<Item, Result extends object> {
   readonly #keysInFlight = new Set<string>();
   /** One listener per signal, however many calls share it. */
   readonly #bySignal = new Map<AbortSignal, { calls: Set<Pending<Item, Result>>; listener: () => void }>();
-  readonly #shards = new Set<number | undefined>();
+  /** `#requests` by shard, for each shard that has had a call. */
+  readonly #shards = new Map<number | undefined, number>();
   #requests = 0;
   /** Requests of refused calls, which mostly wait for their next attempt. They are not among `#requests`. */
   #refusedRequests = 0;
@@ -136,9 +137,14 @@ class Channel<Item, Result extends object> {
       };
       this.#schedule();
       if (call.signal) this.#watch(call.signal, pending);
-      this.#shards.add(call.shard);
+      this.#countRequests(call.shard, 0);
       this.#waiting.push(pending);
     });
+  }
+
+  #countRequests(shard: number | undefined, change: number): void {
+    this.#requests += change;
+    this.#shards.set(shard, (this.#shards.get(shard) ?? 0) + change);
   }
 
   #watch(signal: AbortSignal, pending: Pending<Item, Result>): void {
@@ -202,7 +208,7 @@ class Channel<Item, Result extends object> {
     for (; at < this.#waiting.length && skipped.length < skippedMax; at++) {
       const pending = this.#waiting[at];
       if (pending.isDone) continue;
-      const { keys = none, ids = none } = pending.call;
+      const { keys = none, ids = none, shard } = pending.call;
       const conflicts =
         lastTaken.size > 0 &&
         keys.some((key) => {
@@ -210,8 +216,8 @@ class Channel<Item, Result extends object> {
           return previous !== undefined && mayFollow?.(pending.call, previous) === false;
         });
       const lacksSlot = pending.isRefused && this.#refusedRequests >= requestsMax;
-      const isElsewhere = batch.length > 0 && pending.call.shard !== batch[0].call.shard;
-      if (conflicts || lacksSlot || isElsewhere || keys.some(isBlocked) || ids.some(isTaken)) {
+      const fitsShard = batch.length > 0 ? shard === batch[0].call.shard : this.#shards.get(shard) !== requestsMax;
+      if (conflicts || lacksSlot || !fitsShard || keys.some(isBlocked) || ids.some(isTaken)) {
         for (const key of keys) skippedKeys.add(key);
         skipped.push(pending);
         continue;
@@ -238,7 +244,7 @@ class Channel<Item, Result extends object> {
     }
     const sentBefore = this.#sequence;
     const isOverdue = batch[batch.length - 1].sequence < this.#overdueBefore;
-    const { repeatable = true } = batch[0].call;
+    const { repeatable = true, shard } = batch[0].call;
     let isRefused = false;
     let isDeferred = false;
     const retriesRefusal = (error: LaneError): boolean => {
@@ -247,12 +253,12 @@ class Channel<Item, Result extends object> {
       isDeferred = this.#refusedRequests >= this.#route.requestsMax;
       if (isDeferred) return false;
       isRefused = true;
-      this.#requests -= 1;
+      this.#countRequests(shard, -1);
       this.#refusedRequests += 1;
       this.#schedule();
       return true;
     };
-    this.#requests += 1;
+    this.#countRequests(shard, 1);
     this.#callsInFlight += batch.length;
     try {
       this.#deliver(
@@ -269,10 +275,10 @@ class Channel<Item, Result extends object> {
         else this.#fail(pending, error);
       }
       const ranOut = error instanceof LaneError && error.retriable && (repeatable || !error.outcomeUnknown);
-      if (!isSentAgain && ranOut && !(isOverdue && lacksCapacity(error))) this.#expire(sentBefore, error);
+      if (!isSentAgain && ranOut && !(isOverdue && lacksCapacity(error))) this.#expire(shard, sentBefore, error);
     }
     if (isRefused) this.#refusedRequests -= 1;
-    else this.#requests -= 1;
+    else this.#countRequests(shard, -1);
     this.#callsInFlight -= batch.length;
     for (const pending of batch) {
       pending.onAbort = null;
@@ -330,14 +336,15 @@ class Channel<Item, Result extends object> {
   }
 
   /** A request has run out of retries. Calls that waited all that time fail too; after a refusal they get one attempt. */
-  #expire(before: number, cause: LaneError): void {
+  #expire(shard: number | undefined, before: number, cause: LaneError): void {
     const { code, message, status, retryAfterSeconds } = cause;
     if (lacksCapacity(cause)) {
       this.#overdueBefore = Math.max(this.#overdueBefore, before);
       return;
     }
     const error = new LaneError({ code, message, status, retryAfterSeconds, outcomeUnknown: false, cause });
-    for (const pending of this.#waiting) if (pending.sequence < before) this.#fail(pending, error);
+    for (const pending of this.#waiting)
+      if (pending.sequence < before && pending.call.shard === shard) this.#fail(pending, error);
   }
 }
 

@@ -66,6 +66,10 @@ export class ResponseReader {
     return this.#head?.fields ?? [];
   }
 
+  get isComplete(): boolean {
+    return this.#step === 'done';
+  }
+
   /** True when the end of the connection completes the response. */
   get endsWithConnection(): boolean {
     return this.#left === Number.POSITIVE_INFINITY;

@@ -2,7 +2,7 @@
  * Sends requests over kept-alive sockets of `node:net` and `node:tls`, one request at a time on each. All clients of a process
  * share the connections, and idle ones do not keep it running.
  */
-import { buffers, builtinModule, type NodeBuffer } from '../host.ts';
+import { afterTurn, buffers, builtinModule, type NodeBuffer } from '../host.ts';
 import { ConnectionPool, type Pooled } from './connection-pool.ts';
 import type { DispatchedRequest, Dispatcher, ResponseHandler } from './dispatcher.ts';
 import { ResponseReader } from './response-reader.ts';
@@ -15,6 +15,8 @@ interface Socket {
   setTimeout(millis: number): unknown;
   setNoDelay(isOn: boolean): unknown;
   setKeepAlive(isOn: boolean, delayMillis: number): unknown;
+  cork(): unknown;
+  uncork(): unknown;
   ref(): unknown;
   unref(): unknown;
   destroy(): unknown;
@@ -32,6 +34,14 @@ const probeDelayMillis = 60_000;
 const origins = new Map<string, Origin>();
 /** Shared by all sockets: each read is consumed at once. */
 let readBuffer: NodeBuffer | undefined;
+/** For a request that nobody waits for. */
+const ignoring: ResponseHandler = {
+  onConnect() {},
+  onHeaders: () => true,
+  onData: () => true,
+  onComplete() {},
+  onError() {},
+};
 
 class Connection implements Pooled {
   thread: Pooled['thread'] = null;
@@ -60,18 +70,22 @@ class Connection implements Pooled {
     });
     this.#socket.setNoDelay(true);
     this.#socket.setKeepAlive(true, probeDelayMillis);
+    // A write during the TLS handshake would restart the timeout.
+    this.#socket.cork();
+    const ended = (): void => this.#close(this.#reader.endsWithConnection ? null : new Error('other side closed'));
     let isConnected = false;
     this.#socket.on(isSecure ? 'secureConnect' : 'connect', () => {
       isConnected = true;
+      // Node reports an earlier end as an error that names the handshake.
+      this.#socket.on('end', ended).uncork();
     });
     this.#socket.on('session', (session) => {
       origin.session = session;
     });
-    const ended = (): void => this.#close(this.#reader.endsWithConnection ? null : new Error('other side closed'));
-    this.#socket.on('end', ended).on('close', ended);
+    this.#socket.on('close', ended);
     this.#socket.on('error', (error) => this.#close(error));
     this.#socket.on('timeout', () => {
-      if (this.#handler !== null && isConnected) return;
+      if (this.#handler !== null && this.#handler !== ignoring && isConnected) return;
       const error = new Error(`no connection to ${host} within ${connectMillisMax} ms`);
       this.#close(Object.assign(error, { code: 'UND_ERR_CONNECT_TIMEOUT' }));
     });
@@ -81,7 +95,8 @@ class Connection implements Pooled {
     this.#handler = handler;
     this.#reader.begin();
     this.#socket.write(bytes);
-    this.#socket.ref();
+    if (handler === ignoring) this.#socket.unref();
+    else this.#socket.ref();
     handler.onConnect((reason) => this.#handler === handler && this.#close(reason));
   }
 
@@ -90,27 +105,34 @@ class Connection implements Pooled {
     try {
       const idleMillis = handler === null ? 0 : this.#reader.read(bytes, length, handler);
       if (idleMillis === null) return;
-      // A server may respond before it has read the whole request.
-      if (idleMillis <= 0 || this.#socket.writableLength > 0 || !this.#pool.put(this, this.#reader.fields)) {
-        this.#close(null);
-        return;
-      }
-      if (this.#socket.timeout !== idleMillis) this.#socket.setTimeout(idleMillis);
-      this.#handler = null;
-      this.#socket.unref();
-      handler?.onComplete();
+      if (idleMillis <= 0 || this.#socket.writableLength === 0) this.#complete(idleMillis);
+      // A TLS socket confirms a write only at the end of the turn, which may be after the response.
+      else afterTurn(() => this.#handler === handler && this.#complete(idleMillis));
     } catch (error) {
       this.#close(error);
     }
   }
 
-  /** Ends the request under way, if any: with `error`, or as complete if that is null. */
+  #complete(idleMillis: number): void {
+    // A server may respond before it has read the whole request.
+    if (idleMillis <= 0 || this.#socket.writableLength > 0 || !this.#pool.put(this, this.#reader.fields)) {
+      this.#close(null);
+      return;
+    }
+    const handler = this.#handler;
+    if (this.#socket.timeout !== idleMillis) this.#socket.setTimeout(idleMillis);
+    this.#handler = null;
+    this.#socket.unref();
+    handler?.onComplete();
+  }
+
+  /** Ends the request under way, if any: as complete if its response is, or if `error` is null. */
   #close(error: unknown): void {
     const handler = this.#handler;
     this.#pool.remove(this);
     this.#handler = null;
     this.#socket.destroy();
-    if (error === null) handler?.onComplete();
+    if (error === null || this.#reader.isComplete) handler?.onComplete();
     else handler?.onError(error);
   }
 }
@@ -128,6 +150,13 @@ function encode({ method, path, headers, body }: DispatchedRequest, host: string
   return bytes;
 }
 
+/** Goes where the request goes, with its credentials, which a gateway may ask for. */
+function livenessCheck({ origin, path, headers }: DispatchedRequest): DispatchedRequest {
+  const { 'content-type': _, 'idempotency-key': __, ...common } = headers;
+  const base = path.slice(0, Math.max(0, path.lastIndexOf('/api/v1/')));
+  return { origin, method: 'GET', path: `${base}/api/v1/raft/liveness`, headers: common, body: null };
+}
+
 function addOrigin(name: string): Origin {
   const origin: Origin = { url: new URL(name), pool: new ConnectionPool(() => new Connection(origin)) };
   origins.set(name, origin);
@@ -138,6 +167,7 @@ function addOrigin(name: string): Origin {
 export const socketDispatcher: Dispatcher = {
   dispatch(request, handler): void {
     const { url, pool } = origins.get(request.origin) ?? addOrigin(request.origin);
-    pool.take(request.shard).send(encode(request, url.host), handler);
+    const check = (connection: Connection): void => connection.send(encode(livenessCheck(request), url.host), ignoring);
+    pool.take(request.shard, check).send(encode(request, url.host), handler);
   },
 };
