@@ -156,6 +156,7 @@ const oneShardFiles = {
   'cluster/direct-routing': 'sets its own shards and tenants',
   'cluster/faults': 'faults-on-shards.test.ts repeats it with several shards',
   'cluster/guides': 'runs commands as they are printed, for a cluster with one shard',
+  'cluster/listening-threads': 'sets its own shards and tenants',
   'cluster/mixed-builds': 'sets its own shards',
   'cluster/nats-settings': 'sets the number of shards itself',
   'cluster/peer-tls': 'sets the number of shards itself',

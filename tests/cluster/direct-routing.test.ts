@@ -5,32 +5,18 @@ import { LaneClient } from '@lanemq/client';
 import { type BrokerProcess, slow } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 import { withoutListeningThreads } from '../e2e/node-version.ts';
-import { postText, type RawAnswer, RawConnection } from '../e2e/raw-connection.ts';
+import { postText, type RawConnection } from '../e2e/raw-connection.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 import { SdkStream } from './sdk-stream.ts';
+import { ask, threadConnections } from './thread-connections.ts';
 
 const shards = 3;
 const tenant = '7e7a2700-0000-4000-8000-000000000001';
 const pushOf = (queue: string, headers = ''): string =>
   postText('/api/v1/push', JSON.stringify({ items: [{ queue, partition: 'one', payload: 1 }] }), headers);
 
-async function ask(connection: RawConnection, text: string): Promise<RawAnswer> {
-  connection.write(text);
-  return (await connection.nextAnswer()) as RawAnswer;
-}
-
-/** A connection to each thread of the broker. */
-async function connectionsTo({ client }: BrokerProcess): Promise<RawConnection[]> {
-  const byThread = new Map<string, RawConnection>();
-  await until(async () => {
-    const connection = await RawConnection.open(client.port);
-    const [, thread] = /^LaneMQ-Thread: (\d)/m.exec((await ask(connection, pushOf('hello'))).head) as string[];
-    byThread.get(thread)?.socket.destroy();
-    return byThread.set(thread, connection).size === shards;
-  }, 'every thread has accepted a connection');
-  return [...byThread.values()];
-}
+const connectionsTo = (broker: BrokerProcess): Promise<RawConnection[]> => threadConnections(broker, shards);
 
 describe('direct routing in a cluster', { skip: withoutNats }, () => {
   let cluster: BrokerCluster;
@@ -107,6 +93,7 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
     const connections = (await Promise.all(cluster.brokers.map(connectionsTo))).flat();
     t.after(() => connections.map(({ socket }) => socket.destroy()));
     const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
+    await ask(connections[0], pushOf('hello'));
     const ephemeral = JSON.stringify({ queue: 'brief', messages: [{ payload: 1 }] });
     for (const [text, status] of [
       [get('/health'), 200],
@@ -126,5 +113,21 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
       const deletion = postText('/api/v1/resources/tenant', JSON.stringify({ tenant })).replace('POST', 'DELETE');
       assert.equal((await ask(connections[round * 4], deletion)).status, 200);
     }
+  });
+
+  it('writes that the main thread takes over share an idempotency session', {
+    skip: withoutListeningThreads,
+  }, async (t) => {
+    const connections = await Promise.all(cluster.brokers.map(connectionsTo));
+    t.after(() => connections.flat().map((connection) => connection.destroy()));
+    await ask(connections[0][0], pushOf('paused'));
+    const recordings = cluster.brokers.map((broker) => cluster.networksOf(broker).fromBrokers.record());
+    for (const [, connection] of connections) {
+      for (let i = 0; i < 5; i++) await ask(connection, postText('/api/v1/resources/queues/paused/pause', '{}'));
+    }
+    const traffic = recordings.map((text) => text()).join();
+    const sessions = traffic.match(/[\w-]{16}(?=;seq=)/g) ?? [];
+    assert.ok(sessions.length >= 10, `${sessions.length} requests were forwarded`);
+    assert.ok(new Set(sessions).size < sessions.length / 2, sessions.join());
   });
 });

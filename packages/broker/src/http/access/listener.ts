@@ -97,8 +97,8 @@ export class Listener implements ListeningThread {
     const known = this.#tenants.get(name);
     if (known === undefined) return undefined;
     const { number, home } = known;
-    // In a cluster, no handler of this thread uses its engine, whose tenants change with the leadership.
-    if (this.mirror !== null) return { tenant: number, shard: home };
+    // In a cluster, the engine's tenants change with the leadership. Shard 0's number would name another tenant in it.
+    if (this.mirror !== null) return { tenant: 0 - number, shard: home };
     const here = this.#engine.tenants.callerOf(name);
     if (here !== undefined) return { tenant: here.tenant, shard: home };
     // The shard of this thread has nothing of the tenant, and no number for him.
@@ -112,6 +112,8 @@ export class Listener implements ListeningThread {
 
   /** Deals with a request whose route is found: calls `handle` on behalf of its sender, or gives it to the main thread. */
   take(call: Call, route: Route, handle: (call: Call) => void): void {
+    // Also for a request that goes to the main thread, which would never see its response close and release the session.
+    call.services.peers?.keys.protect(call, route);
     // Another broker sends a request without a shard when it needs the current map. The main thread has the ephemeral queues' owners.
     const needsMain = route.ephemeral !== undefined || (call.request.forwardedFor !== null && !addressOf(call.request));
     if ((this.mirror !== null && needsMain) || (!isDaily(route) && (route.access === 'public' || !route.takesBody))) {
@@ -148,7 +150,6 @@ export class Listener implements ListeningThread {
       return;
     }
     const caller = sender.tenant === defaultTenantName ? this.callerOf(defaultTenantName) : undefined;
-    call.services.peers?.keys.protect(call, route);
     handle({ ...call, identity: sender, caller: caller ?? call.caller });
   }
 

@@ -9,6 +9,7 @@ import { type ErrorBody, type ErrorCode, errorTable, replayedHeader } from '@lan
 import type { Refusal } from '../../core/mod.ts';
 import type { Caller, Cancel, Reply, RequestNote } from '../../engine/mod.ts';
 import type { RoutedOperation } from '../../routing/merge/asked-shards.ts';
+import { tenantChanging } from '../../routing/shard-map.ts';
 import { scopeDenied } from '../access/identity.ts';
 import type { Call } from '../call.ts';
 import type { Services } from '../services.ts';
@@ -123,10 +124,16 @@ export class Exchange implements Supervised {
     input: In,
     reply: R,
   ): Cancel | undefined {
-    const { engine, placement, times } = this.services;
-    const target = this.call.routed?.route.target;
+    const { engine, listener, placement, router, times } = this.services;
+    const { routed } = this.call;
+    const target = routed?.route.target;
     const shards =
       operation.merge && target !== 'id' && target !== 'partition' && placement?.shardsOf(this.caller, times);
+    // The tenant's last spread queue was deleted while the body arrived, so the request belongs to its home shard now.
+    if (!shards && listener !== null && routed?.route.target === 'body' && !router.isLocal(routed.home)) {
+      reply.send(tenantChanging);
+      return undefined;
+    }
     if (!shards) return engine.run(operation, input, reply);
     const merged = operation.merge(shards, input, reply);
     if (typeof merged === 'function') return merged;

@@ -55,6 +55,7 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
   readonly #key: string;
   /** Null if it never waits or retries: on a standalone broker, or on its way to the main thread. */
   readonly #sinceMs: number | null;
+  #isRetry = false;
 
   constructor(call: Call, route: ForwardedRoute, to: Destination, options: ForwardOptions) {
     this.#call = call;
@@ -82,6 +83,10 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     // The shard would recreate a tenant that was deleted in the meantime.
     const gone = isAddressed ? services.whyGone(to.tenant, to.number) : null;
     if (gone !== null) return gone;
+    // A broker that rejects a token responds as if it were not the leader, and would do so until the hold time ends.
+    const ended = this.#isRetry && transport.kind === 'peer' ? services.identifier.endOf(identity) : null;
+    if (ended !== null) return ended;
+    this.#isRetry = true;
     if (transport.kind === 'peer' && wouldLoseResult(this.#call, this.#route.path, body)) return resultsNotUpgraded;
     const sinceMs = this.#sinceMs;
     const query = sinceMs === null ? this.#query : waitedFor(this.#query, services.time.nowMs() - sinceMs);

@@ -4,6 +4,7 @@ import type { ForwardedResponse } from '../../cluster/transport/forwarded.ts';
 import { type Refusal, stalePlacement } from '../../core/mod.ts';
 import type { Receiver } from '../../routing/delivery.ts';
 import type { Cancel } from '../../routing/transport.ts';
+import { refuseAccess } from '../access/challenge.ts';
 import { anonymous } from '../access/identity.ts';
 import type { Call, Route } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
@@ -24,7 +25,8 @@ export function relay(call: Call, route: RelayedRoute, to: Destination): void {
 }
 
 export function respond(exchange: Exchange, response: ForwardedResponse | Refusal): void {
-  if ('code' in response) exchange.refuse(response);
+  if ('code' in response && response.code === 'auth_required') refuseAccess(exchange, response);
+  else if ('code' in response) exchange.refuse(response);
   else if (isStale(response) && exchange.call.routed !== undefined) exchange.refuse(stalePlacement);
   else exchange.relay(response.status, response.headers, response.body, response.isOwnBody);
 }
