@@ -27,3 +27,11 @@ export interface ClientResponse {
    */
   once(event: 'close' | 'finish' | 'cancel', listener: () => void): unknown;
 }
+
+/** Replaces an earlier value, as Node's `setHeader` does: a request that waits for a leader is routed twice. */
+export function setField(fields: string[], name: string, value: string): void {
+  let at = 0;
+  while (at < fields.length && fields[at] !== name) at += 2;
+  fields[at] = name;
+  fields[at + 1] = value;
+}

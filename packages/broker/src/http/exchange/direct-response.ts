@@ -1,7 +1,7 @@
 /** The response to a request that arrived in one piece: writes to the connection without node's objects. */
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ClientResponse } from './client-response.ts';
+import { type ClientResponse, setField } from './client-response.ts';
 
 /** Text of the header `Date`, made once a second. */
 let dateText = '';
@@ -21,15 +21,16 @@ interface HeadParts {
   readonly status: number;
   /** Names and values in turn. */
   readonly headers: readonly string[];
-  /** Further lines. */
-  readonly fields: string;
+  /** Further names and values. */
+  readonly fields: readonly string[];
   readonly date: string;
   /** Null = the answer ends the connection. */
   readonly keepAliveSeconds: number | null;
 }
 
 function textOfHead({ status, headers, fields, date, keepAliveSeconds }: HeadParts): string {
-  let lines = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${fields}`;
+  let lines = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
+  for (let i = 0; i < fields.length; i += 2) lines += `${fields[i]}: ${fields[i + 1]}\r\n`;
   for (let i = 0; i < headers.length; i += 2) lines += `${headers[i]}: ${headers[i + 1]}\r\n`;
   const connection = keepAliveSeconds === null ? 'close' : `keep-alive\r\nKeep-Alive: timeout=${keepAliveSeconds}`;
   return `${lines}Date: ${date}\r\nConnection: ${connection}\r\n\r\n`;
@@ -37,8 +38,12 @@ function textOfHead({ status, headers, fields, date, keepAliveSeconds }: HeadPar
 
 function isSameHead(a: HeadParts, b: HeadParts): boolean {
   if (a.status !== b.status || a.date !== b.date || a.keepAliveSeconds !== b.keepAliveSeconds) return false;
-  if (a.fields !== b.fields || a.headers.length !== b.headers.length) return false;
-  for (let i = 0; i < a.headers.length; i++) if (a.headers[i] !== b.headers[i]) return false;
+  return isSameList(a.fields, b.fields) && isSameList(a.headers, b.headers);
+}
+
+function isSameList(a: readonly string[], b: readonly string[]): boolean {
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
 }
 
@@ -87,7 +92,7 @@ export class DirectResponse implements ClientResponse {
   shouldKeepAlive = true;
   readonly #keepAliveMs: number;
   #status = 0;
-  #fields = '';
+  readonly #fields: string[] = [];
   /** The head, until the first bytes of the body go with it. */
   #head = '';
   #corks = 0;
@@ -105,7 +110,7 @@ export class DirectResponse implements ClientResponse {
   }
 
   setHeader(name: string, value: string): void {
-    this.#fields += `${name}: ${value}\r\n`;
+    setField(this.#fields, name, value);
   }
 
   writeHead(status: number, headers: readonly string[]): void {

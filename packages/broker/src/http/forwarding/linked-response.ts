@@ -1,7 +1,7 @@
 /** The response to a request that was passed on with its whole body, such as by another broker in a frame. */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import type { ClientResponse } from '../exchange/client-response.ts';
+import { type ClientResponse, setField } from '../exchange/client-response.ts';
 
 /** From this many bytes on that the other broker has not taken, answers count as unread. */
 const backlogBytesMin = 1024 * 1024;
@@ -67,7 +67,7 @@ export class LinkedResponse extends EventEmitter implements ClientResponse {
   }
 
   setHeader(name: string, value: string): void {
-    this.#headers.push(name, value);
+    setField(this.#headers, name, value);
   }
 
   writeHead(status: number, headers: readonly string[]): void {
