@@ -47,7 +47,7 @@ export class ClusterGate extends PeerGate implements Cluster {
       leaseMs,
       run: Math.random(),
       time: services.time,
-      transport: new MemberClient(this.client, peers),
+      transport: new MemberClient(this.client, peers, this.owners.length > 1),
       failures: peers,
     });
     this.#member = new EphemeralMember(this.heartbeats, ephemeralHostOf(services));

@@ -6,20 +6,24 @@ import { callType, decodeCall, encodeCall } from './call-encoding.ts';
 import type { PeerClient } from './peer-client.ts';
 import { internalPath, membersPath } from './peer-headers.ts';
 import type { Peers } from './peers.ts';
-import type { PeerAnswer } from './plain-client.ts';
+import type { PeerRequest } from './plain-client.ts';
 
 export class MemberClient implements MemberTransport {
   readonly #client: PeerClient;
   readonly #peers: Peers;
+  readonly #isSharded: boolean;
 
-  constructor(client: PeerClient, peers: Peers) {
+  /** @param isSharded a link may end at a shard's thread, which must not hold up the heartbeats while it is blocked */
+  constructor(client: PeerClient, peers: Peers, isSharded: boolean) {
+    this.#isSharded = isSharded;
     this.#client = client;
     this.#peers = peers;
   }
 
   call(url: string, call: ShardCall, sink: MemberSink): Cancel {
     const isHeartbeat = call.name === 'heartbeat';
-    return this.#post(url, membersPath, callType, encodeCall(call), {
+    const send = isHeartbeat && this.#isSharded ? 'sendHedged' : 'send';
+    return this.#client[send](post(url, membersPath, callType, encodeCall(call)), {
       replied: (status, _, pieces) => {
         const lacksRoute = isHeartbeat && status === 404;
         if (status !== 200 && !lacksRoute) {
@@ -49,16 +53,17 @@ export class MemberClient implements MemberTransport {
   #reportsOf(url: string, { facts = [], askedShards = [] }: HeartbeatRequest): Promise<(ClusterReport | null)[]> {
     const ask = (shard: number): Promise<ClusterReport | null> =>
       new Promise((resolve) => {
-        this.#post(url, internalPath(shard, 'nodes'), 'application/json', Buffer.from(JSON.stringify(facts[shard])), {
+        const body = Buffer.from(JSON.stringify(facts[shard]));
+        this.#client.send(post(url, internalPath(shard, 'nodes'), 'application/json', body), {
           replied: (status, _, pieces) => resolve(status === 200 ? JSON.parse(Buffer.concat(pieces).toString()) : null),
           lost: () => resolve(null),
         });
       });
     return Promise.all(facts.map((own, shard) => (own !== null && askedShards.includes(shard) ? ask(shard) : null)));
   }
+}
 
-  #post(url: string, target: string, type: string, body: Buffer, answer: PeerAnswer): Cancel {
-    const headers = ['Content-Type', type, 'Content-Length', String(body.length)];
-    return this.#client.send({ url, method: 'POST', target, client: '', headers, body }, answer);
-  }
+function post(url: string, target: string, type: string, body: Buffer): PeerRequest {
+  const headers = ['Content-Type', type, 'Content-Length', String(body.length)];
+  return { url, method: 'POST', target, client: '', headers, body };
 }
