@@ -22,16 +22,24 @@ const gated: readonly (readonly [method: string, path: string, json?: object])[]
 ];
 
 it('a cluster that has just started serves every gated feature', { skip: withoutNats }, async (t) => {
-  const cluster = await BrokerCluster.start({ brokers: 1, shards: 2, args: ['--cluster-hold-ms', '60000'] });
+  const args = ['--cluster-hold-ms', '60000', '--trust-tenant-header', 'true'];
+  const cluster = await BrokerCluster.start({ brokers: 1, shards: 2, args });
   t.after(() => cluster.dispose());
   const [broker] = cluster.brokers;
   const items = ['first', 'second'].map((transactionId) => ({ ...scope, transactionId, payload: 1 }));
-  await broker.client.push([...items, { queue: 'q', partition: 'deleted', payload: 1 }]);
+  // One in each shard.
+  const tenants = [{}, { 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000001' }];
+  for (const headers of tenants) {
+    const json = { items: [...items, { queue: 'q', partition: 'deleted', payload: 1 }] };
+    assert.equal((await broker.client.request('POST', '/api/v1/push', { json, headers })).status, 201);
+  }
   await broker.restart();
   await Promise.all(
-    gated.map(async ([method, path, json]) => {
-      const { status, bytes } = await broker.client.request(method, path, { json });
-      assert.ok(status < 300, `${method} ${path}: ${status} ${bytes}`);
-    }),
+    tenants.flatMap((headers) =>
+      gated.map(async ([method, path, json]) => {
+        const { status, bytes } = await broker.client.request(method, path, { json, headers });
+        assert.ok(status < 300, `${method} ${path}: ${status} ${bytes}`);
+      }),
+    ),
   );
 });

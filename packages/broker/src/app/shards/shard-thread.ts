@@ -156,6 +156,8 @@ async function serve(): Promise<void> {
     },
     shardOptions(config, () => 1),
   );
+  // Before anything is awaited, because the shard may become the leader meanwhile.
+  member?.begin(shard);
   const opened = member && firstOpening(member.side, shard);
   const { answerMemory, askedPorts, askingPorts, instance, openConnections } = order;
   const options: HttpOptions = {
@@ -181,7 +183,6 @@ async function serve(): Promise<void> {
   const serving =
     http?.serveThreads(askedPorts) ?? serveShard(askedPorts, shard, { ...options, shardView: member?.side }, null);
   server = serving;
-  member?.begin(shard);
   let isClosing = false;
   const obey = async (command: ShardCommand): Promise<void> => {
     if (typeof command === 'object') {
