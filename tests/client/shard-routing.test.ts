@@ -73,6 +73,38 @@ test('a push for one shard shares no request with a push for several', async (t)
   await queue.partition(healthy[0]).push(1);
 });
 
+test('concurrent pops give the shards that have messages equal turns, also one that was empty before', async (t) => {
+  const width = 8;
+  const partitionIn = (shard: number) =>
+    names.find((name) => shardOfPartition(Buffer.from(name), 0, name.length, width) === shard);
+  let busy: readonly number[] = [0];
+  const server = http.createServer(({ headers }, response) => {
+    const first = Number(headers['lanemq-first-shard'] ?? 0);
+    const partition = partitionIn(busy.find((shard) => shard >= first) ?? busy[0]);
+    response.setHeader('LaneMQ-Shards', `0-${width - 1}`);
+    answer(response, 200, { messages: [{ partition, partitionId: partition, leaseId: '', data: 1 }] });
+  });
+  await using client = new LaneClient({ url: `http://127.0.0.1:${await listen(t, server)}`, logger: null });
+  const popMany = async (count: number): Promise<string[]> => {
+    const popped: string[] = [];
+    while (popped.length < count) {
+      const batches = await Promise.all(Array.from({ length: 4 }, () => client.queue('q').pop()));
+      popped.push(...batches.map(([{ partition }]) => partition));
+    }
+    return popped;
+  };
+  for (busy of [
+    [4, 5, 6, 7],
+    [0, 1, 2],
+    [1, 2, 5, 6],
+  ]) {
+    await popMany(2 * width);
+    const popped = await popMany(24);
+    const turns = busy.map((shard) => popped.filter((partition) => partition === partitionIn(shard)).length);
+    assert.deepEqual(turns, Array(busy.length).fill(24 / busy.length));
+  }
+});
+
 test('a broker that accepts no further connection serves every push on the one that is open', async (t) => {
   const server = http.createServer((request, response) => {
     response.setHeader('LaneMQ-Thread', '1').setHeader('LaneMQ-Leads', '0,1');

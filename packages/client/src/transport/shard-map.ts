@@ -9,8 +9,15 @@ interface Placement {
   readonly first: number;
   readonly width: number;
   readonly separator: string;
-  /** By consumer group: the shard at which its next pop starts. */
-  readonly turns: Map<string | null, number>;
+  /** By consumer group. */
+  readonly turns: Map<string | null, Turns>;
+}
+
+interface Turns {
+  /** The shard at which the latest pop started. */
+  last: number;
+  /** The shards that had no messages when a pop last reached them. Never all of them. */
+  readonly empty: Set<number>;
 }
 
 const placementPattern = /^(\d{1,3})(?:-(\d{1,3}))?(?:; separator=(\S+))?$/;
@@ -49,25 +56,30 @@ export class ShardMap {
     return this.#leases.get(leaseId ?? '') ?? 0;
   }
 
-  /** The shard at which the group's next pop of a spread queue starts; undefined for any other queue. */
+  /**
+   * The shard at which the group's next pop of a spread queue starts; undefined for any other queue. It follows the shard in
+   * which the latest pop is expected to end, which would otherwise also get the turns of the empty shards before it.
+   */
   takeTurn(queue: string, group: string | null): number | undefined {
     const placement = this.#queues.get(queue);
     if (placement === undefined || placement.width === 1) return undefined;
-    const { turns, width } = placement;
-    const shard = turns.get(group) ?? Math.floor(Math.random() * width);
-    remember(turns, group, (shard + 1) % width);
-    return shard;
+    const { width } = placement;
+    const turns = placement.turns.get(group) ?? { last: Math.floor(Math.random() * width), empty: new Set<number>() };
+    remember(placement.turns, group, turns);
+    while (turns.empty.has(turns.last)) turns.last = (turns.last + 1) % width;
+    turns.last = (turns.last + 1) % width;
+    return turns.last;
   }
 
-  /**
-   * Notes where a pop got its messages. If it had to pass empty shards, the turn goes on behind the one that had messages,
-   * which would otherwise get their turns as well.
-   */
+  /** Notes where a pop got its messages, and which shards it passed on the way there. */
   delivered(queue: string, group: string | null, partition: string, leaseId: string, asked: number | undefined): void {
     const shard = this.ofPartition(queue, partition);
     if (shard > 0 && leaseId !== '') remember(this.#leases, leaseId, shard);
     const placement = this.#queues.get(queue);
-    if (placement !== undefined && asked !== undefined && asked !== shard)
-      remember(placement.turns, group, (shard + 1) % placement.width);
+    const turns = placement?.turns.get(group);
+    if (placement === undefined || turns === undefined || asked === undefined) return;
+    const { width } = placement;
+    for (let passed = asked % width; passed !== shard; passed = (passed + 1) % width) turns.empty.add(passed);
+    turns.empty.delete(shard);
   }
 }
