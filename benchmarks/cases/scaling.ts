@@ -31,10 +31,11 @@ const setups: readonly Setup[] = [
   ...[3, 12].map((shards): Setup => ({ brokers: 1, shards, variant: 'separate' })),
   ...shardCounts.map((shards): Setup => ({ brokers: 3, shards })),
   { brokers: 3, shards: 12, variant: 'one address' },
-  ...[1, 3, 6].map((shards): Setup => ({ brokers: 3, shards, variant: 'confined' })),
+  ...[1, 3, 6].map((shards): Setup => ({ brokers: 1, shards, variant: 'confined' })),
+  ...[1, 3].map((shards): Setup => ({ brokers: 3, shards, variant: 'confined' })),
 ];
-const coreShare = 0.04;
-const corePeriodUs = 50_000;
+const coreShare = 0.08;
+const corePeriodUs = 25_000;
 /** Each of twelve shards fills a segment with these, and so builds its index. The warm-up has half as many. */
 const measuredMessages = 2_200_000;
 
@@ -119,7 +120,7 @@ async function measure(options: BenchOptions, setup: Setup): Promise<Record<stri
     Promise.all(loads.map((load) => load.run((messages) => mayContinue(messages * loads.length)))).then(sum);
   const length = options.messages ?? measuredMessages;
   const isConfined = setup.variant === 'confined';
-  const warmUp = run((messages) => messages < (isConfined ? (length * setup.shards) / 16 : length / 2));
+  const warmUp = run((messages) => messages < (isConfined ? length / 4 : length / 2));
   const threads = await Promise.all(servers.brokers.map(({ pid }) => busiestThreads(pid, setup.shards, () => warmUp)));
   const release = isConfined ? slowDown(threads.flat(), coreShare, corePeriodUs) : undefined;
   const endMs = performance.now() + 2 * options.seconds * 1000;
