@@ -9,6 +9,7 @@ import { once } from 'node:events';
 import { createServer, type Server, type ServerOptions, ServerResponse, STATUS_CODES } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
 import type { Engine, Siblings } from '../engine/mod.ts';
@@ -121,6 +122,7 @@ function handle(services: Services, request: BrokerRequest, response: ServerResp
  * that ended without a word could break a request that is on its way.
  */
 const farewellMs = 1000;
+const forwardingPollMs = 10;
 
 /** Serves a page. Drops the unread rest of the body, which node would otherwise read without a limit. */
 function showPage(pages: Pages, request: BrokerRequest, response: ServerResponse<BrokerRequest>): void {
@@ -345,6 +347,7 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
       }
       void services.refusalNotes.close();
       options.tls?.certificate.close();
+      const graceEndsMs = performance.now() + graceMs;
       const grace = setTimeout(() => {
         for (const socket of services.sockets) socket.destroy();
       }, graceMs);
@@ -353,6 +356,9 @@ export function buildHttpServer(engine: Engine, options: HttpOptions): HttpServe
       });
       clearTimeout(grace);
       await otherThreads;
+      // A pop of a spread queue returns its surplus leases after its response.
+      const isForwarding = (): boolean => services.router.owners.some(({ running }) => running.size > 0);
+      while (isForwarding() && performance.now() < graceEndsMs) await sleep(forwardingPollMs);
       closeHealthPort?.();
       stopLooking();
       services.close();
