@@ -76,7 +76,7 @@ for (const spread of [false, true]) {
     );
     assert.ok(stored.length > 0);
 
-    await queue.account('full').configure({ maxSize: 10_000 });
+    await queue.account('full').configure({ maxSize: stored.filter((index) => index % 40 < 32).length + 8500 });
     const counts = {};
     await queue
       .pushMany(entries)

@@ -43,6 +43,38 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
   });
   after(() => cluster.dispose());
 
+  // First, because handing over an ephemeral queue would wait for the held network until the link times out.
+  it('a broker that stops first returns the lease that a pop has taken in vain', async () => {
+    await configure('surplus', { spread: 2 });
+    await cluster.arrange([0, 1, 2], {});
+    const [stopping, other] = cluster.brokers;
+    const path = '/api/v1/pop/queue/surplus?leaseSeconds=600&wait=true&timeout=20000';
+    const push = (shard: number) => {
+      const partition = [...'abcdefgh'].find((name) => shardOfPartition(Buffer.from(name), 0, 1, 2) === shard);
+      return cluster.brokers[shard].client.push([{ queue: 'surplus', partition, payload: shard }]);
+    };
+    const polling = stopping.client.request('GET', path);
+    await until(async () => (await other.client.request('GET', '/metrics')).body.parkedPops > 0, 'the pop waits');
+    const network = cluster.networksOf(other).fromBrokers;
+    network.holdOpenResponses();
+    await push(1);
+    await push(0);
+    assert.equal((await polling).body.messages[0].data, 0);
+    const stopped = stopping.stop();
+    await until(
+      () =>
+        fetch(`${stopping.url}/health`).then(
+          () => false,
+          () => true,
+        ),
+      'the port is closed',
+    );
+    network.release();
+    await stopped;
+    assert.equal((await other.client.request('GET', path)).body?.messages[0].data, 1);
+    await cluster.mend();
+  });
+
   it('no push or ack passes between brokers, also after the leaders have changed', async (t) => {
     await configure('direct', { spread: true, accountSeparator: ':' });
     const stream = new SdkStream('direct', { urls });
@@ -130,35 +162,5 @@ describe('direct routing in a cluster', { skip: withoutNats }, () => {
     const sessions = traffic.match(/[\w-]{16}(?=;seq=)/g) ?? [];
     assert.ok(sessions.length >= 10, `${sessions.length} requests were forwarded`);
     assert.ok(new Set(sessions).size < sessions.length / 2, sessions.join());
-  });
-
-  it('a broker that stops first returns the lease that a pop has taken in vain', async () => {
-    await configure('surplus', { spread: 2 });
-    await cluster.arrange([0, 1, 2], {});
-    const [stopping, other] = cluster.brokers;
-    const path = '/api/v1/pop/queue/surplus?leaseSeconds=600&wait=true&timeout=20000';
-    const push = (shard: number) => {
-      const partition = [...'abcdefgh'].find((name) => shardOfPartition(Buffer.from(name), 0, 1, 2) === shard);
-      return cluster.brokers[shard].client.push([{ queue: 'surplus', partition, payload: shard }]);
-    };
-    const polling = stopping.client.request('GET', path);
-    await until(async () => (await other.client.request('GET', '/metrics')).body.parkedPops > 0, 'the pop waits');
-    const network = cluster.networksOf(other).fromBrokers;
-    network.hold('from server');
-    await push(1);
-    await push(0);
-    assert.equal((await polling).body.messages[0].data, 0);
-    const stopped = stopping.stop();
-    await until(
-      () =>
-        fetch(`${stopping.url}/health`).then(
-          () => false,
-          () => true,
-        ),
-      'the port is closed',
-    );
-    network.release();
-    await stopped;
-    assert.equal((await other.client.request('GET', path)).body?.messages[0].data, 1);
   });
 });

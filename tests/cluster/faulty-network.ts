@@ -57,6 +57,11 @@ export class FaultyNetwork {
     for (const pipe of this.#pipes) if (this.#held.has(pipe.direction)) pipe.from.pause();
   }
 
+  /** Holds what the server sends on the connections that are open now. New ones work. */
+  holdOpenResponses(): void {
+    for (const { direction, from } of this.#pipes) if (direction === 'from server') from.pause();
+  }
+
   /** Lets everything through again, first what was held back. */
   release(): void {
     if (!this.#server.listening) this.#server.listen(this.#ownPort, '127.0.0.1');
