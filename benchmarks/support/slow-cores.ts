@@ -33,10 +33,18 @@ export function slowDown(threads: readonly number[], share: number, periodUs = 2
       });
     }
   }
+  const release = (group: string, kept?: number): void => {
+    for (const thread of readFileSync(`${group}/tasks`, 'latin1').match(/\d+/g) ?? [])
+      if (Number(thread) !== kept) writeFileSync(`${controller}/tasks`, thread);
+  };
+  // A thread that a confined one starts, such as for a snapshot, would use up its share.
+  const timer = setInterval(() => {
+    for (const [i, group] of groups.entries()) release(group, threads[i]);
+  }, 100);
   return () => {
+    clearInterval(timer);
     for (const group of groups) {
-      const [thread] = readFileSync(`${group}/tasks`, 'latin1').split('\n');
-      if (thread !== '') writeFileSync(`${controller}/tasks`, thread);
+      release(group);
       rmdirSync(group);
     }
   };
