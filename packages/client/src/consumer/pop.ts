@@ -16,6 +16,8 @@ import { Message } from './message.ts';
 import type { PopStop } from './pop-stop.ts';
 import { admitSuspect } from './suspects.ts';
 
+const firstShardName = shardHints.firstShard.toLowerCase();
+
 /** Where a pop looks for messages. */
 export interface PopTarget {
   /** Empty: by `namespace` and `task`. */
@@ -135,7 +137,7 @@ export async function popMessages(
     callerRepeats: isConsumer,
     affinityKey: affinityKeyOf(target),
     shard: firstShard ?? shards.ofPartition(queue, partition ?? ''),
-    ...(firstShard === undefined ? {} : { headers: { [shardHints.firstShard.toLowerCase()]: String(firstShard) } }),
+    ...(firstShard === undefined ? {} : { headers: { [firstShardName]: String(firstShard) } }),
     ...(context.conventions.usesBinaryForms ? { accepts: settings.keepsPayloadText ? poppedWithTexts : popped } : {}),
     ...(wait ? { timeoutMillis: timeoutMillis + popGraceMillis, longPoll } : {}),
   };

@@ -2,7 +2,7 @@
  * The idle connections to one origin. It prefers a connection that is held by the thread which leads the request's shard.
  *
  * The broker's kernel assigns connections to threads at random, and the first response tells the outcome. So while requests find
- * no such connection, every few of them open a further one. A client with little traffic thus opens hardly any. No request waits
+ * no such connection, every few of them open a new one. A client with little traffic thus opens hardly any. No request waits
  * for that connection or fails with it: it is used only after it has answered a liveness check.
  */
 import { shardHints } from '@lanemq/protocol';
@@ -34,7 +34,7 @@ export class ConnectionPool<Connection extends Pooled> {
   #leads: readonly string[] = [];
   /** A connection has changed its thread, so it ends at a proxy. */
   #isProxied = false;
-  /** The further connection, until a request takes it. */
+  /** The newly opened connection, until a request takes it. */
   #candidate: Connection | null = null;
   #isCandidateReady = false;
   #misses = 0;
@@ -44,7 +44,7 @@ export class ConnectionPool<Connection extends Pooled> {
     this.#open = open;
   }
 
-  /** `check` sends the liveness check on a further connection. */
+  /** `check` sends the liveness check on a new connection. */
   take(shard: number | undefined, check: (connection: Connection) => void): Connection {
     const idle = this.#idle;
     if (shard === undefined || this.#leads.length === 0 || idle.length === 0) return idle.pop() ?? this.#open();

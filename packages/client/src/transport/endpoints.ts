@@ -5,6 +5,8 @@
  */
 import { shardHints } from '@lanemq/protocol';
 
+const leadsName = shardHints.leads.toLowerCase();
+
 /** How an address is chosen. */
 export type LoadBalancingStrategy = 'affinity' | 'round-robin' | 'session';
 
@@ -69,14 +71,14 @@ export class Endpoints {
 
   /** Takes the headers of a response to a request for a shard. */
   heard(endpoint: Endpoint, headers: Pick<Headers, 'get'>): void {
-    const leads = this.#all.length === 1 ? null : headers.get(shardHints.leads.toLowerCase());
+    const leads = this.#all.length === 1 ? null : headers.get(leadsName);
     if (leads === null || leads === endpoint.leads) return;
     this.#hasHints = true;
     endpoint.leads = leads;
     for (const [shard, leader] of this.#leaders) if (leader === endpoint) this.#leaders.delete(shard);
     for (const shard of leads.split(',').map(Number).filter(Number.isInteger)) {
       const previous = this.#leaders.get(shard);
-      // Its next response is read anew, in case it is still the leader.
+      // Its next response is parsed again, in case it is still the leader.
       if (previous !== undefined) previous.leads = null;
       this.#leaders.set(shard, endpoint);
     }

@@ -1,4 +1,4 @@
-/** Which shard has a partition or a lease, as learned from responses. It is a hint: the broker forwards what it sends astray. */
+/** Which shard has a partition or a lease, as learned from responses. It is a hint: the broker forwards misrouted requests. */
 import { shardHints, shardOfPartition } from '@lanemq/protocol';
 import type { Answer } from './transport.ts';
 
@@ -20,6 +20,7 @@ interface Turns {
   readonly empty: Set<number>;
 }
 
+const shardsName = shardHints.shards.toLowerCase();
 const placementPattern = /^(\d{1,3})(?:-(\d{1,3}))?(?:; separator=(\S+))?$/;
 /** Of queues, of leases, and of groups per queue. */
 const entriesMax = 4096;
@@ -37,7 +38,7 @@ export class ShardMap {
 
   /** Takes the response to a push to the queue, or to a pop of it. */
   learn(queue: string, { headers }: Answer): void {
-    const text = headers.get(shardHints.shards.toLowerCase());
+    const text = headers.get(shardsName);
     if (text === (this.#queues.get(queue)?.text ?? null)) return;
     const [, first, last = first, separator = ''] = placementPattern.exec(text ?? '') ?? [];
     const width = Number(last) - Number(first) + 1;

@@ -4,7 +4,7 @@ import type { Role } from '@lanemq/protocol';
 import { type GrantList, Grants } from '../../core/mod.ts';
 import type { Identity } from '../access/identity.ts';
 
-/** In place of that text: the request comes from a client, and nothing about it has been decided. */
+/** The sender of a request that comes from a client and is not yet authenticated or routed. */
 export const unknownClient = 'client';
 
 const texts = new WeakMap<Identity, string>();
