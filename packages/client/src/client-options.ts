@@ -44,7 +44,8 @@ export interface LaneClientOptions {
   readonly retry429?: Retry429Options;
   /**
    * How the address of a request is chosen. `affinity`: pushes, pops and acks go to the broker that leads their shard,
-   * and other requests about one queue, partition and group to one address; `round-robin`: in turn; `session`: one address, drawn at random, as long as it works. Default `affinity`.
+   * and other requests about one queue, partition and group to one address; `round-robin`: in turn; `session`: one
+   * address, drawn at random, as long as it works. Default `affinity`.
    */
   readonly loadBalancingStrategy?: LoadBalancingStrategy;
   /** Places of each address on the ring of the strategy `affinity`. Default 128. */
