@@ -20,6 +20,9 @@ it(`${latestRelease} follows this build's uploads, erasure and padding, and read
   t.after(() => cluster.dispose());
   const [current] = cluster.brokers;
   const release = await cluster.addBroker(undefined, undefined, mainOf(await buildRelease(latestRelease)));
+  // A leader that knows no older member writes records that the release cannot read.
+  const members = () => current.operator.request<{ voters: string[] }>('GET', '/api/v1/raft/members');
+  await eventually(async () => (await members()).body.voters.length === 2, 90_000, 'the leader knows the release');
   await using client = new LaneClient({ urls: [current.url, release.url], handleSignals: false });
   const until = (broker, look, what: string): Promise<void> =>
     eventually(async () => look(await broker.operator.metrics()) || passed(250).then(() => false), 300_000, what);
