@@ -13,7 +13,7 @@ const extended = [
   'tests/conformance/',
   'tests/crash/',
   'tests/hostile/',
-  'tests/manual/site',
+  'tests/manual/',
   'tests/network/',
   'tests/python/',
   'tests/tier/',
@@ -22,14 +22,17 @@ const extended = [
   'tests/parity/delivery',
   'tests/e2e/browser',
   'tests/e2e/foreign-pages',
+  'tests/e2e/grants-visibility',
   'tests/e2e/idempotency-routes',
   'tests/e2e/listening-threads',
   'tests/e2e/live-page',
+  'tests/e2e/narrowing',
   'tests/e2e/queen-mode',
   'tests/e2e/scenarios-',
   'tests/e2e/shards',
   'tests/e2e/spread-',
   'tests/e2e/tls',
+  'tests/client/late-copies',
   'tests/client/processes',
   'tests/client/type',
   'tests/e2e/command-line-values',
@@ -56,7 +59,8 @@ const extended = [
   'packages/broker/tests/simulation/partitions/partitions.',
   'packages/broker/tests/simulation/planted-bugs',
   'packages/broker/tests/simulation/cluster/cluster-bugs',
-  'packages/broker/tests/simulation/network/network-bugs',
+  'packages/broker/tests/simulation/network/',
+  'packages/broker/tests/simulation/holds/holds',
   'packages/broker/tests/simulation/shards/shards-bugs',
   'packages/broker/tests/simulation/shards/placements',
 ];
@@ -64,7 +68,7 @@ const extended = [
 /** Exceptions to `extended`. */
 const alwaysQuick = ['tests/crash/kill', 'tests/crash/auditor'];
 
-/** Files that repeat the assertions of another with other settings or older data. */
+/** Files that repeat the assertions of another with other settings, older data or planted bugs. */
 const soakOnly = [
   'tests/cluster/mixed-heartbeats',
   'tests/cluster/faults-on-shards',
@@ -76,6 +80,7 @@ const soakOnly = [
   'tests/install/git',
   'tests/install/tarball',
   'tests/tier/cluster.',
+  'packages/broker/tests/simulation/network/network-bugs',
 ];
 
 /** Start-up, the HTTP fast path, TLS and the SDK's transports: what depends most on the version of Node. */
