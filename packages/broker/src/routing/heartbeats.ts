@@ -10,6 +10,8 @@ import { pause, type ShardTime } from './shard-time.ts';
 import type { Cancel, ShardCall, Sink } from './transport.ts';
 
 export const heartbeatMs = 500;
+/** Hand-overs to the leader of the first shard cannot go in circles, so one only needs to have ended before the next. */
+const minorityHandOverMs = 10_000;
 
 /** What the tenants use of ephemeral queues on one member, by shard. */
 export type Use = readonly (readonly EphemeralUse[])[];
@@ -116,6 +118,7 @@ export class Heartbeats {
     this.listMembers();
     this.members.tick();
     for (const readiness of this.readiness) readiness.tick();
+    this.#handOverIfInMinority();
     // A busy shard must not delay the heartbeat.
     const use = await Promise.race([this.listener?.tick(), pause(this.parts.time, heartbeatMs / 2)]);
     for (const url of this.members.known) this.#beat(url, use ?? null);
@@ -196,6 +199,14 @@ export class Heartbeats {
     const isBridged = ({ shard, isCutOff }: ShardOwner): boolean =>
       isCutOff && !this.members.reaches(leaders[shard] ?? '');
     if (owners.every(({ shard }) => leaders[shard]) && owners.some(isBridged)) this.readiness[0].handOver(node);
+  }
+
+  /** If no member reaches all leaders, none can serve. So those without a majority give their shards to the leader of the first. */
+  #handOverIfInMinority(): void {
+    const { owners } = this.parts;
+    const { named: leader, isCutOff, view } = owners[0];
+    if (leader === null || !isCutOff || this.members.reachesMajority || view.facts().sharedLog !== 'receiving') return;
+    for (const { shard, isSelf } of owners) if (isSelf) this.readiness[shard].handOver(leader.node, minorityHandOverMs);
   }
 
   respond(request: HeartbeatRequest): HeartbeatResponse {

@@ -68,12 +68,8 @@ export class Readiness {
     if (isSilent && node !== null) this.#owner.silent();
     const { sharedLog } = view.facts();
     // After a hand-over, a member does not read the shared log until it has opened its data again, which can take long.
-    const mayMissLeader = sharedLog === 'unreachable' || this.#hasHandedOver;
+    const mayMissLeader = sharedLog === 'unreachable' || this.#time.nowMs() - this.#handedOverMs < handOverEveryMs;
     if (sharedLog === 'receiving' ? isSilent : mayMissLeader && !this.#members.reachesMajority) this.#cutOff();
-  }
-
-  get #hasHandedOver(): boolean {
-    return this.#time.nowMs() - this.#handedOverMs < handOverEveryMs;
   }
 
   /** A leader that keeps its lease in the shared log is of no use to members that cannot reach it. */
@@ -81,9 +77,12 @@ export class Readiness {
     if (this.#members.isUnreachable) this.handOver('');
   }
 
-  /** @param to '' = any member */
-  handOver(to: string): void {
-    if (this.#hasHandedOver) return;
+  /**
+   * @param to '' = any member
+   * @param intervalMs least time since the last hand-over
+   */
+  handOver(to: string, intervalMs = handOverEveryMs): void {
+    if (this.#time.nowMs() - this.#handedOverMs < intervalMs) return;
     this.#handedOverMs = this.#time.nowMs();
     // If no other member takes over, this one leads again.
     this.#owner.view.handOver(to).catch(() => undefined);

@@ -195,6 +195,26 @@ for (const [links, expectedReady, expectedHandOvers] of [
   });
 }
 
+it('when the only member that reaches all leaders fails, the leader of the first shard gets the others', async () => {
+  const { pass, sever, handOvers } = await startCluster(['b', 'c']);
+  sever('bc', 'cb');
+  await pass(2 * detectionMs);
+  assert.deepEqual(handOvers, ['b to a']);
+  sever('ab', 'ba', 'ac', 'ca');
+  await pass(detectionMs + heartbeatMs);
+  assert.deepEqual(handOvers, ['b to a', 'c to b']);
+});
+
+it('a member without a majority keeps its shard while the first one has no leader at work', async () => {
+  const { c, pass, sever, handOvers } = await startCluster(['b', 'c']);
+  sever('ac', 'ca');
+  await pass(2 * detectionMs);
+  sever('bc', 'cb');
+  c.facts.sharedLog = 'unreachable';
+  await pass(2 * detectionMs);
+  assert.deepEqual(handOvers, []);
+});
+
 it('a leader that was cut off refuses requests while it opens its data after the hand-over', async () => {
   const { b, pass, sever, elect, ready } = await startCluster();
   sever('ab', 'ba', 'bc', 'cb');
