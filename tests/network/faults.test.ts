@@ -1,6 +1,6 @@
 /**
- * An SDK load on three hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario but those that
- * combine two faults with a spread queue.
+ * An SDK load on three hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario, but of those that
+ * combine two faults with a spread queue only the ones whose survivors cannot reach each other while NATS is whole.
  *
  *   LANEMQ_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
  *   LANEMQ_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)
@@ -25,7 +25,7 @@ import type { Result } from './run-scenario.ts';
 import { scenarios } from './scenarios.ts';
 
 const inCi = '^(leader isolated|bridge through leader|spread, client cut from follower)$';
-const inSoak = '^(?!spread, .* \\+ )';
+const inSoak = '^(?!spread, .* \\+ )|cut from peers';
 const selected = new RegExp(process.env['LANEMQ_NETWORK_SCENARIOS'] ?? (slow ? inSoak : inCi));
 const concurrency = chooseCount('LANEMQ_NETWORK_CONCURRENCY', 2);
 const skip = process.env['CI'] === undefined && (withoutNamespaces() || withoutNats || without('go'));

@@ -78,7 +78,11 @@ const withOneShard: readonly Scenario[] = [
   ]),
 ];
 
-export const scenarios: readonly Scenario[] = [
-  ...withOneShard,
-  ...withOneShard.map((scenario) => ({ ...scenario, name: `spread, ${scenario.name}`, isSpread: true })),
-];
+function withSpreadQueue(scenario: Scenario): Scenario {
+  const { name, leader = 'b', unready } = scenario;
+  // Both ends of a bridge lead a shard. The first shard moves to the middle, which may be before `c` notices the fault.
+  const isBridge = name.startsWith('bridge') && unready !== undefined;
+  return { ...scenario, name: `spread, ${name}`, isSpread: true, ...(isBridge && { unready: leader }) };
+}
+
+export const scenarios: readonly Scenario[] = [...withOneShard, ...withOneShard.map(withSpreadQueue)];
