@@ -39,15 +39,19 @@ export function findMove(views: readonly ClusterView[], avoided: ReadonlySet<str
   const removed = new Set(
     views.flatMap((view) => view.nodes().flatMap(({ url, mayDecide }) => (mayDecide ? [] : url))),
   );
+  // A broker that has just started runs the first shard before the others, and cannot serve without them.
+  const runsAllShards = (url: string): boolean =>
+    views.every((view) =>
+      view.nodes().some((node) => node.url === url && node.heardMs <= silentMs && node.problem === ''),
+    );
   // The first shard also has the default tenant: it goes last.
   for (let shard = views.length - 1; shard >= 0; shard--) {
     const view = views[shard];
     if (!view.decidesHere) continue;
     const { applied } = view.facts();
     const mayTake = (node: KnownNode): boolean =>
-      node.heardMs <= silentMs &&
+      runsAllShards(node.url) &&
       !removed.has(node.url) &&
-      node.problem === '' &&
       node.replication !== 'stalled' &&
       !node.isDiskFull &&
       (node.shards ?? 1) >= views.length &&

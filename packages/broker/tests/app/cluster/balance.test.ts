@@ -59,6 +59,15 @@ describe('a broker that decides for several shards', () => {
     assert.equal(findMove(views, nobody), null);
   });
 
+  it('gives nothing to a restarted broker until it runs every shard', () => {
+    const states = [[], [healthy('b', { heardMs: 10_000 })], [healthy('b', { problem: 'the shard is not open yet' })]];
+    for (const known of states) {
+      const views = seenByA(['a', 'c', 'a'], others);
+      views[2].nodes = () => [healthy('a'), healthy('c'), ...known];
+      assert.equal(findMove(views, nobody), null);
+    }
+  });
+
   it('gives nothing to a broker that could not take over, or did not', () => {
     const unfit: Partial<KnownNode>[] = [
       { heardMs: 10_000 },
