@@ -1,6 +1,6 @@
 /**
  * An SDK load on three hosts under real network faults. The soak prints and bounds the pauses. It runs every scenario, but of those that
- * combine two faults with a spread queue only the ones whose survivors cannot reach each other while NATS is whole.
+ * combine two faults with a spread queue only the ones whose survivors cannot reach each other while NATS is healthy.
  *
  *   LANEMQ_NETWORK_SCENARIOS     a regular expression that selects scenarios by name
  *   LANEMQ_NETWORK_CONCURRENCY   clusters that run at the same time (default 2)

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
+import type { ClusterMembers } from '@lanemq/protocol';
 import { S3Mock } from '../../scripts/lib/s3-mock.ts';
 import { BrokerCluster } from '../cluster/broker-cluster.ts';
 import { withoutNats } from '../cluster/nats-servers.ts';
@@ -21,7 +22,7 @@ it(`${latestRelease} follows this build's uploads, erasure and padding, and read
   const [current] = cluster.brokers;
   const release = await cluster.addBroker(undefined, undefined, mainOf(await buildRelease(latestRelease)));
   // A leader that knows no older member writes records that the release cannot read.
-  const members = () => current.operator.request<{ voters: string[] }>('GET', '/api/v1/raft/members');
+  const members = () => current.operator.request<ClusterMembers>('GET', '/api/v1/raft/members');
   await eventually(async () => (await members()).body.voters.length === 2, 90_000, 'the leader knows the release');
   await using client = new LaneClient({ urls: [current.url, release.url], handleSignals: false });
   const until = (broker, look, what: string): Promise<void> =>

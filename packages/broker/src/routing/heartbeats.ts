@@ -10,7 +10,7 @@ import { pause, type ShardTime } from './shard-time.ts';
 import type { Cancel, ShardCall, Sink } from './transport.ts';
 
 export const heartbeatMs = 500;
-/** Hand-overs to the leader of the first shard cannot go in circles, so one only needs to have ended before the next. */
+/** A hand-over to the leader of the first shard cannot oscillate, so the next only waits for the timeout of the last. */
 const minorityHandOverMs = 10_000;
 
 /** What the tenants use of ephemeral queues on one member, by shard. */
