@@ -2,16 +2,19 @@
 import type { Feature } from '../../engine/mod.ts';
 import type { Session } from './session.ts';
 
-const pollMs = 100;
+export const pollMs = 100;
 
 /**
  * False when the decision under way must refuse, with nothing written. In the first seconds of a cluster that refusal is
  * not sent: the operation is decided again once the members have reported.
  */
-export function requireFeature({ host, access }: Session, feature: Feature): boolean {
-  if (host.allMembersHave?.(feature) !== false) return true;
-  if (host.awaitsMembers?.() === true) {
-    access.facts.awaited = new Promise((resolve) => void host.scheduler.after(pollMs, resolve));
-  }
+export function requireFeature(session: Session, feature: Feature): boolean {
+  if (session.host.allMembersHave?.(feature) !== false) return true;
+  if (session.host.awaitsMembers?.() === true) awaitReports(session);
   return false;
+}
+
+/** Has the current operation decided again after `pollMs`, instead of sending its refusal. */
+export function awaitReports({ host, access }: Session): void {
+  access.facts.awaited = new Promise((resolve) => void host.scheduler.after(pollMs, resolve));
 }

@@ -13,7 +13,7 @@ import {
   responseGone,
 } from '../../core/mod.ts';
 import type { Caller, RequestNote } from '../../engine/mod.ts';
-import { requireFeature } from './feature-gate.ts';
+import { awaitReports, pollMs, requireFeature } from './feature-gate.ts';
 import { isRefusal, type Operation } from './operations.ts';
 import type { Session } from './session.ts';
 
@@ -27,6 +27,12 @@ const notUpgraded: Refusal = {
   message: 'idempotency keys need every member of the cluster to be upgraded: nothing was done',
 };
 
+/**
+ * The sender of a strict key has seen that all members are upgraded. Each shard has its own list of members, so this one
+ * gets some time to learn the same.
+ */
+const upgradeNewsMs = 5000;
+
 /** A refusal that a retry would get again. Others are not recorded, so the retry is decided anew. */
 function isFinal({ code, isStale }: Refusal): boolean {
   return !errorTable[code].retriable && isStale !== true;
@@ -36,6 +42,7 @@ export class Idempotency {
   readonly #session: Session;
   /** Results that were given to a second copy of their request. */
   readonly #replayed = new WeakSet<RequestResult>();
+  readonly #waitedMs = new WeakMap<RequestNote, number>();
 
   constructor(session: Session) {
     this.#session = session;
@@ -71,6 +78,7 @@ export class Idempotency {
     if (note.state === 'final' || note.state === 'ignored') return null;
     const { state, access } = this.#session;
     if (state.requests.horizon === null && !requireFeature(this.#session, 'idempotency')) {
+      if (note.id.isStrict && access.facts.awaited === null) this.#awaitUpgrade(note);
       if (note.id.isStrict || access.facts.awaited !== null) return notUpgraded;
       note.ignore();
       return null;
@@ -80,6 +88,13 @@ export class Idempotency {
     if (found !== null) return note.state === 'begun' && !isRefusal(found) && found.kind === 'applied' ? null : found;
     const isGrowth = pinsEntry(state.requests, note.id, tenant, moment);
     return isGrowth ? state.tenants.memory.admit(4 * requestEntryBytes, 0, note.id.sequence > 0) : null;
+  }
+
+  #awaitUpgrade(note: RequestNote): void {
+    const waitedMs = this.#waitedMs.get(note) ?? 0;
+    if (waitedMs >= upgradeNewsMs) return;
+    this.#waitedMs.set(note, waitedMs + pollMs);
+    awaitReports(this.#session);
   }
 
   /** True for a waiting request that must not take effect any more, because another copy of it or a later request has. */
