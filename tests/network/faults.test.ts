@@ -22,7 +22,7 @@ import { isolated, withoutNamespaces } from './network.ts';
 import type { Pause } from './pauses.ts';
 import { type Histories, notLinearizable } from './porcupine.ts';
 import type { Result } from './run-scenario.ts';
-import { scenarios } from './scenarios.ts';
+import { keepsDisruptingNats, scenarios } from './scenarios.ts';
 
 const inCi = '^(leader isolated|bridge through leader|spread, client cut from follower)$';
 const inSoak = '^(?!spread, .* \\+ )|cut from peers';
@@ -70,7 +70,8 @@ describe('network faults', { skip, concurrency }, () => {
   const results = new Map<string, Result>();
   if (slow) after(() => process.stdout.write(tableOf(results)));
 
-  for (const { name } of scenarios.filter((scenario) => selected.test(scenario.name))) {
+  for (const scenario of scenarios.filter(({ name }) => selected.test(name))) {
+    const { name } = scenario;
     it(name, async (t) => {
       const folder = await mkdtemp(join(tmpdir(), 'lanemq-network-'));
       let isKept = true;
@@ -83,7 +84,8 @@ describe('network faults', { skip, concurrency }, () => {
           `${name}: pause ${pauseText(durable)}, ephemeral ${pauseText(ephemeral)}${unready}, errors ${JSON.stringify(errors)}`,
         );
         assert.deepEqual(await notLinearizable({ ...histories, ...doctored(histories) }), ['doctored']);
-        if (slow) assert.ok(Math.max(durable.ms, ephemeral.ms) <= pauseMsMax, 'a pause is too long');
+        const bounded = keepsDisruptingNats(scenario) ? 'withLeaderMs' : 'ms';
+        if (slow) assert.ok(Math.max(durable[bounded], ephemeral[bounded]) <= pauseMsMax, 'a pause is too long');
         isKept = process.env['LANEMQ_NETWORK_KEEP'] !== undefined;
       } finally {
         if (isKept) t.diagnostic(`the logs and the history are in ${folder}`);

@@ -86,3 +86,11 @@ function withSpreadQueue(scenario: Scenario): Scenario {
 }
 
 export const scenarios: readonly Scenario[] = [...withOneShard, ...withOneShard.map(withSpreadQueue)];
+
+/**
+ * True if NATS can lose its leader again and again while the fault lasts. Behind a bridge, the end that hears no leader calls
+ * an election, until the server in the middle wins one.
+ */
+export function keepsDisruptingNats({ name }: Scenario): boolean {
+  return /bridge|NATS leader flaps/.test(name);
+}
