@@ -185,6 +185,23 @@ test('4xx and an abort move nobody to another address', async () => {
   });
 });
 
+test('a broker that reports an unknown outcome gets one more attempt before the client leaves it', async () => {
+  for (const [failures, expected] of [
+    [1, [0, 3]],
+    [2, [2, 2]],
+  ] as const) {
+    let left: number = failures;
+    const script: Script = (seen, response, number) => {
+      if (seen.path !== '/health' && left-- > 0) answer(response, 503, { error: 'lost', code: 'outcome_unknown' });
+      else stored(seen, response, number);
+    };
+    await withServers([script, script], { loadBalancingStrategy: 'session' }, async (client, servers) => {
+      for (const payload of [1, 2]) await client.queue('q').push(payload);
+      assert.deepEqual(counts(servers).sort(), expected);
+    });
+  }
+});
+
 test('what is not safe to repeat is sent again only while it is certain that nothing was done', async () => {
   const unknown: Script = (_seen, response) => answer(response, 503, { error: 'who knows', code: 'outcome_unknown' });
   await withServers([unknown, unknown], {}, async (client, servers) => {

@@ -127,6 +127,16 @@ def test_a_frozen_address_is_left_before_the_timeout(broker, own):
     assert (len(used.keys), len(other.keys)) == (2, 2)
 
 
+@pytest.mark.parametrize(("failures", "expected"), [(1, [0, 3]), (2, [2, 2])])
+def test_an_unknown_outcome_is_retried_once_at_the_same_address(broker, own, failures, expected):
+    proxies = [own(Proxy(broker.url)) for _ in range(2)]
+    proxies[0].faults = proxies[1].faults = [(503, "outcome_unknown")] * failures
+    client = Client([proxy.url for proxy in proxies])
+    for payload in range(2):
+        client.push("stays", payload)
+    assert sorted(len(proxy.keys) for proxy in proxies) == expected
+
+
 @pytest.mark.parametrize("url", ["localhost:6632", "http://user:secret@127.0.0.1", "http://127.0.0.1:port", []])
 def test_a_bad_url_is_refused(url):
     with pytest.raises(ValueError) as refusal:

@@ -284,6 +284,7 @@ export class Transport {
     let delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
     let failedRounds = 0;
     let refusals = 0;
+    let mayStay = enableFailover && this.#endpoints.count > 1;
     // Undefined = the last failure was not a 401.
     let refusedToken: string | null | undefined;
     let candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
@@ -343,8 +344,14 @@ export class Transport {
         const lacksBucket = error.code === 'tier_unavailable';
         if ((lacksBucket || error.code === 'memory_pressure') && !retriesRefusal(call, error, tries)) throw error;
         const isAnswerless = error.code !== 'no_token' && !lacksBucket;
+        const isUnsafe = call.repeatable === false && error.outcomeUnknown && !key?.isStrict;
+        // Usually this broker is well and has lost another member, which may be the next address.
+        if (error.code === 'outcome_unknown' && mayStay && !isUnsafe) {
+          mayStay = false;
+          continue;
+        }
         if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
-        if (call.repeatable === false && error.outcomeUnknown && !key?.isStrict) throw error;
+        if (isUnsafe) throw error;
         if (attempts === null && error.code === 'no_leader') delayMillisMax = leaderlessDelayMillisMax;
         at += 1;
         // A member that responds, as during an election, will be ready sooner than a frozen one.

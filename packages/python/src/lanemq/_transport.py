@@ -155,6 +155,7 @@ class _Connection:
         rounds = refusals = redates = 0
         is_token_new = False
         candidates = self._addresses.in_order()
+        may_stay = len(candidates) > 1
         while True:
             address, token, sent_at = candidates[0], None, 0.0
             try:
@@ -187,6 +188,10 @@ class _Connection:
                 is_unsafe = error.outcome_unknown and not request.is_repeatable and not tries.is_strict
                 if not error.retriable or is_unsafe or is_stored_in_part(error):
                     raise
+                # Usually this broker is well and has lost another member, which may be the next address.
+                if error.code == "outcome_unknown" and may_stay:
+                    may_stay = False
+                    continue
                 if error.status == 429:
                     refusals += 1
                     pause = min(30, 0.25 * 2**refusals) if error.retry_after is None else error.retry_after
