@@ -40,6 +40,8 @@ class Cursor {
   tried: Message | undefined;
   attempts = 0;
   failures = 0;
+  /** The counts of the message at the cursor, while a redriven one is tried. */
+  suspended: Pick<Cursor, 'tried' | 'attempts' | 'failures'> | undefined;
   heldUntilMs = 0;
   deliveredMs = Number.NEGATIVE_INFINITY;
 
@@ -58,9 +60,22 @@ class Cursor {
     this.failures = 0;
   }
 
+  deliver(message: Message): void {
+    const { tried, attempts, failures } = this;
+    if (tried !== message) {
+      if (tried && tried === this.messages[this.next]) this.suspended = { tried, attempts, failures };
+      this.resetCounts();
+    }
+    this.tried = message;
+    this.attempts++;
+  }
+
   pass(message: Message): void {
     if (!this.redriven.delete(message)) this.next++;
+    if (this.tried !== undefined && this.tried !== message) return;
     this.resetCounts();
+    Object.assign(this, this.suspended);
+    this.suspended = undefined;
   }
 
   redrive(message: Message): void {
@@ -171,9 +186,7 @@ export class PartitionsWorld {
     if (popped.length === 0 || !head) return;
     this.counts.delivered++;
     cursor.deliveredMs = machine.scheduler.nowMs;
-    if (cursor.tried !== head) cursor.resetCounts();
-    cursor.tried = head;
-    cursor.attempts++;
+    cursor.deliver(head);
     await this.#ack(popped[0], cursor, head);
   }
 
@@ -256,6 +269,7 @@ export class PartitionsWorld {
     cursor.next = offset;
     cursor.heldUntilMs = 0;
     cursor.resetCounts();
+    cursor.suspended = undefined;
     for (const message of cursor.messages.slice(offset)) cursor.redriven.delete(message);
   }
 
@@ -278,6 +292,7 @@ export class PartitionsWorld {
     message.cancelled = { completed, result: body };
     for (const cursor of lane.cursors.values()) {
       cursor.dead.delete(message);
+      if (cursor.suspended?.tried === message) cursor.suspended = undefined;
       if (cursor.tried !== message) continue;
       if (cursor.heldUntilMs > this.#machine.scheduler.nowMs) this.counts.released++;
       cursor.heldUntilMs = 0;
