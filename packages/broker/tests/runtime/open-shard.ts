@@ -32,7 +32,8 @@ export async function openShard(
         compression: zlibCompression,
         background: {
           buildSegmentIndex: refuse,
-          buildSnapshot: refuse,
+          // Housekeeping asks for one in a long test, and goes on without it.
+          buildSnapshot: async () => refuse(),
           writePack: refuse,
           cancel: async () => undefined,
           close: async () => undefined,
