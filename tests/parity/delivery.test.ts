@@ -3,7 +3,7 @@
  * retry and dead-letter the same messages. The sequences avoid what was corrected since; delivery-run.ts says how.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { it } from 'node:test';
@@ -19,6 +19,18 @@ const steps = 300;
 
 type MachineClass = new (shards: number) => Machine;
 
+/** The channel between shards delays random messages. Builds send different numbers of them, so their clocks would drift apart. */
+const steadyChannel: Plugin = {
+  name: 'steady-channel',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /simulated-channel\.ts$/ }, async ({ path }) => {
+      const source = await readFile(path, 'utf8');
+      const contents = source.replace('random.chance(busyShare)', 'false');
+      assert.notEqual(contents, source);
+      return { contents, loader: 'ts' };
+    }),
+};
+
 /** A release is built without its tests, so its simulated host is compiled here, against its built sources. */
 async function machineOf(root: string): Promise<MachineClass> {
   const folder = await mkdtemp(join(tmpdir(), 'lanemq-release-host-'));
@@ -33,7 +45,14 @@ async function machineOf(root: string): Promise<MachineClass> {
   try {
     const entryPoints = [join(root, 'packages/broker/tests/simulation/links/http-machine.ts')];
     const outfile = join(folder, 'host.mjs');
-    await build({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node', plugins: [builtSources] });
+    await build({
+      entryPoints,
+      outfile,
+      bundle: true,
+      format: 'esm',
+      platform: 'node',
+      plugins: [builtSources, steadyChannel],
+    });
     return (await import(pathToFileURL(outfile).href)).HttpMachine;
   } finally {
     await rm(folder, { recursive: true });
@@ -42,11 +61,10 @@ async function machineOf(root: string): Promise<MachineClass> {
 
 it(`delivers as ${release} does`, async (t) => {
   const simulation = pathToFileURL(join(checkout, 'packages/broker/dist/tests/simulation')).href;
-  const { HttpMachine } = (await import(`${simulation}/links/http-machine.js`)) as { HttpMachine: MachineClass };
   const { SimulatedRandom } = (await import(`${simulation}/host/simulated-random.js`)) as {
     SimulatedRandom: new (seed: number) => Random;
   };
-  const builds = [await machineOf(await buildRelease(release)), HttpMachine];
+  const builds = [await machineOf(await buildRelease(release)), await machineOf(checkout)];
   const lines: string[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
     const transcripts: string[][] = [];
