@@ -136,6 +136,8 @@ const none: RecordFacts = { stampUs: 0, hasOwnId: false };
 /** Hash table over the ids of items: 1 + the first item of a bucket; `nextSameHash` links to the next ones. */
 let buckets = new Int32Array(64);
 let nextSameHash = new Int32Array(64);
+/** By index in a block: 1 = an item names this record by its minted id. */
+let isNamed = new Uint8Array(64);
 
 /** Empties the table. Returns the mask of its buckets. */
 function clearBuckets(count: number): number {
@@ -220,6 +222,8 @@ function scan(
       }
     }
     if (minted) {
+      if (isNamed.length < end) isNamed = new Uint8Array(2 * end);
+      isNamed.fill(0, 0, end);
       for (let i = 0; i < count; i++) {
         if (offsets[i] !== unresolved) continue;
         const item = order[begin + i];
@@ -227,6 +231,9 @@ function scan(
         const at = first + idParts.index;
         if (at < offset || idParts.index >= end) continue;
         if (view.hashHigh(idParts.index) !== 0 || view.hashLow(idParts.index) !== 0) continue;
+        // A later record may have this id as its own.
+        if (namesOne && isNamed[idParts.index] === 1) continue;
+        isNamed[idParts.index] = 1;
         offsets[i] = at;
         found++;
       }
