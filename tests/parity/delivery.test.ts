@@ -31,7 +31,7 @@ const steadyChannel: Plugin = {
     }),
 };
 
-/** A release is built without its tests, so its simulated host is compiled here, against its built sources. */
+/** Compiles the simulated host of a checkout against its built sources. A release is built without its tests. */
 async function machineOf(root: string): Promise<MachineClass> {
   const folder = await mkdtemp(join(tmpdir(), 'lanemq-release-host-'));
   const builtSources: Plugin = {

@@ -2,6 +2,7 @@
  * Sends a request and repeats it as the contract allows. After 5xx and broken connections the next address is tried at
  * once; when all have failed, a pause follows that doubles, a few times or for half a minute. After 429 the same
  * address is asked again when the time that the broker names has passed. Other 4xx are never repeated.
+ * The first `outcome_unknown` of a call is retried at the same address.
  *
  * A call may therefore reach the broker more than once, and a copy may arrive long after the call has ended. Its
  * idempotency key (request-keys.ts) makes the broker apply it once.
@@ -345,7 +346,7 @@ export class Transport {
         if ((lacksBucket || error.code === 'memory_pressure') && !retriesRefusal(call, error, tries)) throw error;
         const isAnswerless = error.code !== 'no_token' && !lacksBucket;
         const isUnsafe = call.repeatable === false && error.outcomeUnknown && !key?.isStrict;
-        // Usually this broker is well and has lost another member, which may be the next address.
+        // Usually this broker is healthy and has lost another member, which may be the next address.
         if (error.code === 'outcome_unknown' && mayStay && !isUnsafe) {
           mayStay = false;
           continue;

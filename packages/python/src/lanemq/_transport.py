@@ -188,7 +188,7 @@ class _Connection:
                 is_unsafe = error.outcome_unknown and not request.is_repeatable and not tries.is_strict
                 if not error.retriable or is_unsafe or is_stored_in_part(error):
                     raise
-                # Usually this broker is well and has lost another member, which may be the next address.
+                # Usually this broker is healthy and has lost another member, which may be the next address.
                 if error.code == "outcome_unknown" and may_stay:
                     may_stay = False
                     continue

@@ -136,7 +136,7 @@ const none: RecordFacts = { stampUs: 0, hasOwnId: false };
 /** Hash table over the ids of items: 1 + the first item of a bucket; `nextSameHash` links to the next ones. */
 let buckets = new Int32Array(64);
 let nextSameHash = new Int32Array(64);
-/** By index in a block: 1 = an item names this record by its minted id. */
+/** By index in a block: 1 = an item names this record by its generated id. */
 let isNamed = new Uint8Array(64);
 
 /** Empties the table. Returns the mask of its buckets. */

@@ -14,7 +14,7 @@ export function requireFeature(session: Session, feature: Feature): boolean {
   return false;
 }
 
-/** Has the current operation decided again after `pollMs`, instead of sending its refusal. */
+/** Retries the current operation after `pollMs`, instead of sending its refusal. */
 export function awaitReports({ host, access }: Session): void {
   access.facts.awaited = new Promise((resolve) => void host.scheduler.after(pollMs, resolve));
 }

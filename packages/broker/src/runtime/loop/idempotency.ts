@@ -31,7 +31,7 @@ const notUpgraded: Refusal = {
  * The sender of a strict key has seen that all members are upgraded. Each shard has its own list of members, so this one
  * gets some time to learn the same.
  */
-const upgradeNewsMs = 5000;
+const upgradeTimeoutMs = 5000;
 
 /** A refusal that a retry would get again. Others are not recorded, so the retry is decided anew. */
 function isFinal({ code, isStale }: Refusal): boolean {
@@ -92,7 +92,7 @@ export class Idempotency {
 
   #awaitUpgrade(note: RequestNote): void {
     const waitedMs = this.#waitedMs.get(note) ?? 0;
-    if (waitedMs >= upgradeNewsMs) return;
+    if (waitedMs >= upgradeTimeoutMs) return;
     this.#waitedMs.set(note, waitedMs + pollMs);
     awaitReports(this.#session);
   }
