@@ -94,7 +94,7 @@ describe('why a lane does not move', () => {
     assert.equal(Date.parse(until ?? '') - Date.parse(since ?? ''), 60_000);
     assert.match(
       found.text,
-      /^Group billing waits for worker api-7:123, which has message 0 since \d\d:\d\d:\d\d UTC, .* 2 messages are behind it\.$/,
+      /^Group billing waits for worker api-7:123, which has message 0 since (\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d UTC, .* 2 messages are behind it\.$/,
     );
     await client.ack([message]);
     assert.equal((await standing(client, place)).head, 1);

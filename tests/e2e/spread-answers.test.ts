@@ -321,7 +321,7 @@ const isMinute = (row: unknown): boolean =>
   typeof row === 'object' && row !== null && ('bucketTime' in row || 'ingested' in row);
 
 /** Times, and the places of lanes in line: the shards are asked in turn. */
-const varying = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?|\b\d\d:\d\d:\d\d UTC|at most \d+ other lanes?/g;
+const varying = /(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d(\.\d+)?(Z| UTC)?|at most \d+ other lanes?/g;
 
 /** Lists of counted texts, of which some have the same count here. */
 const tied = /^(signatures|topErrors)$/;

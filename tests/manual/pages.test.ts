@@ -25,6 +25,14 @@ it('accepts other IDs, times and layout in an output, and nothing else', () => {
   }
 });
 
+it('accepts a time of another day for a time of today', () => {
+  const shown = 'next retry at 11:45:11 UTC; soon';
+  for (const time of ['23:45:11 UTC', '2027-01-01 00:45:11 UTC']) {
+    assert.notEqual(matchShown(shown, `next retry at ${time}; soon`, true), null, time);
+  }
+  assert.equal(matchShown(shown, 'next retry at 2027-01-01; soon', true), null);
+});
+
 it('has a request and a response on every page of the HTTP reference', () => {
   const reference = pages.filter((page) => /^docs\/reference\/http\/(?!README)/.test(page));
   assert.notEqual(reference.length, 0);

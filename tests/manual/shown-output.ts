@@ -1,11 +1,14 @@
 /** Compares the output that a page shows with the real one. */
 
-/** Values that differ between runs: UUIDs, timestamps, long numbers, times of day and durations. */
+/**
+ * Values that differ between runs: UUIDs, timestamps, long numbers, times of day and durations.
+ * A time of day has its date when that is not today.
+ */
 const variable = [
   /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/,
   /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?Z?/,
   /\d{10,}/,
-  /\d\d:\d\d:\d\d(?: UTC)?/,
+  /(?:\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d(?: UTC)?/,
   /\d+(?:\.\d+)? ?(?:ms|s)\b/,
 ].map(({ source }) => source);
 const token = new RegExp(`${variable.map((source) => `(${source})`).join('|')}|[^\\s]`, 'gu');
