@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { serving } from '../crash/serving.ts';
 import { BackgroundWork } from '../e2e/background-work.ts';
-import { freshName } from '../e2e/broker-client.ts';
+import { BrokerClient, freshName } from '../e2e/broker-client.ts';
 import { type BrokerProcess, type BrokerSettings, sized, slow } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { testedShards } from '../e2e/tested-shards.ts';
@@ -61,7 +61,7 @@ export async function underWatch(
   // Packing takes memory of its own, and would begin within the measurement only on a slow machine.
   using background = new BackgroundWork('packing');
   await serving(slow ? { ...settings, nodeArgs, background } : { ...settings, isPooled: true }, async (broker) => {
-    const good = new GoodClient(broker);
+    using good = new GoodClient(broker);
     for (let i = 0; i < warmUpRounds; i++) await good.round();
     const beforeBytes = await broker.residentBytes();
     good.begin();
@@ -112,6 +112,8 @@ class GoodClient {
   mostCpuMs = 0;
   peakBytes = 0;
   readonly #broker: BrokerProcess;
+  /** Has a connection of its own. With a shared one in use, a round would open another, which waits behind those of a crowd. */
+  readonly #client = new BrokerClient();
   readonly #queue = freshName('good');
   #running: Promise<void> | null = null;
   #stopping = false;
@@ -119,11 +121,16 @@ class GoodClient {
 
   constructor(broker: BrokerProcess) {
     this.#broker = broker;
+    this.#client.connectTo(broker.client.port);
+  }
+
+  [Symbol.dispose](): void {
+    this.#client.close();
   }
 
   /** Pushes one message, pops exactly it, acks it. */
   async round(): Promise<void> {
-    const { client } = this.#broker;
+    const client = this.#client;
     const text = `message ${this.#number++}`;
     await client.pushAll(this.#queue, 'p', [text]);
     const messages = await client.pop(this.#queue, { partition: 'p' });
