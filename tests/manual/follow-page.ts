@@ -37,11 +37,16 @@ export async function followPage(page: string, { cwd, env, replacements }: Reade
     const isOmitted = shown.trim() === '';
     const mustEnd = name === '' || command === '^C' || isOmitted;
     const match = () => matchShown(isOmitted ? '…' : shown, terminal.output, mustEnd);
+    let previousOutput = '';
     const isOver = async () => {
-      if (repeats && terminal.exitCode !== null && match() === null) terminal.type(command ?? '');
+      if (repeats && terminal.exitCode !== null && match() === null) {
+        previousOutput = terminal.output;
+        terminal.type(command ?? '');
+      }
       return terminal.exitCode !== null || (!mustEnd && match() !== null);
     };
-    const problem = () => `${page}: $ ${command ?? name}\n--- shown\n${shown}--- real\n${terminal.output}`;
+    const problem = () =>
+      `${page}: $ ${command ?? name}\n--- shown\n${shown}--- real\n${terminal.output || previousOutput}`;
     await eventually(isOver, commandTimeoutMs, '').catch(() => assert.fail(problem()));
     const { length, ids } = match() ?? assert.fail(problem());
     if (isOmitted && command !== '^C') assert.equal(terminal.exitCode, 0, problem());
