@@ -321,7 +321,8 @@ const isMinute = (row: unknown): boolean =>
   typeof row === 'object' && row !== null && ('bucketTime' in row || 'ingested' in row);
 
 /** Times, and the places of lanes in line: the shards are asked in turn. */
-const varying = /(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d(\.\d+)?(Z| UTC)?|at most \d+ other lanes?/g;
+const varying =
+  /\b(\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d UTC|\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?|at most \d+ other lanes?/g;
 
 /** Lists of counted texts, of which some have the same count here. */
 const tied = /^(signatures|topErrors)$/;
