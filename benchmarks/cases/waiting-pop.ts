@@ -9,7 +9,7 @@ import { Latency } from '../support/latency.ts';
 import { consumeLoop, registerGroup } from '../support/load.ts';
 import { queuedCount } from '../support/pop-answer.ts';
 import { clockUs, PushRequest, type PushShape } from '../support/push-request.ts';
-import { openConnections, type RawConnection } from '../support/raw-connection.ts';
+import { openConnections, RawConnection } from '../support/raw-connection.ts';
 import type { CaseFigures, PhaseFigures } from '../support/report.ts';
 import type { BenchCase } from './case.ts';
 
@@ -85,14 +85,13 @@ interface OpenLoad {
   readonly latency: Latency;
 }
 
-/** Sends each push at its scheduled time, on any free connection. Resolves with the largest delay of a push. */
+/** Sends each push at its scheduled time, on a free connection or a new one. Resolves with the largest delay of a push. */
 async function pushOpenLoop(load: OpenLoad): Promise<number> {
   const { port, shape, partitions, count, perSecond, latency } = load;
   const free = (await openConnections(port, pushConnections)).map((connection) => ({
     connection,
     request: new PushRequest(shape),
   }));
-  const all: RawConnection[] = free.map((lane) => lane.connection);
   const startedAtMs = performance.now();
   const pending: Promise<void>[] = [];
   let lateMsMax = 0;
@@ -108,11 +107,10 @@ async function pushOpenLoop(load: OpenLoad): Promise<number> {
     const waitMs = dueAtMs - performance.now();
     if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
     lateMsMax = Math.max(lateMsMax, performance.now() - dueAtMs);
-    const lane = free.shift();
-    if (lane === undefined) throw new Error(`${pushConnections} pushes are on their way and the next is due`);
+    const lane = free.shift() ?? { connection: await RawConnection.open(port), request: new PushRequest(shape) };
     pending.push(sendOne(number, lane));
   }
   await Promise.all(pending);
-  for (const connection of all) connection.close();
+  for (const { connection } of free) connection.close();
   return lateMsMax;
 }
