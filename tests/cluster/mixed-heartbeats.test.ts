@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { ClusterMembers } from '@lanemq/protocol';
 import { brokerMain, soakTest } from '../e2e/broker-process.ts';
 import { passed } from '../e2e/clock.ts';
-import { buildRelease, mainOf } from '../install/release-build.ts';
+import { buildRelease, mainOf, release05 } from '../install/release-build.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { EphemeralLoad } from './ephemeral-load.ts';
 import { withoutNats } from './nats-servers.ts';
@@ -12,7 +12,7 @@ const leaseMs = 6000;
 
 soakTest('members of release 0.5 and of this build keep hearing each other', { skip: withoutNats }, async (t) => {
   const env = { LANEMQ_CLUSTER_LEASE_MS: String(leaseMs) };
-  const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease('cf95fe0d')), shards: 2, env });
+  const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease(release05)), shards: 2, env });
   t.after(() => cluster.dispose());
   const { brokers } = cluster;
   const load = await EphemeralLoad.begin(brokers, 'mixed');

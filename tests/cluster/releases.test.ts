@@ -15,6 +15,7 @@ for (const [name, shards] of [
   ['1a8a4eaa-member', 1],
   ['dfd9ba6b-member', 1],
   ['cf95fe0d-member', 1],
+  ['cc8aaaff-member', 1],
 ] as const) {
   (name.startsWith(latestRelease) ? test : soakTest)(
     `a new member serves the data of ${name} after a failover`,
@@ -32,7 +33,7 @@ for (const [name, shards] of [
         for (let shard = 0; shard < shards; shard++) await cluster.owner([second], shard);
         // A cluster does not count a short outage toward leases and delays, so their deadlines move.
         const recorded = JSON.stringify([...reads, ...writes], (field, value) =>
-          ['leaseExpiresAt', 'dueAt', 'deliverAt'].includes(field) ? undefined : value,
+          ['leaseExpiresAt', 'dueAt', 'deliverAt', 'nextDeliveryAt'].includes(field) ? undefined : value,
         );
         await assertResponses(second.url, JSON.parse(recorded));
       } finally {

@@ -11,7 +11,7 @@ const { chooseSeed } = await import('../crash/seeded-random.ts');
 const { ackOf } = await import('../e2e/broker-client.ts');
 const { brokerMain, soakTest } = await import('../e2e/broker-process.ts');
 const { eventually } = await import('../e2e/clock.ts');
-const { buildRelease, latestRelease, mainOf } = await import('../install/release-build.ts');
+const { buildRelease, latestRelease, mainOf, release05 } = await import('../install/release-build.ts');
 const { BrokerCluster } = await import('./broker-cluster.ts');
 const { ClusterLoad } = await import('./cluster-load.ts');
 const { EphemeralLoad } = await import('./ephemeral-load.ts');
@@ -68,7 +68,7 @@ async function usePeerProtocol({ client, main, operator, url }: BrokerProcess): 
   await eventually(streams, patienceMs, 'the message arrives as an event');
   await send(client, 'POST', '/api/v1/ephemeral/push', { json: { queue: tenant, messages: [{ payload: 'brief' }] } });
   assert.match(await send(client, 'GET', `/api/v1/ephemeral/pop?queue=${tenant}&autoAck=true`), /brief/);
-  if (main === brokerMain || [latestRelease, 'dfd9ba6b'].some((release) => main.includes(release)))
+  if (main === brokerMain || [latestRelease, release05, 'dfd9ba6b'].some((release) => main.includes(release)))
     await sendTransactionBatch(client);
   await send(client, 'POST', '/api/v1/push', { json, headers: { 'x-queen-tenant': tenant } });
   await send(operator, 'POST', '/api/v1/resources/quota', { json: { tenant, maxQueues: 77 } });
@@ -210,6 +210,25 @@ async function begin(t: TestContext, release: string) {
   return { cluster, brokers: cluster.brokers, load, upgrade, handOver, lead };
 }
 
+/** Starts an SDK's load on a spread queue. */
+async function beginStream(t: TestContext, brokers: readonly BrokerProcess[]) {
+  await send(brokers[0].client, 'POST', '/api/v1/configure', { json: { queue: 'spread', options: { spread: true } } });
+  const stream = new SdkStream('spread', { urls: brokers.map(({ url }) => url), headers: tenantHeaders });
+  t.after(() => stream.abandon());
+  return stream;
+}
+
+async function honoursKeys({ client }: BrokerProcess): Promise<boolean> {
+  const headers = { 'idempotency-key': 'any' };
+  return 'idempotency-key' in (await client.request('GET', '/api/v1/raft/liveness', { headers })).headers;
+}
+
+async function increment({ client }: BrokerProcess, key: string): Promise<number> {
+  const json = [{ op: 'incr', ns: 'upgrade', key: 'count', delta: 1, forever: true }];
+  const headers = { 'idempotency-key': key };
+  return JSON.parse(await send(client, 'POST', '/api/v1/kv', { json, headers })).results[0].value;
+}
+
 /** Shard 0 and the load's shard each go to the new build (b1) and back, so either build calls the other. */
 const handOvers = [
   [0, 'b1'],
@@ -222,16 +241,37 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   skip: withoutNats,
 }, async (t) => {
   const { cluster, brokers, load, upgrade, lead } = await begin(t, latestRelease);
-  const headers = { 'idempotency-key': 'the-same' };
-  const honoursKeys = async ({ client }: BrokerProcess): Promise<boolean> =>
-    'idempotency-key' in (await client.request('GET', '/api/v1/raft/liveness', { headers })).headers;
-  const increment = async ({ client }: BrokerProcess): Promise<number> => {
-    const json = [{ op: 'incr', ns: 'upgrade', key: 'count', delta: 1, forever: true }];
-    return JSON.parse(await send(client, 'POST', '/api/v1/kv', { json, headers })).results[0].value;
+  const stream = await beginStream(t, brokers);
+  for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
+  const keys = ['before'];
+  assert.equal(await increment(brokers[0], 'before'), 1);
+  // Each build must recognise the keys that the other has recorded, whichever of them forwards the request.
+  const repeatAll = async (): Promise<void> => {
+    for (const broker of brokers) {
+      for (const [index, key] of keys.entries()) assert.equal(await increment(broker, key), index + 1);
+    }
   };
-  await send(brokers[0].client, 'POST', '/api/v1/configure', { json: { queue: 'spread', options: { spread: true } } });
-  const stream = new SdkStream('spread', { urls: brokers.map(({ url }) => url), headers: tenantHeaders });
-  t.after(() => stream.abandon());
+  await upgrade(brokers[0]);
+  for (const [shard, to] of handOvers) {
+    await lead(shard, to);
+    await stream.goesOn();
+    keys.push(`${shard}-${to}`);
+    await repeatAll();
+  }
+  for (const broker of brokers.slice(1)) await upgrade(broker);
+  await usePeerProtocol(brokers[2]);
+  await Promise.all([load.audit(), stream.audit()]);
+  await repeatAll();
+  const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
+  t.after(() => ephemeral.abandon());
+  await brokers[0].restart();
+  await cluster.ready();
+  await ephemeral.audit();
+});
+
+soakTest(`a rolling upgrade from ${release05} holds back keys and forgetting`, { skip: withoutNats }, async (t) => {
+  const { brokers, load, upgrade, lead } = await begin(t, release05);
+  const stream = await beginStream(t, brokers);
   await upgrade(brokers[0]);
   const forgetting = { queue: 'forgetting', options: { forgetAfterSeconds: 60 } };
   let count = 0;
@@ -240,7 +280,7 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
     await lead(shard, to);
     await stream.goesOn();
     assert.equal(await honoursKeys(brokers[0]), false);
-    assert.equal(await increment(brokers[0]), ++count);
+    assert.equal(await increment(brokers[0], 'the-same'), ++count);
     // A new leader refuses the option, and an old one ignores it.
     const { status, body } = await brokers[0].client.request('POST', '/api/v1/configure', { json: forgetting });
     assert.ok(status === 503 || body.options.forgetAfterSeconds === undefined, JSON.stringify(body));
@@ -249,16 +289,11 @@ test(`a rolling upgrade from ${latestRelease} loses, duplicates and reorders not
   await usePeerProtocol(brokers[2]);
   await Promise.all([load.audit(), stream.audit()]);
   for (const broker of brokers) await eventually(() => honoursKeys(broker), patienceMs, 'keys are honoured');
-  for (const broker of brokers) assert.equal(await increment(broker), count + 1);
+  for (const broker of brokers) assert.equal(await increment(broker, 'the-same'), count + 1);
   assert.match(
     await send(brokers[0].client, 'POST', '/api/v1/configure', { json: forgetting }),
     /"forgetAfterSeconds":60/,
   );
-  const ephemeral = await EphemeralLoad.begin(brokers, 'upgraded');
-  t.after(() => ephemeral.abandon());
-  await brokers[0].restart();
-  await cluster.ready();
-  await ephemeral.audit();
 });
 
 soakTest('a rolling upgrade from dfd9ba6b holds back accounts and results', { skip: withoutNats }, async (t) => {

@@ -12,13 +12,14 @@ import { Postgres, postgresProgram, queryOnce, withoutPostgres } from '../../scr
 import { pythonForGuides } from '../conformance/python-client.ts';
 import { BrokerProcess, repositoryRoot, sized } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
-import { buildRelease, mainOf } from '../install/release-build.ts';
+import { buildRelease, mainOf, release05 } from '../install/release-build.ts';
 import { codeBlocks, killPrograms, Program } from './command.ts';
 
 const { Database } = await import(join(repositoryRoot, 'packages/broker/dist/connectors/outbox/database.js'));
 const { Store } = await import(join(repositoryRoot, 'packages/broker/dist/connectors/outbox/store.js'));
 
 const version1 = readFileSync(join(repositoryRoot, 'tests/releases/cf95fe0d-outbox.sql'), 'utf8');
+const version2 = readFileSync(join(repositoryRoot, 'tests/releases/cc8aaaff-outbox.sql'), 'utf8');
 const tooDeep = '['.repeat(1001) + ']'.repeat(1001);
 
 describe("the outbox's schema", { skip: withoutPostgres(['postgres']) }, () => {
@@ -121,10 +122,26 @@ describe("the outbox's schema", { skip: withoutPostgres(['postgres']) }, () => {
     assert.ok(Date.parse((await client.queue(name).partition('later').status('key')).nextDeliveryAt) > Date.now());
   });
 
+  it('relays from the outbox of 0.6, before and after this script has run over it', async () => {
+    await install(version2);
+    await sql(`${call('p', 1)} ${call('held', tooDeep)} ${call('held', 2)}`);
+    startRelay();
+    await statusHas('heldMessages', 2);
+    await relay.stop();
+    await sql(`${call('p', 2)} ${call('later', 1, ", delay => '1 hour', transaction_id => 'key'")}`);
+    await sql(outboxSchema);
+    await sql(`${call('p', 3)} update lanemq.held set payload = '1' where length(payload) > 9`);
+    await retryNow();
+    startRelay();
+    await statusHas('backlog', 0);
+    assert.deepEqual([await stored('p'), await stored('held')], [numbers(3), numbers(2)]);
+    assert.ok(Date.parse((await client.queue(name).partition('later').status('key')).nextDeliveryAt) > Date.now());
+  });
+
   it('lets no relay of 0.5 send a delayed message early', async () => {
     await install(version1);
     const args = ['outbox', 'relay', '--url', broker.url, '--database-url', url];
-    const old = new Program([process.execPath, mainOf(await buildRelease('cf95fe0d')), ...args]);
+    const old = new Program([process.execPath, mainOf(await buildRelease(release05)), ...args]);
     await sql(call('p', 1));
     await statusHas('backlog', 0);
     await sql(`${outboxSchema} ${call('p', 2, ", delay => '1 hour'")} ${call('p', 3)}`);

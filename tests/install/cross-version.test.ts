@@ -8,13 +8,14 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { LaneClient } from '@lanemq/client';
-import { BrokerProcess } from '../e2e/broker-process.ts';
+import { BrokerProcess, soakTest } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
-import { buildRelease, latestRelease, mainOf } from './release-build.ts';
+import { buildRelease, latestRelease, mainOf, release05 } from './release-build.ts';
 import { checkout, environment } from './sandbox.ts';
 
 const withoutFilters = await buildRelease('63253c20');
 const withoutControls = await buildRelease('1a8a4eaa');
+const withoutKeys = await buildRelease(release05);
 const latest = await buildRelease(latestRelease);
 const scratch = await mkdtemp(join(tmpdir(), 'lanemq-release-'));
 after(() => rm(scratch, { recursive: true, force: true }));
@@ -120,15 +121,17 @@ async function assertControlsRefused(client: LaneClient, warnings: readonly stri
   assert.match(warnings.at(-1), /ignores retrySchedule: upgrade it/);
 }
 
-for (const [name, sdkRoot, brokerRoot] of [
+for (const [name, sdkRoot, brokerRoot, declare = test] of [
   ['this SDK works with the broker of 63253c20', checkout, withoutFilters],
   ['the SDK of 63253c20 works with this broker', withoutFilters, checkout],
   ['this SDK works with the broker of 1a8a4eaa', checkout, withoutControls],
   ['the SDK of 1a8a4eaa works with this broker', withoutControls, checkout],
+  [`this SDK works with the broker of ${release05}`, checkout, withoutKeys, soakTest],
+  [`the SDK of ${release05} works with this broker`, withoutKeys, checkout, soakTest],
   [`this SDK works with the broker of ${latestRelease}`, checkout, latest],
   [`the SDK of ${latestRelease} works with this broker`, latest, checkout],
-]) {
-  test(name, async (t) => {
+] as const) {
+  declare(name, async (t) => {
     const main = mainOf(brokerRoot);
     const cwd = await mkdtemp(join(scratch, 'broker-'));
     const broker = spawn(process.execPath, [main, 'serve', '--port', '0'], { cwd, env: environment });
@@ -148,7 +151,8 @@ for (const [name, sdkRoot, brokerRoot] of [
     const logger = { info() {}, error() {}, warn: (line) => warnings.push(line) };
     await using client: LaneClient = new sdk.LaneClient({ url: url(), logger });
     await exercise(client);
-    if (sdkRoot === checkout && brokerRoot !== latest) await assertControlsRefused(client, warnings);
+    if (sdkRoot === checkout && [withoutFilters, withoutControls].includes(brokerRoot))
+      await assertControlsRefused(client, warnings);
     if (brokerRoot === withoutFilters) await assertFiltersRefused(client);
     else if (sdkRoot !== withoutFilters) await exerciseFilters(client);
   });
@@ -164,10 +168,10 @@ test('release 0.5 opens the data until a request has had an idempotency key', as
   };
   const json = { items: [{ queue: 'q', payload: 1 }] };
   await broker.client.request('POST', '/api/v1/push', { json });
-  await restartAs(mainOf(latest));
+  await restartAs(mainOf(withoutKeys));
   await restartAs(current);
   await broker.client.request('POST', '/api/v1/push', { json, headers: { 'idempotency-key': 'first' } });
-  await assert.rejects(restartAs(mainOf(latest)), /newer release|version 11|format 11/);
+  await assert.rejects(restartAs(mainOf(withoutKeys)), /newer release|version 11|format 11/);
 });
 
 test('release 0.4 opens the data until a queue has accounts', async (t) => {

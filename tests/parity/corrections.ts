@@ -26,21 +26,6 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
-    reason: 'Responses to pushes, pops and acks have routing hints',
-    request: /./,
-    accepts: /^\/headers\/lanemq-(leads|thread|shards): was absent/,
-  },
-  {
-    reason: 'A field beside the operations of a lock call gets a warning',
-    request: /^POST \S+\/locks \[unknown member\]/,
-    accepts: /^\/headers\/lanemq-warning: was absent/,
-  },
-  {
-    reason: 'A group without members says when a worker would get none of its lag',
-    request: /^GET \S+\/consumer-groups(\?| |$)/,
-    accepts: /^\/body\/\d+\/lagIsHeld: was absent/,
-  },
-  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

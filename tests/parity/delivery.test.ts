@@ -1,19 +1,19 @@
 /**
- * Differential simulation: release 0.5 and this build get the same generated requests in virtual time, and must deliver,
+ * Differential simulation: a release and this build get the same generated requests in virtual time, and must deliver,
  * retry and dead-letter the same messages. The sequences avoid what was corrected since; delivery-run.ts says how.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { it } from 'node:test';
+import { it, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
-import { buildRelease } from '../install/release-build.ts';
+import { soakTest } from '../e2e/broker-process.ts';
+import { buildRelease, latestRelease, release05 } from '../install/release-build.ts';
 import { checkout } from '../install/sandbox.ts';
 import { DeliveryRun, type Machine, type Random } from './delivery-run.ts';
 
-const release = 'cf95fe0d';
 const seeds = process.env['LANEMQ_TEST_SLOW'] === '1' ? 200 : 8;
 const steps = 300;
 
@@ -59,7 +59,7 @@ async function machineOf(root: string): Promise<MachineClass> {
   }
 }
 
-it(`delivers as ${release} does`, async (t) => {
+async function assertDeliversAs(release: string, t: TestContext): Promise<void> {
   const simulation = pathToFileURL(join(checkout, 'packages/broker/dist/tests/simulation')).href;
   const { SimulatedRandom } = (await import(`${simulation}/host/simulated-random.js`)) as {
     SimulatedRandom: new (seed: number) => Random;
@@ -91,4 +91,7 @@ it(`delivers as ${release} does`, async (t) => {
   ].map((pattern) => lines.filter((line) => pattern.test(line)).length);
   t.diagnostic(`${lines.length} requests: ${counts}`);
   assert.ok(!counts.includes(0), `the sequences reach every kind of outcome: ${counts}`);
-});
+}
+
+it(`delivers as ${latestRelease} does`, (t) => assertDeliversAs(latestRelease, t));
+soakTest(`delivers as ${release05} does`, (t) => assertDeliversAs(release05, t));

@@ -14,8 +14,8 @@ import { differenceFrom } from './questions.ts';
 export const fixtureHome = fileURLToPath(new URL('../../../tests/releases/', import.meta.url));
 export const keyEnvironment = { LANEMQ_ENCRYPTION_KEY: '0123456789abcdef'.repeat(4) };
 
-/** A path, after its method unless that is GET without a body or POST with one; and the body. */
-export type Probe = readonly [request: string, body?: unknown];
+/** A path, after its method unless that is GET without a body or POST with one; the body; and an idempotency key. */
+export type Probe = readonly [request: string, body?: unknown, key?: string];
 
 export interface Recorded {
   readonly probe: Probe;
@@ -31,10 +31,10 @@ export interface Responses {
   readonly tokens?: { readonly valid: string; readonly revoked: string; readonly scoped?: string };
 }
 
-export async function send(url: string, ...[request, body]: Probe) {
+export async function send(url: string, ...[request, body, key]: Probe) {
   const [path, method = body === undefined ? 'GET' : 'POST'] = request.split(' ').reverse();
-  const content =
-    body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
+  const headers = { 'content-type': 'application/json', ...(key && { 'idempotency-key': key }) };
+  const content = body === undefined ? {} : { body: JSON.stringify(body), headers };
   const response = await fetch(url + path, { method, ...content });
   const text = await response.text();
   assert.ok(response.ok, `${request}: ${response.status} ${text}`);

@@ -7,5 +7,6 @@ for (const name of [
   '1a8a4eaa-compacted',
   'dfd9ba6b-compacted',
   'cf95fe0d-compacted',
+  'cc8aaaff-compacted',
 ])
   opensWhole(name, 1);

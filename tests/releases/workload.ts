@@ -102,6 +102,56 @@ export class Workload {
     this.writes.push(...partitions.map((partition): Probe => [pop(queue, partition, 9)]));
   }
 
+  /** A finished job that is still kept, one that was forgotten, and a redrive in front of a message that waits for a retry. */
+  async finishedJobs(tag: string, options: object): Promise<void> {
+    const [kept, forgotten, redriven] = ['kept', 'forgotten', 'redriven'].map((name) => `${name}-${tag}`);
+    const status = (queue: string, id: string) =>
+      `${api}/resources/queues/${queue}/partitions/p/messages/${id}/status?group=billing`;
+    const take = async (queue: string) => (await this.#send(pop(queue, 'p', 1))).messages[0];
+    await this.#configure(kept, { forgetAfterSeconds: 86_400, ...options });
+    await this.#configure(forgotten, { forgetAfterSeconds: 1, ...options });
+    for (const queue of [kept, forgotten]) {
+      await this.#push([{ queue, partition: 'p', transactionId: 'job', payload: 1 }]);
+      await this.#send(...ack(await take(queue), 'completed'));
+      this.reads.push([status(queue, 'job')]);
+    }
+    while ((await this.#send(status(forgotten, 'job'))).state !== 'unknown') await setTimeout(200);
+
+    await this.#configure(redriven, { retryPolicy: 'backoff', retryDelay: 3_600_000, ...options });
+    await this.#push(
+      ['dead', 'retried'].map((transactionId) => ({ queue: redriven, partition: 'p', transactionId, payload: 1 })),
+    );
+    for (const outcome of ['dlq', 'failed']) await this.#send(...ack(await take(redriven), outcome));
+    await this.#send(`${api}/dlq/redrive`, { queue: redriven });
+    while ((await this.#send(`${api}/dlq?queue=${redriven}`)).messages.length > 0) await setTimeout(50);
+    for (const queue of [kept, forgotten, redriven]) this.#probeQueue(queue, ['p']);
+    this.reads.push([status(redriven, 'dead')], [status(redriven, 'retried')]);
+  }
+
+  /**
+   * Requests with plain keys and in sessions. If a key were lost, its request would count or store a second time.
+   * @param keepsResponses false if the broker erases responses so soon that a repetition gets 409
+   */
+  async idempotencyKeys(tag: string, options: object, keepsResponses: boolean): Promise<void> {
+    const queue = `keyed-${tag}`;
+    const session = () => `${randomBytes(12).toString('base64url')};seq=7;at=${Date.now()}`;
+    const increment = (key: string) => ({ operations: [{ op: 'incr', ns: queue, key, delta: 1, forever: true }] });
+    const items = ['a', 'b', 'c'].map((partition) => ({ queue, partition, payload: 1 }));
+    await this.#configure(queue, options);
+    const requests: Probe[] = [
+      [`${api}/kv`, increment('plain'), `increment-${tag}`],
+      [`${api}/kv`, increment('session'), session()],
+      [`${api}/push`, { items }, `push-${tag}`],
+      [`${api}/push`, { items }, session()],
+    ];
+    for (const request of requests) await this.#send(...request);
+    // Of a push whose items have IDs, a session records only the key.
+    await this.#send(`${api}/push`, { items: items.map((item) => ({ ...item, transactionId: 't' })) }, session());
+    if (keepsResponses) this.reads.push(...requests);
+    this.reads.push([`${api}/kv/${queue}/plain`], [`${api}/kv/${queue}/session`]);
+    this.#probeQueue(queue, ['a', 'b', 'c']);
+  }
+
   /** Fills the disk until the oldest messages are uploaded, and deletes what filled it. */
   async ballast(isUploaded: () => boolean): Promise<void> {
     while (!isUploaded()) {

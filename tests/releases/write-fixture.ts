@@ -34,6 +34,7 @@ const url = `http://127.0.0.1:${port}`;
 const isCompacted = ['compacted', 'shards', 'backoff', 'tiered', 'member'].includes(kind);
 const isSharded = ['shards', 'backoff'].includes(kind);
 const hasAccounts = !['942754bc', '63253c20', '1a8a4eaa', 'dfd9ba6b'].includes(release);
+const hasIdempotencyKeys = hasAccounts && release !== 'cf95fe0d';
 const bucket = kind === 'tiered' ? await S3Mock.start() : undefined;
 const args = [
   ...['--data', data, '--port', String(port), '--segment-bytes', '65536'],
@@ -75,8 +76,7 @@ async function record(probes: readonly Probe[], volatile: RegExp): Promise<Recor
 
 const run = (...command: string[]) => execFileSync(process.execPath, [main, ...command], { env: keyEnvironment });
 if (kind === 'member') run('cluster', 'create', '--cluster', natsUrl, '--replicas', '1');
-// Only a member that requires tokens passes them on to the cluster.
-let end = await serve(...(kind === 'member' ? ['--auth', 'tokens', '--public-paths', '/api/,/graph/,/queue/'] : []));
+let end = await serve();
 const workload = new Workload(url);
 for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
   const options = isSharded ? { spread: true } : {};
@@ -87,6 +87,10 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
   if (kind === 'backoff' || hasControls) await workload.backoffAndScopedKeys(tag, options);
   if (hasControls) await workload.partitionControls(tag, options);
   if (hasAccounts) await workload.accountsAndResults(tag, options);
+  if (hasIdempotencyKeys) {
+    await workload.finishedJobs(tag, options);
+    await workload.idempotencyKeys(tag, options, bucket === undefined);
+  }
   if (!isCompacted || tag === 'late') break;
   await workload.garbage();
   while (existsSync(join(data, 'segments/0000000000000000.seg'))) await setTimeout(200);
@@ -95,6 +99,11 @@ for (const tag of isCompacted ? ['early', 'late'] : ['early']) {
 if (kind === 'compacting') {
   await workload.garbage();
   while (!existsSync(join(data, 'snapshots'))) await setTimeout(50);
+}
+if (kind === 'member') {
+  // Only a member that requires tokens passes them on to the cluster.
+  await end('SIGTERM');
+  end = await serve('--auth', 'tokens');
 }
 const issue = (name: string, rights = ['--role', 'read-only']): string =>
   `${run('token', 'create', '--data', data, ...rights, '--name', name, '--days', '3650')}`.trim();
