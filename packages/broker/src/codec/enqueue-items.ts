@@ -56,11 +56,6 @@ export function readSeq(bytes: Uint8Array, start: number, end: number, into: Uin
   return true;
 }
 
-/** The decimal digits of a seq, given by its halves as stored in a row. */
-export function seqText(high: number, low: number): string {
-  return String((BigInt(high ^ 0x8000_0000) << 32n) | BigInt(low));
-}
-
 /** The reason why a body is refused. */
 class BadMessage {
   readonly message: string;

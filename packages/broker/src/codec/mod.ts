@@ -4,7 +4,7 @@ export { scanKvScope, scanStreamAddress, scanTimerPartitions } from './address-s
 export { decodeBase64, encodeBase64 } from './base64.ts';
 export type { BinaryTools } from './binary-reader.ts';
 export { BlockReader, hasLinks, recordBytes, visitMessageKeys } from './block-reader.ts';
-export { type EnqueueLimits, readSeq, type ScannedEnqueue, scanEnqueueBody, seqText } from './enqueue-items.ts';
+export { type EnqueueLimits, readSeq, type ScannedEnqueue, scanEnqueueBody } from './enqueue-items.ts';
 export { type ScannedEphemeralPush, scanEphemeralPush } from './ephemeral-push.ts';
 export {
   block,

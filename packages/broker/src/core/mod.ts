@@ -71,7 +71,6 @@ export {
 } from './decisions/groups.ts';
 export {
   decideKv,
-  decideKvExpiry,
   emitKv,
   type KvLost,
   type KvOperation,
@@ -166,12 +165,9 @@ export {
   responseGone,
 } from './decisions/requests.ts';
 export {
-  eraseKeys,
-  eraseLinkResults,
   progressKey,
   type Reference,
   type ResultKey,
-  referencedKeys,
   referenceKey,
   resultKey,
   supersededKey,
@@ -242,8 +238,8 @@ export {
   type TimerOutcome,
   type TimerSchedule,
 } from './decisions/timers.ts';
-export { decideTrace, decideTraceErasure, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
-export type { EdgeContext } from './edges/edge-context.ts';
+export { decideTrace, type TraceCommand, type TraceOutcome } from './decisions/trace.ts';
+export { type EdgeContext, edgeContextOf } from './edges/edge-context.ts';
 export {
   type CreateTableCommand,
   type DatabaseChange,
@@ -289,9 +285,8 @@ export {
   type EdgeTableMode,
   type EdgeTableRecord,
   edgeRecordType,
-  type StoredValue,
 } from './edges/edge-records.ts';
-export { type EdgeBound, type EdgePage, EdgeRows, edgeRow } from './edges/edge-rows.ts';
+export { type EdgeBound, type EdgePage, EdgeRows, edgeRow, seqText } from './edges/edge-rows.ts';
 export { edgeTableLimits } from './edges/edge-schema.ts';
 export {
   decideInsertEdges,
@@ -340,7 +335,8 @@ export {
   writeIdBytes,
 } from './ids.ts';
 export type { JsonKind } from './json-kinds.ts';
-export { hasBracketPath } from './links/bracket-routes.ts';
+export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
+export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';
 export type { FanOut, PlannedLinks, Run } from './links/fan-out.ts';
 export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/holds.ts';
 export type { Conditions, OriginPlace } from './links/link-records.ts';
@@ -426,7 +422,6 @@ export type { KvHistory } from './state/kv-history.ts';
 export { kvPlace, namesOfPlace } from './state/kv-table.ts';
 export { type LeaseGate, type LimitGate, type SharedLimit, singleShard, totalDepth } from './state/limit-gate.ts';
 export type { MemoryGate } from './state/memory-gate.ts';
-export { forEachKeyIn, type KeyPrefix, scopedKeys, sdkStreamState, streamState } from './state/partition-keys.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
 export { QueueCounters } from './state/queue-counters.ts';
 export {
@@ -437,8 +432,9 @@ export {
   resultKinds,
 } from './state/request-table.ts';
 export { type PartitionScope, scopedNamespace, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
+export type { StatePiece } from './state/snapshot-section.ts';
 export { remainsOf } from './state/state-remains.ts';
-export { cancellationRows, StateLoader, type StatePiece, saveState, stateFormat } from './state/state-snapshot.ts';
+export { formatOf, isKnownFormat, StateLoader, saveState } from './state/state-snapshot.ts';
 export { stateNamespace, stateScope, streamNamespace } from './state/stream-keys.ts';
 export { defaultTenant, TenantNames, unknownTenant } from './state/tenant-names.ts';
 export { defaultTenantName, noQueue, noQuota, type Tenant, Tenants } from './state/tenants.ts';

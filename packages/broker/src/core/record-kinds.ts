@@ -1,5 +1,5 @@
 /**
- * Records of the log. Every change of state is a record, and only the record's handler in broker-state.ts makes the change.
+ * Records of the log. Every change of state is a record, and only the record's handler makes the change.
  * Rare records are plain objects, stored as JSON; kinds written with every message have a binary layout.
  */
 import type { AccountSettings, EphemeralOptions, QueueOptionName, QueueOptions, TenantQuota } from '@lanemq/protocol';
@@ -406,7 +406,7 @@ export interface LogStartRecord {
 
 /**
  * All kinds of records with their numbers on disk; edge tables have their own list in edge-records.ts. A `json` kind
- * needs only its line here and its handler in broker-state.ts. Every other kind also has a layout in codec/record-bytes.ts, a
+ * needs only its line here and its handler, in broker-state.ts or in a kind of state. Every other kind also has a layout in codec/record-bytes.ts, a
  * method in Journal, and one in RecordHandlers. How to add a kind: docs/internals/adding-a-record.md.
  */
 export const recordType = {

@@ -1,4 +1,3 @@
-import { seqText } from '../../src/codec/mod.ts';
 import {
   type EdgeTableRecord,
   type EnqueueOutcome,
@@ -6,6 +5,7 @@ import {
   type PollCommand,
   readJsonNode,
   type Seq,
+  seqText,
 } from '../../src/core/mod.ts';
 import { defaultCaller, type Reply } from '../../src/engine/mod.ts';
 import * as actionbase from '../../src/features/actionbase/operations.ts';

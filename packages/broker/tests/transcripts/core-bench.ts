@@ -26,7 +26,6 @@ import {
   decideGiveBack,
   decideGiveUp,
   decideKv,
-  decideKvExpiry,
   decidePop,
   decideQuota,
   decideReplayUntil,
@@ -36,6 +35,7 @@ import {
   decideTryNow,
   defaultGroup,
   defaultTenant,
+  dutiesOf,
   endRuns,
   hasId,
   idLookup,
@@ -312,7 +312,7 @@ export class CoreBench {
   #kv(words: string[]): string[] {
     const context = this.#context();
     if (words[0] === 'expiry') {
-      decideKvExpiry(context);
+      for (const each of dutiesOf('expiry')) each.expire?.(context, 0);
       this.state.collectGarbage(1000);
       return [`${this.state.kv.count} keys in memory`];
     }

@@ -7,13 +7,14 @@
  */
 
 import { limits } from '@lanemq/protocol';
+import { keyQuota } from '../kinds/keys.ts';
 import type { KvWrittenRecord } from '../record-kinds.ts';
 import { type KvEntry, kvPlace, kvWeight, namesOfPlace, textBytes } from '../state/kv-table.ts';
 import { usPerSecond } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import { clientResult, type Namespaced, storedOperation } from './kv-scope.ts';
 import type { Refusal } from './outcomes.ts';
-import { keyMemoryRefusal } from './quota.ts';
+import { kindQuotaRefusal } from './quota.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
 
 interface KeyOperation extends Namespaced {
@@ -248,18 +249,9 @@ export function decideKv(
   return { results: outcome };
 }
 
-/**
- * Writes the present stamp to the log when rows of expired keys wait to be removed and no other record brings a newer stamp,
- * because sweeps go by the last stamp in the log.
- */
-export function decideKvExpiry({ state, journal, nowUs }: DecisionContext): void {
-  const { kv, lastStampUs } = state;
-  if (kv.hasGarbage(nowUs) && !kv.hasGarbage(lastStampUs)) journal.kvExpired({ stampUs: nowUs });
-}
-
 /** Refuses writes for which there is no memory left, or no quota of the tenant; null = they fit. */
 export function quotaRefusal({ state, tenant }: DecisionContext, { bytes }: PlannedKeys): Refusal | null {
-  const overQuota = keyMemoryRefusal(state.tenants, state.kv, tenant, bytes);
+  const overQuota = kindQuotaRefusal(state, keyQuota, tenant, bytes);
   if (overQuota !== null) return overQuota;
   const { kv, tenants } = state;
   const what = 'bytes of keys and values in memory';

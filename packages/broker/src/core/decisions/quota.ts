@@ -1,8 +1,8 @@
 /** Quotas on what a tenant stores. Those on rates and on waiting requests are kept by runtime/tenants/tenant-pace.ts. */
-import { counted, limits } from '@lanemq/protocol';
-import type { KvTable } from '../state/kv-table.ts';
+import { limits } from '@lanemq/protocol';
+import type { KindUse, Quota } from '../kinds/state-kind.ts';
+import type { BrokerState } from '../state/broker-state.ts';
 import type { Tenant, Tenants } from '../state/tenants.ts';
-import type { TimerTable } from '../state/timer-table.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
@@ -28,7 +28,7 @@ export type Added = { readonly [Kind in (typeof countQuotas)[number]['kind']]?: 
   readonly isFirstGroup?: boolean;
 };
 
-type Kind = (typeof countQuotas)[number]['kind'] | 'bytes' | 'keyBytes' | 'timers';
+type Kind = (typeof countQuotas)[number]['kind'] | 'bytes' | KindUse;
 
 /** What counts against a quota of `max`: this shard's usage, and that of the others where the tenant has spread queues. */
 function total(
@@ -107,41 +107,11 @@ export function storageRefusal(tenants: Tenants, number: number): Refusal | null
   };
 }
 
-/** Refuses a command that would give its tenant more timers than its quota. `added`: growth in timers. */
-export function tooManyTimersRefusal(
-  tenants: Tenants,
-  timers: TimerTable,
-  number: number,
-  added: number,
-): Refusal | null {
-  const { maxTimers = 0 } = tenants.find(number)?.quota ?? {};
-  if (maxTimers === 0 || added <= 0) return null;
-  const count = total(tenants, tenants.of(number), 'timers', {
-    own: timers.countOf(number),
-    more: added,
-    max: maxTimers,
-  });
-  if (count + added <= maxTimers) return null;
-  return {
-    ok: false,
-    code: 'timers_quota_exceeded',
-    message:
-      `the tenant has ${counted(count, 'timer')}, its quota is ${maxTimers}: ${added} more would not fit, nothing ` +
-      `was done; timers that fire or are cancelled free capacity; ${seeUse}`,
-  };
-}
-
-/** Refuses a command whose keys would bring its tenant over its quota of memory. `added`: growth in bytes. */
-export function keyMemoryRefusal(tenants: Tenants, kv: KvTable, number: number, added: number): Refusal | null {
-  const maxBytes = tenants.find(number)?.quota.maxKeyBytes ?? 0;
-  if (maxBytes === 0 || added <= 0) return null;
-  const used = total(tenants, tenants.of(number), 'keyBytes', { own: kv.bytesOf(number), more: added, max: maxBytes });
-  if (used + added <= maxBytes) return null;
-  return {
-    ok: false,
-    code: 'kv_quota_exceeded',
-    message:
-      `keys and values of the tenant take ${used} bytes of memory, its quota is ${maxBytes}: ${added} more would ` +
-      'not fit, nothing was stored; delete keys or wait for them to expire',
-  };
+/** Refuses a command that would bring its tenant over the quota of a kind of state. `added`: the growth of its use. */
+export function kindQuotaRefusal(state: BrokerState, quota: Quota, number: number, added: number): Refusal | null {
+  const { tenants } = state;
+  const max = tenants.find(number)?.quota[quota.name] ?? 0;
+  if (max === 0 || added <= 0) return null;
+  const used = total(tenants, tenants.of(number), quota.use, { own: quota.usedBy(state, number), more: added, max });
+  return used + added <= max ? null : quota.refusal({ used, added, max });
 }

@@ -9,15 +9,17 @@
  * Offsets never change: a removal moves the start of the partition. Records of dead letters stay readable.
  */
 
+import { dutiesOf } from '../kinds/state-kinds.ts';
 import { heldSinceUs } from '../links/holds.ts';
 import type { OriginPlace } from '../links/link-records.ts';
 import { throttledUntilUs } from '../readiness/rates.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
-import { forEachKeyIn, streamState } from '../state/partition-keys.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import type { DecisionContext } from './decision.ts';
 import { forgetProgress } from './results.ts';
+
+const partitionRows = dutiesOf('partitionDeletion');
 
 /** The rule by which appends of a partition expire now. One object, reused for every partition. */
 export interface ExpiryRule {
@@ -177,7 +179,7 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
   if (state.links.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.pausedPartitions.has(partitions.pid[slot])) return false;
   const queue = state.queueOfSlot(slot);
-  if (queue.keptEmptyUs(0) > 0 && isAwaited(state, queue, slot, nowUs)) return false;
+  if (queue.keptEmptyUs(0) > 0 && partitionRows.some((each) => each.keeps?.(state, slot, nowUs))) return false;
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     if (cursors.memoStamp[row] > sinceUs) return false;
     const subscription = state.subscriptionOf(row);
@@ -188,21 +190,6 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
     if (cursors.heldUntilUs[claim] > nowUs) return false;
   }
   return true;
-}
-
-/** True when a timer will push to the partition, or a stream has state for it. */
-function isAwaited(state: BrokerState, queue: Queue, slot: number, nowUs: number): boolean {
-  const { partitions, timers, kv } = state;
-  let hasTimers = false;
-  if (timers.size > 0) {
-    timers.forEachOfPartition(queue.tenant, queue.name, partitions.nameText(slot), () => {
-      hasTimers = true;
-      return false;
-    });
-  }
-  return (
-    hasTimers || (kv.count > 0 && !forEachKeyIn(state, streamState(queue, partitions.pid[slot]), nowUs, () => false))
-  );
 }
 
 /** Deletes the abandoned partitions among `slots`, which may be in any order. Returns their pids. */

@@ -1,5 +1,6 @@
 /** Decisions that create tenants, change their quotas, and delete them with everything they own. */
 import { counted, limits, type QuotaName, type TenantQuota } from '@lanemq/protocol';
+import { dutiesOf } from '../kinds/state-kinds.ts';
 import type { Tenant } from '../state/tenants.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
@@ -78,44 +79,14 @@ export function closeTenant({ journal }: Scope, tenant: Tenant): void {
  * @param max queues, tables and keys that one call deletes.
  * @returns true when the tenant is gone.
  */
-export function deleteOwned({ state, journal, nowUs }: Scope, tenant: Tenant, max: number): boolean {
-  const { number } = tenant;
-  const { queues, edges, ephemeralQueues, kv, timers } = state;
-  let left = max;
-  for (const name of [...ephemeralQueues.of(number).keys()].slice(0, left)) {
-    journal.ephemeralRemoved({ tenant: number, name });
-    left--;
-  }
-  if (left <= 0) return false;
-  for (const queue of [...queues.of(number).values()].slice(0, left)) {
-    journal.queueDeleted({ number: queue.number });
-    left--;
-  }
-  for (const { name } of [...edges.databases.of(number).values()].slice(0, left)) {
-    const tables = edges.tablesOf(number, name);
-    for (const { record } of tables.slice(0, left)) {
-      journal.edges.tableDeleted({ number: record.number });
-      left--;
-    }
-    if (left <= 0) return false;
-    journal.edges.databaseDeleted({ tenant: number, name });
-    left--;
-  }
-  for (const queue of [...timers.queuesOf(number)]) {
-    const timerKeys: string[] = [];
-    timers.forEachFrom(queue, '', (row) => left > timerKeys.length && timerKeys.push(timers.keyOf(row)) > 0);
-    if (timerKeys.length > 0) journal.timersEnded({ tenant: number, queue: queue.name, timerKeys, fired: false });
-    left -= timerKeys.length;
-  }
-  if (left <= 0) return false;
-  for (const { namespace, key } of kv.someOf(number, nowUs, left)) {
-    const version = kv.nextVersion;
-    journal.kvWritten({ tenant: number, namespace, key, version, stampUs: nowUs, value: null, expiresUs: 0 });
-    left--;
-  }
-  if (left <= 0) return false;
-  journal.tenantDeleted({ number });
-  return true;
+export function deleteOwned(context: Scope, { number }: Tenant, max: number): boolean {
+  const { state, journal } = context;
+  const queues = [...state.queues.of(number).values()].slice(0, max);
+  for (const queue of queues) journal.queueDeleted({ number: queue.number });
+  let left = max - queues.length;
+  for (const each of dutiesOf('tenantDeletion')) if (left > 0) left -= each.deleteRows?.(context, number, left) ?? 0;
+  if (left > 0) journal.tenantDeleted({ number });
+  return left > 0;
 }
 
 const nameRule = /^[\x21-\x7e]+$/;

@@ -8,6 +8,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { idText } from '../ids.ts';
+import { timerQuota } from '../kinds/timers.ts';
 import { readingQueueRefusal } from '../links/routes.ts';
 import { usPerMs } from '../state/queue.ts';
 import { scopedTimerKey } from '../state/scoped-names.ts';
@@ -16,7 +17,7 @@ import type { NewTimer, SwitchesRecord, TimerRepeat, TimerTexts } from '../timer
 import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
 import { stampOfDue } from './due.ts';
 import type { Refusal } from './outcomes.ts';
-import { queueElsewhere, tooManyTimersRefusal } from './quota.ts';
+import { kindQuotaRefusal, queueElsewhere } from './quota.ts';
 import { sharedBoundFault } from './shared-bounds.ts';
 import { footprintOf, partitionElsewhere, severalLanesRefusal } from './spread.ts';
 import { TimerTextWriter } from './timer-texts.ts';
@@ -174,7 +175,7 @@ export function planTimers(
     bytes += timerRowBytes + texts.textsEnd - texts.keyStart + (operation.headers?.length ?? 0);
     outcomes.push({ queue, timerKey, status: isNew ? 'scheduled' : 'rescheduled', txn, messageId, dueUs });
   }
-  const refusal = quotaRefusal(context, bytes) ?? tooManyTimersRefusal(state.tenants, state.timers, tenant, added);
+  const refusal = quotaRefusal(context, bytes) ?? kindQuotaRefusal(state, timerQuota, tenant, added);
   return refusal ?? new PlannedTimers(outcomes, scheduled, cancelled);
 }
 

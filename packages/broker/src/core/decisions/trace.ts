@@ -41,8 +41,3 @@ export function decideTrace(context: DecisionContext, command: TraceCommand): Tr
   journal.trace(record);
   return { ok: true, stampUs: nowUs, id: traceIdText(state.identity, nowUs) };
 }
-
-/** Traces outlive their messages, but not the next erasure pass after their partition was deleted. */
-export function decideTraceErasure({ state, journal, nowUs }: DecisionContext): void {
-  if ([...state.traces.all()].some((trace) => state.isErasable(trace, nowUs))) journal.tracesErased({ stampUs: nowUs });
-}

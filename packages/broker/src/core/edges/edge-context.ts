@@ -1,4 +1,5 @@
 /** Inputs and helpers shared by the decisions about edge tables. */
+import type { DecisionContext } from '../decisions/decision.ts';
 import type { Refusal } from '../decisions/outcomes.ts';
 import type { EdgeJournal } from './edge-records.ts';
 import type { EdgeState } from './edge-state.ts';
@@ -11,6 +12,11 @@ export interface EdgeContext {
   readonly nowUs: number;
   /** The time at `nowUs`, compared with `seq` values that are times. */
   readonly timeUs: number;
+}
+
+/** Valid for the decision that is being made. */
+export function edgeContextOf({ state, journal, tenant, nowUs }: DecisionContext): EdgeContext {
+  return { edges: state.edges, journal: journal.edges, tenant, nowUs, timeUs: state.timeline.timeOf(nowUs) };
 }
 
 /** Where names of databases and tables are looked up. */

@@ -100,13 +100,6 @@ export interface EdgeRecordHandlers extends JsonMethods<typeof edgeRecordType> {
   edgesDeleted(tableNumber: number, range: KeyRange, limit: number): void;
 }
 
-/** A value that a row refers to. */
-export interface StoredValue {
-  readonly address: number;
-  readonly length: number;
-  readonly checksum: number;
-}
-
 export interface EdgeJournal extends JsonMethods<typeof edgeRecordType> {
   /** `sources`: one per message; `targets`: 4 words per message. */
   rows(tableNumber: number, stampUs: number, items: EdgeItems, sources: Int32Array, targets: Uint32Array): void;

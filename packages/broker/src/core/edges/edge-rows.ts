@@ -362,3 +362,8 @@ function firstAfter(run: Run, high: number, low: number, target: Uint32Array | n
   }
   return from;
 }
+
+/** The decimal digits of a seq, given by its halves as stored in a row. */
+export function seqText(high: number, low: number): string {
+  return String((BigInt(high ^ 0x8000_0000) << 32n) | BigInt(low));
+}

@@ -9,6 +9,7 @@
  *                 | u32 checksum | f64 address | the key
  */
 import { assert } from '../assert.ts';
+import { jsonPiece, parsePiece, type Section, type StatePiece } from '../state/snapshot-section.ts';
 import type { EdgeDatabaseRecord, EdgeTableRecord } from './edge-records.ts';
 import { type EdgeBound, edgeRow } from './edge-rows.ts';
 import { type EdgeState, type EdgeTable, keyBehind, rowsOf } from './edge-state.ts';
@@ -17,11 +18,6 @@ import type { KeyedRow } from './keyed-rows.ts';
 const rowBytes = 8 + edgeRow.words * 4 + edgeRow.numbers * 8;
 const keyedFixedBytes = 24;
 const pieceRows = 16_384;
-
-interface Piece {
-  readonly name: string;
-  readonly bytes: Uint8Array;
-}
 
 interface Tables {
   readonly databases: readonly EdgeDatabaseRecord[];
@@ -38,7 +34,22 @@ interface Known {
   readonly stampUs: number;
 }
 
-export function* saveEdges(state: EdgeState): Generator<Piece> {
+export const edgeSection: Section = {
+  position: 7,
+  save: ({ edges }) => saveEdges(edges),
+  load: {
+    'edge-tables': ({ edges }, bytes) => loadTables(edges, parsePiece(bytes)),
+    'edge-known': ({ edges }, bytes) => {
+      for (const { table, id, source, target, stampUs } of parsePiece<Known[]>(bytes)) {
+        tableOf(edges, table).known.set(id, { source, target: Uint32Array.from(target), stampUs });
+      }
+    },
+    'edge-rows': ({ edges }, bytes) => loadRows(edges, bytes),
+    'edge-keyed': ({ edges }, bytes) => loadKeyed(edges, bytes),
+  },
+};
+
+function* saveEdges(state: EdgeState): Generator<StatePiece> {
   if (state.databases.size === 0 && state.nextTableNumber === 1) return;
   const tables = [...state.tables.values()].sort((a, b) => a.record.number - b.record.number);
   const facts: Tables = {
@@ -55,11 +66,7 @@ export function* saveEdges(state: EdgeState): Generator<Piece> {
   }
 }
 
-function jsonPiece(name: string, value: object): Piece {
-  return { name, bytes: new TextEncoder().encode(JSON.stringify(value)) };
-}
-
-function* knownPieces({ record, known }: EdgeTable): Generator<Piece> {
+function* knownPieces({ record, known }: EdgeTable): Generator<StatePiece> {
   let piece: Known[] = [];
   for (const [id, { source, target, stampUs }] of known) {
     piece.push({ table: record.number, id, source, target: [...target], stampUs });
@@ -70,7 +77,7 @@ function* knownPieces({ record, known }: EdgeTable): Generator<Piece> {
   if (piece.length > 0) yield jsonPiece('edge-known', piece);
 }
 
-function* rowPieces({ record, sources }: EdgeTable): Generator<Piece> {
+function* rowPieces({ record, sources }: EdgeTable): Generator<StatePiece> {
   for (const [source, rows] of [...sources].sort(([a], [b]) => a - b)) {
     let after: EdgeBound | null = null;
     do {
@@ -89,7 +96,7 @@ function* rowPieces({ record, sources }: EdgeTable): Generator<Piece> {
   }
 }
 
-function* keyedPieces({ record, edges }: EdgeTable): Generator<Piece> {
+function* keyedPieces({ record, edges }: EdgeTable): Generator<StatePiece> {
   let from: Uint8Array = new Uint8Array(0);
   for (let isLeft = edges.count > 0; isLeft; ) {
     const { rows, hasNext } = edges.page({ from, to: null }, pieceRows, Number.POSITIVE_INFINITY);
@@ -113,29 +120,6 @@ function keyedBytes(table: number, rows: readonly KeyedRow[]): Uint8Array {
     p += keyedFixedBytes + key.length;
   }
   return bytes;
-}
-
-/** Loads a section whose name begins with `edge-`; false when the section is unknown. */
-export function loadEdges(state: EdgeState, { name, bytes }: Piece): boolean {
-  const json = (): unknown => JSON.parse(new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes));
-  switch (name) {
-    case 'edge-tables':
-      loadTables(state, json() as Tables);
-      return true;
-    case 'edge-known':
-      for (const { table, id, source, target, stampUs } of json() as readonly Known[]) {
-        tableOf(state, table).known.set(id, { source, target: Uint32Array.from(target), stampUs });
-      }
-      return true;
-    case 'edge-rows':
-      loadRows(state, bytes);
-      return true;
-    case 'edge-keyed':
-      loadKeyed(state, bytes);
-      return true;
-    default:
-      return false;
-  }
 }
 
 function loadTables(state: EdgeState, facts: Tables): void {

@@ -1,5 +1,7 @@
 /** Databases, edge tables and their rows, with the record handlers that are the only code to change them. */
 import { assert } from '../assert.ts';
+import type { ValueWalk } from '../kinds/state-kind.ts';
+import type { BrokerState } from '../state/broker-state.ts';
 import { TenantNames } from '../state/tenant-names.ts';
 import type { Tenant, Tenants } from '../state/tenants.ts';
 import type {
@@ -8,7 +10,6 @@ import type {
   EdgeRecordHandlers,
   EdgeTableDeletedRecord,
   EdgeTableRecord,
-  StoredValue,
 } from './edge-records.ts';
 import { type EdgeBound, EdgeRows, edgeRow } from './edge-rows.ts';
 import { type KeyedRow, KeyedRows, type KeyRange } from './keyed-rows.ts';
@@ -55,6 +56,8 @@ export class EdgeTable {
 /** The empty key, which sorts before all others. */
 const noKey = new Uint8Array(0);
 
+type Host = Pick<BrokerState, 'mix' | 'seen' | 'tenants' | 'recordBase'>;
+
 export class EdgeState implements EdgeRecordHandlers {
   readonly databases = new TenantNames<EdgeDatabaseRecord>();
   readonly tables = new Map<number, EdgeTable>();
@@ -65,20 +68,18 @@ export class EdgeState implements EdgeRecordHandlers {
   droppedBytes = 0;
   /** The greatest target ever given, 4 words. */
   readonly lastTarget = new Uint32Array(4);
-  /** Log address of byte 0 of the memory that records are read from; set before records are applied. */
-  recordBase = 0;
-  readonly #mix: (value: number) => void;
-  readonly #seen: (stampUs: number) => void;
-  readonly tenants: Tenants;
+  readonly #state: Host;
   #table: EdgeTable | undefined;
   #stampUs = 0;
   /** The greatest target before the current batch of rows. */
   readonly #targetBefore = new Uint32Array(4);
 
-  constructor(mix: (value: number) => void, seen: (stampUs: number) => void, tenants: Tenants) {
-    this.#mix = mix;
-    this.#seen = seen;
-    this.tenants = tenants;
+  constructor(state: Host) {
+    this.#state = state;
+  }
+
+  get tenants(): Tenants {
+    return this.#state.tenants;
   }
 
   find(tenant: number, database: string, name: string): EdgeTable | undefined {
@@ -92,23 +93,23 @@ export class EdgeState implements EdgeRecordHandlers {
 
   database(record: EdgeDatabaseRecord): void {
     this.databases.set(record.tenant, record.name, record);
-    this.#seen(record.createdAtUs);
-    this.#mix(this.databases.size * 2 + (record.active ? 1 : 0));
-    this.#mix(record.tenant);
+    this.#state.seen(record.createdAtUs);
+    this.#state.mix(this.databases.size * 2 + (record.active ? 1 : 0));
+    this.#state.mix(record.tenant);
   }
 
   databaseDeleted(record: EdgeDatabaseDeletedRecord): void {
     assert(this.databases.get(record.tenant, record.name) !== undefined, 'only a known database is deleted');
     this.databases.delete(record.tenant, record.name);
-    this.#mix(this.databases.size);
+    this.#state.mix(this.databases.size);
   }
 
   table(record: EdgeTableRecord): void {
     const existing = this.tables.get(record.number);
     if (existing !== undefined) existing.record = record;
     else this.addTable(record);
-    this.#seen(record.createdAtUs);
-    this.#mix(record.number * 2 + (record.active ? 1 : 0));
+    this.#state.seen(record.createdAtUs);
+    this.#state.mix(record.number * 2 + (record.active ? 1 : 0));
   }
 
   addTable(record: EdgeTableRecord): EdgeTable {
@@ -128,7 +129,7 @@ export class EdgeState implements EdgeRecordHandlers {
     table.owner.queues--;
     this.tables.delete(record.number);
     this.#byName.delete(tenant, `${database}/${name}`);
-    this.#mix(record.number);
+    this.#state.mix(record.number);
   }
 
   /** Values of the table are not referred to any more. */
@@ -147,7 +148,7 @@ export class EdgeState implements EdgeRecordHandlers {
     this.#table = this.#known(tableNumber);
     this.#stampUs = stampUs;
     this.#targetBefore.set(this.lastTarget);
-    this.#seen(stampUs);
+    this.#state.seen(stampUs);
   }
 
   row(source: number, words: Uint32Array, numbers: Float64Array): void {
@@ -158,12 +159,12 @@ export class EdgeState implements EdgeRecordHandlers {
     if (isGreater(words, edgeRow.targetAt, this.lastTarget)) {
       for (let i = 0; i < 4; i++) this.lastTarget[i] = words[edgeRow.targetAt + i];
     }
-    numbers[edgeRow.addressAt] += this.recordBase;
+    numbers[edgeRow.addressAt] += this.#state.recordBase;
     numbers[edgeRow.appendedAt] = ++table.appended;
     rowsOf(table, source).add(words, numbers);
     table.owner.bytes += words[edgeRow.lengthAt];
-    this.#mix(words[edgeRow.seqLowAt] ^ words[edgeRow.checksumAt]);
-    this.#mix(table.appended);
+    this.#state.mix(words[edgeRow.seqLowAt] ^ words[edgeRow.checksumAt]);
+    this.#state.mix(table.appended);
   }
 
   dedupId(id: string, source: number, words: Uint32Array): void {
@@ -182,7 +183,7 @@ export class EdgeState implements EdgeRecordHandlers {
       target: words.slice(edgeRow.targetAt, edgeRow.targetAt + 4),
       stampUs: this.#stampUs,
     });
-    this.#mix(known.size);
+    this.#state.mix(known.size);
   }
 
   rangeDeleted(tableNumber: number, source: number, bound: EdgeBound, watermark: number): void {
@@ -192,37 +193,29 @@ export class EdgeState implements EdgeRecordHandlers {
     const removed = rows?.removeThrough(bound, watermark) ?? 0;
     this.#dropped(table, bytesBefore - (rows?.valueBytes ?? 0));
     if (rows?.count === 0) table.sources.delete(source);
-    this.#mix(removed);
+    this.#state.mix(removed);
   }
 
   edgePut(tableNumber: number, stampUs: number, row: KeyedRow): void {
     const table = this.#known(tableNumber);
     const { edges } = table;
-    this.#seen(stampUs);
+    this.#state.seen(stampUs);
     this.#dropped(table, edges.find(row.key)?.length ?? 0);
     table.owner.bytes += row.length;
-    edges.put(row.key, { ...row, address: row.address + this.recordBase });
-    this.#mix(row.checksum);
-    this.#mix(edges.count);
+    edges.put(row.key, { ...row, address: row.address + this.#state.recordBase });
+    this.#state.mix(row.checksum);
+    this.#state.mix(edges.count);
   }
 
   edgesDeleted(tableNumber: number, range: KeyRange, limit: number): void {
     const table = this.#known(tableNumber);
     const { edges } = table;
     const bytesBefore = edges.valueBytes;
-    this.#mix(edges.remove(range, limit));
+    this.#state.mix(edges.remove(range, limit));
     this.#dropped(table, bytesBefore - edges.valueBytes);
   }
 
-  /**
-   * Passes every stored value that `isWanted` accepts to `take`, yielding after some rows each time. The state may
-   * change between two steps; a value that exists from the first step to the last is passed.
-   */
-  *walkValues(
-    stepRows: number,
-    isWanted: (address: number, length: number) => boolean,
-    take: (value: StoredValue) => void,
-  ): Generator<void> {
+  *walkValues(...[stepRows, isWanted, take]: ValueWalk): Generator<void> {
     for (const table of this.tables.values()) {
       for (const rows of table.sources.values()) {
         let after: EdgeBound | null = null;

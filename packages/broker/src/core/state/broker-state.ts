@@ -1,33 +1,29 @@
 /**
- * The state of the broker. The handlers of RecordHandlers below are the only code that changes it. They run live, at
- * recovery, in the snapshot builder and on a standby, and must give the same state everywhere: no time, no chance, no
- * dependence on row numbers.
+ * The state of the broker. Only record handlers change it: those below, and those of the kinds in ../kinds. They run
+ * live, at recovery, in the snapshot builder and on a standby, and must give the same state everywhere: no time, no
+ * randomness, no dependence on row numbers.
  *
  * An observer is told of every change, to keep derived data (readiness, the record index) up to date.
  */
 import { accountLimitOptions } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
-import type { StoredValue } from '../edges/edge-records.ts';
 import { EdgeState } from '../edges/edge-state.ts';
 import { type BrokerIdentity, firstNumber, shardOf, shardsMax } from '../ids.ts';
+import type { ValueWalk } from '../kinds/state-kind.ts';
+import { dutiesOf, KindHandlers } from '../kinds/state-kinds.ts';
 import { namesakeIn } from '../links/holds.ts';
 import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from '../links/link-records.ts';
 import { LinkState } from '../links/link-state.ts';
 import type {
   AccountRecord,
-  AuditRecord,
   ClockRecord,
   CursorRecord,
   DeadLetterRecord,
   DeadLetterRemovedRecord,
   DueChangedRecord,
   EphemeralDeclaredRecord,
-  EphemeralRemovedRecord,
   ForkedRecord,
   GenesisRecord,
-  KvExpiredRecord,
-  KvExtendedRecord,
-  KvWrittenRecord,
   LogStartRecord,
   MessageCancelledRecord,
   PartitionDeletedRecord,
@@ -46,8 +42,6 @@ import type {
   SubscriptionRecord,
   TenantDeletedRecord,
   TenantRecord,
-  TraceRecord,
-  TracesErasedRecord,
 } from '../record-kinds.ts';
 import { TierCatalogue } from '../tier/tier-catalogue.ts';
 import type {
@@ -58,19 +52,18 @@ import type {
   TieredRecord,
   TierUploadRecord,
 } from '../tier/tier-records.ts';
-import type { StoredTimer, SwitchesRecord, TimersEndedRecord, TimerWaitsRecord } from '../timer-records.ts';
+import type { SwitchesRecord } from '../timer-records.ts';
 import { AuditLog } from './audit-log.ts';
 import { rowsAtFirst } from './columns.ts';
 import { CursorTable, claimBit, cursorBit } from './cursor-table.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { DueTable } from './due-table.ts';
-import { KvTable, kvPlace } from './kv-table.ts';
+import { KvTable } from './kv-table.ts';
 import { PartitionTable } from './partition-table.ts';
 import { PositionNotes } from './position-notes.ts';
 import { Queue, Subscription } from './queue.ts';
-import { type RequestRecord, type RequestsExpiredRecord, RequestTable } from './request-table.ts';
+import { RequestTable } from './request-table.ts';
 import { RevisitTable } from './revisit-table.ts';
-import { isStreamState } from './stream-keys.ts';
 import { TenantNames } from './tenant-names.ts';
 import { Tenants } from './tenants.ts';
 import { TimedPauses } from './timed-pauses.ts';
@@ -124,7 +117,10 @@ const sweptRowsPerPartition = 4;
 
 const noIdentity: BrokerIdentity = { shard: 0, saltHigh: 0, saltLow: 0, seedHigh: 0, seedLow: 0 };
 
-export class BrokerState implements RecordHandlers {
+const garbage = dutiesOf('expiry').flatMap((each) => each.garbage ?? []);
+const values = dutiesOf('values');
+
+export class BrokerState extends KindHandlers implements RecordHandlers {
   #identity = noIdentity;
   createdAtUs = 0;
   /** `--compat queen`. Not stored: decisions and reads may use it, but record handlers must not, or replay would diverge. */
@@ -140,11 +136,7 @@ export class BrokerState implements RecordHandlers {
   readonly spreadQueues = new Set<Queue>();
   readonly subscriptions = new Map<number, Subscription>();
   readonly deadLetters = new DeadLetters();
-  readonly edges = new EdgeState(
-    (value) => this.#mix(value),
-    (stampUs) => this.#seen(stampUs),
-    this.tenants,
-  );
+  readonly edges: EdgeState = new EdgeState(this);
   readonly traces = new Traces();
   readonly requests = new RequestTable();
   readonly links: LinkState = new LinkState(this);
@@ -174,6 +166,8 @@ export class BrokerState implements RecordHandlers {
   /** 32-bit digest of every effect applied so far: equal in two states that applied the same log. */
   digest = 0;
   observer: StateObserver | null = null;
+  /** Log address of byte 0 of the memory that records are read from; set before records are applied. */
+  recordBase = 0;
 
   /** Stamp since which each paused partition is paused, by pid. Pids of deleted queues may stay for a while. */
   readonly pausedPartitions = new Map<number, number>();
@@ -190,13 +184,9 @@ export class BrokerState implements RecordHandlers {
 
   /** @param rows initial capacity of the partition table and of the cursor table. */
   constructor(rows: number = rowsAtFirst) {
+    super();
     this.partitions = new PartitionTable(rows);
     this.cursors = new CursorTable(rows);
-  }
-
-  /** Log address of byte 0 of the memory that records are read from; set before records are applied. */
-  set recordBase(address: number) {
-    this.edges.recordBase = address;
   }
 
   get identity(): BrokerIdentity {
@@ -213,12 +203,13 @@ export class BrokerState implements RecordHandlers {
   }
 
   /** Folds an effect (a number the handler computed, not one it read) into the digest. */
-  #mix(value: number): void {
+  mix(value: number): void {
     this.digest =
       (Math.imul(this.digest ^ (value | 0), 0x9e3779b1) + (value > 0xffff_ffff ? value / 0x1_0000_0000 : 0)) | 0;
   }
 
-  #seen(stampUs: number): void {
+  /** Makes sure that later stamps are greater. */
+  seen(stampUs: number): void {
     if (stampUs > this.lastStampUs) this.lastStampUs = stampUs;
   }
 
@@ -235,7 +226,7 @@ export class BrokerState implements RecordHandlers {
     };
     this.createdAtUs = record.createdAtUs;
     this.nextPid = firstNumber(record.shard) + 1;
-    this.#seen(record.createdAtUs);
+    this.seen(record.createdAtUs);
   }
 
   forked({ nextKvVersion, nextPid }: ForkedRecord): void {
@@ -243,13 +234,13 @@ export class BrokerState implements RecordHandlers {
     this.kv.history.startAt(nextKvVersion);
     this.nextPid = nextPid;
     this.tier.disown();
-    this.#mix(nextKvVersion);
-    this.#mix(nextPid);
+    this.mix(nextKvVersion);
+    this.mix(nextPid);
   }
 
   cut(record: CutRecord): void {
     this.tier.cut(record);
-    this.#mix(this.tier.cuts.length);
+    this.mix(this.tier.cuts.length);
   }
 
   tierUpload(record: TierUploadRecord): void {
@@ -279,8 +270,8 @@ export class BrokerState implements RecordHandlers {
 
   #tierChanged(stampUs: number): void {
     const { ranges, retired, ownership } = this.tier;
-    this.#seen(stampUs);
-    for (const count of [ranges.length, retired.size, ownership.owned.length]) this.#mix(count);
+    this.seen(stampUs);
+    for (const count of [ranges.length, retired.size, ownership.owned.length]) this.mix(count);
   }
 
   queue(record: QueueRecord): void {
@@ -314,9 +305,9 @@ export class BrokerState implements RecordHandlers {
       this.observer?.labelsChanged(queue);
     }
     this.noteTimedPause(this.queueByNumber.get(record.number) as Queue);
-    this.#seen(record.createdAtUs);
-    this.#mix(record.number);
-    this.#mix(record.tenant);
+    this.seen(record.createdAtUs);
+    this.mix(record.number);
+    this.mix(record.tenant);
     this.#mixPause(record.pausedAtUs);
   }
 
@@ -341,8 +332,8 @@ export class BrokerState implements RecordHandlers {
   /** Log entries older than the pause feature have no `pausedAtUs`, and keep the digests they were written with. */
   #mixPause(pausedAtUs: number | undefined): void {
     if (pausedAtUs === undefined) return;
-    this.#seen(pausedAtUs);
-    this.#mix(pausedAtUs);
+    this.seen(pausedAtUs);
+    this.mix(pausedAtUs);
   }
 
   queueDeleted(record: QueueDeletedRecord): void {
@@ -361,12 +352,11 @@ export class BrokerState implements RecordHandlers {
     queue.owner.messages -= queue.retainedRecords;
     queue.owner.bytes -= queue.retainedBytes;
     for (const subscription of queue.subscriptions) this.#forgetSubscription(subscription);
-    this.kv.dropScoped(queue.tenant, queue.number);
-    if (queue.spread > 0 && queue.group === null) this.timers.removeQueue(queue.tenant, queue.name);
+    for (const each of dutiesOf('queueDeletion')) each.deleted(this, queue);
     this.#deleted.push(queue);
     this.observer?.queueRemoved(queue);
-    this.#mix(record.number);
-    this.#mix(queue.slotCount);
+    this.mix(record.number);
+    this.mix(queue.slotCount);
   }
 
   /** The dead letters of a filtered group are listed under the base queue, but their messages go with the hidden one. */
@@ -382,8 +372,8 @@ export class BrokerState implements RecordHandlers {
 
   route(record: RouteRecord): void {
     this.links.route(record);
-    this.#mix(record.queue);
-    this.#mix(record.from?.length ?? 0);
+    this.mix(record.queue);
+    this.mix(record.from?.length ?? 0);
   }
 
   bracketRoute(record: RouteRecord): void {
@@ -392,17 +382,17 @@ export class BrokerState implements RecordHandlers {
 
   hold(record: HoldRecord): void {
     this.links.hold(record);
-    this.#mix(this.links.queue(record.origin).linkHolds.length);
+    this.mix(this.links.queue(record.origin).linkHolds.length);
   }
 
   backfill(record: BackfillRecord): void {
     this.links.backfill(record);
-    this.#mix(record.progress?.nextUs ?? 0);
+    this.mix(record.progress?.nextUs ?? 0);
   }
 
   pin(record: PinRecord): void {
     this.links.pin(record);
-    this.#mix(record.originOffset);
+    this.mix(record.originOffset);
   }
 
   /**
@@ -416,7 +406,7 @@ export class BrokerState implements RecordHandlers {
       this.deadLetters.hasGarbage ||
       this.revisits.hasGarbage ||
       this.due.hasGarbage(this.lastStampUs) ||
-      this.kv.hasGarbage(this.lastStampUs)
+      garbage.some((each) => each.exists(this))
     );
   }
 
@@ -430,7 +420,7 @@ export class BrokerState implements RecordHandlers {
     this.deadLetters.collectGarbage(max);
     this.revisits.collectGarbage(max);
     this.due.collectGarbage(this.lastStampUs, max, (pid, offset) => this.outlivesRetention(pid, offset));
-    this.kv.collectGarbage(this.lastStampUs, max * sweptRowsPerPartition);
+    for (const each of garbage) each.collect(this, max);
     let left = max;
     for (let queue = this.#deleted[0]; queue !== undefined && left > 0; queue = this.#deleted[0]) {
       while (queue.slotCount > 0 && left-- > 0) this.#removeSlot(queue.slots[--queue.slotCount]);
@@ -537,8 +527,8 @@ export class BrokerState implements RecordHandlers {
     if (shown >= 0)
       this.setPartitionPause({ pid, pausedAtUs: this.pausedPartitions.get(this.partitions.pid[shown]) ?? 0 });
     this.nextPid = pid + 1;
-    this.#seen(createdAtUs);
-    this.#mix(pid);
+    this.seen(createdAtUs);
+    this.mix(pid);
     this.observer?.partitionAdded(queue, slot);
   }
 
@@ -586,8 +576,8 @@ export class BrokerState implements RecordHandlers {
       if (Math.max(cursors.committed[row], gone) === firstOffset - 1) subscription.placedBehind++;
     }
     if (previousStampUs < queue.newestStartUs) this.#beginGroups(queue, slot, previousStampUs, firstOffset);
-    this.#seen(stampUs);
-    this.#mix(firstOffset + count);
+    this.seen(stampUs);
+    this.mix(firstOffset + count);
     this.observer?.blockAppended(queue, slot, bytes, view, at, count);
   }
 
@@ -614,7 +604,7 @@ export class BrokerState implements RecordHandlers {
       subscription.placedCursors++;
       subscription.placedFilled++;
       subscription.placedBehind++;
-      this.#mix(firstOffset);
+      this.mix(firstOffset);
     }
   }
 
@@ -634,8 +624,8 @@ export class BrokerState implements RecordHandlers {
     }
     this.queueByNumber.get(record.queueNumber)?.rewind();
     this.noteTimedPause(this.subscriptions.get(record.number) as Subscription);
-    this.#seen(record.createdAtUs);
-    this.#mix(record.number);
+    this.seen(record.createdAtUs);
+    this.mix(record.number);
     this.#mixPause(record.pausedAtUs);
   }
 
@@ -673,8 +663,8 @@ export class BrokerState implements RecordHandlers {
     if (this.#sweepAt > 0) this.#sweepsAgain = true;
     else this.#sweepAt = 0;
     this.observer?.subscriptionRemoved(subscription);
-    this.#mix(record.number);
-    this.#mix(subscription.placedCursors);
+    this.mix(record.number);
+    this.mix(subscription.placedCursors);
   }
 
   /** Remembers a pause that ends by itself. */
@@ -696,9 +686,9 @@ export class BrokerState implements RecordHandlers {
     const slot = this.slotOf(record.pid);
     assert(slot >= 0, 'a known partition is paused');
     this.setPartitionPause(record);
-    this.#seen(record.pausedAtUs);
-    this.#mix(record.pid);
-    this.#mix(record.pausedAtUs);
+    this.seen(record.pausedAtUs);
+    this.mix(record.pid);
+    this.mix(record.pausedAtUs);
     this.observer?.pauseChanged(slot);
     for (const hidden of this.queueOfSlot(slot).filtered) {
       const namesake = namesakeIn(this, hidden, slot);
@@ -747,10 +737,10 @@ export class BrokerState implements RecordHandlers {
     if (attempts !== undefined) this.revisits.suspended.set(this.nextRevisit(row), attempts);
     cursors.write(row, record);
     if (subscription.revisits > 0) this.markBegunRevisit(row);
-    this.#seen(record.leaseStamp);
-    this.#mix(record.committed + 1);
-    this.#mix(record.retryCount);
-    this.#mix(record.leaseStamp);
+    this.seen(record.leaseStamp);
+    this.mix(record.committed + 1);
+    this.mix(record.retryCount);
+    this.mix(record.leaseStamp);
     this.observer?.cursorChanged(row, record.consumed);
   }
 
@@ -762,8 +752,8 @@ export class BrokerState implements RecordHandlers {
     const subscription = queue.forGroup(record.group).subscription(record.group);
     if (subscription !== undefined) subscription.counters.dead++;
     this.deadLetters.add(record);
-    this.#seen(record.stampUs);
-    this.#mix(record.offset);
+    this.seen(record.stampUs);
+    this.mix(record.offset);
   }
 
   logStart(record: LogStartRecord): void {
@@ -805,8 +795,8 @@ export class BrokerState implements RecordHandlers {
       if (isExpiry) subscription.missed += missed;
     }
     if (this.due.size > 0) this.due.forgetBelow(pid, logStart);
-    this.#mix(logStart);
-    this.#mix(queue.retainedRecords);
+    this.mix(logStart);
+    this.mix(queue.retainedRecords);
     this.observer?.logStartMoved(queue, slot, records);
   }
 
@@ -822,10 +812,10 @@ export class BrokerState implements RecordHandlers {
     }
     queue.removeSlots(positions);
     for (const slot of slots) {
-      this.#mix(this.partitions.nextOffset[slot]);
+      this.mix(this.partitions.nextOffset[slot]);
       this.#removeSlot(slot);
     }
-    this.#mix(queue.slotCount);
+    this.mix(queue.slotCount);
   }
 
   partitionDeleted({ pid }: PartitionDeletedRecord): void {
@@ -846,7 +836,7 @@ export class BrokerState implements RecordHandlers {
       const bytes = partitions.retainedBytes[slot];
       if (records > 0) this.#moveLogStart({ pid, logStart, records, bytes, keptSinceUs: 0 }, false);
     }
-    this.traces.remove((trace) => pids.has(trace.pid), this.links.queue(record.queueNumber).tenant);
+    for (const each of dutiesOf('partitionDeletion')) each.deleted?.(this, this.links.queue(record.queueNumber), pids);
     this.partitionsDeleted(record);
   }
 
@@ -856,7 +846,7 @@ export class BrokerState implements RecordHandlers {
     if (before !== undefined) this.timedPauses.set(before, 0);
     this.timedPauses.set(record, record.pauseTerms?.untilTimeUs ?? 0);
     this.#mixPause(record.pausedAtUs);
-    this.#mix(queue.accountOverrides.records.size);
+    this.mix(queue.accountOverrides.records.size);
     for (const each of [queue, ...queue.filtered]) this.observer?.accountChanged(each, record.account);
   }
 
@@ -868,7 +858,7 @@ export class BrokerState implements RecordHandlers {
       const slot = this.partitions.find(number, record.nameHash, name, 0, name.length);
       if (slot >= 0) this.observer?.pauseChanged(slot);
     }
-    this.#mix(queue.rateOverrides.size);
+    this.mix(queue.rateOverrides.size);
   }
 
   /** Index of the partition in `queue.slots`. */
@@ -896,83 +886,23 @@ export class BrokerState implements RecordHandlers {
 
   tenant(record: TenantRecord): void {
     this.tenants.set(record);
-    this.#seen(record.createdAtUs);
-    this.#mix(record.number * 2 + (record.isClosing ? 1 : 0));
-    if (record.shard !== undefined) this.#mix(record.shard);
-    this.#mix(this.tenants.count);
+    this.seen(record.createdAtUs);
+    this.mix(record.number * 2 + (record.isClosing ? 1 : 0));
+    if (record.shard !== undefined) this.mix(record.shard);
+    this.mix(this.tenants.count);
   }
 
   placement(record: PlacementRecord): void {
     assert(record.epoch > this.tenants.of(record.tenant).epoch, 'a placement raises the epoch');
     this.tenants.place(record);
-    this.#mix(record.epoch);
-    this.#mix(record.width * 2 + (record.state === 'active' ? 1 : 0));
+    this.mix(record.epoch);
+    this.mix(record.width * 2 + (record.state === 'active' ? 1 : 0));
   }
 
   tenantDeleted({ number }: TenantDeletedRecord): void {
     this.tenants.delete(number);
-    this.traces.forget(number);
-    this.auditLog.forget(number);
-    this.#mix(this.tenants.count);
-    this.#mix(this.traces.count);
-  }
-
-  audit(record: AuditRecord): void {
-    this.auditLog.add(record);
-    this.#seen(record.stampUs);
-    this.#mix(this.auditLog.bytes);
-  }
-
-  request(record: RequestRecord): void {
-    this.requests.add(record);
-    this.#seen(record.stampUs);
-    this.#mix(this.requests.evictableBytes);
-  }
-
-  requestsExpired(record: RequestsExpiredRecord): void {
-    this.requests.expire(record);
-    this.#mix(this.requests.count);
-  }
-
-  trace(record: TraceRecord): void {
-    this.traces.add(record);
-    this.#seen(record.stampUs);
-    this.#mix(record.stampUs);
-    this.#mix(this.traces.count);
-  }
-
-  tracesErased({ stampUs }: TracesErasedRecord): void {
-    this.traces.remove((trace) => this.isErasable(trace, stampUs));
-    this.#seen(stampUs);
-    this.#mix(this.traces.count);
-  }
-
-  isErasable({ stampUs, pid }: TraceRecord, nowUs: number): boolean {
-    return stampUs < Traces.expiredBefore(nowUs) || (pid !== 0 && this.slotOf(pid) < 0);
-  }
-
-  kvWritten({ tenant, namespace, key, version, stampUs, value, expiresUs }: KvWrittenRecord): void {
-    const { kv } = this;
-    const place = kvPlace(tenant, namespace, key);
-    const before = kv.find(place, stampUs);
-    assert(version === kv.nextVersion, 'versions are consecutive');
-    assert(value !== null || before !== null, 'only a key that exists is deleted');
-    if (isStreamState(namespace)) kv.history.pass();
-    else kv.history.add(place);
-    if (value === null) kv.delete(place);
-    else kv.put(place, { value, version, updatedUs: stampUs, expiresUs });
-    this.#seen(stampUs);
-    this.#mix(version);
-    this.#mix(before?.version ?? 0);
-  }
-
-  kvExtended({ tenant, namespace, key, stampUs, expiresUs }: KvExtendedRecord): void {
-    const place = kvPlace(tenant, namespace, key);
-    const before = this.kv.find(place, stampUs);
-    assert(before !== null, 'only a key that exists is extended');
-    this.kv.put(place, { ...before, updatedUs: stampUs, expiresUs });
-    this.#seen(stampUs);
-    this.#mix(before.version);
+    this.mix(this.tenants.count);
+    for (const each of dutiesOf('tenantDeletion')) each.deleted?.(this, number);
   }
 
   positionRemoved({ pid, subscription: number }: PositionRemovedRecord): void {
@@ -995,7 +925,7 @@ export class BrokerState implements RecordHandlers {
     cursors.unplace(row);
     subscription.queue.rewind();
     this.setPositionNote({ pid, subscription: number, offset: 0, metadata: null });
-    this.#mix(pid);
+    this.mix(pid);
     this.observer?.cursorChanged(row, 0);
   }
 
@@ -1007,55 +937,14 @@ export class BrokerState implements RecordHandlers {
 
   positionNoted(record: PositionNotedRecord): void {
     this.setPositionNote(record);
-    this.#mix(record.offset);
-    this.#mix(this.positionNotes.bytes);
-  }
-
-  kvExpired({ stampUs }: KvExpiredRecord): void {
-    this.#seen(stampUs);
-    this.#mix(stampUs);
-  }
-
-  timerScheduled(timer: StoredTimer): void {
-    const { timers } = this;
-    const wasThere = timers.put(timer, timer.address + this.edges.recordBase);
-    this.#seen(timer.scheduledUs);
-    this.#mix(timer.checksum);
-    this.#mix(timers.size * 2 + (wasThere ? 1 : 0));
-  }
-
-  timersEnded({ tenant, queue, timerKeys }: TimersEndedRecord): void {
-    for (const timerKey of timerKeys) this.timers.remove(this.#timerRow(tenant, queue, timerKey));
-    this.#mix(this.timers.size);
-  }
-
-  timerWaits({ tenant, queue, timerKey, dueUs, isDate, notes }: TimerWaitsRecord): void {
-    this.timers.wait(this.#timerRow(tenant, queue, timerKey), dueUs, isDate, notes);
-    this.#seen(notes.changedUs);
-    this.#mix(dueUs);
-  }
-
-  #timerRow(tenant: number, queue: string, timerKey: string): number {
-    const row = this.timers.find(tenant, queue, timerKey);
-    assert(row >= 0, 'only a known timer changes');
-    return row;
+    this.mix(record.offset);
+    this.mix(this.positionNotes.bytes);
   }
 
   switched(record: SwitchesRecord): void {
     this.switches = record;
     const bits = (record.kv ? 1 : 0) + (record.timersSchedule ? 2 : 0) + (record.timersFire ? 4 : 0);
-    this.#mix(bits + (record.ephemeral === false ? 8 : 0));
-  }
-
-  ephemeralDeclared(record: EphemeralDeclaredRecord): void {
-    this.ephemeralQueues.set(record.tenant, record.name, record);
-    this.#mix(this.ephemeralQueues.size);
-  }
-
-  ephemeralRemoved({ tenant, name }: EphemeralRemovedRecord): void {
-    assert(this.ephemeralQueues.get(tenant, name) !== undefined, 'only a declared ephemeral queue is removed');
-    this.ephemeralQueues.delete(tenant, name);
-    this.#mix(this.ephemeralQueues.size);
+    this.mix(bits + (record.ephemeral === false ? 8 : 0));
   }
 
   deadLetterRemoved(record: DeadLetterRemovedRecord): void {
@@ -1064,8 +953,8 @@ export class BrokerState implements RecordHandlers {
     const queue = this.queueByNumber.get(row.queueNumber);
     assert(queue !== undefined, 'a dead letter belongs to a known queue');
     queue.deadLetterCount--;
-    this.#mix(row.offset);
-    this.#mix(this.deadLetters.count);
+    this.mix(row.offset);
+    this.mix(this.deadLetters.count);
   }
 
   /**
@@ -1113,8 +1002,8 @@ export class BrokerState implements RecordHandlers {
     }
     this.#lagChanged(subscription, slot, subscription.revisits - before, 0);
     if (change === 'range') subscription.queue.rewind();
-    this.#mix(subscription.revisits);
-    this.#mix(to);
+    this.mix(subscription.revisits);
+    this.mix(to);
     // The other changes are followed by a cursor record, which tells the observer.
     if (change === 'range' || change === 'letter') this.observer?.cursorChanged(row, 0);
   }
@@ -1123,8 +1012,8 @@ export class BrokerState implements RecordHandlers {
     assert(dueUs > stampUs, 'a record waits for a time after its own');
     const { tenant } = this.queueOfSlot(this.partitions.findPid(pid));
     this.due.add(pid, offset, dueUs, stampUs, isDate, this.lastStampUs, tenant);
-    this.#mix(offset);
-    this.#mix(dueUs);
+    this.mix(offset);
+    this.mix(dueUs);
   }
 
   dueChanged({ pid, offset, dueUs, isDate }: DueChangedRecord): void {
@@ -1133,8 +1022,8 @@ export class BrokerState implements RecordHandlers {
     assert(slot >= 0 && row >= 0 && !this.due.isCancelled(row), 'only a record that waits gets another time');
     if (dueUs > 0) this.due.move(row, dueUs, isDate);
     else this.due.cancel(row);
-    this.#mix(offset);
-    this.#mix(dueUs);
+    this.mix(offset);
+    this.mix(dueUs);
     this.observer?.dueChanged(slot);
   }
 
@@ -1142,41 +1031,33 @@ export class BrokerState implements RecordHandlers {
     const slot = this.slotOf(pid);
     assert(slot >= 0 && offset < this.partitions.nextOffset[slot], 'a known message is cancelled');
     this.due.addCancelled(pid, offset, this.queueOfSlot(slot).tenant, groups);
-    this.#mix(offset);
+    this.mix(offset);
     this.observer?.dueChanged(slot);
   }
 
   clock(record: ClockRecord): void {
-    const { timeline, due, timers } = this;
-    this.#seen(record.stampUs);
+    const { timeline, due } = this;
+    this.seen(record.stampUs);
     const { aheadUs, sinceUs } = timeline;
     timeline.correct(record.sinceUs, record.aheadUs);
     this.clockFacts = record;
-    this.#mix(record.aheadUs);
+    this.mix(record.aheadUs);
     const byUs = timeline.aheadUs - aheadUs;
     if (byUs !== 0) {
       due.moveDates(byUs, this.lastStampUs);
-      timers.moveDates(byUs, this.lastStampUs);
+      for (const each of dutiesOf('expiry')) each.moveDates?.(this, byUs);
     }
     if (byUs !== 0 || timeline.sinceUs !== sinceUs) this.observer?.clockCorrected();
   }
 
   /** Bytes of stored values that are not referred to any more, counted since this state was loaded. */
   get droppedBytes(): number {
-    return this.edges.droppedBytes + this.timers.droppedBytes;
+    return values.reduce((sum, each) => sum + each.droppedBytes(this), 0);
   }
 
-  /**
-   * Passes every value in the log that rows refer to by address, and that `isWanted` accepts, to `take`, yielding after some
-   * rows each time. The state may change between two steps; a value that exists from the first step to the last is passed.
-   */
-  *walkValues(
-    stepRows: number,
-    isWanted: (address: number, length: number) => boolean,
-    take: (value: StoredValue) => void,
-  ): Generator<void> {
-    yield* this.edges.walkValues(stepRows, isWanted, take);
-    yield* this.timers.walkValues(stepRows, isWanted, take);
+  /** Passes every value in the log that rows refer to. See `StoredValues.walk`. */
+  *walkValues(...walk: ValueWalk): Generator<void> {
+    for (const each of values) yield* each.walk(this, ...walk);
   }
 
   /** Adds a cursor row without a position. Such a row means the same as no row, so the state does not change by it. */

@@ -1,9 +1,10 @@
 /** Limits on a total over several shards: those of a spread queue, and the quotas of its tenant. */
+import type { KindUse } from '../kinds/state-kind.ts';
 import type { Queue, Subscription } from './queue.ts';
 import type { Tenant } from './tenants.ts';
 
 export type SharedLimit =
-  | { readonly kind: 'partitions' | 'positions' | 'bytes' | 'keyBytes' | 'timers' }
+  | { readonly kind: 'partitions' | 'positions' | 'bytes' | KindUse }
   | { readonly kind: 'size'; readonly queue: string }
   | { readonly kind: 'leases'; readonly queue: string; readonly group: string };
 

@@ -5,6 +5,7 @@
  *            | u16 index, lengths of queue, key, partition and transactionId | u8 flags | these four texts | notes, JSON
  */
 import type { TimerNotes } from '../timer-records.ts';
+import type { Section, StatePiece } from './snapshot-section.ts';
 import type { TimerTable } from './timer-table.ts';
 
 const fixedBytes = 3 * 8 + 4 * 4 + 5 * 2 + 1;
@@ -14,12 +15,13 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const noBytes = new Uint8Array(0);
 
-interface Piece {
-  readonly name: string;
-  readonly bytes: Uint8Array;
-}
+export const timerSection: Section = {
+  position: 16,
+  save: ({ timers }) => saveTimers(timers),
+  load: { timers: ({ timers }, bytes) => loadTimers(timers, bytes) },
+};
 
-export function* saveTimers(timers: TimerTable): Generator<Piece> {
+function* saveTimers(timers: TimerTable): Generator<StatePiece> {
   let bytes = new Uint8Array(pieceBytes);
   let view = new DataView(bytes.buffer);
   let p = 0;
@@ -59,7 +61,7 @@ export function* saveTimers(timers: TimerTable): Generator<Piece> {
   if (p > 0) yield { name: 'timers', bytes: bytes.subarray(0, p) };
 }
 
-export function loadTimers(timers: TimerTable, bytes: Uint8Array): void {
+function loadTimers(timers: TimerTable, bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   for (let p = 0; p < bytes.length; ) {
     const queueStart = p + fixedBytes;

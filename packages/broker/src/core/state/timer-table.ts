@@ -5,7 +5,7 @@
  *
  * Queues are known here by name: a timer may name a queue that does not exist yet.
  */
-import type { StoredValue } from '../edges/edge-records.ts';
+import type { StoredValue, ValueWalk } from '../kinds/state-kind.ts';
 import type { StoredTimer, TimerNotes, TimerTexts } from '../timer-records.ts';
 import {
   ColumnSpace,
@@ -478,12 +478,7 @@ export class TimerTable {
     }
   }
 
-  /** Passes every stored payload that `isWanted` accepts to `take`. As `walkValues` of EdgeState. */
-  *walkValues(
-    stepRows: number,
-    isWanted: (address: number, length: number) => boolean,
-    take: (value: StoredValue) => void,
-  ): Generator<void> {
+  *walkValues(...[stepRows, isWanted, take]: ValueWalk): Generator<void> {
     for (let from = probe + 1; from < this.#rows.used; from += stepRows) {
       const end = Math.min(this.#rows.used, from + stepRows);
       for (let row = from; row < end; row++) {

@@ -8,21 +8,17 @@ import {
   dependentsOf,
   findQueue,
   hasReadersRefusal,
-  type KeyPrefix,
-  listStreams,
   type NeedsLoad,
   namesakeIn,
   needsLoad,
+  type PartitionSelection,
   type Queue,
   type Refusal,
-  scopedKeys,
-  sdkStreamState,
-  streamState,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
-import { OwnedRows, type RowScope } from '../partitions/owned-rows.ts';
+import { OwnedRows } from '../partitions/owned-rows.ts';
 import type { DeletionRequest } from './views.ts';
 
 const partitionsPerSlice = 500;
@@ -71,7 +67,7 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
       if (step !== 'done' || batch !== null) return step === 'needs-load' ? needsLoad : unfinished;
     }
     const { counts } = this.#rows;
-    const existed = this.#existed || counts.timers + counts.keys > 0;
+    const existed = this.#existed || this.#rows.hasNamedRows;
     const readers = (this.#readers ?? []).map((each) => ({ queue: each }));
     return { queue: name, account, dryRun, existed, ...this.#counts, ...counts, readers };
   }
@@ -110,14 +106,14 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
       pids: pidsIn(each),
     }));
     const pids = doomed.flatMap((each) => each.pids);
-    const keys = pids.map((pid) => streamState(base, pid));
+    const selection = { ...this.#namedRows(base), pids };
     const own = queue === base ? slots : [];
     const messages = own.reduce((sum, slot) => sum + partitions.nextOffset[slot] - partitions.logStart[slot], 0);
-    if (this.#request.dryRun)
-      this.#rows.count(context, { queue: base.name, pids, keys, forEachTimer: () => undefined });
+    // A dry run counts the rows of the names once, at its end.
+    if (this.#request.dryRun) this.#rows.count(context, { ...selection, name: null, prefix: null });
     else {
       // Timers go first, or they would create partitions again.
-      if (!this.#rows.delete(context, { ...this.#namedRows(base), pids, keys })) return 'more';
+      if (!this.#rows.delete(context, selection)) return 'more';
       const released = this.#rows.releaseLinks(context, base, queue === base ? pidsIn(base) : []);
       if (released !== 'done') return released;
       const names = own.map((slot) => partitions.nameText(slot));
@@ -150,28 +146,12 @@ export class Deletion extends SlicedOperation<AccountDeletion> {
     return 'done';
   }
 
-  /** The timers and keys of every name in the account, with or without a partition. */
-  #namedRows(queue: Queue): RowScope {
-    const { context, state } = this.#session;
+  /** Every name in the account, with or without a partition. */
+  #namedRows(queue: Queue): PartitionSelection {
     const { account } = this.#request;
     const prefix = account + queue.accountSeparator;
     // With the separator `::`, the name `a:::b` belongs to `a`. So the account `a:` has only one name.
     const hasPrefix = accountOf(prefix, queue.accountSeparator) === account;
-    const streams = listStreams(context, '', Number.POSITIVE_INFINITY);
-    const keys: KeyPrefix[] = [scopedKeys(queue, account), ...sdkStreamState(queue, account, streams)];
-    if (hasPrefix) {
-      const quoted = scopedKeys(queue, prefix);
-      keys.push({ ...quoted, key: quoted.key.slice(0, -1) });
-      keys.push(...sdkStreamState(queue, prefix, streams).map((each) => ({ ...each, isExact: false })));
-    }
-    const forEachTimer: RowScope['forEachTimer'] = (visit) => {
-      let goesOn = true;
-      state.timers.forEachOfPartition(queue.tenant, queue.name, account, (row) => {
-        goesOn = visit(row);
-        return goesOn;
-      });
-      if (goesOn && hasPrefix) state.timers.forEachOfPrefix(queue.tenant, queue.name, prefix, visit);
-    };
-    return { queue: queue.name, pids: [], keys, forEachTimer };
+    return { queueName: queue.name, queue, pids: [], name: account, prefix: hasPrefix ? prefix : null };
   }
 }

@@ -1,5 +1,5 @@
 /** What the operations on edge tables and on queue/v1 share. */
-import type { EdgeContext, Refusal } from '../../core/mod.ts';
+import { type EdgeContext, edgeContextOf, type Refusal } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import type { Operation } from '../operation.ts';
 
@@ -15,6 +15,7 @@ export function edgeOperation<In, Out extends object>(
   decide: (context: EdgeContext, input: In, session: Session) => Out | Refusal,
 ): Operation<In, Out> {
   return {
-    run: (session, input, reply) => session.decide<Out>(() => decide(session.edgeContext, input, session), reply),
+    run: (session, input, reply) =>
+      session.decide<Out>(() => decide(edgeContextOf(session.context), input, session), reply),
   };
 }

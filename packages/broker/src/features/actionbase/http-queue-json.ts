@@ -1,8 +1,15 @@
 /** The answers of queue/v1. Answers with 64-bit numbers are written as bytes, because doubles cannot hold them. */
 
 import type * as Json from '@lanemq/protocol';
-import { asciiBytes, type ByteWriter, seqText } from '../../codec/mod.ts';
-import { type EdgeTableRecord, type EnqueueOutcome, edgeRow, type QueueDepth, type Seq } from '../../core/mod.ts';
+import { asciiBytes, type ByteWriter } from '../../codec/mod.ts';
+import {
+  type EdgeTableRecord,
+  type EnqueueOutcome,
+  edgeRow,
+  type QueueDepth,
+  type Seq,
+  seqText,
+} from '../../core/mod.ts';
 import { writeUlid } from './ulid.ts';
 import type { PolledPage } from './views.ts';
 

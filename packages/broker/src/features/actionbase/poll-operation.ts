@@ -3,7 +3,14 @@
  * range, or the queue was removed.
  */
 
-import { decidePoll, type EdgePage, edgeRow, type PollCommand, type PollOutcome } from '../../core/mod.ts';
+import {
+  decidePoll,
+  type EdgePage,
+  edgeContextOf,
+  edgeRow,
+  type PollCommand,
+  type PollOutcome,
+} from '../../core/mod.ts';
 import type { ReadReply } from '../../engine/mod.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
@@ -18,14 +25,14 @@ export class PollOperation extends ValueReadOperation<PollOutcome> implements Wa
   readonly #wait: Wait<WaitingPoll>;
 
   constructor(session: Session, command: PollCommand, waitMs: number, reply: ReadReply<PolledPage>) {
-    super(session, () => decidePoll(session.edgeContext, command), placesOf, reply);
+    super(session, () => decidePoll(edgeContextOf(session.context), command), placesOf, reply);
     this.partition = command.partition;
     this.#wait = new Wait(session, session.parkedPolls, this, waitMs);
   }
 
   protected override putsAside({ page, table, dueMs }: PollOutcome): boolean {
     if (page.count > 0) return false;
-    const { nowUs, timeUs } = this.session.edgeContext;
+    const { nowUs, timeUs } = edgeContextOf(this.session.context);
     this.table = table;
     return this.#wait.park(dueMs * 1000 + nowUs - timeUs);
   }

@@ -13,6 +13,7 @@ import {
   type EdgeItems,
   type EdgeTableRecord,
   type EnqueueOutcome,
+  edgeContextOf,
   edgeQueueLimits,
   listQueueDepths,
   type PollCommand,
@@ -95,7 +96,7 @@ export const enqueue: Operation<QueueName & { readonly items: EdgeItems }, Enque
     session.decide<EnqueueOutcome>(() => {
       if (session.host.isDiskFull()) return edgeDiskFull;
       session.store.random.fill(entropy);
-      const outcome = decideEnqueue(session.edgeContext, database, queue, items, entropy);
+      const outcome = decideEnqueue(edgeContextOf(session.context), database, queue, items, entropy);
       if (!isRefusal(outcome)) session.parkedPolls.wake(outcome.table, outcome.sources);
       return outcome;
     }, reply);

@@ -13,6 +13,7 @@ import {
   decideScanDelete,
   type EdgeDatabaseRecord,
   type EdgeTableRecord,
+  edgeContextOf,
   findDatabase,
   findTable,
   type InsertOutcome,
@@ -89,14 +90,14 @@ export const insert: Operation<TableName & { readonly mutations: readonly JsonNo
     }
     session.decide<InsertOutcome>(() => {
       if (session.host.isDiskFull()) return edgeDiskFull;
-      return decideInsertEdges(session.edgeContext, database, table, mutations);
+      return decideInsertEdges(edgeContextOf(session.context), database, table, mutations);
     }, reply);
   },
 };
 
 export const scan: Operation<ScanPageCommand, ScannedPage, ReadReply<ScannedPage>> = {
   run(session, command, reply) {
-    const decide = (): ScanOutcome | Refusal => decideScan(session.edgeContext, command);
+    const decide = (): ScanOutcome | Refusal => decideScan(edgeContextOf(session.context), command);
     session.submit(new ValueReadOperation(session, decide, ({ page }) => page.rows, reply));
   },
 };

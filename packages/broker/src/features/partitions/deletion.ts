@@ -5,25 +5,18 @@
 import type { PartitionDeletion } from '@lanemq/protocol';
 import {
   controlsRefusal,
-  type DecisionContext,
   dependentsOf,
   findQueue,
   hasReadersRefusal,
-  type KeyPrefix,
-  listStreams,
   type NeedsLoad,
   needsLoad,
-  type Queue,
   type Refusal,
-  scopedKeys,
-  sdkStreamState,
-  streamState,
 } from '../../core/mod.ts';
 import type { Reply } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
-import { OwnedRows, type RowScope } from './owned-rows.ts';
+import { OwnedRows } from './owned-rows.ts';
 import { overrideOf } from './rate.ts';
 import type { DeletionRequest } from './views.ts';
 
@@ -50,12 +43,7 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
     const override = queue && overrideOf(session, queue, partition);
     const hasOverride = override !== undefined && override.perSecond !== null;
     const messages = slot < 0 ? 0 : state.partitions.nextOffset[slot] - state.partitions.logStart[slot];
-    const scope: RowScope = {
-      queue: name,
-      pids,
-      keys: queue === undefined ? [] : keyPrefixes(context, queue, partition, pids),
-      forEachTimer: (visit) => state.timers.forEachOfPartition(context.tenant, name, partition, visit),
-    };
+    const scope = { queueName: name, queue, pids, name: partition, prefix: null };
     if (dryRun) this.#rows.count(context, scope);
     else {
       // Once rows are gone, a refusal would be untrue.
@@ -78,13 +66,8 @@ export class Deletion extends SlicedOperation<PartitionDeletion> {
       if (queue !== undefined && slot >= 0) session.parkedFetches.partitionRemoved(queue, partition);
     }
     const { counts } = this.#rows;
-    const existed = pids.length > 0 || hasOverride || counts.timers + counts.keys > 0;
+    const existed = pids.length > 0 || hasOverride || this.#rows.hasNamedRows;
     const names = readers.map((each) => ({ queue: each }));
     return { queue: name, partition, dryRun, existed, messages, ...counts, readers: names };
   }
-}
-
-function keyPrefixes(context: DecisionContext, queue: Queue, partition: string, pids: readonly number[]): KeyPrefix[] {
-  const ofSdk = sdkStreamState(queue, partition, listStreams(context, '', Number.POSITIVE_INFINITY));
-  return [scopedKeys(queue, partition), ...pids.map((pid) => streamState(queue, pid)), ...ofSdk];
 }

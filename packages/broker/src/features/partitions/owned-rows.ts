@@ -1,32 +1,29 @@
-/** The dead letters, timers and keys that are deleted with partitions, and the results of the links to their messages. */
+/** The dead letters and other rows that are deleted with partitions, and the results of the links to their messages. */
 import {
   type DecisionContext,
-  eraseKeys,
-  forEachKeyIn,
-  type KeyPrefix,
+  dutiesOf,
   LinkRelease,
+  type PartitionSelection,
   type Queue,
-  referencedKeys,
   removeDeadLetters,
 } from '../../core/mod.ts';
 
 /** Rows of each kind that one slice deletes. */
 const rowsPerSlice = 250;
 
-export interface RowScope {
-  readonly queue: string;
-  readonly pids: readonly number[];
-  readonly keys: readonly KeyPrefix[];
-  /** Visits the rows of timers until `visit` returns false. */
-  forEachTimer(visit: (row: number) => boolean): void;
-}
+const kinds = dutiesOf('partitionDeletion').flatMap(({ rows }) => rows ?? []);
 
 export class OwnedRows {
   readonly counts = { deadLetters: 0, timers: 0, keys: 0 };
   #release: { readonly pids: string; readonly links: LinkRelease } | null = null;
 
-  count(context: DecisionContext, { pids, keys, forEachTimer }: RowScope): void {
-    const { state, nowUs } = context;
+  get hasNamedRows(): boolean {
+    return kinds.some(({ reportedAs }) => this.counts[reportedAs] > 0);
+  }
+
+  count(context: DecisionContext, selection: PartitionSelection): void {
+    const { state } = context;
+    const { pids } = selection;
     const { counts } = this;
     for (const pid of pids) {
       counts.deadLetters += state.deadLetters.countOfPid(pid);
@@ -34,18 +31,13 @@ export class OwnedRows {
         if (!pids.includes(pin.pid)) counts.deadLetters += state.deadLetters.rowsAt(pin.pid, pin.offset).length;
       }
     }
-    forEachTimer(() => {
-      counts.timers++;
-      return true;
-    });
-    const places: string[] = [];
-    for (const prefix of keys) forEachKeyIn(state, prefix, nowUs, (place) => places.push(place) > 0);
-    counts.keys += new Set(places.flatMap((place) => referencedKeys(context, place) ?? place)).size;
+    for (const rows of kinds) counts[rows.reportedAs] += rows.count(context, selection);
   }
 
   /** Deletes a bounded number of rows. True if none are left. */
-  delete(context: DecisionContext, { queue, pids, keys, forEachTimer }: RowScope): boolean {
-    const { state, journal, nowUs, tenant } = context;
+  delete(context: DecisionContext, selection: PartitionSelection): boolean {
+    const { state, journal } = context;
+    const { pids } = selection;
     let letters = 0;
     for (let i = 0; i < pids.length && letters < rowsPerSlice; i++) {
       for (const { stampUs, index, pid } of state.deadLetters.someOfPid(pids[i], rowsPerSlice)) {
@@ -53,15 +45,14 @@ export class OwnedRows {
         letters++;
       }
     }
-    const timerKeys: string[] = [];
-    forEachTimer((row) => timerKeys.push(state.timers.keyOf(row)) < rowsPerSlice);
-    if (timerKeys.length > 0) journal.timersEnded({ tenant, queue, timerKeys, fired: false });
-    const places: string[] = [];
-    keys.every((prefix) => forEachKeyIn(state, prefix, nowUs, (place) => places.push(place) < rowsPerSlice));
     this.counts.deadLetters += letters;
-    this.counts.timers += timerKeys.length;
-    this.counts.keys += eraseKeys(context, places);
-    return Math.max(letters, timerKeys.length, places.length) < rowsPerSlice;
+    let isDone = letters < rowsPerSlice;
+    for (const rows of kinds) {
+      const deleted = rows.delete(context, selection, rowsPerSlice);
+      this.counts[rows.reportedAs] += deleted.count;
+      isDone &&= deleted.isDone;
+    }
+    return isDone;
   }
 
   /** The dead letters of links go too: they would keep the partitions' IDs and error texts, without a payload. */

@@ -3,7 +3,7 @@
 import {
   decideDeleteQueue,
   dependentsOf,
-  eraseLinkResults,
+  dutiesOf,
   findQueue,
   hasReadersRefusal,
   LinkRelease,
@@ -11,15 +11,13 @@ import {
   needsLoad,
   type Refusal,
   removeDeadLetters,
-  widthOf,
 } from '../../core/mod.ts';
 import type { DeleteQueueOutcome, Reply } from '../../engine/mod.ts';
 import { refusals, SimpleOperation } from '../../runtime/loop/operations.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { SlicedOperation, type Unfinished, unfinished } from '../../runtime/loop/sliced-operation.ts';
 
-const timersPerSlice = 2000;
-const resultsPerSlice = 250;
+const kinds = dutiesOf('queueDeletion').flatMap(({ rows }) => rows ?? []);
 
 type Mode = 'force' | 'protect' | 'check';
 
@@ -33,7 +31,7 @@ function decideDeletion({ context, messages }: Session, name: string, mode: Mode
   return refusal ?? { existed: queue !== undefined };
 }
 
-/** For a queue that others link to, or with many timers. Those of a spread queue go with it, and removing millions at once would stall the shard. */
+/** For a queue that others link to, or with so many rows that removing them at once would stall the shard. */
 class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
   readonly #session: Session;
   readonly #queue: string;
@@ -48,33 +46,24 @@ class SlicedQueueDeletion extends SlicedOperation<DeleteQueueOutcome> {
   }
 
   protected slice(): DeleteQueueOutcome | Refusal | NeedsLoad | Unfinished {
-    const { context, placements } = this.#session;
+    const { placements } = this.#session;
     // A later coordinator has fenced the queue, and relies on whether it exists now.
     if (placements.isStale(this.caller))
       return { ...refusals.outcomeUnknown, message: 'the deletion was interrupted: send it again' };
-    const { state, journal, tenant } = context;
-    const queue = state.timers.queue(tenant, this.#queue);
-    if (queue === undefined || queue.timers <= timersPerSlice || widthOf(context, queue.name) === 0) {
-      const released = this.#releaseLinks();
-      if (released === 'done') return decideDeletion(this.#session, this.#queue, this.#mode);
-      this.changed ||= released === 'more';
-      return released === 'more' ? unfinished : needsLoad;
-    }
-    const timerKeys: string[] = [];
-    state.timers.forEachFrom(queue, '', (row) => timerKeys.push(state.timers.keyOf(row)) < timersPerSlice);
-    journal.timersEnded({ tenant, queue: queue.name, timerKeys, fired: false });
-    this.changed = true;
-    return unfinished;
+    const released = this.#deleteRows();
+    if (released === 'done') return decideDeletion(this.#session, this.#queue, this.#mode);
+    this.changed ||= released === 'more';
+    return released === 'more' ? unfinished : needsLoad;
   }
 
-  /** Without force, a queue is deleted only when no link to it is left. The dead letters and results of links go too. */
-  #releaseLinks(): ReturnType<LinkRelease['step']> {
+  /** Without force, a queue is deleted only when no link to it is left. The dead letters of links go too. */
+  #deleteRows(): ReturnType<LinkRelease['step']> {
     const { context } = this.#session;
     const queue = findQueue(context, this.#queue);
     if (queue === undefined) return 'done';
     const hasDependents = dependentsOf(context, queue).length > 0;
     if (hasDependents && this.#mode !== 'force') return 'done';
-    if (!eraseLinkResults(context, queue, resultsPerSlice)) return 'more';
+    if (!kinds.every((rows) => rows.deleteSlice(context, this.#queue))) return 'more';
     if (!hasDependents) return 'done';
     this.#links ??= new LinkRelease(context, queue, null);
     return this.#links.step(context, (pin) => removeDeadLetters(context, pin));
@@ -86,7 +75,7 @@ export function submitDeletion(session: Session, queue: string, mode: Mode, repl
   const { state } = session;
   const { tenant } = reply.caller;
   const isLinked = (findQueue({ state, tenant }, queue)?.linkHolds.length ?? 0) > 0;
-  const isLarge = (state.timers.queue(tenant, queue)?.timers ?? 0) > timersPerSlice;
+  const isLarge = kinds.some((rows) => rows.needsSlices({ state, tenant }, queue));
   session.submit(
     (isLarge || isLinked) && mode !== 'check'
       ? new SlicedQueueDeletion(session, queue, mode, reply)

@@ -30,8 +30,7 @@ export class DraftJournal {
         write(output, ...facts);
         this.#apply(address);
       };
-    const { edges, ...writers } = recordWriters;
-    this.write = { ...methods(writers, method), edges: methods(edges, method) } as unknown as Journal;
+    this.write = methods(recordWriters, method) as Journal;
   }
 
   /** Called when the draft was sealed. */
@@ -52,6 +51,9 @@ export class DraftJournal {
   }
 }
 
-function methods(writers: object, method: (write: Writer) => Method): Record<string, Method> {
-  return Object.fromEntries(Object.entries(writers).map(([kind, write]) => [kind, method(write)]));
+/** Writers may be nested in groups. */
+function methods(writers: object, method: (write: Writer) => Method): object {
+  const methodOf = (each: Writer | object) =>
+    typeof each === 'function' ? method(each as Writer) : methods(each, method);
+  return Object.fromEntries(Object.entries(writers).map(([kind, each]) => [kind, methodOf(each)]));
 }

@@ -14,7 +14,6 @@ import type { Hasher } from '../../codec/mod.ts';
 import {
   type BrokerState,
   type DecisionContext,
-  type EdgeContext,
   GroupCounters,
   type NeedsLoad,
   QueueCounters,
@@ -91,9 +90,8 @@ export class Session {
   readonly access: StoreAccess;
   readonly journal: DraftJournal;
   readonly schedule: Schedule;
-  /** State, journal and time for the operation that is being decided; for edge tables `edgeContext`. */
+  /** State, journal and time for the operation that is being decided. */
   readonly context: DecisionContext;
-  readonly edgeContext: EdgeContext;
 
   /** Quotas of tenants on rates and on waiting requests. */
   readonly pace: TenantPace;
@@ -176,19 +174,6 @@ export class Session {
       nowUs: 0,
     };
     this.context = context;
-    this.edgeContext = {
-      edges: state.edges,
-      journal: this.journal.write.edges,
-      get tenant() {
-        return context.tenant;
-      },
-      get nowUs() {
-        return context.nowUs;
-      },
-      get timeUs() {
-        return state.timeline.timeOf(context.nowUs);
-      },
-    };
 
     this.turns = new Turns(this, context);
     this.loader = new Loader(this, (error) => owner.readFailed(error));

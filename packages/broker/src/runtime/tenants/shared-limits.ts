@@ -8,6 +8,7 @@
  */
 import {
   demandOf,
+  kindUseOf,
   type LeaseGate,
   type LimitGate,
   type SharedLimit,
@@ -267,18 +268,18 @@ export class SharedLimits implements LimitGate {
   }
 
   #usedOf(tenant: Tenant, limit: SharedLimit): number {
-    const { kv, queues, timers } = this.#session.state;
+    const { state } = this.#session;
     switch (limit.kind) {
-      case 'keyBytes':
-        return kv.bytesOf(tenant.number);
-      case 'timers':
-        return timers.countOf(tenant.number);
       case 'size':
-        return queues.get(tenant.number, limit.queue)?.depth() ?? 0;
+        return state.queues.get(tenant.number, limit.queue)?.depth() ?? 0;
       case 'leases':
         return this.#subscriptionOf(tenant, limit)?.leasedPartitions ?? 0;
-      default:
+      case 'partitions':
+      case 'positions':
+      case 'bytes':
         return tenant[limit.kind];
+      default:
+        return kindUseOf(state, tenant.number)[limit.kind];
     }
   }
 

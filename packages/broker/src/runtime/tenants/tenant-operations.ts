@@ -6,6 +6,7 @@ import {
   defaultTenant,
   deleteOwned,
   ensureTenant,
+  kindUseOf,
   type Refusal,
   type Tenant,
 } from '../../core/mod.ts';
@@ -130,8 +131,6 @@ export class TenantOperations implements TenantEngine {
   #view(tenant: Tenant): TenantView {
     const { ephemeral, pace, state } = this.#session;
     const { name, createdAtUs, quota, exceptions, queues, partitions, groups, positions, messages, bytes } = tenant;
-    const keyBytes = state.kv.bytesOf(tenant.number);
-    const timers = state.timers.countOf(tenant.number);
     let deadLetters = 0;
     for (const queue of state.queues.of(tenant.number).values()) deadLetters += queue.deadLetterCount;
     return {
@@ -144,8 +143,7 @@ export class TenantOperations implements TenantEngine {
         positions,
         messages,
         bytes,
-        keyBytes,
-        timers,
+        ...kindUseOf(state, tenant.number),
         ephemeralBytes: ephemeral.useOf(tenant.number).bytes,
         ephemeralQueues: ephemeral.useOf(tenant.number).queues,
         parkedPolls: pace.parkedOf(tenant.number),

@@ -7,6 +7,7 @@
  * intervals, since followers erase by their own clocks and cannot write.
  */
 import { limits } from '@lanemq/protocol';
+import { dutiesOf } from '../../core/mod.ts';
 import type { ErasureNote, StoredSegment } from '../store/store.ts';
 import { deletionsOf } from './dead-links.ts';
 import type { RewriterHost } from './rewriter.ts';
@@ -16,8 +17,8 @@ export interface ErasureRecords {
   readonly hasFollowers: boolean;
   /** Writes an entry that changes nothing but the time. */
   tick(): Promise<void>;
-  /** Removes the traces that have expired, or whose partition was deleted. */
-  eraseTraces(): Promise<void>;
+  /** Removes the rows that repeat deleted data. */
+  eraseRows(): Promise<void>;
 }
 
 export interface EraserHost extends Pick<RewriterHost, 'store' | 'clock' | 'maySort' | 'log'> {
@@ -90,10 +91,8 @@ export class Eraser {
       // A pass in the future was noted by a clock that has been set back since.
       const isDue = Math.abs(ageUs) >= this.#withinUs / 2 || (deletions !== note.deletions && ageUs >= afterDeletionUs);
       if (!isDue) return;
-      await this.#records?.eraseTraces();
-      // The snapshots keep the responses to recent requests, which may repeat what those have removed.
-      const { oldestResponseUs } = state.requests;
-      const beganUs = Math.min(nowUs, oldestResponseUs);
+      await this.#records?.eraseRows();
+      const beganUs = Math.min(nowUs, ...dutiesOf('erasure').map((each) => each.oldestUs?.(state) ?? nowUs));
       this.#pass = { beganUs, deletions, tail: store.log.tail, clean: new Map() };
     }
     const { beganUs, deletions, tail, clean } = this.#pass;

@@ -12,11 +12,9 @@ import {
   type BrokerState,
   type DecisionContext,
   decideCleanup,
-  decideKvExpiry,
-  decideTraceErasure,
   decideTrim,
   decideTrimWhole,
-  dueExpiry,
+  dutiesOf,
   type ExpiryRule,
   expiryRule,
   isAbandoned,
@@ -124,7 +122,10 @@ export class Housekeeping {
         hasFollowers: host.hasFollowers,
         mayTier: () => host.mayTier(),
         tick: () => this.#decide(() => host.context.journal.kvExpired({ stampUs: host.context.nowUs })),
-        eraseTraces: () => this.#decide(() => decideTraceErasure(host.context)),
+        eraseRows: () =>
+          this.#decide(() => {
+            for (const each of dutiesOf('erasure')) each.erase?.(host.context);
+          }),
       },
     );
     this.#later(Math.min(firstPassMs, options.intervalMs));
@@ -152,8 +153,7 @@ export class Housekeeping {
       if (this.reclaimer.tiering !== null) await this.reclaimer.tiering.cut();
       while (this.#host.schedule.expiry.walk(steps.filed)) await this.#steps.pause();
       await this.#decide(() => {
-        decideKvExpiry(this.#host.context);
-        this.#expireRequests();
+        for (const each of dutiesOf('expiry')) each.expire?.(this.#host.context, this.#options.eraseWithinUs);
       });
       if (this.#state.links.isUsed) {
         await measureHolders(
@@ -172,13 +172,6 @@ export class Housekeeping {
       }
     }
     this.#later(this.#options.intervalMs);
-  }
-
-  /** Responses may repeat data that was deleted since, so a short erasure period shortens their life. */
-  #expireRequests(): void {
-    const { journal, nowUs } = this.#host.context;
-    const expiry = dueExpiry(this.#state.requests, nowUs, this.#options.eraseWithinUs / 8 || undefined);
-    if (expiry !== null) journal.requestsExpired(expiry);
   }
 
   async #reclaim(): Promise<void> {

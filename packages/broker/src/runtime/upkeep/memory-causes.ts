@@ -1,5 +1,5 @@
 /** Finds what takes much of a shard's memory, and says how to free it. */
-import { type BrokerState, defaultTenant, type Queue, requestEntryBytes } from '../../core/mod.ts';
+import { type BrokerState, defaultTenant, dutiesOf, type Queue } from '../../core/mod.ts';
 import type { Store } from '../store/store.ts';
 import { rowBytes } from './state-size.ts';
 
@@ -24,8 +24,8 @@ export function emptyPartitionsOf(queue: Queue): number {
 /** The kind of state that takes the most memory. Its advice names no queue, so anybody may see it. */
 export function largestKind(store: Store): MemoryCause {
   const { state } = store;
-  const { partitions, deadLetters, due, timers, kv, edges, queues, subscriptions, requests } = state;
-  const edgeRows = [...edges.tables.values()].reduce((sum, { rowCount }) => sum + rowCount, 0);
+  const { partitions, deadLetters, due, queues, subscriptions } = state;
+  const ofKinds = dutiesOf('memory').map((useOf) => useOf(state));
   const kinds: readonly (readonly [name: string, bytes: number, cure: string])[] = [
     [
       'partitions',
@@ -34,11 +34,8 @@ export function largestKind(store: Store): MemoryCause {
     ],
     ['dead letters', deadLetters.count * rowBytes.deadLetter + deadLetters.textBytes, 'redrive or purge them'],
     ['delayed and cancelled messages', due.size * rowBytes.delayed, 'shorten delays and retention'],
-    ['timers', timers.bytes, 'cancel those that are not needed'],
-    ['keys and results', kv.bytes, 'delete them, or shorten their TTL'],
-    ['queue/v1 messages', edgeRows * rowBytes.edge, 'commit or delete them'],
+    ...ofKinds.map(({ name, bytes, cure }) => [name, bytes, cure] as const),
     ['queues and groups', (queues.size + subscriptions.size) * queueBytes, 'delete unused ones'],
-    ['idempotency keys', requests.count * requestEntryBytes + requests.pinnedResponseBytes, 'send fewer of them'],
     ['message indexes', store.stats()['sidecarBytes'] ?? 0, 'shorten retention and dedupWindowSeconds'],
   ];
   const [name, bytes, cure] = kinds.reduce((largest, kind) => (kind[1] > largest[1] ? kind : largest));

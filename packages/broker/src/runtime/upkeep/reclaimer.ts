@@ -3,13 +3,13 @@
  *
  *   sparse, a backlog, or five minutes old ──▶ waits until both snapshots cover it ──▶ packed ──▶ merged with its neighbours
  *
- * Live data are the blocks that partitions and dead letters need, and the values that rows of edge tables and timers refer to.
+ * Live data are the blocks that partitions and dead letters need, and the values that rows of other kinds of state refer to.
  * The reclaimer asks for a snapshot only when the waiting segments are worth its size. Ids stay findable in the sidecar of
  * a segment until they are no longer asked for; only then is its pack merged.
  *
  * The live blocks of a segment are found by reading its index. This is done for segments that consist mostly of other
  * data, such as positions of groups, and when stored blocks exceed the blocks of all partitions by enough; then the oldest
- * segments come first, because most garbage is there. Live values are counted by a walk over the rows of edge tables, for
+ * segments come first, because most garbage is there. Live values are counted by a walk over those rows, for
  * all segments at once: when another segment was sealed, or when values of half a segment's size were removed.
  */
 import { counted } from '@lanemq/protocol';

@@ -49,7 +49,7 @@ interface SizedPlan extends PackPlan {
   readonly valueBytes: number;
 }
 
-/** Rows of edge tables and timers walked without a pause. */
+/** Rows with stored values that are walked without a pause. */
 export const valueRowsPerStep = 4096;
 const pollMs = 10;
 

@@ -1,6 +1,6 @@
 /** Snapshots of the state: loads the newest usable one, and builds the next one from it and the log. */
 import { createHasher, type Hasher } from '../../codec/mod.ts';
-import { BrokerState, cancellationRows, hasBracketPath, StateLoader, saveState, stateFormat } from '../../core/mod.ts';
+import { BrokerState, formatOf, isKnownFormat, StateLoader, saveState } from '../../core/mod.ts';
 import type { BuiltSnapshot, Disk, LogAddress } from '../../platform/ports/mod.ts';
 import { LogDamage } from '../segments/log-damage.ts';
 import { readLog } from '../segments/log-reader.ts';
@@ -24,48 +24,9 @@ export type Say = (level: 'info' | 'warn' | 'error', text: string) => void;
  */
 export const roomForRows = 1 << 20;
 
-/** Format 3 with `legacyIdsBeforeUs` in the identity. A release that ignored the field would give stored messages other ids. */
-const migratedFormat = 4;
-/** Format 4 with optional sections that release 0.2 cannot read. Only a state that needs one of them gets it. */
-const extendedFormat = 5;
-/** Format 5 with a route that has a bracket path. */
-const bracketFormat = 6;
-/** Format 6 with the section `rates`. */
-const ratesFormat = 7;
-/** Format 7 with the section `tier`. */
-const tierFormat = 8;
-/** Format 8 with the section `cancellations`. */
-const cancellationsFormat = 9;
-/** Format 9 with queues that have accounts, and the section `accounts`. */
-const accountsFormat = 10;
-/** Format 10 with `requestHorizon` and the section `requests`. */
-const requestsFormat = 11;
-const laterFormats = [
-  migratedFormat,
-  extendedFormat,
-  bracketFormat,
-  ratesFormat,
-  tierFormat,
-  cancellationsFormat,
-  accountsFormat,
-  requestsFormat,
-];
-
-function formatOf(state: BrokerState): number {
-  const { identity, links, queueByNumber, tenants, tier } = state;
-  if (state.requests.horizon !== null) return requestsFormat;
-  for (const { accountSeparator } of queueByNumber.values()) if (accountSeparator !== '') return accountsFormat;
-  if (cancellationRows(state).length > 0) return cancellationsFormat;
-  if (tier.isUsed) return tierFormat;
-  for (const { rateOverrides } of queueByNumber.values()) if (rateOverrides.size > 0) return ratesFormat;
-  for (const { route } of queueByNumber.values()) if (route && hasBracketPath(route.record)) return bracketFormat;
-  if (tenants.lastEpoch > 0 || links.isUsed) return extendedFormat;
-  return identity.legacyIdsBeforeUs === undefined ? stateFormat : migratedFormat;
-}
-
 /** Rejects with SnapshotDamage when the bytes are intact but make no state, and with SnapshotUnread. */
 export async function loadSnapshot({ path, meta, chunks }: StoredSnapshot, rowsAtFirst: number): Promise<BrokerState> {
-  if (![stateFormat, ...laterFormats].includes(meta.format)) {
+  if (!isKnownFormat(meta.format)) {
     throw new SnapshotUnread(path, `it has format ${meta.format}, which belongs to another release`);
   }
   const loader = new StateLoader(rowsAtFirst);

@@ -57,7 +57,7 @@ export interface SortedFacts {
 /** What the writer of a pack is told about it. */
 export type GivenPackFacts = Omit<PackFacts, 'blockBytes' | 'liveBytes' | 'sorted' | 'runIndex'>;
 
-/** Kind of a run of consecutive bytes: whole block records, or a value of an edge table. */
+/** Kind of a run of consecutive bytes: whole block records, or a stored value. */
 export type RunKind = 'blocks' | 'value';
 
 export const packHeader = {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { readSeq, seqText } from '../../../src/codec/mod.ts';
-import { type EdgeBound, type EdgePage, EdgeRows, edgeRow } from '../../../src/core/mod.ts';
+import { readSeq } from '../../../src/codec/mod.ts';
+import { type EdgeBound, type EdgePage, EdgeRows, edgeRow, seqText } from '../../../src/core/mod.ts';
 
 interface Row {
   readonly seq: number;

@@ -1,7 +1,7 @@
 /** Describes the end of a log that a repair drops. */
 import { entryHeader, readRecords, recordNames } from '../../../codec/mod.ts';
 import { textOf } from '../../../codec/utf8.ts';
-import type { BrokerState, QueueRecord, RecordHandlers } from '../../../core/mod.ts';
+import { type BrokerState, dutiesOf, type Loss, type QueueRecord, type RecordHandlers } from '../../../core/mod.ts';
 import { walkRecords } from '../../segments/log-entry.ts';
 import { readLogManifest } from '../../segments/log-manifest.ts';
 import { listSnapshots } from '../../snapshot-file.ts';
@@ -50,17 +50,18 @@ class TailReader {
       const name = { tenant: this.#tenant(queue?.tenant), queue: queue?.name ?? null, partition };
       this.#partitions.set(pid, { ...name, ...(queue?.filterOf && { group: queue.filterOf.group }) });
     },
-    kvWritten: ({ tenant, namespace, key }) =>
-      this.#note(`writes to key ${JSON.stringify(key)} in ${JSON.stringify(namespace)}`, tenant),
-    timerScheduled: ({ tenant, bytes, queueStart, keyStart, partitionStart }) => {
-      const [queue, key] = [textOf(bytes, queueStart, keyStart), textOf(bytes, keyStart, partitionStart)];
-      this.#note(`timer ${JSON.stringify(key)} of queue ${JSON.stringify(queue)}`, tenant);
-    },
   };
 
   constructor(state: BrokerState) {
     this.#state = state;
     for (const tenant of state.tenants.all()) this.#tenants.set(tenant.number, tenantName(tenant));
+    for (const [name, describe] of dutiesOf('describeLoss').flatMap(Object.entries<(record: unknown) => Loss>)) {
+      const handler = (record: unknown): void => {
+        const { text, tenant } = describe(record);
+        this.#note(text, tenant);
+      };
+      Object.assign(this.#handlers, { [name]: handler });
+    }
   }
 
   read({ bytes }: Piece): void {

@@ -3,7 +3,7 @@
  * no entries; a sorted pack stays one. A snapshot of the salvaged state and an empty segment follow them. Other files are used as they are.
  */
 import { block } from '../../../codec/mod.ts';
-import type { BrokerState, StoredValue } from '../../../core/mod.ts';
+import { type BrokerState, dutiesOf, type StoredValue } from '../../../core/mod.ts';
 import type { Disk } from '../../../platform/ports/mod.ts';
 import { SortedWriter } from '../../packs/sorted-writer.ts';
 import { replaceFile } from '../../replace-file.ts';
@@ -15,9 +15,8 @@ import { copySidecar } from '../../sidecars/sidecar-copy.ts';
 import { saveSnapshot } from '../snapshots.ts';
 import { BlockCoverage, type Gap } from './block-coverage.ts';
 import type { DamagedLog, LogFile } from './damaged-log.ts';
-import type { Losses, LostMessages } from './losses.ts';
+import { type Losses, type LostMessages, tenantName } from './losses.ts';
 import { LostLinks, withoutKeys } from './lost-links.ts';
-import { removeLostValues } from './lost-values.ts';
 import { blocksOf, bytesAt, type Extent, endOf, type FoundBlock, type Piece, viewOf } from './pieces.ts';
 import { fillGaps, neededRuns, placeholderBytes } from './placeholders.ts';
 import { RepairError } from './repair-error.ts';
@@ -106,7 +105,11 @@ export async function planFiles(
   // A filtered group has only what its queue has.
   for (const each of links) if (each.group === undefined) losses.messages.push(each);
   coverage.correctRetainedBytes();
-  removeLostValues(state, lostValues, losses);
+  for (const values of lostValues.size > 0 ? dutiesOf('values') : []) {
+    for (const { text, tenant } of values.removeLost(state, lostValues)) {
+      losses.other.push(`${text} (tenant ${tenantName(state.tenants.of(tenant))})`);
+    }
+  }
   return files;
 }
 

@@ -1,0 +1,51 @@
+/** Every kind of stored state. Deletions visit them in this order. How to add one: docs/internals/adding-a-record.md. */
+import { edgeTables } from '../edges/edge-kind.ts';
+import type { RecordHandlers } from '../record-kinds.ts';
+import type { BrokerState } from '../state/broker-state.ts';
+import { auditEntries } from './audit-entries.ts';
+import { ephemeralDeclarations } from './ephemeral-declarations.ts';
+import { idempotencyKeys } from './idempotency-keys.ts';
+import { keys } from './keys.ts';
+import type { KindUse, StateKind } from './state-kind.ts';
+import { streams } from './streams.ts';
+import { timers } from './timers.ts';
+import { traces } from './traces.ts';
+
+const kinds = [
+  ephemeralDeclarations,
+  edgeTables,
+  timers,
+  keys,
+  streams,
+  idempotencyKeys,
+  traces,
+  auditEntries,
+] as const;
+
+export const stateKinds: readonly StateKind[] = kinds;
+
+type RecordsOf<Kind> = Kind extends { readonly records: infer Handlers } ? keyof Handlers : never;
+
+/** The base class of `BrokerState`, with a method for each record of a kind. */
+export const KindHandlers = class {} as new () => Pick<RecordHandlers, RecordsOf<(typeof kinds)[number]>>;
+
+for (const { records } of stateKinds) {
+  for (const [name, handler] of Object.entries<(state: BrokerState, record: unknown) => void>(records)) {
+    KindHandlers.prototype[name] = function (this: BrokerState, record: unknown): void {
+      handler(this, record);
+    };
+  }
+}
+
+type Duty = Exclude<keyof StateKind, 'records'>;
+
+/** One duty of every kind that has it. */
+export function dutiesOf<Name extends Duty>(duty: Name): NonNullable<StateKind[Name]>[] {
+  return stateKinds.map((kind) => kind[duty]).filter((each) => each !== null);
+}
+
+/** What a tenant uses of the quotas of the kinds, in this shard. */
+export function kindUseOf(state: BrokerState, tenant: number): Record<KindUse, number> {
+  const entries = dutiesOf('quota').map((quota) => [quota.use, quota.usedBy(state, tenant)]);
+  return Object.fromEntries(entries);
+}
