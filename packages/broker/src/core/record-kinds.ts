@@ -85,6 +85,11 @@ export interface SubscriptionRecord {
    * kept, or records arrived between its first pop and its registration.
    */
   readonly restarted?: boolean;
+  /**
+   * Of a group that is not registered: the stamp at which an idle partition was first deleted with one of its positions.
+   * The group cannot tell that partition from a new one, so it starts no later than this in any. Releases before 0.7 ignore it.
+   */
+  readonly positionDroppedUs?: number;
 }
 
 /** Deletes a subscription with all its cursors. */

@@ -32,6 +32,7 @@ import type { Disk } from '../../src/platform/ports/mod.ts';
 import { MessageOperations } from '../../src/runtime/changes/message-operations.ts';
 import { TimerFiring } from '../../src/runtime/changes/timer-firing.ts';
 import { Waiters } from '../../src/runtime/loop/waiters.ts';
+import { popsOnlyByName } from './clients/workload.ts';
 import type { ProcessHooks } from './host/simulated-process.ts';
 import { runWorld } from './world.ts';
 import type { WorldOptions } from './world-options.ts';
@@ -514,6 +515,21 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
       ),
     ],
     concerns: ({ features }) => features.locks,
+  },
+
+  'that forgets a group with the idle partition that had its position': {
+    seeds: [1],
+    plants: [
+      replaced(
+        BrokerState.prototype,
+        'subscription',
+        (original) =>
+          function (this: BrokerState, { positionDroppedUs: _, ...record }): void {
+            original.call(this, record);
+          },
+      ),
+    ],
+    concerns: popsOnlyByName,
   },
 
   'that breaks over what is left of a deleted group': {

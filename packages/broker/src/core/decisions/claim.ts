@@ -28,7 +28,7 @@ import {
   nextAttempt,
 } from './retry-policy.ts';
 import { enterRevisit, writeCursor } from './revisit.ts';
-import { requestedStart } from './subscribe.ts';
+import { startOf } from './subscribe.ts';
 
 /** A message that may have caused a failure is delivered without others of its partition, or without any others. */
 type Isolation = 'none' | 'partition' | 'response';
@@ -85,7 +85,7 @@ export class Claimer {
     if (state.cursors.isPlaced(this.#row)) return true;
     const { logStart, nextOffset, lastStampUs } = state.partitions;
     const slot = this.#slot;
-    const { mode, sinceUs } = this.#subscription.registered ? this.#subscription : requestedStart(this.#command);
+    const { mode, sinceUs } = startOf(this.#subscription, this.#command);
     let first = mode === 'all' ? logStart[slot] : nextOffset[slot];
     if (mode !== 'all' && lastStampUs[slot] >= sinceUs) first = ids.firstFrom(slot, this.#cursor.pid, sinceUs);
     if (first === idLookup.missing) {

@@ -220,7 +220,8 @@ export function positionOf({ cursors, partitions }: BrokerState, subscription: S
   if (row >= 0 && (cursors.flags[row] & cursorBit.placed) !== 0) {
     return { kind: 'offset', offset: cursors.committed[row] + 1 };
   }
-  return subscription.mode === 'all' ? { kind: 'beginning' } : { kind: 'time', stampUs: subscription.sinceUs };
+  const { mode, sinceUs, positionDroppedUs } = subscription;
+  return mode === 'all' ? { kind: 'beginning' } : { kind: 'time', stampUs: Math.min(sinceUs, positionDroppedUs) };
 }
 
 /** The row of a group's cursor, written first if the group never popped here. −1 when an append must be searched for on disk. */

@@ -65,27 +65,57 @@ export function completedRule(
   }
   const { partitions, cursors } = state;
   let lowest = Number.POSITIVE_INFINITY;
+  let isConsumed = false;
   const placed = new Set<Subscription>();
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     const subscription = state.subscriptionOf(row);
     if (subscription === undefined || (cursors.flags[row] & cursorBit.placed) === 0) continue;
     placed.add(subscription);
-    if (!subscription.isConsumer) continue;
+    if (!isWaitedFor(subscription)) continue;
+    isConsumed ||= subscription.isConsumer;
     lowest = Math.min(lowest, cursors.committed[row]);
     // Records that the group is to get again are not consumed. Letters stay readable wherever the partition begins.
     const again = subscription.revisits === 0 ? -1 : state.revisits.next(subscription.number, partitions.pid[slot]);
     if (again >= 0 && !state.revisits.isLetter(again)) lowest = Math.min(lowest, state.revisits.fromOf(again) - 1);
   }
   for (const subscription of queue.subscriptions) {
-    if (!subscription.registered || placed.has(subscription)) continue;
-    // A registered group without a position here has consumed none of the records that it is to get.
-    const seesFromUs = subscription.mode === 'all' ? 0 : subscription.sinceUs;
-    rule.completedUntilUs = Math.min(rule.completedUntilUs, seesFromUs);
+    if (placed.has(subscription) || !isWaitedFor(subscription)) continue;
+    // A group without a position here has consumed none of the records that it is to get.
+    rule.completedUntilUs = Math.min(rule.completedUntilUs, promisedFromUs(subscription));
   }
   // Records that no group or reader ever consumed are kept.
-  rule.completedThrough =
-    lowest === Number.POSITIVE_INFINITY && !isRead(queue, partitions.lastStampUs[slot]) ? -1 : lowest;
+  rule.completedThrough = isConsumed || isRead(queue, partitions.lastStampUs[slot]) ? lowest : -1;
   return rule;
+}
+
+/** A job queue waits even for a group that has not finished a job yet. */
+function isWaitedFor(subscription: Subscription): boolean {
+  return subscription.isConsumer || subscription.queue.forgetUs > 0;
+}
+
+/** The stamp from which the group gets every message of a partition in which it has no position; Infinity = each pop decides. */
+function promisedFromUs({ registered, mode, sinceUs, positionDroppedUs }: Subscription): number {
+  if (!registered) return positionDroppedUs;
+  return mode === 'all' ? 0 : sinceUs;
+}
+
+/** The groups that would miss the next message of the partition without their position in it. */
+function groupsNeedingPosition(state: BrokerState, slot: number, nowUs: number): Subscription[] {
+  const { partitions, cursors } = state;
+  const groups: Subscription[] = [];
+  for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
+    const subscription = cursors.isPlaced(row) ? state.subscriptionOf(row) : undefined;
+    if (subscription !== undefined && promisedFromUs(subscription) > nowUs) groups.push(subscription);
+  }
+  return groups;
+}
+
+/**
+ * True when the group can do without its positions, by waiting in every partition from now on. Beside another reader,
+ * that would keep the messages of all partitions that it never pops.
+ */
+function mayDropPositions({ registered, queue }: Subscription): boolean {
+  return !registered && queue.subscriptions.length === 1 && queue.readers.length === 0;
 }
 
 /** True when a reader began before the append with this stamp. Like a group, it then has a position in that partition. */
@@ -166,7 +196,7 @@ export function decideTrimWhole(context: DecisionContext, queue: Queue, slot: nu
 
 /**
  * True when the partition may be deleted. It is then empty, was neither written nor consumed from for `idleUs`, has no
- * lease and no pause, and no dead letter came from it or is on its way back.
+ * lease and no pause, no dead letter came from it or is on its way back, and no group depends on its position in it.
  */
 export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idleUs: number): boolean {
   const { partitions, cursors } = state;
@@ -189,7 +219,7 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
     if (cursors.leaseStamp[claim] > sinceUs || cursors.expiresAtUs[claim] > sinceUs) return false;
     if (cursors.heldUntilUs[claim] > nowUs) return false;
   }
-  return true;
+  return groupsNeedingPosition(state, slot, nowUs).every(mayDropPositions);
 }
 
 /** Deletes the abandoned partitions among `slots`, which may be in any order. Returns their pids. */
@@ -203,7 +233,11 @@ export function decideCleanup(
   const pids: number[] = [];
   for (const slot of slots) {
     if (state.partitions.queueNumber[slot] !== queue.number) continue;
-    if (isAbandoned(state, slot, nowUs, idleUs)) pids.push(state.partitions.pid[slot]);
+    if (!isAbandoned(state, slot, nowUs, idleUs)) continue;
+    pids.push(state.partitions.pid[slot]);
+    for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
+      journal.subscription({ ...subscription.record(), positionDroppedUs: nowUs });
+    }
   }
   if (pids.length === 0) return pids;
   pids.sort((a, b) => a - b);

@@ -2,7 +2,7 @@
 import type { SubscriptionMode } from '../record-kinds.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { type DecisionContext, ensureQueue } from './decision.ts';
-import { groupStart, resolveStart } from './group-start.ts';
+import { type GroupStart, groupStart, resolveStart } from './group-start.ts';
 import type { PopNotes, Refusal } from './outcomes.ts';
 import type { PopCommand } from './pop-command.ts';
 import { tooManyRefusal } from './quota.ts';
@@ -35,8 +35,8 @@ export function subscribe(
   registered: boolean,
 ): Subscription {
   const { state, journal, nowUs } = context;
-  const start = requestedStart(command);
   const existing = queue.subscription(command.group);
+  const start = startOf(existing, command);
   const number = existing?.number ?? state.nextSubscriptionNumber;
   journal.subscription({
     number,
@@ -51,6 +51,13 @@ export function subscribe(
     ...(start.mode === 'new' && queue.lastWriteUs >= start.sinceUs ? { restarted: true } : {}),
   });
   return state.subscriptions.get(number) as Subscription;
+}
+
+/** Where a group starts in a partition in which it has no position. */
+export function startOf(subscription: Subscription | undefined, command: PopCommand): Required<GroupStart> {
+  if (subscription?.registered) return subscription;
+  const { mode, sinceUs } = requestedStart(command);
+  return { mode, sinceUs: Math.min(sinceUs, subscription?.positionDroppedUs ?? sinceUs) };
 }
 
 export function requestedStart(command: PopCommand): { mode: SubscriptionMode; sinceUs: number } {

@@ -45,8 +45,8 @@ export function holdOrigins({ state, journal }: DecisionContext, pid: number, it
 }
 
 /**
- * True when a hold applies partition by partition, for as long as the links are retained. Otherwise it applies to the whole
- * queue, from the holder's oldest unacked message. Queues that are linked to in transactions can form cycles, in which each
+ * True when a hold applies partition by partition, for as long as the links are retained. Otherwise it applies to the
+ * holder's unacked links: see runtime/links/unacked-links.ts. Queues that are linked to in transactions can form cycles, in which each
  * would wait for the other's retention.
  */
 export function isPerPartition({ isAligned }: HoldRecord, holder: Queue): boolean {
@@ -68,7 +68,7 @@ export function heldSinceUs(state: BrokerState, queue: Queue, slot: number): num
       const namesake = namesakeIn(state, holder, slot);
       if (namesake < 0 || state.partitions.isEmpty(namesake)) continue;
       sinceUs = state.partitions.oldestStampUs(namesake);
-    }
+    } else lowest = Math.min(lowest, holder.unackedOriginsUs?.get(state.partitions.pid[slot]) ?? lowest);
     lowest = Math.min(lowest, heldFromUs(hold, holder, sinceUs));
   }
   return lowest;

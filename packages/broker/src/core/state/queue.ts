@@ -137,8 +137,12 @@ export class Queue {
   /** The holds on this queue, and the queues that it has holds on. */
   linkHolds: readonly HoldRecord[] = none;
   origins: readonly Queue[] = none;
-  /** Derived by housekeeping: no message with a lower stamp is unacked. */
+  /**
+   * Derived by housekeeping. An unacked link has at least the stamp `unackedSinceUs`, or else its origin partition is in
+   * `unackedOriginsUs`, with the stamp of the oldest payload that such links need there.
+   */
   unackedSinceUs = 0;
+  unackedOriginsUs: ReadonlyMap<number, number> | null = null;
   /** Derived: the number of calls of `rewind`. */
   rewinds = 0;
 
@@ -388,6 +392,8 @@ export class Subscription {
   pausedAtUs: number;
   pauseTerms: PauseTerms | null;
   restarted: boolean;
+  /** See `SubscriptionRecord`; Infinity = never. */
+  positionDroppedUs: number;
   counters = new GroupCounters();
   /** Derived, kept by the schedule: partitions under a live lease, and the stamp of the latest pop. */
   leasedPartitions = 0;
@@ -419,6 +425,7 @@ export class Subscription {
     this.pausedAtUs = record.pausedAtUs ?? 0;
     this.pauseTerms = record.pauseTerms ?? null;
     this.restarted = record.restarted ?? false;
+    this.positionDroppedUs = record.positionDroppedUs ?? Number.POSITIVE_INFINITY;
     this.#noteStart();
   }
 
@@ -435,6 +442,7 @@ export class Subscription {
       this.pauseTerms = record.pauseTerms ?? null;
     }
     if (record.restarted !== undefined) this.restarted = record.restarted;
+    this.positionDroppedUs = record.positionDroppedUs ?? Number.POSITIVE_INFINITY;
     this.mode = record.mode;
     this.sinceUs = record.sinceUs;
     this.conflation = record.conflation;
@@ -470,12 +478,13 @@ export class Subscription {
       ...(this.pausedAtUs > 0 ? { pausedAtUs: this.pausedAtUs } : {}),
       ...(this.pauseTerms !== null ? { pauseTerms: this.pauseTerms } : {}),
       ...(this.restarted ? { restarted: true } : {}),
+      ...(Number.isFinite(this.positionDroppedUs) ? { positionDroppedUs: this.positionDroppedUs } : {}),
     };
   }
 
   /**
    * False for a group that only looked: its pops named single partitions, and it neither settled a record nor has one
-   * under lease. Its deliveries do not count as consumed, and no records are kept for it.
+   * under lease. Its deliveries do not count as consumed, and only `forgetAfterSeconds` keeps records for it.
    */
   get isConsumer(): boolean {
     return this.consumesAfter(unchanged);

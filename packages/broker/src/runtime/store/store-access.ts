@@ -762,6 +762,11 @@ export class StoreAccess implements Blocks, Ids, BlockPlaces {
     return this.tracked(this.#readBlock(slot, pid, offset, new BlockReader()));
   }
 
+  /** Like `readBlock`, but links come without their payloads. */
+  readStoredBlock(slot: number, pid: number, offset: number, reader: BlockReader): Promise<BlockReader> {
+    return this.tracked(this.#locate(slot, pid, offset).then((place) => this.#storedBlock(pid, place, reader)));
+  }
+
   /** Resolves when all reads that run now have ended: after that, no read uses a place that was looked up before. */
   async readsEnded(): Promise<void> {
     await Promise.allSettled([...this.#reads]);

@@ -26,10 +26,10 @@ import {
 } from '../../core/mod.ts';
 import { defaultCaller } from '../../engine/mod.ts';
 import { ObjectStoreError, type Scheduler } from '../../platform/ports/mod.ts';
-import { measureHolders } from '../links/oldest-unacked.ts';
+import { UnackedLinks } from '../links/unacked-links.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { Store } from '../store/store.ts';
-import { FetchedFacts, StoreDamage } from '../store/store-access.ts';
+import { FetchedFacts, type StoreAccess, StoreDamage } from '../store/store-access.ts';
 import { Reclaimer, type ReclaimerHost, type ReclaimerOptions } from './reclaimer.ts';
 import { Interrupted, UpkeepSteps } from './upkeep-steps.ts';
 
@@ -51,6 +51,7 @@ export const housekeepingDefaults: HousekeepingOptions = {
 export interface HousekeepingHost extends ReclaimerHost {
   readonly context: DecisionContext;
   readonly schedule: Schedule;
+  readonly access: StoreAccess;
   readonly scheduler: Scheduler;
   readonly backfills: { start(): void; stop(): Promise<void> };
   readonly hasFollowers: boolean;
@@ -74,7 +75,7 @@ const steps = {
 const firstPassMs = 100;
 /** Time after which a partition is examined again when it met damage or an error of the disk. */
 const troubleUs = 600 * 1_000_000;
-/** An empty partition that must stay is examined again after this share of `cleanupUs`. */
+/** An empty partition that must stay is examined again after this share of `cleanupUs`, or of the time since its last append. */
 const cleanupShare = 0.1;
 
 /** Counters since the store was opened. */
@@ -99,6 +100,7 @@ export class Housekeeping {
   readonly #options: HousekeepingOptions;
   readonly #state: BrokerState;
   readonly #steps: UpkeepSteps;
+  readonly #unackedLinks: UnackedLinks;
   #cancel: (() => void) | null = null;
   #running: Promise<void> = Promise.resolve();
   #reclaiming: Promise<void> | null = null;
@@ -108,6 +110,12 @@ export class Housekeeping {
     this.#options = options;
     this.#state = host.store.state;
     this.#steps = new UpkeepSteps(host.scheduler);
+    this.#unackedLinks = new UnackedLinks({
+      store: host.store,
+      access: host.access,
+      load: (slot, pid, offset) => this.#load(slot, pid, offset),
+      pause: () => this.#steps.pause(),
+    });
     this.reclaimer = new Reclaimer(
       host,
       {
@@ -155,13 +163,7 @@ export class Housekeeping {
       await this.#decide(() => {
         for (const each of dutiesOf('expiry')) each.expire?.(this.#host.context, this.#options.eraseWithinUs);
       });
-      if (this.#state.links.isUsed) {
-        await measureHolders(
-          this.#state,
-          (slot, pid, offset) => this.#load(slot, pid, offset),
-          () => this.#steps.pause(),
-        );
-      }
+      if (this.#state.links.isUsed) await this.#unackedLinks.measure(this.#host.context.nowUs);
       await this.#removeExpired();
       this.#steps.goOn();
       this.#reclaiming ??= this.#reclaim();
@@ -236,8 +238,9 @@ export class Housekeeping {
     if (cleanupUs === 0) return;
     const { nowUs } = this.#host.context;
     if (!isAbandoned(this.#state, slot, nowUs, cleanupUs)) {
-      const again = nowUs + Math.ceil(cleanupUs * cleanupShare);
       const { partitions, timeline } = this.#state;
+      const backoffUs = Math.min((nowUs - partitions.lastStampUs[slot]) * cleanupShare, troubleUs);
+      const again = nowUs + Math.ceil(Math.max(cleanupUs * cleanupShare, backoffUs));
       const idleUs = timeline.expiresAt(partitions.lastStampUs[slot], cleanupUs);
       this.#host.schedule.expiry.postpone(slot, Math.max(again, idleUs));
       return;

@@ -67,6 +67,12 @@ function causeIn(queue: Queue): string {
   if (queue.depth() > slotCount / 2 && queue.filledSlots > slotCount / 2) {
     return `${slotCount} partitions with a backlog: add workers, or delete the groups that no longer consume it`;
   }
+  const byName = queue.subscriptions.find(
+    ({ registered, placedCursors }) => !registered && placedCursors > slotCount / 2,
+  );
+  if (byName !== undefined && forgetUs > 0 && queue.subscriptions.length + queue.readers.length > 1) {
+    return `${slotCount} partitions that keep the positions of group ${byName.group}: delete it, or let it pop the whole queue`;
+  }
   const hasLongerPeriod = Math.max(queue.completedUs, queue.keptEmptyUs(0)) > forgetUs;
   const overrides = forgetUs > 0 && hasLongerPeriod ? ', and the options that override it' : '';
   const cure = `${forgetUs === 0 ? 'set' : 'lower'} its forgetAfterSeconds${overrides}`;

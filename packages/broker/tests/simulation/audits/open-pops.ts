@@ -72,6 +72,7 @@ export class OpenPops {
       // A group gets all of a queue that was created while it was polling by labels.
       if (target.kind === 'discover' && start.mode === 'new' && facts.mode === 'all') return true;
       if (start.mode !== facts.mode) return false;
+      if (facts.sinceUs === queue.subscriptions.get(group)?.positionDroppedUs) return true;
       return start.mode === 'new'
         ? facts.sinceUs >= submittedUs && facts.sinceUs <= nowUs
         : start.sinceUs === facts.sinceUs;

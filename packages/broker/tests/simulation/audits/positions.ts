@@ -9,6 +9,7 @@ import {
   type ExpectedPartition,
   freshCursor,
   handedBack,
+  noLaterThanDrop,
   shapeOf,
   startOf,
 } from '../expected/expected-state.ts';
@@ -122,8 +123,9 @@ export class Positions {
       if (pinned.key !== key) continue;
       // Once the group is registered, the registration decides.
       if (subscription?.registered && pinned.sentAtUs > subscription.seenAtUs) continue;
-      if (pinned.mode === 'all' || pinned.sinceUs < pinned.sentAtUs) {
-        starts.add(startOf(partition, pinned.mode, pinned.sinceUs));
+      const sinceUs = noLaterThanDrop(subscription, pinned.sinceUs);
+      if (pinned.mode === 'all' || sinceUs < pinned.sentAtUs) {
+        starts.add(startOf(partition, pinned.mode, sinceUs));
         continue;
       }
       // The group starts at the end of the partition as of its decision, some time after the pop was sent.

@@ -177,7 +177,7 @@ export class QueueAudit {
   }
 
   #takeOverSubscription(queue: ExpectedQueue, subscription: Subscription, nowUs: number): void {
-    const { number, group, mode, sinceUs, conflation, registered } = subscription;
+    const { number, group, mode, sinceUs, conflation, registered, positionDroppedUs } = subscription;
     const before = queue.subscriptions.get(group);
     const isPaused = subscription.pausedAtUs > 0;
     if (before !== undefined) {
@@ -187,6 +187,9 @@ export class QueueAudit {
         before.sinceUs === sinceUs &&
         before.conflation === conflation &&
         before.registered === registered;
+      if (isSame && positionDroppedUs < (before.positionDroppedUs ?? Number.POSITIVE_INFINITY)) {
+        this.#host.expected.changes.set(queue.subscriptions, group, { ...before, positionDroppedUs });
+      }
       if (isSame) return;
     }
     const facts: ExpectedSubscription = {
@@ -195,6 +198,7 @@ export class QueueAudit {
       sinceUs,
       conflation,
       registered,
+      positionDroppedUs,
       seenAtUs: nowUs,
       isPaused,
       resumedAtUs: before === undefined ? nowUs : (before.resumedAtUs ?? 0),

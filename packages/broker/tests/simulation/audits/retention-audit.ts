@@ -37,7 +37,7 @@ export class RetentionAudit {
       if (queueIn(state, queue.name) === undefined) continue;
       const slot = state.partitions.findPid(partition.pid);
       if (slot < 0) {
-        this.#cleaned(partition, nowUs);
+        this.#cleaned(state, partition, nowUs);
         continue;
       }
       const logStart = state.partitions.logStart[slot];
@@ -55,7 +55,7 @@ export class RetentionAudit {
     }
   }
 
-  #cleaned(partition: ExpectedPartition, nowUs: number): void {
+  #cleaned(state: BrokerState, partition: ExpectedPartition, nowUs: number): void {
     const { expiryTimes, cleanupUs, expected } = this.#host;
     const { changes, partitions, deadLetters } = expected;
     const isAwaited = [...partition.cursors.values()].some((cursors) =>
@@ -66,6 +66,17 @@ export class RetentionAudit {
       !isFiled && mayBeCleaned(partition, expiryTimes.lastExpiryUs(nowUs), cleanupUs),
       `${placeOf(partition)} exists, at ${nowUs}`,
     );
+    for (const [group, cursors] of partition.cursors) {
+      const subscription = queueIn(state, partition.queue.name)?.subscription(group);
+      const hadPosition = cursors.every(({ memo }) => memo !== null);
+      if (subscription === undefined || subscription.number !== partition.queue.subscriptions.get(group)?.number)
+        continue;
+      const startUs = subscription.registered ? subscription.sinceUs : subscription.positionDroppedUs;
+      ensure(
+        !hadPosition || startUs <= nowUs,
+        `${group} gets the next message of ${placeOf(partition)}, which was deleted`,
+      );
+    }
     changes.delete(partition.queue.partitions, partition.name);
     changes.delete(partitions, partition.pid);
     this.counts.cleaned++;

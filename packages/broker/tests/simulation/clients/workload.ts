@@ -95,6 +95,11 @@ export abstract class Client {
   }
 }
 
+/** In some worlds that delete idle partitions, no pop of the queue registers a group. */
+export function popsOnlyByName({ seed, features, retention }: WorldOptions): boolean {
+  return features.pinnedPops && retention.isOn && retention.housekeeping.cleanupUs > 0 && seed % 2 === 1;
+}
+
 class Producer extends Client {
   readonly #counter: { items: number };
   #last: readonly PushedItem[] | null = null;
@@ -240,7 +245,7 @@ class Consumer extends Client {
     const conflation = this.#conflates && this.chance(0.9);
     const wait = features.longPolls && this.chance(0.7);
     const kind =
-      features.pinnedPops && this.chance(0.3)
+      features.pinnedPops && (this.chance(0.3) || popsOnlyByName(this.host.options))
         ? 'partition'
         : features.discoverPops && this.chance(0.2)
           ? 'discover'

@@ -130,6 +130,8 @@ export interface ExpectedSubscription {
   readonly mode: 'all' | 'new' | 'timestamp';
   readonly sinceUs: number;
   readonly conflation: boolean;
+  /** When an idle partition was first deleted with a position of this group, which is not registered. */
+  readonly positionDroppedUs?: number;
   /** Time at which the state first showed these facts. */
   readonly seenAtUs: number;
   readonly isPaused?: boolean;
@@ -307,7 +309,11 @@ export function startUnregistered(
   subscription = partition.queue.subscriptions.get(group),
 ): readonly ExpectedCursor[] {
   if (subscription === undefined || subscription.registered || partition.cursors.has(group)) return [];
-  return [freshCursor(startOf(partition, subscription.mode, subscription.sinceUs), 0)];
+  return [freshCursor(startOf(partition, subscription.mode, noLaterThanDrop(subscription, subscription.sinceUs)), 0)];
+}
+
+export function noLaterThanDrop(subscription: ExpectedSubscription | undefined, sinceUs: number): number {
+  return Math.min(sinceUs, subscription?.positionDroppedUs ?? sinceUs);
 }
 
 export const nothingCounted = {

@@ -1,0 +1,198 @@
+/** Each kind of clean-up against each kind of reader: no reader loses a job that it would have got without the clean-up. */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import type * as Json from '@lanemq/protocol';
+import { HttpMachine } from '../links/http-machine.ts';
+
+type Query = Record<string, string>;
+
+interface Reader {
+  readonly queue?: string;
+  readonly byName: boolean;
+  readonly first: Query;
+  /** The query after the clean-up, if it differs. */
+  readonly later?: Query;
+  readonly laterByName?: boolean;
+}
+
+const all = { subscriptionMode: 'all' };
+const fresh = { subscriptionMode: 'new' };
+const readers: Record<string, Reader> = {
+  'a group from all': { byName: false, first: all },
+  'a group from new': { byName: false, first: fresh },
+  'a group by name from all': { byName: true, first: all },
+  'a group by name from new': { byName: true, first: fresh },
+  'a group by name from now': { byName: true, first: { ...fresh, subscriptionFrom: 'now' } },
+  'a group by name that states its start only once': { byName: true, first: all, later: fresh },
+  'a group by name that later pops the queue': { byName: true, first: fresh, laterByName: false },
+  'the default group by name': { byName: true, first: { consumerGroup: '__QUEUE_MODE__' } },
+  'a filtered group by name': { byName: true, first: { ...fresh, where: 'data.n>0' } },
+  'a group by name on a reading queue': { queue: 'reader', byName: true, first: fresh },
+};
+
+const completed = { retentionEnabled: true, completedRetentionSeconds: 5, dedupWindowSeconds: 0 };
+const cleanUps: Record<string, object> = {
+  forgetAfterSeconds: { forgetAfterSeconds: 5 },
+  partitionIdleSeconds: { ...completed, partitionIdleSeconds: 5 },
+  "the broker's default for idle partitions": completed,
+};
+
+async function started(t: TestContext, shards: number, options: object) {
+  const machine = await new HttpMachine(shards).start();
+  t.after(() => machine.cutPower());
+  await machine.configure('q', options);
+  const push = (n: number, partition = 'p') =>
+    machine.call('POST', 'push', { items: [{ queue: 'q', partition, transactionId: `job-${n}`, payload: { n } }] });
+  const partitions = async (queue = 'q') =>
+    (await machine.call<{ partitions: { name: string }[] }>('GET', `resources/queues/${queue}`)).partitions
+      .map(({ name }) => name)
+      .sort();
+  const work = async (place: string, query: Query) => {
+    const messages = await machine.pop(place, query);
+    if (messages.length > 0) await machine.ack(messages);
+    return messages.map(({ data }) => data.n);
+  };
+  const restart = async () => {
+    machine.cutPower();
+    await machine.start();
+  };
+  return { machine, push, partitions, work, restart };
+}
+
+for (const [cleanUp, options] of Object.entries(cleanUps)) {
+  describe(cleanUp, () => {
+    for (const [name, { queue = 'q', byName, first, later = first, laterByName = byName }] of Object.entries(readers)) {
+      for (const other of ['alone', 'beside a group', 'beside a later group', 'beside a group by name']) {
+        const shardCounts = cleanUp === 'forgetAfterSeconds' && other !== 'beside a group by name' ? [1, 3] : [1];
+        for (const shards of shardCounts) {
+          it(`keeps the next job for ${name}, ${other}, on ${shards} shards`, async (t) => {
+            const { machine, push, partitions, work, restart } = await started(t, shards, options);
+            if (queue !== 'q') await machine.configure(queue, { from: 'q' });
+            const placeOf = (isByName: boolean) => (isByName ? `${queue}/partition/p` : queue);
+            const workOther = () =>
+              work(other.endsWith('by name') ? `${queue}/partition/p` : queue, { consumerGroup: 'other' });
+            const status = async () => {
+              const group = first['consumerGroup'] ?? 'g';
+              const path = `resources/queues/${queue}/partitions/p/messages/job-3/status?group=${group}`;
+              return (await machine.call<Json.DeliveryStatus>('GET', path)).state;
+            };
+
+            await push(1);
+            await work(placeOf(byName), first);
+            await push(2);
+            assert.deepEqual(await work(placeOf(byName), first), [2]);
+            if (other !== 'alone' && other !== 'beside a later group') await workOther();
+            await machine.pass(40);
+            if (other === 'alone' && queue === 'q') assert.deepEqual(await partitions(), [], 'memory stays flat');
+
+            await restart();
+            await push(3);
+            if (other !== 'alone') assert.ok((await workOther()).includes(3));
+            await machine.pass(40);
+            assert.equal(await status(), 'pending');
+            assert.deepEqual(await work(placeOf(laterByName), later), [3]);
+            assert.equal(await status(), 'completed');
+          });
+        }
+      }
+    }
+  });
+}
+
+for (const ending of ['failed', 'an expired lease']) {
+  it(`forgetAfterSeconds waits for a group by name whose first job ended with ${ending}`, async (t) => {
+    const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5, leaseTime: 2 });
+    await push(1);
+    const messages = await machine.pop('q/partition/p');
+    if (ending === 'failed') await machine.ack(messages, () => 'failed');
+    await work('q', { consumerGroup: 'other' });
+    await machine.pass(40);
+    assert.deepEqual(await work('q/partition/p', {}), [1]);
+  });
+}
+
+it('forgetAfterSeconds keeps a job that a group by name has only skipped', async (t) => {
+  const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  await push(1);
+  assert.deepEqual(await work('q/partition/p', fresh), []);
+  await machine.pass(40);
+  assert.deepEqual(await work('q', { consumerGroup: 'other' }), [1]);
+});
+
+it('a partition that stays for a group by name goes once that group is deleted', async (t) => {
+  const { machine, push, partitions, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  for (const partition of ['p', 'unread']) await push(1, partition);
+  await work('q/partition/p', {});
+  await work('q', { consumerGroup: 'other', partitions: '2' });
+  await machine.pass(40);
+  assert.deepEqual(await partitions(), ['p']);
+  await machine.call('DELETE', 'consumer-groups/g');
+  await machine.pass(10);
+  assert.deepEqual(await partitions(), []);
+});
+
+it('a group whose start is in the future keeps the position that a seek gave it', async (t) => {
+  const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  await push(1);
+  const future = { subscriptionFrom: new Date(machine.nowUs / 1000 + 3_600_000).toISOString() };
+  await work('q', future);
+  await machine.call('POST', 'consumer-groups/g/queues/q/partitions/p/seek', { toBeginning: true });
+  assert.deepEqual(await work('q', future), [1]);
+  await machine.pass(40);
+  await push(2);
+  assert.deepEqual(await work('q', future), [2]);
+});
+
+const linkTargets: [string, number, (partition: string) => string][] = [
+  ['a partition of the same name', 1, (partition) => partition],
+  ['a partition of the same name', 3, (partition) => partition],
+  ["its account's partition", 1, (partition) => `${partition.split(':')[0]}:inbox`],
+];
+for (const [target, shards, nameOf] of linkTargets) {
+  it(`a paused account keeps only the jobs that are linked to ${target}, on ${shards} shards`, async (t) => {
+    const accounts = { accountSeparator: ':' };
+    const { machine, push, partitions, work, restart } = await started(t, shards, {
+      ...accounts,
+      forgetAfterSeconds: 5,
+    });
+    await machine.configure('mail', accounts);
+    await machine.call('POST', 'resources/queues/mail/accounts/slow/pause', {});
+    const drain = async () => {
+      const done: number[] = [];
+      for (let some = await work('mail', {}); some.length > 0; some = await work('mail', {})) done.push(...some);
+      return done.sort();
+    };
+    for (const [n, partition] of ['slow:1', 'quick:2', 'slow:3', 'quick:4'].entries()) {
+      await push(n + 1, partition);
+      const [job] = await machine.pop(`q/partition/${partition}`);
+      await machine.link(job, 'mail', nameOf(partition));
+      await machine.ack([job]);
+      await machine.pass(3);
+    }
+    assert.deepEqual(await drain(), [2, 4]);
+    await machine.pass(40);
+    assert.deepEqual(await partitions(), ['slow:1', 'slow:3']);
+    await restart();
+    await machine.pass(40);
+    await machine.call('POST', 'resources/queues/mail/accounts/slow/resume', {});
+    assert.deepEqual(await drain(), [1, 3]);
+    await machine.pass(60);
+    assert.deepEqual(await partitions(), []);
+  });
+}
+
+it('a stuck partition of a reading queue keeps only its own jobs, and releases them as it moves on', async (t) => {
+  const { machine, push, partitions, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  await machine.configure('reader', { from: 'q', partitionBy: 'data.to' });
+  for (const [n, to] of ['stuck', 'free', 'stuck', 'stuck', 'free'].entries()) {
+    await machine.call('POST', 'push', { items: [{ queue: 'q', partition: `job-${n}`, payload: { n, to } }] });
+  }
+  await push(9, 'job-9');
+  assert.deepEqual(await work('reader/partition/free', {}), [1, 4]);
+  await machine.pass(40);
+  assert.deepEqual(await partitions(), ['job-0', 'job-2', 'job-3']);
+  assert.deepEqual(await work('reader/partition/stuck', { batch: '2' }), [0, 2]);
+  await machine.pass(40);
+  assert.deepEqual(await partitions(), ['job-3']);
+  assert.deepEqual(await work('reader/partition/stuck', {}), [3]);
+});
