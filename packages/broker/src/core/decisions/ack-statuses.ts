@@ -1,5 +1,5 @@
 /** What the items of one ack target say about the messages that they name. One object is reused for every target. */
-import { unresolved } from './ack-resolve.ts';
+import { unresolved } from './ack-target-items.ts';
 import type { ItemNumbers } from './ack-targets.ts';
 import { type AckItems, ackStatus } from './commands.ts';
 import { type AckOutcome, ackError } from './outcomes.ts';

@@ -11,9 +11,10 @@ import { assert } from '../assert.ts';
 import type { CursorRecord } from '../record-kinds.ts';
 import { cursorBit } from '../state/cursor-table.ts';
 import type { Subscription } from '../state/queue.ts';
-import { resolve, type Span, unresolved } from './ack-resolve.ts';
+import { AckResolver } from './ack-resolve.ts';
 import { Settlement } from './ack-settlement.ts';
 import { AckStatuses } from './ack-statuses.ts';
+import type { Span } from './ack-target-items.ts';
 import { AckTargets, type ItemNumbers } from './ack-targets.ts';
 import { type AckItems, ackStatus } from './commands.ts';
 import { type DecisionContext, findPartition, type NeedsLoad, nameRefusal, needsLoad } from './decision.ts';
@@ -38,7 +39,7 @@ export class AckDecider {
   #context!: DecisionContext;
   #items!: AckItems;
   #numbers!: ItemNumbers;
-  #offsets = new Float64Array(64);
+  readonly #resolver = new AckResolver();
   readonly #span = { slot: 0, pid: 0, from: 0, to: 0, delivered: 'unknown' as Span['delivered'] };
   readonly #statuses = new AckStatuses();
 
@@ -194,14 +195,12 @@ export class AckDecider {
 
   /** Finds the offsets of the target's items. False when something has to be loaded first. */
   #resolve(): boolean {
-    const { count } = this.#numbers;
-    if (count > this.#offsets.length) this.#offsets = new Float64Array(count * 2);
-    return resolve(this.#context, this.#items, this.#numbers, this.#span, this.#offsets.fill(unresolved, 0, count));
+    return this.#resolver.resolve(this.#context, this.#items, this.#numbers, this.#span);
   }
 
   #settle(settlement: Settlement, subscription: Subscription): Plan {
     const before = settlement.cursor.committed;
-    this.#statuses.read(this.#items, this.#numbers, this.#offsets, before, this.#span.to, this.#outcome);
+    this.#statuses.read(this.#items, this.#numbers, this.#resolver.offsets, before, this.#span.to, this.#outcome);
     const hasChange = settlement.settle(this.#context, subscription, this.#statuses);
     assert(hasChange || settlement.letters.size === 0, 'a dead letter moves its group');
     this.#respond(settlement, before);
@@ -217,7 +216,7 @@ export class AckDecider {
     if (letters.size === 0 && completed === undefined) return;
     for (let i = 0; i < count; i++) {
       const item = order[begin + i];
-      const offset = this.#offsets[i];
+      const offset = this.#resolver.offsets[i];
       if (offset <= before) this.#noteCompletedEarlier(cursor, item, offset);
       if (offset <= before || offset > cursor.committed) continue;
       const own = this.#items.statuses[item];
@@ -249,7 +248,7 @@ export class AckDecider {
     const { order, begin, count } = this.#numbers;
     for (let i = 0; i < count; i++) {
       const item = order[begin + i];
-      const offset = this.#offsets[i];
+      const offset = this.#resolver.offsets[i];
       const comesAgain = revisit >= 0 && offset >= againFrom && offset <= revisits.toOf(revisit);
       if (offset >= cursor.memoFrom && offset <= span.to && !comesAgain) this.#outcome.leaseReleased[item] = 1;
       else this.#outcome.errors[item] = ackError.lease;
