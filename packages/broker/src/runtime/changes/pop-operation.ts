@@ -12,6 +12,7 @@
  */
 import { limits } from '@lanemq/protocol';
 import {
+  assert,
   decidePop,
   handBack,
   type PopCommand,
@@ -37,6 +38,7 @@ const closingMs = 100;
 const loadsAwaitedMax = 10;
 
 type Phase = 'queued' | 'parked' | 'collecting' | 'loading' | 'answered' | 'sent';
+type Step = ReturnType<Operation['decide']>;
 
 export class PopOperation extends Waiter implements Operation {
   readonly caller: Caller;
@@ -54,8 +56,7 @@ export class PopOperation extends Waiter implements Operation {
   #closing = false;
   /** True when this pop alone was told that something may be claimable. */
   #woken = false;
-  #timed = false;
-  #collected = false;
+  #hasBegunWaiting = false;
   #loadsAwaited = 0;
   #awaitedBackfill = false;
   #cancelTimer: (() => void) | null = null;
@@ -92,118 +93,129 @@ export class PopOperation extends Waiter implements Operation {
     this.#cancelCollecting?.();
   }
 
-  #toCommand(nowUs: number): PopCommand {
-    const { target } = this.#request;
-    let coreTarget: PopCommand['target'];
-    if (target.kind === 'partition') {
-      const partitionBytes = utf8(target.partition);
-      const { hasher } = this.#session;
-      hasher.hash(partitionBytes, 0, partitionBytes.length);
-      coreTarget = { ...target, partitionBytes, partitionHash: hasher.low };
-    } else coreTarget = target;
-    return {
-      target: coreTarget,
-      group: this.group,
-      groupBytes: utf8Length(this.group),
-      queueBytes: utf8Length(this.queueName),
-      batch: this.#request.batch,
-      partitions: this.#request.partitions,
-      leaseSeconds: this.#request.leaseSeconds,
-      subscriptionMode: this.#request.subscriptionMode,
-      subscriptionFrom: this.#request.subscriptionFrom,
-      commitOnDelivery: this.#request.commitOnDelivery,
-      conflation: this.#request.conflation,
-      backoff: this.#request.backoff,
-      each: this.#request.each,
-      perPartition: this.#request.perPartition,
-      autopilot: this.#request.autopilot,
-      where: this.#request.where ?? null,
-      worker: this.worker,
-      arrivedUs: this.labels === null ? Math.min(nowUs, this.#request.continuedUs ?? nowUs) : nowUs,
-      continuedUs: this.#request.continuedUs,
-    };
-  }
-
-  decide(): 'done' | 'needs-load' | 'later' | 'parked' {
+  decide(): Step {
+    const { context, placements } = this.#session;
     const wasWoken = this.#woken;
     this.#woken = false;
-    this.#closing ||= this.#session.placements.hasMoved(this.caller, this.queueName);
-    if (wasWoken && (this.#cancelled || this.#closing)) {
-      this.#session.parkedPops.passOn(this);
-      this.#session.parkedPops.wakeForRoom(this.caller.tenant, this.queueName, this.group);
-    }
+    this.#closing ||= placements.hasMoved(this.caller, this.queueName);
+    if (wasWoken && (this.#cancelled || this.#closing)) this.#passOnWakeUp();
     if (this.#cancelled) {
       this.#finish();
       return 'parked';
     }
-    const { context } = this.#session;
-    this.#command ??= this.#toCommand(context.nowUs);
     if (this.#closing) return this.#answerEmpty();
-    const waits = this.#request.wait && !(this.labels !== null && context.state.isQueenMode);
-    if (waits && !this.#timed) this.#startTimer();
-    if (waits && !this.#collected && this.#collects()) return 'parked';
+    this.#command ??= commandOf(this.#session, this.#request, this.queueName);
+    if (this.#waits && !this.#hasBegunWaiting && this.#beginWaiting()) return 'parked';
     const decision = decidePop(context, this.#command);
-    const isBorrowing = this.facts.awaited !== null;
-    if (isRefusal(decision)) {
-      if (isBorrowing) return 'needs-load';
-      this.#refusal = decision;
-      this.#phase = 'answered';
-      return 'done';
-    }
-    if (decision.outcome.notes !== null) this.#note(decision.outcome.notes);
-    // This pop left room within the limits of its group: the next one may use it.
-    if (!decision.isLimited || (isBorrowing && decision.outcome.runs.length > 0))
-      this.#session.parkedPops.wakeForRoom(this.caller.tenant, this.queueName, this.group);
-    const queue = decision.subscription?.queue;
-    if (queue?.backfill) this.#session.backfills.start();
-    const claimed = decision.outcome.runs.length > 0;
-    if (decision.missing.length > 0) {
-      // Fetched blocks of partitions that another pop has claimed since are useless.
-      if (!claimed) this.facts.forgetBlocksBut(new Set(decision.missing.map(({ pid }) => pid)));
-      this.#session.loader.loadRows(
-        decision.missing,
-        claimed ? null : this,
-        claimed ? null : this.#reply,
-        this.partition === null,
-      );
-    }
-    if (this.wokenFor !== null && (claimed || decision.missing.length > 0)) {
-      if (context.schedule.readyCount(this.wokenFor) > 0) this.#session.parkedPops.subscriptionReady(this.wokenFor);
-    }
-    if (claimed) return this.#answer(decision);
+    if (isRefusal(decision)) return this.#isBorrowing ? 'needs-load' : this.#refuse(decision);
+    this.#followUp(decision);
+    return decision.outcome.runs.length > 0 ? this.#answer(decision) : this.#withoutMessages(decision, wasWoken);
+  }
+
+  /** Queen MQ answers a pop by labels at once. */
+  get #waits(): boolean {
+    return this.#request.wait && !(this.labels !== null && this.#session.state.isQueenMode);
+  }
+
+  /** The decision has asked other shards for a share of a limit, and is made again when they have responded. */
+  get #isBorrowing(): boolean {
+    return this.facts.awaited !== null;
+  }
+
+  // Before the decision
+
+  /** This pop will take nothing, so another must get its wake-up. */
+  #passOnWakeUp(): void {
+    this.#session.parkedPops.passOn(this);
+    this.#wakeForRoom();
+  }
+
+  #wakeForRoom(): void {
+    this.#session.parkedPops.wakeForRoom(this.caller.tenant, this.queueName, this.group);
+  }
+
+  /** Starts the timeout. True: queued → collecting, because `minPopWaitTime` lets an incomplete batch fill up first. */
+  #beginWaiting(): boolean {
+    const { scheduler } = this.#session.host;
+    const { timeoutMs } = this.#request;
+    const marginMs = Math.min(closingMs, timeoutMs / 4);
+    this.#hasBegunWaiting = true;
+    this.#cancelTimer = scheduler.after(timeoutMs - marginMs, () => {
+      this.#closing = true;
+      if (this.#phase === 'parked') this.#session.parkedPops.remove(this);
+      this.#cancelTimer = scheduler.after(marginMs, () => this.end());
+    });
+    const waitMs = Math.min(collectMs(this.#session, this.#request, this.caller), timeoutMs / 2);
+    if (waitMs <= 0) return false;
+    this.#phase = 'collecting';
+    this.#cancelCollecting = scheduler.after(waitMs, () => {
+      if (this.#phase === 'collecting') this.wake();
+    });
+    return true;
+  }
+
+  // After the decision
+
+  /** Starts the reads that the decision asks for, and wakes the pops that can use what it has left. */
+  #followUp({ outcome, missing, isLimited, subscription }: PopDecision): void {
+    const { backfills, parkedPops, schedule } = this.#session;
+    const hasClaimed = outcome.runs.length > 0;
+    if (outcome.notes !== null) this.#note(outcome.notes);
+    if (!isLimited || (this.#isBorrowing && hasClaimed)) this.#wakeForRoom();
+    if (subscription?.queue.backfill) backfills.start();
+    if (missing.length > 0) this.#load(missing, hasClaimed);
+    // A pop by labels may have taken from another queue than the one for which it was woken.
+    const { wokenFor } = this;
+    if (wokenFor === null || (!hasClaimed && missing.length === 0)) return;
+    if (schedule.readyCount(wokenFor) > 0) parkedPops.subscriptionReady(wokenFor);
+  }
+
+  /** A pop that has messages does not wait for the blocks. They are read for the next one. */
+  #load(missing: PopDecision['missing'], hasClaimed: boolean): void {
+    // Fetched blocks of partitions that another pop has claimed since are useless.
+    if (!hasClaimed) this.facts.forgetBlocksBut(new Set(missing.map(({ pid }) => pid)));
+    const { loader } = this.#session;
+    loader.loadRows(missing, hasClaimed ? null : this, hasClaimed ? null : this.#reply, this.partition === null);
+  }
+
+  #withoutMessages(decision: PopDecision, wasWoken: boolean): Step {
     if (decision.missing.length > 0) {
       this.#phase = 'loading';
       return 'parked';
     }
     if (decision.unfinished) return 'later';
-    if (isBorrowing) {
+    if (this.#isBorrowing) {
       this.#woken = wasWoken;
       return 'needs-load';
     }
     this.facts.askedLimits = null;
-    if (!waits) {
-      if (queue?.backfill && this.#awaitsBackfill(queue)) return 'parked';
-      // Partitions that are being read from disk will be claimable soon: an empty answer would be premature.
-      if (this.#loadsAwaited < loadsAwaitedMax && this.#session.loader.awaitLoads(this)) {
-        this.#loadsAwaited++;
-        this.#phase = 'loading';
-        return 'parked';
-      }
-      return this.#answer(decision);
-    }
-    this.#refusal = this.#session.pace.parkRefusal(this.caller.tenant);
-    if (this.#refusal !== null) {
-      this.#phase = 'answered';
-      return 'done';
-    }
+    if (this.#waits) return this.#park(decision);
+    const queue = decision.subscription?.queue;
+    return (queue?.backfill && this.#awaitsBackfill(queue)) || this.#awaitsLoads() ? 'parked' : this.#answer(decision);
+  }
+
+  /** decided → parked, unless the tenant has too many waiting requests */
+  #park({ isLimited }: PopDecision): Step {
+    const { context, pace, parkedPops } = this.#session;
+    const refusal = pace.parkRefusal(this.caller.tenant);
+    if (refusal !== null) return this.#refuse(refusal);
+    assert(this.#hasBegunWaiting, 'a parked pop has a timeout');
     this.#phase = 'parked';
     this.waitsSinceUs ||= context.nowUs;
     this.facts.forgetBlocks();
     this.#reply.reserve?.(0);
     this.wokenFor = null;
-    if (decision.isLimited && this.labels === null) this.#session.parkedPops.parkForRoom(this);
-    else this.#session.parkedPops.park(this);
+    if (isLimited && this.labels === null) parkedPops.parkForRoom(this);
+    else parkedPops.park(this);
     return 'parked';
+  }
+
+  /** Partitions that are being read from disk will be claimable soon, so an empty response would be premature. */
+  #awaitsLoads(): boolean {
+    if (this.#loadsAwaited >= loadsAwaitedMax || !this.#session.loader.awaitLoads(this)) return false;
+    this.#loadsAwaited++;
+    this.#phase = 'loading';
+    return true;
   }
 
   /** An empty response would suggest that nothing retained matches. */
@@ -221,7 +233,16 @@ export class PopOperation extends Waiter implements Operation {
     this.#notes = { ...notes, givenUp: [...(this.#notes?.givenUp ?? []), ...notes.givenUp] };
   }
 
+  // The response
+
+  #refuse(refusal: Refusal): 'done' {
+    this.#refusal = refusal;
+    this.#phase = 'answered';
+    return 'done';
+  }
+
   #answer(decision: PopDecision): 'done' {
+    assert(this.#leaseStamp === 0, 'a pop takes one lease');
     this.#leaseStamp = decision.outcome.leaseStamp;
     this.#phase = 'answered';
     const { schedule, tally, turns } = this.#session;
@@ -251,29 +272,7 @@ export class PopOperation extends Waiter implements Operation {
     return 'done';
   }
 
-  #startTimer(): void {
-    this.#timed = true;
-    const { timeoutMs } = this.#request;
-    const marginMs = Math.min(closingMs, timeoutMs / 4);
-    const { scheduler } = this.#session.host;
-    this.#cancelTimer = scheduler.after(timeoutMs - marginMs, () => {
-      this.#closing = true;
-      if (this.#phase === 'parked') this.#session.parkedPops.remove(this);
-      this.#cancelTimer = scheduler.after(marginMs, () => this.end());
-    });
-  }
-
-  /** For `minPopWaitTime`: lets a waiting pop collect messages when its batch is not complete at its arrival. */
-  #collects(): boolean {
-    this.#collected = true;
-    const waitMs = Math.min(collectMs(this.#session, this.#request, this.caller), this.#request.timeoutMs / 2);
-    if (waitMs <= 0) return false;
-    this.#phase = 'collecting';
-    this.#cancelCollecting = this.#session.host.scheduler.after(waitMs, () => {
-      if (this.#phase === 'collecting') this.wake();
-    });
-    return true;
-  }
+  // Events from outside
 
   wake(): void {
     this.#woken = true;
@@ -282,8 +281,7 @@ export class PopOperation extends Waiter implements Operation {
   }
 
   end(): void {
-    if (this.#phase === 'queued') return;
-    if (this.#phase === 'answered' || this.#phase === 'sent' || this.#phase === 'loading') return;
+    if (this.#phase !== 'parked' && this.#phase !== 'collecting') return;
     if (this.#phase === 'parked') this.#session.parkedPops.remove(this);
     this.#closing = true;
     this.wake();
@@ -323,6 +321,39 @@ export class HandBackOperation implements Operation {
   release(): void {
     // No client waits for an answer.
   }
+}
+
+function commandOf({ context, hasher }: Session, request: PopRequest, queueName: string): PopCommand {
+  const { nowUs } = context;
+  const { group, continuedUs } = request;
+  return {
+    target: targetOf(request, hasher),
+    group,
+    groupBytes: utf8Length(group),
+    queueBytes: utf8Length(queueName),
+    batch: request.batch,
+    partitions: request.partitions,
+    leaseSeconds: request.leaseSeconds,
+    subscriptionMode: request.subscriptionMode,
+    subscriptionFrom: request.subscriptionFrom,
+    commitOnDelivery: request.commitOnDelivery,
+    conflation: request.conflation,
+    backoff: request.backoff,
+    each: request.each,
+    perPartition: request.perPartition,
+    autopilot: request.autopilot,
+    where: request.where ?? null,
+    worker: request.worker ?? null,
+    arrivedUs: request.target.kind === 'discover' ? nowUs : Math.min(nowUs, continuedUs ?? nowUs),
+    continuedUs,
+  };
+}
+
+function targetOf({ target }: PopRequest, hasher: Session['hasher']): PopCommand['target'] {
+  if (target.kind !== 'partition') return target;
+  const partitionBytes = utf8(target.partition);
+  hasher.hash(partitionBytes, 0, partitionBytes.length);
+  return { ...target, partitionBytes, partitionHash: hasher.low };
 }
 
 /** Milliseconds for which a waiting pop collects messages at its arrival; 0 when its batch is complete, or as large as a rate allows. */
