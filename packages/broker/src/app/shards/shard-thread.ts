@@ -1,8 +1,6 @@
 /** Thread of one shard: opens its folder, serves the requests that other threads pass on, and listens beside the main thread. See shard-threads.ts. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { createHasher } from '../../codec/mod.ts';
 import type { BrokerIdentity } from '../../core/mod.ts';
-import { allMembersHave, awaitsMembers } from '../../engine/mod.ts';
 import {
   buildHttpServer,
   type HttpOptions,
@@ -13,30 +11,15 @@ import {
 } from '../../http/mod.ts';
 import type { BrokerConfig, LogLine } from '../../platform/config/mod.ts';
 import { version } from '../../platform/config/version.ts';
-import { CronCalendar } from '../../platform/system/cron-calendar.ts';
-import { NodeDisk } from '../../platform/system/node-disk.ts';
-import { hostSources, SystemClock } from '../../platform/system/system-clock.ts';
 import { collectBuffersEarly } from '../../platform/system/system-memory.ts';
-import { SystemRandom } from '../../platform/system/system-random.ts';
 import { SystemScheduler } from '../../platform/system/system-scheduler.ts';
 import { Shard } from '../../runtime/mod.ts';
-import { KeptFolder } from '../../storage/folder/kept-folder.ts';
-import { FolderSeries } from '../../storage/folder/series-file.ts';
-import { ReservedDisk } from '../../storage/reserve.ts';
 import type { ClusterSide } from '../cluster/cluster-side.ts';
 import { tellView } from '../cluster/shard-view.ts';
 import { readDashboard } from '../dashboard-files.ts';
 import { tierOf } from '../tier.ts';
-import { WorkerBackground } from '../worker-background.ts';
-import {
-  admissionOf,
-  cipherOf,
-  fatalExitCode,
-  folderOptions,
-  httpOptions,
-  readCertificate,
-  shardOptions,
-} from './shard-options.ts';
+import { admissionOf, fatalExitCode, httpOptions, readCertificate, shardOptions } from './shard-options.ts';
+import { ShardParts } from './shard-parts.ts';
 import { siblingsThrough } from './sibling-port.ts';
 
 export interface ShardOrder {
@@ -87,7 +70,7 @@ export type ShardNews =
 export type ShardCommand = { readonly listenAt: number } | 'reload certificate' | 'stop listening' | 'stop' | 'end';
 
 const order = workerData as ShardOrder;
-const { config, identity, location, cluster } = order;
+const { config, identity, cluster } = order;
 const control = parentPort as MessagePort;
 /** Null until requests are served. */
 let server: ShardServer | null = null;
@@ -100,24 +83,6 @@ const log = ({ level, text }: LogLine): void => {
 };
 const say = (level: 'info' | 'warn' | 'error', text: string): void => log({ level, text });
 
-const disk = new NodeDisk(location);
-const background = new WorkerBackground(disk, (text) => say('warn', text));
-const clock = new SystemClock(hostSources, order.timesUs && { timesUs: order.timesUs, shard: identity.shard });
-const scheduler = new SystemScheduler();
-const random = new SystemRandom();
-const reserved = new ReservedDisk(disk);
-const folder = new KeptFolder({
-  ...folderOptions(config, cluster !== null),
-  tier: await tierOf(config, say),
-  disk: reserved,
-  scheduler,
-  clock,
-  random,
-  background,
-  identity,
-  log: say,
-});
-
 const fatal = (error: Error): void => {
   // What goes with the answers would be lost.
   server = null;
@@ -125,35 +90,19 @@ const fatal = (error: Error): void => {
   process.exit(fatalExitCode);
 };
 
+const tier = await tierOf(config, say);
+const parts = new ShardParts({ ...order, tier, scheduler: new SystemScheduler(), say, fatal });
+
 async function serve(): Promise<void> {
-  await disk.makeFolder('');
+  await parts.disk.makeFolder('');
   const member = cluster === null ? null : await join(cluster);
   // A member of a cluster opens the folder by itself, and follows.
-  const store = member === null ? await folder.open() : null;
-  const cipher = cipherOf(config);
+  const store = member === null ? await parts.folder.open() : null;
+  const siblings = siblingsThrough(order.siblingPort, config.shards);
+  const host = { ...parts.host(member?.side ?? null), siblings, waitsGoOn: member !== null };
   const shard = new Shard(
     store,
-    {
-      clock,
-      calendar: new CronCalendar(),
-      scheduler,
-      cipher,
-      siblings: siblingsThrough(order.siblingPort, config.shards),
-      series: new FolderSeries(disk),
-      reopen: () => (member === null ? folder.open() : member.side.member.open()),
-      replica: () => member?.side.member.store?.state,
-      waitsGoOn: member !== null,
-      servingChanged: () => member?.side.servingChanged(),
-      hasFollowers: member !== null,
-      clusterErasureAgeSeconds: () => member?.side.erasureAgeSeconds ?? 0,
-      allMembersHave: (feature) => allMembersHave(member?.side ?? null, feature),
-      awaitsMembers: () => awaitsMembers(member?.side ?? null),
-      isDiskFull: () => folder.isDiskFull(),
-      diskUsedShare: () => folder.diskUsedShare(),
-      roomToCopy: () => folder.roomToCopy(),
-      log: say,
-      fatal,
-    },
+    host,
     shardOptions(config, () => 1),
   );
   // Before anything is awaited, because the shard may become the leader meanwhile.
@@ -161,7 +110,7 @@ async function serve(): Promise<void> {
   const opened = member && firstOpening(member.side, shard);
   const { answerMemory, askedPorts, askingPorts, instance, openConnections } = order;
   const options: HttpOptions = {
-    ...httpOptions(config, cipher, { version, instance, log }),
+    ...httpOptions(config, parts.cipher, { version, instance, log }),
     ...(openConnections === null ? {} : { openConnections }),
     answerMemory,
     tls: openConnections === null ? null : await readCertificate(config, () => undefined),
@@ -206,7 +155,7 @@ async function serve(): Promise<void> {
       server = null;
       serving.close();
       await member?.end();
-      await closeFolder();
+      await parts.close();
       process.exit(0);
     }
   };
@@ -231,23 +180,8 @@ interface Member {
 /** Connects with the log that the brokers of the cluster share for this shard. */
 async function join({ port: viewPort, isNew }: ShardMembership): Promise<Member> {
   const { openJetStream } = await import('../cluster/open-shared-log.ts');
-  const { ClusterSide } = await import('../cluster/cluster-side.ts');
   const shared = await openJetStream(config, identity.shard, say);
-  const plain = await createHasher(0, 0);
-  const side = new ClusterSide(config, {
-    shard: identity.shard,
-    beginsAs: isNew ? identity : null,
-    shared,
-    disk: reserved,
-    dataDisk: disk,
-    folder,
-    clock,
-    scheduler,
-    random,
-    plain,
-    fatal,
-    log: say,
-  });
+  const side = await parts.join(shared, isNew ? identity : null);
   let stopTelling = (): void => undefined;
   return {
     side,
@@ -263,14 +197,9 @@ async function join({ port: viewPort, isNew }: ShardMembership): Promise<Member>
   };
 }
 
-async function closeFolder(): Promise<void> {
-  await background.close();
-  await folder.close();
-}
-
 async function fail(error: Error & { readonly code?: string }): Promise<void> {
   tell({ kind: 'failed', message: error.message, code: error.code });
-  await closeFolder().catch(() => undefined);
+  await parts.close().catch(() => undefined);
   process.exit(0);
 }
 

@@ -1,0 +1,116 @@
+/** The adapters of one shard: its disk, clock and data directory. The main thread and the further threads build a shard from them alike. */
+import { createHasher } from '../../codec/mod.ts';
+import type { BrokerIdentity } from '../../core/mod.ts';
+import { allMembersHave, awaitsMembers } from '../../engine/mod.ts';
+import type { BrokerConfig } from '../../platform/config/mod.ts';
+import type { SharedLog } from '../../platform/ports/mod.ts';
+import { CronCalendar } from '../../platform/system/cron-calendar.ts';
+import { NodeDisk } from '../../platform/system/node-disk.ts';
+import { hostSources, SystemClock } from '../../platform/system/system-clock.ts';
+import { SystemRandom } from '../../platform/system/system-random.ts';
+import type { SystemScheduler } from '../../platform/system/system-scheduler.ts';
+import type { ShardHost } from '../../runtime/mod.ts';
+import type { TierParts } from '../../storage/folder/folder-tier.ts';
+import { KeptFolder } from '../../storage/folder/kept-folder.ts';
+import { FolderSeries } from '../../storage/folder/series-file.ts';
+import type { Say } from '../../storage/folder/snapshots.ts';
+import { ReservedDisk } from '../../storage/reserve.ts';
+import type { ClusterSide } from '../cluster/cluster-side.ts';
+import { WorkerBackground } from '../worker-background.ts';
+import { cipherOf, folderOptions } from './shard-options.ts';
+
+export interface ShardSetup {
+  readonly config: BrokerConfig;
+  /** The shard's data directory. */
+  readonly location: string;
+  /** Missing for the first shard, whose directory has it. */
+  readonly identity?: BrokerIdentity;
+  /** See ShardTimes. */
+  readonly timesUs: Float64Array | null;
+  readonly tier: TierParts | undefined;
+  readonly scheduler: SystemScheduler;
+  readonly say: Say;
+  fatal(error: Error): void;
+}
+
+export class ShardParts {
+  readonly disk: NodeDisk;
+  readonly folder: KeptFolder;
+  readonly cipher: ReturnType<typeof cipherOf>;
+  readonly #setup: ShardSetup;
+  readonly #clock: SystemClock;
+  readonly #random = new SystemRandom();
+  readonly #reserved: ReservedDisk;
+  readonly #background: WorkerBackground;
+
+  constructor(setup: ShardSetup) {
+    const { config, location, identity, timesUs, tier, scheduler, say } = setup;
+    this.#setup = setup;
+    this.disk = new NodeDisk(location);
+    this.cipher = cipherOf(config);
+    this.#clock = new SystemClock(hostSources, timesUs && { timesUs, shard: identity?.shard ?? 0 });
+    this.#reserved = new ReservedDisk(this.disk);
+    this.#background = new WorkerBackground(this.disk, (text) => say('warn', text));
+    this.folder = new KeptFolder({
+      ...folderOptions(config, config.cluster.length > 0),
+      ...(identity && { identity }),
+      tier,
+      disk: this.#reserved,
+      scheduler,
+      clock: this.#clock,
+      random: this.#random,
+      background: this.#background,
+      log: say,
+    });
+  }
+
+  /** Makes the shard a member of its cluster. `beginsAs`: the identity with which a new shared log may begin. */
+  async join(shared: SharedLog, beginsAs: BrokerIdentity | null): Promise<ClusterSide> {
+    const { config, identity, scheduler, fatal, say } = this.#setup;
+    const { ClusterSide } = await import('../cluster/cluster-side.ts');
+    return new ClusterSide(config, {
+      shard: identity?.shard ?? 0,
+      beginsAs,
+      shared,
+      disk: this.#reserved,
+      dataDisk: this.disk,
+      folder: this.folder,
+      clock: this.#clock,
+      scheduler,
+      random: this.#random,
+      plain: await createHasher(0, 0),
+      fatal,
+      log: say,
+    });
+  }
+
+  /** @param cluster null = the broker runs alone */
+  host(cluster: ClusterSide | null): ShardHost {
+    const { folder, cipher } = this;
+    const { scheduler, fatal, say } = this.#setup;
+    return {
+      clock: this.#clock,
+      calendar: new CronCalendar(),
+      scheduler,
+      cipher,
+      series: new FolderSeries(this.disk),
+      reopen: () => (cluster === null ? folder.open() : cluster.member.open()),
+      replica: () => cluster?.member.store?.state,
+      servingChanged: () => cluster?.servingChanged(),
+      hasFollowers: cluster !== null,
+      clusterErasureAgeSeconds: () => cluster?.erasureAgeSeconds ?? 0,
+      allMembersHave: (feature) => allMembersHave(cluster, feature),
+      awaitsMembers: () => awaitsMembers(cluster),
+      isDiskFull: () => folder.isDiskFull(),
+      diskUsedShare: () => folder.diskUsedShare(),
+      roomToCopy: () => folder.roomToCopy(),
+      log: say,
+      fatal,
+    };
+  }
+
+  async close(): Promise<void> {
+    await this.#background.close();
+    await this.folder.close();
+  }
+}
