@@ -518,7 +518,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
 
   'that forgets a group with the idle partition that had its position': {
-    seeds: [1],
+    seeds: [435, 281, 457],
     plants: [
       replaced(
         BrokerState.prototype,

@@ -11,8 +11,11 @@ import { drawWorld } from './world-options.ts';
 /** Each seed that is divisible by this is run twice. */
 const twiceEvery = 3;
 
-/** Together these have every feature and every fault. In 500 and 772, retention meets dead letters. The soak adds the first 200. */
-const seeds = new Set([1, 4, 6, 24, 500, 772, ...firstSeeds(0, 200)]);
+/**
+ * Together these have every feature and every fault. In 500 and 772, retention meets dead letters. In 209 a short freeze
+ * lets a lease expire, and in 435 groups that pop by name lose their partitions. The soak adds the first 200.
+ */
+const seeds = new Set([1, 4, 6, 24, 209, 435, 500, 772, ...firstSeeds(0, 200)]);
 
 it('the seeds turn on every feature and every fault', () => {
   const switches = [...seeds].map(drawWorld).map(({ features, faults }) => ({ ...features, ...faults }));

@@ -2,7 +2,7 @@
 import type { Session } from './session.ts';
 
 const intervalMs = 500;
-/** A longer time since the last tick counts as an outage. */
+/** A longer time since the last tick or turn counts as an outage. */
 const gapUsMax = 1_500_000;
 
 export class FreezeWatch {
@@ -26,9 +26,13 @@ export class FreezeWatch {
 
   /** The start of a freeze that has just ended, once; otherwise null. */
   takeFreeze(nowUs: number): number | null {
-    if (!this.#isLate(nowUs)) return null;
-    this.stop();
-    return this.#tickUs;
+    if (this.#isLate(nowUs)) {
+      this.stop();
+      return this.#tickUs;
+    }
+    // This turn may treat leases as expired, so no later one may revive them for a gap that lies before it.
+    this.#tickUs = nowUs;
+    return null;
   }
 
   stop(): void {
