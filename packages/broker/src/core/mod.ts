@@ -378,6 +378,7 @@ export {
   popHolds,
 } from './readiness/holds.ts';
 export { type Labels, labelKey, labelKeysOf, queuesWith } from './readiness/labels.ts';
+export { quotaWaitSeconds, spend } from './readiness/rate-limiter.ts';
 export { ownRate, partitionRate, rateAllowance, smallestBurst, throttledUntilUs } from './readiness/rates.ts';
 export {
   type BlockPlaces,

@@ -6,6 +6,7 @@
 import { usPerSecond } from '../state/queue.ts';
 
 const burstSeconds = 0.1;
+const quotaBurstSeconds = 2;
 /** Tolerance, so that rounding of times does not cost a message. */
 const slack = 1e-6;
 
@@ -49,4 +50,13 @@ export function refund(perSecond: number, freeAtUs: number, count: number, spent
 /** `freeAtUs` after the rate has changed to `perSecond`: the debt is at most one bucket of the new rate. */
 export function changeRate(perSecond: number, freeAtUs: number, nowUs: number): number {
   return perSecond === 0 ? 0 : Math.min(freeAtUs, nowUs + burstUs(perSecond));
+}
+
+/**
+ * For the quota of a tenant, whose bucket holds two seconds' messages. A request of any size is accepted unless the bucket is
+ * empty, and its excess delays the next. Returns 0, or the seconds until the bucket allows a message.
+ */
+export function quotaWaitSeconds(perSecond: number, freeAtUs: number, nowUs: number): number {
+  const overdrawnUs = freeAtUs - nowUs - quotaBurstSeconds * usPerSecond;
+  return overdrawnUs < 0 ? 0 : Math.ceil((overdrawnUs + refillUs(perSecond, 1)) / usPerSecond);
 }

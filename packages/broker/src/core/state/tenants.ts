@@ -49,6 +49,9 @@ export class Tenant {
   spreadQueues = 0;
   /** Changes with the quota and with the options of a spread queue. Not part of the state. */
   limitsVersion = 0;
+  /** The buckets of its quotas of durable and of ephemeral messages per second: see rate-limiter.ts. Not part of the state. */
+  rateFreeAtUs = 0;
+  ephemeralRateFreeAtUs = 0;
   /** Partitions of all queues. */
   partitions = 0;
   /** Groups, counted on each queue that knows them. */
@@ -113,7 +116,12 @@ export class Tenants {
 
   #setQuota(tenant: Tenant): void {
     tenant.limitsVersion++;
-    tenant.quota = { ...(tenant === this.default ? noQuota : this.#defaults), ...tenant.exceptions };
+    const quota = { ...(tenant === this.default ? noQuota : this.#defaults), ...tenant.exceptions };
+    // A debt is a time, which would be wrong at another rate.
+    if (quota.maxMessagesPerSecond !== tenant.quota.maxMessagesPerSecond) tenant.rateFreeAtUs = 0;
+    if (quota.maxEphemeralMessagesPerSecond !== tenant.quota.maxEphemeralMessagesPerSecond)
+      tenant.ephemeralRateFreeAtUs = 0;
+    tenant.quota = quota;
   }
 
   /** Number of tenants, the default one included, and those that are being deleted. */

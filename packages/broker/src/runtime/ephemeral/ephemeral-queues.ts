@@ -16,7 +16,16 @@ import {
   type EphemeralQueueRow,
   limits,
 } from '@lanemq/protocol';
-import { type BrokerState, isListed, type Refusal, type RequestId, type Tenant, TenantNames } from '../../core/mod.ts';
+import {
+  type BrokerState,
+  isListed,
+  quotaWaitSeconds,
+  type Refusal,
+  type RequestId,
+  spend,
+  type Tenant,
+  TenantNames,
+} from '../../core/mod.ts';
 import type {
   Caller,
   EphemeralAckItem,
@@ -35,7 +44,6 @@ import type {
   Reply,
   SentPayloads,
 } from '../../engine/mod.ts';
-import { Credits } from '../../platform/base/credits.ts';
 import type { Clock, Scheduler } from '../../platform/ports/mod.ts';
 import { EphemeralQueue } from './ephemeral-queue.ts';
 import { Followers } from './followers.ts';
@@ -106,7 +114,6 @@ export class EphemeralQueues implements EphemeralEngine {
   readonly #followers: Followers;
   /** Queues in which something ends by itself. */
   readonly #timed = new Set<EphemeralQueue>();
-  readonly #credits = new Credits();
   /** What tenants use on the other members; null = the leader holds all queues. */
   #elsewhere: Map<number, EphemeralUse> | null = null;
   /** Messages by tenant that the other members have yet to charge. */
@@ -198,11 +205,13 @@ export class EphemeralQueues implements EphemeralEngine {
     return { bytes: own.bytes + other.bytes, queues: own.queues + other.queues, waiting: own.waiting + other.waiting };
   }
 
-  #rateRefusal({ number, quota }: Tenant, count: number): Refusal | null {
+  #rateRefusal(tenant: Tenant, count: number): Refusal | null {
+    const { number, quota } = tenant;
     const perSecond = quota.maxEphemeralMessagesPerSecond;
     if (perSecond === 0) return null;
-    const waitSeconds = this.#credits.take(number, count, perSecond, this.#host.clock.elapsedUs());
+    const waitSeconds = quotaWaitSeconds(perSecond, tenant.ephemeralRateFreeAtUs, this.#host.clock.elapsedUs());
     if (waitSeconds === 0) {
+      this.#spendRate(tenant, count);
       if (this.#elsewhere !== null) this.#pushed.set(number, (this.#pushed.get(number) ?? 0) + count);
       return null;
     }
@@ -210,6 +219,11 @@ export class EphemeralQueues implements EphemeralEngine {
       `the tenant pushes more than ${counted(perSecond, 'ephemeral message')} per second, its quota: nothing was ` +
       'stored';
     return refused('rate_limited', message, waitSeconds);
+  }
+
+  #spendRate(tenant: Tenant, count: number): void {
+    const perSecond = tenant.quota.maxEphemeralMessagesPerSecond;
+    tenant.ephemeralRateFreeAtUs = spend(perSecond, tenant.ephemeralRateFreeAtUs, count, this.#host.clock.elapsedUs());
   }
 
   /** A refusal when there is no memory for `bytes` more; messages that only followers may want make room. */
@@ -815,8 +829,8 @@ export class EphemeralQueues implements EphemeralEngine {
     if (others === null && !this.#host.isLeader()) this.forgetAll();
     const tenants = this.#host.state()?.tenants;
     for (const { number, pushed } of others ?? []) {
-      const perSecond = tenants?.find(number)?.quota.maxEphemeralMessagesPerSecond ?? 0;
-      if (perSecond > 0) this.#credits.charge(number, pushed, perSecond, this.#host.clock.elapsedUs());
+      const tenant = tenants?.find(number);
+      if (tenant !== undefined) this.#spendRate(tenant, pushed);
     }
     const own = [...this.#use].map(([number, use]) => ({
       ...use,

@@ -216,7 +216,7 @@ class TenantDeletion extends SlicedOperation<{ readonly existed: boolean }> {
   }
 
   protected slice(): { readonly existed: boolean } | Unfinished {
-    const { context, pace } = this.#session;
+    const { context } = this.#session;
     if (this.#tenant === null) {
       this.#tenant = this.#begin();
       if (this.#tenant === null) return { existed: false };
@@ -227,7 +227,6 @@ class TenantDeletion extends SlicedOperation<{ readonly existed: boolean }> {
     }
     this.changed = true;
     if (!deleteOwned(context, this.#tenant, deletedInATurn)) return unfinished;
-    pace.forget(this.#tenant.number);
     return { existed: true };
   }
 }

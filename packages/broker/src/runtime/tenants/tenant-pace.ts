@@ -2,8 +2,7 @@
  * Quotas of tenants on rates and on waiting requests. They belong to the process: after a start every tenant begins anew.
  */
 import { counted } from '@lanemq/protocol';
-import { defaultTenant, type Refusal, type Tenants } from '../../core/mod.ts';
-import { Credits } from '../../platform/base/credits.ts';
+import { defaultTenant, quotaWaitSeconds, type Refusal, spend, type Tenants } from '../../core/mod.ts';
 import type { Clock } from '../../platform/ports/mod.ts';
 import type { SharedLimits } from './shared-limits.ts';
 
@@ -30,7 +29,6 @@ export function parkRefusal(parked: number, max: number): Refusal | null {
 export class TenantPace implements ParkedCount {
   readonly #tenants: Tenants;
   readonly #clock: Clock;
-  readonly #credits = new Credits();
   /** Waiting requests by tenant. */
   readonly #parked = new Map<number, number>();
   readonly #parkedInMemory: (tenant: number) => number;
@@ -46,14 +44,16 @@ export class TenantPace implements ParkedCount {
 
   /**
    * Counts messages that a tenant wants to store; a refusal when it stores too many per second. A push of any size is
-   * accepted while the tenant has credit: what was too much delays the next one. With 0 messages it only asks.
+   * accepted unless the bucket is empty, and its excess delays the next one. With 0 messages it only asks.
    */
   store(number: number, messages: number): Refusal | null {
     const tenant = this.#tenants.find(number);
     const perSecond = tenant?.quota.maxMessagesPerSecond ?? 0;
     if (tenant === undefined || perSecond === 0) return null;
-    const waitSeconds = this.#credits.take(number, messages, perSecond, this.#clock.nowUs());
+    const nowUs = this.#clock.nowUs();
+    const waitSeconds = quotaWaitSeconds(perSecond, tenant.rateFreeAtUs, nowUs);
     if (waitSeconds === 0) {
+      tenant.rateFreeAtUs = spend(perSecond, tenant.rateFreeAtUs, messages, nowUs);
       if (tenant.spreadQueues > 0 && messages > 0) this.#shared?.stored(tenant, messages);
       return null;
     }
@@ -66,8 +66,8 @@ export class TenantPace implements ParkedCount {
   }
 
   storedElsewhere(number: number, messages: number): void {
-    const perSecond = this.#tenants.of(number).quota.maxMessagesPerSecond;
-    if (perSecond > 0) this.#credits.charge(number, messages, perSecond, this.#clock.nowUs());
+    const tenant = this.#tenants.of(number);
+    tenant.rateFreeAtUs = spend(tenant.quota.maxMessagesPerSecond, tenant.rateFreeAtUs, messages, this.#clock.nowUs());
   }
 
   /** A refusal when as many requests of the tenant wait as may. */
@@ -84,10 +84,5 @@ export class TenantPace implements ParkedCount {
     const count = (this.#parked.get(number) ?? 0) + change;
     if (count === 0 && number !== defaultTenant) this.#parked.delete(number);
     else this.#parked.set(number, count);
-  }
-
-  /** Forgets a tenant that was deleted. */
-  forget(number: number): void {
-    this.#credits.forget(number);
   }
 }
