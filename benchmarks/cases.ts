@@ -1,7 +1,6 @@
 /** All cases by name. The `id` of a case is an alias. */
 import { backlog } from './cases/backlog.ts';
 import { baseline, scopedTokens } from './cases/baseline.ts';
-import { batchedPushes } from './cases/batched-pushes.ts';
 import type { BenchCase } from './cases/case.ts';
 import { cluster } from './cases/cluster.ts';
 import { coldReplay } from './cases/cold-replay.ts';
@@ -14,23 +13,15 @@ import { failover } from './cases/failover.ts';
 import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { headline } from './cases/headline.ts';
-import { interference } from './cases/interference.ts';
 import { isolation } from './cases/isolation.ts';
-import { longHistory } from './cases/long-history.ts';
 import { longOperations } from './cases/long-operations.ts';
-import { longPartition } from './cases/long-partition.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
-import { openDashboard } from './cases/open-dashboard.ts';
 import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
 import { python } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
-import { repeatedImport } from './cases/repeated-import.ts';
 import { scaling } from './cases/scaling.ts';
-import { scatteredPushes } from './cases/scattered-pushes.ts';
 import { distance, sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
-import { sdkOverhead } from './cases/sdk-overhead.ts';
-import { severalShards } from './cases/several-shards.ts';
 import { singlePushes } from './cases/single-pushes.ts';
 import { soak } from './cases/soak.ts';
 import { streams } from './cases/streams.ts';
@@ -43,19 +34,8 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
   { ...python, name: 'python', summary: 'the Python worker beside Celery, Dramatiq, Taskiq and Procrastinate' },
-  {
-    ...batchedPushes,
-    name: 'batched-push',
-    summary: '100 messages per push to one of 10,000 partitions; push, pop, ack',
-  },
-  {
-    ...scatteredPushes,
-    name: 'scattered-push',
-    summary: '1,000 messages per push over 100,000 partitions; push, pop, ack',
-  },
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
-  { ...interference, name: 'interference', summary: 'cost of a message beside long polls, lag and expired data' },
   { ...isolation, name: 'isolation', summary: 'latency beside failing, throttled, flooding and deleted partitions' },
   {
     ...fairness,
@@ -66,7 +46,6 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...manyPartitions, name: 'many-partitions', summary: '1,000,000 partitions: creation, memory, restart' },
   { ...rememberedIds, name: 'dedup-memory', summary: 'memory per deduplication key' },
   { ...backlog, name: 'backlog', summary: 'writing and draining 400,000 and 4,000,000 messages, beside BullMQ' },
-  { ...longHistory, name: 'history', summary: 'start-up time and idle memory at ten times the retained messages' },
   { ...tieredHistory, name: 'tier', summary: 'draining and fetching history from a slow bucket; joining a cluster' },
   { ...coldReplay, name: 'replay', summary: 'reading all messages from disk' },
   { ...expiringBacklog, name: 'retention', summary: 'freeing 2 GB of expired messages, and latency meanwhile' },
@@ -75,10 +54,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
     name: 'long-operations',
     summary: 'seeks, lists and redrives of 1,000,000 rows, and latency meanwhile',
   },
-  { ...longPartition, name: 'long-partition', summary: 'random access in one partition of 1,000,000 messages' },
   { ...edgeQueue, name: 'queue-v1', summary: 'enqueue, poll and commit in the Actionbase queue/v1 API' },
-  { ...sdkOverhead, name: 'sdk-batches', summary: 'batches through the SDK, beside plain fetch and JSON' },
-  { ...repeatedImport, name: 'repeated-import', summary: 'deduplicating an import that is sent twice' },
   { ...pendingTimers, name: 'timers', summary: '1,000,000 pending timers; 200,000 that fire at once' },
   { ...transactions, name: 'transactions', summary: 'ack, push and key write per transaction, 32 connections' },
   {
@@ -88,7 +64,6 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   },
   { ...outbox, name: 'outbox', summary: 'the PostgreSQL outbox, beside a plain insert and pg-boss' },
   { ...deliver, name: 'deliver', summary: 'lanemq deliver, beside a consumer that calls the same endpoint' },
-  { ...openDashboard, name: 'dashboard', summary: 'dashboard views with 1,000,000 partitions' },
   { ...ephemeralPushes, name: 'ephemeral', summary: '5,000 pushes per second to an ephemeral queue, beside Redis' },
   { ...cluster, name: 'cluster', summary: 'one broker beside a cluster of three' },
   { ...headline, name: 'headline', summary: "Queen MQ's published workload on three replicas, at a fixed rate" },
@@ -100,6 +75,5 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...embeddedStart, name: 'embedded-start', summary: 'start-up time, disk use and package size of startBroker()' },
   { ...baseline, name: 'baseline', summary: 'broker CPU beside the build in --baseline, with one shard and three' },
   { ...scopedTokens, name: 'grants', summary: 'broker CPU with a scoped token, beside a role' },
-  { ...severalShards, name: 'shards', summary: 'one shard beside three' },
   { ...scaling, name: 'scaling', summary: 'CPU by thread for a spread queue: one broker and three, 1 to 12 shards' },
 ];

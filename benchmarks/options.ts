@@ -23,7 +23,7 @@ export interface BenchOptions {
   readonly payloadBytes: number;
   /** True: messages carry transactionIds, like those of the official clients. */
   readonly withIds: boolean;
-  /** True: cases a and b speak JSON; false: the forms that the client uses. */
+  /** True: batches are sent as JSON; false: in the SDK's binary encoding. */
   readonly withJson: boolean;
   /** True: the broker asks for tokens, and every request carries one. */
   readonly withTokens: boolean;
@@ -55,8 +55,8 @@ options
   --payload N        bytes of each payload (256)
   --only WORD        cases sdk, python, backlog, fairness, filters, outbox, scaling, tier: only the systems or workloads with this in their name; repeatable
   --no-ids           send no transactionIds
-  --json-forms       cases a, b and v speak JSON, and a and b ack each message by itself
-  --tokens           the broker asks for tokens, and each request carries one (cases a to d)
+  --json-forms       cases baseline, filters and *-vs-redis: send JSON instead of the binary encoding
+  --tokens           the broker asks for tokens, and each request carries one
   --folder DIR       where data directories are created (.bench-data)
   --baseline DIR     cases baseline, sdk, backlog, fairness and embedded-start: the built checkout to compare with; scaling: the one to measure
   --json FILE        also write the results there

@@ -1,5 +1,5 @@
 /**
- * Cases t and u: the work of cases a and b by LaneMQ and by others that sync before they answer, in turns. Messages are pushed, then all are read and
+ * Batches, to one partition or scattered, handled by LaneMQ and by others that sync before they answer, in turns. Messages are pushed, then all are read and
  * acknowledged. The result is the CPU time of each server per message.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -21,7 +21,6 @@ const rounds = 8;
 /** What Kafka adds to a message in a batch. */
 const kafkaRecordBytes = 10;
 
-/** The work of case a. */
 export const syncedBatches = comparison('t', 'batches to one partition', {
   partitions: 1000,
   itemsPerPush: 100,
@@ -29,7 +28,6 @@ export const syncedBatches = comparison('t', 'batches to one partition', {
   popPartitions: 10,
 });
 
-/** The work of case b. */
 export const syncedScatter = comparison('u', 'messages scattered over many partitions', {
   partitions: 100_000,
   itemsPerPush: 1000,

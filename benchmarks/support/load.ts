@@ -100,27 +100,6 @@ export async function consumeLoop(load: ConsumeLoad): Promise<{ messages: number
   return { messages, requests };
 }
 
-/** Sends the acks collected in `keptAcks`. */
-export async function ackLoop(
-  port: number,
-  connectionCount: number,
-  acks: readonly KeptAck[],
-): Promise<{ messages: number; requests: number }> {
-  let next = 0;
-  let messages = 0;
-  const run = async (connection: RawConnection) => {
-    while (next < acks.length) {
-      const ack = acks[next++];
-      await sendAck(connection, ack.request, ack.items);
-      messages += ack.messages;
-    }
-    connection.close();
-  };
-  const connections = await openConnections(port, connectionCount);
-  await Promise.all(connections.map(run));
-  return { messages, requests: acks.length };
-}
-
 /** Creates the queue and registers the group on it before the first push. */
 export async function registerGroup(port: number, queue: string, group: string): Promise<void> {
   const [connection] = await openConnections(port, 1);
