@@ -46,13 +46,6 @@ export async function pushLoop(load: PushLoad): Promise<{ messages: number; requ
   return { messages, requests, latency };
 }
 
-/** An ack that is sent later. */
-export interface KeptAck {
-  readonly request: Uint8Array;
-  readonly items: number;
-  readonly messages: number;
-}
-
 export interface ConsumeLoad {
   readonly port: number;
   readonly queue: string;
@@ -67,8 +60,6 @@ export interface ConsumeLoad {
   onMessages(answer: PopAnswer, receivedAtUs: number): void;
   /** Asked before each pop with the messages acked so far; false ends the loop of that connection. */
   mayContinue(acked: number): boolean;
-  /** If given, the acks are collected here instead of sent. */
-  readonly keptAcks?: KeptAck[];
   /** True: messages come in the form that the client asks for, and an ack has one item for each partition. */
   readonly isBinary?: boolean;
 }
@@ -85,12 +76,8 @@ export async function consumeLoop(load: ConsumeLoad): Promise<{ messages: number
       answer.read(await connection.request(pop));
       if (answer.count === 0) continue;
       load.onMessages(answer, clockUs());
-      if (load.keptAcks !== undefined) {
-        load.keptAcks.push({ request: answer.copyAck(), items: answer.ackCount, messages: answer.count });
-      } else {
-        requests += 1;
-        await sendAck(connection, answer.ackRequest, answer.ackCount);
-      }
+      requests += 1;
+      await sendAck(connection, answer.ackRequest, answer.ackCount);
       messages += answer.count;
     }
     connection.close();

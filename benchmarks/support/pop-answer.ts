@@ -147,11 +147,6 @@ export class PopAnswer {
     this.ackCount++;
   }
 
-  /** A copy of the ack request, to be sent later. */
-  copyAck(): Uint8Array {
-    return Buffer.from(this.ackRequest);
-  }
-
   #makeAck(body: string): void {
     const request = requestHead('POST', '/api/v1/ack/batch', body.length) + body;
     if (request.length > this.#ackBuffer.length) this.#ackBuffer = Buffer.alloc(request.length * 2);
