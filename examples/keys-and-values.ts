@@ -4,7 +4,7 @@ import { LaneClient } from 'lanemq/client';
 await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
 const { kv } = client;
 
-// Only the first caller gets true.
+// Only the first caller gets true. If it crashes next, nobody sends the report.
 const today = new Date().toISOString().slice(0, 10);
 const won = await Promise.all([1, 2, 3].map(() => kv.once('reports', today, { ttl: '2d' })));
 console.log(`${won.filter(Boolean).length} of 3 sends the report`);

@@ -30,7 +30,7 @@ function declarationsOf(text) {
 /** @type {(comment: string) => string} */
 function markdownOf(comment) {
   const withLinks = comment.replace(/\{@link ([^}]+)\}/g, '`$1`');
-  const blocks = withLinks.split(/^(?=@\w)/m).map((block) => {
+  const blocks = withLinks.split(/^(?=@\w)| (?=@throws )/m).map((block) => {
     const [, tag, text] = /^(?:@(\w+)\s*)?([\s\S]*)/.exec(block.trim());
     if (tag === 'example') return `Example:\n\n\`\`\`ts\n${text}\n\`\`\``;
     if (tag === 'param') return text.replace(/^(\S+)/, '`$1`:');
@@ -42,8 +42,9 @@ function markdownOf(comment) {
 /** @type {(code: string) => string} */
 const fenced = (code) => `\`\`\`ts\n${code.replace(/^( {4})+/gm, (indent) => indent.slice(indent.length / 2))}\n\`\`\``;
 
-/** @type {(heading: string, code: string, comment: string) => string} */
-const section = (heading, code, comment) => `${heading}\n\n${fenced(code)}\n\n${markdownOf(comment)}`.trim();
+/** @type {(heading: string, code: string, ...comments: string[]) => string} */
+const section = (heading, code, ...comments) =>
+  [heading, fenced(code), ...comments.map(markdownOf)].join('\n\n').trim();
 
 /** @returns {Map<string, Declaration>} by file and name, as in `keys/kv#KeyValue` */
 function readDeclarations() {
@@ -94,7 +95,7 @@ export function sdkPages(notice) {
       section(
         `### \`${name}.${key}\``,
         overloads.map((each) => each.code).join('\n'),
-        [...new Set(overloads.map((each) => each.comment))].join('\n\n'),
+        ...new Set(overloads.map((each) => each.comment).filter((comment) => comment !== '')),
       ),
     );
     return [section(`## ${name}`, code.split('\n')[0].replace(/ \{$/, ''), comment), ...sections].join('\n\n');

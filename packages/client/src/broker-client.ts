@@ -160,12 +160,15 @@ export abstract class BrokerClient {
   }
 
   /**
-   * A lock: one holder at a time. Sends nothing before `acquire()` or `run()`.
+   * A lock: one holder at a time. A holder that is frozen for longer than `ttl` loses it while its code may still run: see
+   * `Lock`. Sends nothing before `acquire()` or `run()`.
    *
    * @throws LaneError `bad_argument` when the name or an option is not accepted.
    *
    * @example
-   * const result = await client.lock('account-42', { ttl: '30s' }).run(() => charge('account-42'), { wait: '10s' });
+   * const lock = client.lock('account-42', { ttl: '30s' });
+   * const { acquired } = await lock.run(({ token }) => charge('account-42', token), { wait: '10s' });
+   * if (!acquired) console.log('the account is busy, and was not charged');
    */
   lock(name: string, options: LockOptions): Lock {
     return new Lock(this.locks, name, 1, options);
@@ -175,7 +178,9 @@ export abstract class BrokerClient {
    * A semaphore: at most `limit` holders at a time, 1 to 1,024. All who use the name give the same limit.
    *
    * @example
-   * const result = await client.semaphore('exports', 3, { ttl: '30s' }).run(() => charge('export'), { wait: '10s' });
+   * const exports = client.semaphore('exports', 3, { ttl: '30s' });
+   * const { acquired } = await exports.run(() => console.log('exporting'), { wait: '10s' });
+   * if (!acquired) console.log('three exports are running already');
    */
   semaphore(name: string, limit: number, options: LockOptions): Lock {
     return new Lock(this.locks, name, limit, options);
@@ -190,8 +195,8 @@ export abstract class BrokerClient {
    * groups.
    *
    * @example
-   * const [message] = await client.queue('orders').group('billing').pop();
    * const { success, error } = await client.ack(message, 'failed', { error: 'card declined' });
+   * if (!success) console.log(`the ack was refused: ${error}`);
    */
   ack(message: Ackable, status?: AckStatus | boolean, context?: AckContext): Promise<SingleAckOutcome>;
   ack(messages: readonly Ackable[], status?: AckStatus | boolean, context?: AckContext): Promise<AckOutcome>;
@@ -249,8 +254,8 @@ export abstract class BrokerClient {
   }
 
   /**
-   * Deletes a group from all queues. Without `deleteMetadata` only its positions go, and the group starts again where
-   * it first started.
+   * Deletes a group from all queues, so that its next pop starts a new group. With `deleteMetadata` false, only its positions
+   * are deleted, and the group starts again where it first started.
    *
    * @example
    * await client.deleteConsumerGroup('reports');

@@ -91,7 +91,10 @@ export class LaneError extends Error {
   readonly code: LaneErrorCode;
   /** HTTP status of the answer; 0 when there was none. */
   readonly status: number;
-  /** True: the same call may succeed later. The client has already repeated it as often as its options allow. */
+  /**
+   * True: the same call may succeed later. The client has already repeated it as often as its options allow. Check
+   * `outcomeUnknown` before you call again.
+   */
   readonly retriable: boolean;
   /**
    * True: the broker may have done what the call asked for, in the last try or in one before. It has done so at most once.

@@ -490,8 +490,8 @@ export class Admin extends Inventory {
   }
 
   /**
-   * Deletes a group from all queues. Without `deleteMetadata` only its positions go, and the group starts again where
-   * it first started.
+   * Deletes a group from all queues, so that its next pop starts a new group. With `deleteMetadata` false, only its positions
+   * are deleted, and the group starts again where it first started.
    *
    * @example
    * await client.admin.deleteConsumerGroup('reports');

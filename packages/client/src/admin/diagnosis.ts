@@ -194,7 +194,7 @@ export class Diagnosis {
    *
    * @example
    * const { groups } = await client.admin.why('orders', 'customer-42', 'billing');
-   * const head = groups[0]?.head ?? null;
+   * const head = groups.find(({ verdict }) => verdict === 'stuck')?.head ?? null;
    * if (head !== null) await client.admin.giveUp('billing', 'orders', 'customer-42', { offset: head });
    */
   giveUp(group: string, queue: string, partition: string, body: GiveUpBody): Promise<GiveUpResult> {

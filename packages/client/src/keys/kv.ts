@@ -187,7 +187,7 @@ export const kvOperation = {
 
 /**
  * Keys with values, in namespaces; made by `client.kv`. A key has a version, greater with each write, and a time after which
- * it is gone. A call is retried after a lost response, and takes effect once.
+ * it is gone. A call is retried after a lost response, and takes effect at most once.
  * One client's calls on a key take effect in call
  * order, except that consecutive `incr` calls run in parallel.
  */
@@ -299,7 +299,7 @@ export class KeyValue {
    * Stores a value when the key does not exist. Of many who try one wins; the others get the winner's value.
    *
    * @example
-   * const { applied, value } = await client.kv.putIfAbsent('leaders', 'reports', 'worker-7', { ttlSeconds: 30 });
+   * const { value: region } = await client.kv.putIfAbsent('regions', 'customer-42', 'eu', { forever: true });
    */
   putIfAbsent<T>(ns: string, key: string, value: T, options: KvExpiry): Promise<KvWritten<T>> {
     warnOfUnknownOptions(this.#transport.log, 'kv.putIfAbsent', options);
@@ -307,10 +307,12 @@ export class KeyValue {
   }
 
   /**
-   * Resolves with true for the first caller with this key, and with false for all others until the key expires.
+   * Resolves with true for the first caller with this key, and with false for all others until the key expires. Work that
+   * depends on it runs at most once: if the process crashes after the call, nobody does it. For work that must not be lost,
+   * push a message with the key as its `transactionId`.
    *
    * @example
-   * if (await client.kv.once('mails', 'order-9137', { ttl: '30d' })) await charge('order-9137');
+   * if (await client.kv.once('warnings', 'low-stock-tea', { ttl: '1h' })) console.log('tea is running low');
    */
   async once(ns: string, key: string, options: KvExpiry): Promise<boolean> {
     return (await this.putIfAbsent(ns, key, true, options)).applied;

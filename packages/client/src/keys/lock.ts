@@ -119,9 +119,9 @@ export class Lock {
    * False when the lock was not acquired, was released or lost, or its lifetime has ended by this machine's clock.
    *
    * @example
-   * const lock = client.lock('nightly-report', { ttl: '30s' });
-   * await lock.acquire();
-   * if (lock.held) console.log('working');
+   * await client.lock('nightly-report', { ttl: '30s' }).run(async (lock) => {
+   *   for (const account of ['account-7', 'account-42']) if (lock.held) await charge(account, lock.token);
+   * });
    */
   get held(): boolean {
     return this.#hold !== null && performance.now() < this.#hold.endsAtMs;
@@ -129,11 +129,10 @@ export class Lock {
 
   /**
    * Fencing token: greater than those of all holders before. Each renewal changes it. Null when the lock is not held.
+   * It protects another system only if that system refuses tokens lower than one it has seen.
    *
    * @example
-   * const lock = client.lock('nightly-report', { ttl: '30s' });
-   * await lock.acquire();
-   * await charge('account-42', lock.token);
+   * await client.lock('nightly-report', { ttl: '30s' }).run(({ token }) => charge('account-42', token));
    */
   get token(): number | null {
     return this.held ? (this.#hold?.token ?? null) : null;
@@ -143,8 +142,7 @@ export class Lock {
    * Number of the slot; 0 for a lock. Null when it is not held.
    *
    * @example
-   * const exports = client.semaphore('exports', 3, { ttl: '30s' });
-   * if (await exports.acquire()) console.log(`export ${exports.slot} of 3`);
+   * await client.semaphore('exports', 3, { ttl: '30s' }).run(({ slot }) => console.log(`exporting in slot ${slot}`));
    */
   get slot(): number | null {
     return this.held ? (this.#hold?.slot ?? null) : null;
@@ -154,9 +152,7 @@ export class Lock {
    * Milliseconds since 1970 until which the lock is held at least; 0 when it is not.
    *
    * @example
-   * const lock = client.lock('nightly-report', { ttl: '30s' });
-   * await lock.acquire();
-   * console.log(`until ${new Date(lock.validUntil)}`);
+   * await client.lock('nightly-report', { ttl: '30s' }).run(({ validUntil }) => console.log(new Date(validUntil)));
    */
   get validUntil(): number {
     return this.#hold !== null && this.held ? performance.timeOrigin + this.#hold.endsAtMs : 0;
@@ -167,9 +163,7 @@ export class Lock {
    * hurry. Does not fire when you release the lock. A lock that is acquired again has another signal.
    *
    * @example
-   * const lock = client.lock('nightly-report', { ttl: '30s' });
-   * await lock.acquire();
-   * await charge('account-42', lock.signal);
+   * await client.lock('nightly-report', { ttl: '30s' }).run(({ signal }) => charge('account-42', signal));
    */
   get signal(): AbortSignal {
     return this.#loss.signal;
@@ -192,10 +186,10 @@ export class Lock {
    * @throws LaneError `LOCK_NOT_HELD`.
    *
    * @example
-   * const lock = client.lock('rates', { ttl: '30s' });
-   * if (await lock.acquire()) {
-   *   await client.kv.run([lock.guard(), { op: 'put', ns: 'rates', key: 'eur', value: 1.08, forever: true }]);
-   * }
+   * await client.lock('rates', { ttl: '30s' }).run(async (lock) => {
+   *   const outcome = await client.kv.run([lock.guard(), { op: 'put', ns: 'rates', key: 'eur', value: 1.08, forever: true }]);
+   *   if (!('results' in outcome)) console.log('the lock was lost, and nothing was written');
+   * });
    */
   guard(): KvOperationBody {
     if (this.#hold !== null && this.held) return this.#hold.guard;
@@ -203,14 +197,20 @@ export class Lock {
   }
 
   /**
-   * Takes the lock. Resolves with false when somebody else has it and the wait, if any, is over. A handle that holds the lock
-   * resolves with true.
+   * Takes the lock. Check the result: it is false when somebody else has the lock and the wait, if any, is over. A handle that
+   * holds the lock resolves with true. The lock is renewed until you release it, so prefer `run`, which does both.
    *
    * @throws LaneError `aborted` when the signal fires; as other calls when the broker does not answer.
    *
    * @example
    * const lock = client.lock('nightly-report', { ttl: '30s' });
-   * if (await lock.acquire({ wait: '5s' })) await lock.release();
+   * if (await lock.acquire({ wait: '5s' })) {
+   *   try {
+   *     await charge('account-42', lock.token);
+   *   } finally {
+   *     await lock.release();
+   *   }
+   * }
    */
   async acquire(options: LockWaitOptions = {}): Promise<boolean> {
     const { wait, signal } = options;
@@ -275,7 +275,11 @@ export class Lock {
    *
    * @example
    * const lock = client.lock('nightly-report', { ttl: '30s', autoRenew: false });
-   * if (await lock.acquire()) await lock.renew();
+   * if (await lock.acquire()) {
+   *   await charge('account-7', lock.token);
+   *   if (await lock.renew()) await charge('account-42', lock.token);
+   *   await lock.release();
+   * }
    */
   async renew(): Promise<boolean> {
     const hold = this.#hold;

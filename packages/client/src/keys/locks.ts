@@ -144,7 +144,10 @@ export class Locks {
    *
    * @example
    * const result = await client.locks.acquire('nightly-report', { ttl: '30s', owner: 'worker-7' });
-   * if (result.acquired) await client.locks.renew('nightly-report', { token: result.token, ttl: '30s', owner: 'worker-7' });
+   * if (result.acquired) {
+   *   const renewal = await client.locks.renew('nightly-report', { token: result.token, ttl: '30s', owner: 'worker-7' });
+   *   if (renewal.renewed) await client.locks.release('nightly-report', { token: renewal.token });
+   * }
    */
   async renew(
     name: string,
@@ -157,7 +160,8 @@ export class Locks {
    * Gives a slot back. `released` is false when it was not held with this token any more.
    *
    * @example
-   * const { released } = await client.locks.release('nightly-report', { token: 512 });
+   * const result = await client.locks.acquire('nightly-report', { ttl: '30s' });
+   * if (result.acquired) await client.locks.release('nightly-report', result);
    */
   async release(name: string, slot: LockSlot): Promise<LockReleaseResult> {
     return (await this.one(lockOperation.release(name, slot))) as LockReleaseResult;

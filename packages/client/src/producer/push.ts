@@ -137,8 +137,8 @@ export class PushOperation<Result> extends Promise<Result> {
   }
 
   /**
-   * Called with the items that were not stored; the push then does not reject. One that failed as a whole resolves with
-   * null.
+   * Called with the items that failed; the push then does not reject. One that failed as a whole resolves with null. If the
+   * error has `outcomeUnknown`, the items may have been stored: push them again only with the same `transactionId`.
    *
    * @example
    * await client

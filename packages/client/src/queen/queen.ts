@@ -235,6 +235,7 @@ export class QueenTransaction {
    * const client = new Queen('http://127.0.0.1:6632');
    * const gate = client.transaction().once('mails', `of-${message.transactionId}`, { ttl: '30d' });
    * const { success } = await gate.queue('mails').push({ to: 'customer-42' }).commit();
+   * if (!success) console.log('the mail was pushed before');
    */
   once(
     ns: string,
@@ -266,8 +267,10 @@ export class QueenTransaction {
    *
    * @example
    * const client = new Queen('http://127.0.0.1:6632');
-   * const lock = client.lock('invoices', { ttl: '30s' });
-   * if (await lock.acquire()) await client.transaction().guard(lock).queue('invoices').push({ total: 5 }).commit();
+   * await client.lock('invoices', { ttl: '30s' }).run(async (lock) => {
+   *   const { success } = await client.transaction().guard(lock).queue('invoices').push({ total: 5 }).commit();
+   *   if (!success) console.log('the lock was lost, and nothing was pushed');
+   * });
    */
   guard(lock: Lock): this {
     this.#operations.guard(lock);

@@ -357,6 +357,7 @@ export class QueueV1<T = unknown> {
    * const parcels = client.v1('shop').queue<Order>('parcels');
    * await parcels.ensure();
    * const page = await parcels.poll(0, { limit: 100 });
+   * for (const { id, value } of page.messages) await charge(value, { idempotencyKey: id });
    * if (page.offset !== null) await parcels.commit(0, { offset: page.offset, watermark: page.watermark });
    */
   async commit(partition: number, { offset, watermark, id }: CommitPosition): Promise<number> {

@@ -183,8 +183,8 @@ export class Ephemeral {
   }
 
   /**
-   * Pushes one message, or each element of an array; all or none. After a broken connection they are sent again, and may be there
-   * twice: ephemeral messages have no transactionId that would tell.
+   * Pushes one message, or each element of an array; all or none. After a broken connection they are sent again. They are
+   * stored twice only if the queue has moved to another member of a cluster meanwhile.
    *
    * @throws LaneError `queue_full` when the queue has no room and the policy `reject`; `bad_argument` for `headers` and the other
    * options of a durable message.

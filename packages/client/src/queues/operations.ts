@@ -113,7 +113,10 @@ export class ConsumeOperation<Handled> extends Promise<void> {
    *   .group('billing')
    *   .each()
    *   .consume((message) => charge(message), { signal })
-   *   .onError((message, error) => client.ack(message, 'dlq', { error: String(error) }));
+   *   .onError(async (message, error) => {
+   *     // No retry can help an invalid order. Other errors are retried.
+   *     if (error instanceof RangeError) await client.ack(message, 'dlq', { error });
+   *   });
    */
   onError(callback: (handled: Handled, error: unknown) => unknown): this {
     this.#callbacks.onError = callback as (handled: unknown, error: unknown) => unknown;

@@ -122,7 +122,8 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
   }
 
   /**
-   * Collects pushes in the client and sends many with one request; see {@link BufferOptions}. Default off.
+   * Collects pushes in the client and sends many with one request; see {@link BufferOptions}. A push then resolves before
+   * its message is durable, and a crash loses what is in the buffer. Default off.
    *
    * @example
    * const orders = client.queue<Order>('orders').buffer({ messageCount: 100, timeMillis: 50 });

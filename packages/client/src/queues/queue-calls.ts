@@ -243,7 +243,8 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
-   * Names a consumer group: each group gets every message. Default: queue mode, one group shared by all who name none.
+   * Names a consumer group. Each group gets every message that is pushed after its first pop, and earlier ones only with
+   * `subscriptionMode('all')`. Default: queue mode, one group that is shared by all who name none and starts with all messages.
    *
    * @throws LaneError `bad_argument` when the name is no string. (`Queen`: a missing name means queue mode.)
    *
@@ -333,7 +334,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
 
   /**
    * Where a group starts that is new on the queue: `all` with the messages that are there, `new` with later ones.
-   * Default: the broker's.
+   * Default: the broker's, which is `new` unless it was configured otherwise. It does not move a group that has started.
    *
    * @example
    * const messages = await client.queue('orders').group('audit').subscriptionMode('all').pop();
@@ -666,7 +667,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    *
    * @example
    * const messages = await client.queue('orders').group('billing').batch(10).pop();
-   * await client.ack(messages);
+   * for (const { data, transactionId } of messages) await charge(data, { idempotencyKey: transactionId });
+   * const { success, error } = await client.ack(messages);
+   * if (!success) console.log(`some will be delivered again: ${error}`);
    */
   async pop(options: CallOptions = {}): Promise<Message<Out>[]> {
     return (await this.popResult(options)).messages;
@@ -705,6 +708,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   /**
    * Pops and handles messages until its signal fires, its limit is reached, `idleMillis` passed without a message, or
    * the client is closed. A handler that returns acks its messages; one that throws fails them with the error's text.
+   * Delivery is at least once: after a crash or a lost lease, a handler gets a message again, so make it idempotent.
    * At a stop, fetched but unhandled messages are returned. `onSuccess` and `onError` of the result are called after
    * each handler. Messages acked by the program are not acked again. (`Queen`: with `onSuccess` or `onError`, only the
    * program acks.)
@@ -719,7 +723,7 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
    *   .group('billing')
    *   .concurrency(10)
    *   .each()
-   *   .consume(async (order) => charge(order.partition, order.data), { signal: stop.signal });
+   *   .consume((order) => charge(order.data, { idempotencyKey: order.transactionId }), { signal: stop.signal });
    */
   consume(handler: HandlerOf<Out, Modes>, options: ConsumeOptions = {}): ConsumeOperation<HandledOf<Out, Modes>> {
     const given = { ...options };

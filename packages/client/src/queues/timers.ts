@@ -248,7 +248,7 @@ export class Timers {
   /**
    * Schedules a message for the queue and partition that are named, in place of an earlier timer with the same queue and key.
    * A repeating timer whose schedule is unchanged keeps its next run.
-   * Resolves once the timer is on disk. Sent again like a push: the transactionId makes that harmless.
+   * Resolves once the timer is on disk.
    *
    * @throws LaneError `bad_payload` when the schema of the queue does not take the value, `timer_horizon_exceeded` when the time
    * is more than 90 days ahead, `timers_bad_request`, `payload_too_large`, `timers_quota_exceeded`, `storage_full`, …

@@ -80,11 +80,11 @@ export class TransactionKeys<Owner> {
   }
 
   /**
-   * Stores a value when the key does not exist.
+   * Stores a value when the key does not exist. Otherwise the whole transaction is refused, its acks too, unless `required` is false.
    *
    * @example
-   * const order = `order-${message.transactionId}`;
-   * await client.transaction().ack(message).kv.putIfAbsent('charged', order, true, { ttl: '30d' }).commit();
+   * const options = { forever: true, required: false } as const;
+   * await client.transaction().ack(message).kv.putIfAbsent('first-orders', message.partition, message.data, options).commit();
    */
   putIfAbsent(ns: string, key: string, value: unknown, options: KvExpiry & KvRequirement): Owner {
     warnOfUnknownOptions(this.#log, 'kv.putIfAbsent', options);
@@ -130,6 +130,7 @@ export class TransactionKeys<Owner> {
    * @throws LaneError `bad_argument`, always.
    *
    * @example
+   * // Read them outside the transaction.
    * const { rows } = await client.kv.getPrefix('rates', 'eu');
    */
   getPrefix(): never {

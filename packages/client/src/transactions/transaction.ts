@@ -58,7 +58,8 @@ export interface TransactionOutcome {
  * try {
  *   await client.transaction().ack(message).push(client.queue('invoices'), { total: 5 }).commit();
  * } catch (error) {
- *   if (!(error instanceof TransactionError && error.reason === 'duplicate')) throw error;
+ *   // The lease has ended, so the message is delivered again.
+ *   if (!(error instanceof TransactionError && error.reason === 'rejected_ack')) throw error;
  * }
  */
 export class TransactionError extends LaneError {
@@ -444,8 +445,9 @@ export class Transaction {
    * Makes the transaction depend on a lock, or a slot of a semaphore: a holder that has lost it changes nothing.
    *
    * @example
-   * const lock = client.lock('report', { ttl: '30s' });
-   * if (await lock.acquire()) await client.transaction().guard(lock).push(client.queue('reports'), { total: 5 }).commit();
+   * await client
+   *   .lock('report', { ttl: '30s' })
+   *   .run((lock) => client.transaction().guard(lock).push(client.queue('reports'), { total: 5 }).commit());
    */
   guard(lock: Lock): this {
     this.#operations.guard(lock);
@@ -454,7 +456,8 @@ export class Transaction {
 
   /**
    * Sends the transaction. Resolves once all of it is durable. After a broken connection or a 5xx it is sent again, and done
-   * once. `commit` may be called again after an error: a broker that then finds everything done answers `duplicate`.
+   * once. After an error, `commit` may be called again if the transaction acks or pushes: a broker that then finds everything
+   * done answers `duplicate`. One that has only keys or timers would be done a second time.
    *
    * @throws TransactionError when nothing was done: `rejected_ack` when a lease is over, so that the message comes again;
    * `duplicate` when a message with the same transactionId was stored before (see `onDuplicate`); `kv_precondition` when a required
