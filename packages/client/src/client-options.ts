@@ -32,12 +32,13 @@ export interface LaneClientOptions {
   readonly timeoutMillis?: number;
   /**
    * Tries of a call after broken connections, missed deadlines and 5xx; each try goes over all addresses. Default: as
-   * many as begin within half a minute, and at least 3, so that a call outlasts a restart of the broker. (`Queen`: 3.)
+   * many as begin within half a minute of the first pause, and at least 3, so that a call outlasts a restart of the
+   * broker. (`Queen`: 3.)
    */
   readonly retryAttempts?: number;
   /**
    * Pause in milliseconds before the second try; doubles up to 30,000. Without `retryAttempts` the limit is 5,000, or
-   * 2,000 while a cluster has no leader. Default 1,000.
+   * 2,000 while a cluster has no leader. Within that limit, jitter adds up to 20%. Default 1,000.
    */
   readonly retryDelayMillis?: number;
   /** How calls are repeated after status 429. */

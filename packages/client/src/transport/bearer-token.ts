@@ -47,12 +47,8 @@ export class BearerToken {
     return this.#token;
   }
 
-  /** The broker has refused `token`. True when a request may be sent again, with another one. */
-  refused(token: string | null): boolean {
-    if (this.#ask === null) return false;
-    // Another request may have brought a new one meanwhile.
-    if (this.#token === token) this.#token = null;
-    return true;
+  get isRenewable(): boolean {
+    return this.#ask !== null;
   }
 
   accepted(token: string | null): void {
@@ -60,17 +56,16 @@ export class BearerToken {
     this.#staleSinceMs = null;
   }
 
-  /** A long poll was refused late, so its token has worked. A slow refusal must not restart the wait for a new one. */
-  expired(token: string | null): void {
-    if (token !== this.#accepted) this.accepted(token);
-  }
-
   /**
-   * What a 401 means after the function was asked again. Caches return an expired token for a moment, so one that has
-   * worked before gives the retriable `no_token` for a while.
+   * Drops a token that got a 401, and returns what that means. Caches return an expired token for a moment, so one that
+   * has worked before, if only for a long poll that `wasParked`, gives the retriable `no_token` for a while.
    */
-  refusedAgain(token: string | null, cause: LaneError): LaneError {
-    if (!token || token !== this.#accepted || !this.refused(token)) return cause;
+  refused(token: string | null, cause: LaneError, wasParked: boolean): LaneError {
+    if (this.#ask === null) return cause;
+    // Another request may have brought a new one meanwhile.
+    if (this.#token === token) this.#token = null;
+    if (wasParked && token !== this.#accepted) this.accepted(token);
+    if (!token || token !== this.#accepted) return cause;
     this.#staleSinceMs ??= performance.now();
     if (performance.now() - this.#staleSinceMs > staleMillisMax) return cause;
     const message = `the bearerToken function returned a refused token: ${cause.message}`;

@@ -7,8 +7,6 @@ import { type ClientSession, type RequestExpiredFacts, SessionPool, sessionKey }
 
 /** After this time, a broker that ignored keys may have been upgraded. */
 const reprobeMillis = 60_000;
-/** A broker's clock is adopted at most this often in one call. */
-const redatesMax = 3;
 
 function randomKey(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(12));
@@ -62,7 +60,6 @@ export class RequestKey {
   readonly #startedAtMs = performance.now();
   readonly #startedOnMs = Date.now();
   #issuedMs: number;
-  #redates = 0;
 
   constructor(keys: RequestKeys) {
     this.#keys = keys;
@@ -82,7 +79,7 @@ export class RequestKey {
 
   /** Dates the request by the broker's clock. False if an earlier attempt may have been applied and forgotten since. */
   redate({ nowMs, retainedMs }: Partial<RequestExpiredFacts>, hasLostResponse: boolean): boolean {
-    if (nowMs === undefined || retainedMs === undefined || ++this.#redates > redatesMax) return false;
+    if (nowMs === undefined || retainedMs === undefined) return false;
     this.#keys.offsetMs = nowMs - Date.now();
     // The monotonic clock stands still while the host is suspended.
     const ageMs = Math.max(performance.now() - this.#startedAtMs, Date.now() - this.#startedOnMs);

@@ -1,8 +1,5 @@
 /**
- * Sends a request and repeats it as the contract allows. After 5xx and broken connections the next address is tried at
- * once; when all have failed, a pause follows that doubles, a few times or for half a minute. After 429 the same
- * address is asked again when the time that the broker names has passed. Other 4xx are never repeated.
- * The first `outcome_unknown` of a call is retried at the same address.
+ * Sends a request, and retries it by the rules in retry-rules.ts.
  *
  * A call may therefore reach the broker more than once, and a copy may arrive long after the call has ended. Its
  * idempotency key (request-keys.ts) makes the broker apply it once.
@@ -28,6 +25,7 @@ import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
 import { RequestKey, RequestKeys } from './request-keys.ts';
 import { RequestStop } from './request-stop.ts';
+import { type Failure, firstStep, nextStep, type RetryPolicy, type Step } from './retry-rules.ts';
 import { ShardMap } from './shard-map.ts';
 import { SilenceWatch } from './silence-watch.ts';
 import { jsonOf } from './snapshot.ts';
@@ -128,16 +126,9 @@ interface KeyFacts extends Partial<RequestExpiredFacts> {
 
 const keyFacts = new WeakMap<object, KeyFacts>();
 
-const retryDelayMillisMax = 30_000;
-/**
- * Without a number of tries: time from the first try to the latest beginning of the last one, and the longest pause.
- */
-const patienceMillis = 30_000;
-/** A long poll that gets 401 after this time had a valid token, which expired meanwhile. */
-const acceptedMillisMin = 500;
-const patientDelayMillisMax = 5000;
-/** The longest pause once a broker has said that it has no leader, so that a new one is found soon. */
-const leaderlessDelayMillisMax = 2000;
+/** A long poll that fails after this time had been accepted, so its token was valid. */
+const parkedMillisMin = 500;
+const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
 const probeTimeoutMillis = 2000;
 const keyProbeTimeoutMillis = 5000;
 /** Shorter than the keep-alive timeout of any server. */
@@ -277,22 +268,11 @@ export class Transport {
   async #sendRepeatedly(call: Call, body: FetchInit['body'], tries: Tries): Promise<Answer> {
     const { enableFailover } = this.#settings;
     const { key } = tries;
-    const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
-    const isPatient = this.#isPatient && call.callerRepeats !== true;
-    // null: as many tries as begin within `patienceMillis`.
-    const attempts = call.attempts ?? this.#settings.retryAttempts ?? (isPatient ? null : fewAttempts);
-    let startedAtMs = performance.now();
-    let delayMillisMax = attempts === null ? patientDelayMillisMax : retryDelayMillisMax;
-    let failedRounds = 0;
-    let refusals = 0;
-    let mayStay = enableFailover && this.#endpoints.count > 1;
-    // Undefined = the last failure was not a 401.
-    let refusedToken: string | null | undefined;
     let candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
-    for (let at = 0; ; ) {
-      const endpoint = candidates[at];
+    for (let step: Step = firstStep; ; ) {
+      const endpoint = candidates[0];
       let token: string | null = null;
-      let sentAtMs = 0;
+      let sentAtMs = Number.POSITIVE_INFINITY;
       try {
         const given = this.#token.current();
         token = given instanceof Promise ? await this.#awaitToken(given, call) : given;
@@ -310,68 +290,51 @@ export class Transport {
         if (call.path !== '/health') this.#token.accepted(token);
         return answer;
       } catch (caught) {
-        let error = caught;
-        if (error instanceof LaneError && error.status === 401) {
-          const waitedMillis = call.waiting ? performance.now() - sentAtMs : 0;
-          const wasAccepted = waitedMillis > acceptedMillisMin && token !== refusedToken;
-          if (wasAccepted) this.#token.expired(token);
-          if ((refusedToken === undefined || wasAccepted) && this.#token.refused(token)) {
-            refusedToken = token;
-            if (wasAccepted && call.longPoll) {
-              call = { ...call, ...restOf(call.longPoll, waitedMillis) };
-              body = bodyOf(call);
-            }
-            continue;
-          }
-          error = this.#token.refusedAgain(token, error);
-        }
-        refusedToken = undefined;
-        if (error instanceof LaneError && error.code === 'request_expired') {
-          if (key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer)) continue;
-          throw new LaneError({ code: 'outcome_unknown', status: 503, message: error.message, cause: error });
-        }
-        if (error instanceof LaneError && error.outcomeUnknown) tries.hasLostAnswer = true;
-        if (!(error instanceof LaneError) || !error.retriable || error.results.length > 0) throw error;
-        if (error.status === 429) {
-          refusals += 1;
-          if (refusals >= this.#refusalsMax(call) || !retriesRefusal(call, error, tries)) throw error;
-          if (refusals % refusalsPerWord === 0) {
-            const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
-            this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
-          }
-          await this.#pause(this.#refusalPauseMillis(refusals, error.retryAfterSeconds), call.signal);
-          continue;
-        }
-        const lacksBucket = error.code === 'tier_unavailable';
-        if ((lacksBucket || error.code === 'memory_pressure') && !retriesRefusal(call, error, tries)) throw error;
-        const isAnswerless = error.code !== 'no_token' && !lacksBucket;
-        const isUnsafe = call.repeatable === false && error.outcomeUnknown && !key?.isStrict;
-        // Usually this broker is healthy and has lost another member, which may be the next address.
-        if (error.code === 'outcome_unknown' && mayStay && !isUnsafe) {
-          mayStay = false;
-          continue;
-        }
-        if (enableFailover && isAnswerless) this.#markDown(endpoint, error);
-        if (isUnsafe) throw error;
-        if (attempts === null && error.code === 'no_leader') delayMillisMax = leaderlessDelayMillisMax;
-        at += 1;
+        if (!(caught instanceof LaneError)) throw caught;
+        const waitedMillis = call.waiting ? performance.now() - sentAtMs : 0;
+        const wasParked = waitedMillis > parkedMillisMin;
+        const error = caught.status === 401 ? this.#token.refused(token, caught, wasParked) : caught;
+        const isExpired = error.code === 'request_expired';
+        tries.hasLostAnswer ||= error.outcomeUnknown;
         // A member that responds, as during an election, will be ready sooner than a frozen one.
-        while (error.status !== 0 && candidates[at]?.isFrozen) at += 1;
-        if (enableFailover && isAnswerless && at < candidates.length) continue;
-        // The time that a long poll was parked does not count against its retries.
-        if (failedRounds === 0 && call.waiting === true && error.code !== 'deadline') startedAtMs = performance.now();
-        failedRounds += 1;
-        if (failedRounds >= (attempts ?? Number.POSITIVE_INFINITY)) throw error;
-        const pauseMillis = this.#failurePauseMillis(failedRounds, error.retryAfterSeconds, delayMillisMax);
-        if (attempts === null && failedRounds >= fewAttempts) {
-          if (performance.now() + pauseMillis > startedAtMs + patienceMillis) throw error;
-          if (failedRounds === fewAttempts) this.#sayItIsRepeated(call, error);
+        const others = candidates.slice(1).filter(({ isFrozen }) => error.status === 0 || !isFrozen);
+        const failure: Failure = {
+          error,
+          atMs: performance.now(),
+          isUnsafe: call.repeatable === false && error.outcomeUnknown && !key?.isStrict,
+          wasParked,
+          refusedToken: caught.status === 401 && this.#token.isRenewable ? (token ?? '') : null,
+          canRedate: isExpired && key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer) === true,
+          canFailOver: enableFailover && this.#endpoints.count > 1,
+          hasNextAddress: others.length > 0,
+          isForCaller: isForCaller(call, error, tries),
+        };
+        step = nextStep(this.#policyOf(call), step, failure, 1 + Math.random() / 5);
+        if (step.isAddressDown) this.#markDown(endpoint, error);
+        if (step.action === 'fail' && !isExpired) throw error;
+        if (step.action === 'fail')
+          throw new LaneError({ code: 'outcome_unknown', status: 503, message: error.message, cause: error });
+        if (step.action === 'renew_token' && wasParked && call.longPoll) {
+          call = { ...call, ...restOf(call.longPoll, waitedMillis) };
+          body = bodyOf(call);
         }
-        await this.#pause(pauseMillis, call.signal);
-        candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
-        at = 0;
+        this.#warnOfRetry(call, step, error);
+        if (step.action === 'throttle' || step.action === 'back_off') await this.#pause(step.pauseMs, call.signal);
+        if (step.action === 'next_address') candidates = others;
+        if (step.action === 'back_off') candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
       }
     }
+  }
+
+  #policyOf(call: Call): RetryPolicy {
+    const { retryAttempts, retryDelayMillis: firstMs, retry429 } = this.#settings;
+    const { baseMs = 500, capMs = 30_000, maxAttempts = call.waiting ? Infinity : 10 } = retry429;
+    const throttle = { firstMs: baseMs, capMs, triesMin: 0, triesMax: maxAttempts, forMs: Infinity };
+    const attempts = call.attempts ?? retryAttempts;
+    const outage = { firstMs, capMs: 30_000, triesMin: attempts ?? fewAttempts, triesMax: Infinity, forMs: 0 };
+    if (attempts !== null || !this.#isPatient || call.callerRepeats)
+      return { outage, throttle, leaderlessCapMs: 30_000 };
+    return { outage: { ...outage, capMs: 5000, forMs: 30_000 }, throttle, leaderlessCapMs: 2000 };
   }
 
   #attempt(
@@ -405,32 +368,20 @@ export class Transport {
   }
 
   #markDown(endpoint: Endpoint, error: LaneError): void {
-    if (this.#endpoints.count === 1) return;
     this.#endpoints.markDown(endpoint);
     const fault = error.status === 0 ? 'is not responding' : `returned status ${error.status}`;
     const text = `${endpoint.url} ${fault}; trying the other addresses: ${reasonText(error)}`;
     this.log.warn('address.down', text, { url: endpoint.url, error: error.message });
   }
 
-  #sayItIsRepeated(call: Call, error: LaneError): void {
-    const text = `${nameOf(call)} is retried for half a minute before it fails: ${reasonText(error)}`;
-    this.log.warn('call.repeated', text, { path: call.path, error: error.message });
-  }
-
-  #failurePauseMillis(failures: number, retryAfterSeconds: number | null, delayMillisMax: number): number {
-    const pauseMillis = Math.min(delayMillisMax, this.#settings.retryDelayMillis * 2 ** (failures - 1));
-    return Math.max(pauseMillis, (retryAfterSeconds ?? 0) * 1000);
-  }
-
-  #refusalsMax(call: Call): number {
-    return this.#settings.retry429.maxAttempts ?? (call.waiting === true ? Number.POSITIVE_INFINITY : 10);
-  }
-
-  #refusalPauseMillis(refusals: number, retryAfterSeconds: number | null): number {
-    if (retryAfterSeconds !== null) return retryAfterSeconds * 1000;
-    const { baseMs = 500, capMs = 30_000 } = this.#settings.retry429;
-    // Spread by 20 % either way, so that refused clients do not return together.
-    return Math.min(capMs, baseMs * 2 ** Math.min(refusals - 1, 20)) * (0.8 + Math.random() * 0.4);
+  #warnOfRetry(call: Call, { action, throttles: refusals, rounds }: Step, error: LaneError): void {
+    if (action === 'throttle' && refusals % refusalsPerWord === 0) {
+      const text = `${nameOf(call)} was refused ${counted(refusals, 'time')} and will be retried: ${error.message}`;
+      this.log.warn('call.refused', text, { path: call.path, refusals, error: error.message });
+    } else if (action === 'back_off' && rounds === fewAttempts && this.#policyOf(call).outage.forMs > 0) {
+      const text = `${nameOf(call)} is retried for half a minute before it fails: ${reasonText(error)}`;
+      this.log.warn('call.repeated', text, { path: call.path, error: error.message });
+    }
   }
 
   async #pause(millis: number, signal: AbortSignal | undefined): Promise<void> {
@@ -615,9 +566,10 @@ export class Transport {
  * A caller that takes a refusal sends its content again under another key. After a lost response, that is safe only for
  * a push, whose messages the broker deduplicates.
  */
-function retriesRefusal(call: Call, error: LaneError, { hasLostAnswer, key }: Tries): boolean {
-  if (hasLostAnswer && key !== null && call.path !== '/api/v1/push') return true;
-  return call.retriesRefusal?.(error) !== false;
+function isForCaller(call: Call, error: LaneError, { hasLostAnswer, key }: Tries): boolean {
+  if (error.results.length > 0) return true;
+  if (error.status !== 429 && error.code !== 'memory_pressure' && error.code !== 'tier_unavailable') return false;
+  return !(hasLostAnswer && key !== null && call.path !== '/api/v1/push') && call.retriesRefusal?.(error) === false;
 }
 
 /** True for a failure that says nothing about the request, so that the same one may be sent again. */
@@ -683,7 +635,8 @@ async function readAnswer(
     }
   }
   const text = status === 204 ? '' : await response.text();
-  if (!response.ok) throw refusalOf(status, text, retryAfterOf(response), headers.get(replayedHeader) !== null);
+  const retryAfter = response.ok ? null : retryAfterOf(headers.get('retry-after') ?? '', Date.now());
+  if (!response.ok) throw refusalOf(status, text, retryAfter, headers.get(replayedHeader) !== null);
   if (text === '') return { status, headers, body: null, text };
   const body = parsedOrUndefined(text, parse);
   if (body === undefined) {
@@ -735,9 +688,10 @@ function codeOf(status: number, isEdge: boolean): LaneErrorCode {
 }
 
 /** Seconds of the `Retry-After` header, which holds seconds or a date; null when there is none. */
-function retryAfterOf(response: HttpResponse): number | null {
-  const text = response.headers.get('retry-after') ?? '';
-  const seconds = /^[\d.]+$/.test(text) ? Number(text) : (Date.parse(text) - Date.now()) / 1000;
+export function retryAfterOf(text: string, nowMs: number): number | null {
+  // `Date.parse` alone would take `-1` for a date, and a date without a zone for local time.
+  const dateMs = /\d:\d\d:\d\d/.test(text) ? Date.parse(/ \d{4}$/.test(text) ? `${text} GMT` : text) : Number.NaN;
+  const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : (dateMs - nowMs) / 1000;
   return Number.isFinite(seconds) ? Math.max(0, seconds) : null;
 }
 

@@ -41,11 +41,14 @@ class Addresses:
         self._probe = probe
         random.shuffle(self._all)
 
+    def __len__(self) -> int:
+        return len(self._all)
+
     def in_order(self) -> list[Address]:
         return sorted(self._all, key=lambda address: address.is_frozen)
 
     def failed(self, address: Address, error: Exception) -> None:
-        if len(self._all) > 1 and not address.is_down:
+        if not address.is_down:
             log.warning("%s failed; trying the other addresses: %s", address.url, error)
         address.is_down = True
         self._all.remove(address)

@@ -30,6 +30,7 @@ class Token:
             file = os.environ.get("LANEMQ_TOKEN_FILE")
             source = os.environ.get("LANEMQ_TOKEN") or (Path(file) if file else None)
         self._read = Path(source).read_text if isinstance(source, os.PathLike) else source
+        self.is_renewable = callable(self._read)
         self._lock = asyncio.Lock()
         self.held = _checked(source) if isinstance(source, str) else None
         self._accepted: str | None = None
@@ -46,23 +47,16 @@ class Token:
                 raise LaneError(f"the token could not be read: {error!r}", "no_token") from error
         return self.held
 
-    def refused(self, token: str | None) -> bool:
-        """Returns whether another token can be tried."""
-        if callable(self._read) and self.held == token:
-            self.held = None
-        return callable(self._read)
-
     def accepted(self, token: str | None) -> None:
         self._accepted, self._stale_since = token, None
 
-    def expired(self, token: str | None) -> None:
-        """A long poll was refused late, so its token has worked. A slow refusal does not restart the wait."""
-        if token != self._accepted:
+    def refused(self, token: str | None, error: LaneError, was_parked: bool) -> LaneError:
+        """Drops a token that got a 401. One that has worked before gives the retriable `no_token` for a while."""
+        if self.is_renewable and self.held == token:
+            self.held = None
+        if was_parked and token != self._accepted:
             self.accepted(token)
-
-    def refused_again(self, token: str | None, error: LaneError) -> LaneError:
-        """A token that has worked before gives the retriable `no_token` for a while, until its source has a new one."""
-        if token != self._accepted or not self.refused(token):
+        if not self.is_renewable or token != self._accepted:
             return error
         self._stale_since = self._stale_since or time.monotonic()
         if time.monotonic() - self._stale_since > _STALE_SECONDS_MAX:

@@ -1,20 +1,21 @@
-"""Sends a request, and retries it by the rules of the TypeScript SDK.
+"""Sends a request, and retries it by the rules in `_retry.py`.
 
-After a 5xx or a broken connection the next address is tried at once; when all have failed, a growing pause follows.
-After a 429 the same address is tried again. Other 4xx are final. Every write has an idempotency key, so that the broker
-applies it once however many copies arrive.
+Every write has an idempotency key, so that the broker applies it once however many copies arrive.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
 import random
+import re
 import secrets
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from email.utils import mktime_tz, parsedate_tz
 from typing import Any
 
 import aiohttp
@@ -23,6 +24,7 @@ from yarl import URL
 from ._addresses import Address, Addresses
 from ._credentials import TLS, TLSContext, Token, TokenSource
 from ._errors import LaneError
+from ._retry import Backoff, Failure, Policy, Step, next_step
 from ._runtime import log, on_io_thread, runtime
 from ._values import from_json
 
@@ -30,10 +32,9 @@ TEST_BROKER = "LANEMQ_TEST_BROKER"
 """Holds `URL TOKEN`. The pytest plugin sets it, and it overrides the settings of every client."""
 
 _CONCURRENT_CALLS_MAX = 64
-_REFUSALS_MAX = 10
 _WARNINGS_MAX = 100
-# A long poll that gets a 401 after this time had a valid token, which has expired since.
-_ACCEPTED_SECONDS = 0.5
+# A long poll that fails after this time had been accepted, so its token was valid.
+_PARKED_SECONDS = 0.5
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,6 +62,11 @@ class Request:
 
     def __str__(self) -> str:
         return f"{self.method} {self.path.partition('?')[0]}"
+
+    def policy(self, retry_for: float) -> Policy:
+        limit = 0 if self.is_background else retry_for
+        throttle = Backoff(first=0.5, cap=30, tries_min=0, tries_max=math.inf if self.wait else 10, limit=limit)
+        return Policy(Backoff(first=0.1, cap=5, tries_min=0, tries_max=math.inf, limit=limit), throttle, 2)
 
 
 class Transport:
@@ -151,13 +157,9 @@ class _Connection:
             await turn.enter_async_context(self._calls)
 
     async def _retry(self, request: Request, tries: _Tries, turn: contextlib.AsyncExitStack) -> Any:
-        deadline = None
-        rounds = refusals = redates = 0
-        is_token_new = False
-        candidates = self._addresses.in_order()
-        may_stay = len(candidates) > 1
+        step, candidates = Step(), self._addresses.in_order()
         while True:
-            address, token, sent_at = candidates[0], None, 0.0
+            address, token, sent_at = candidates[0], None, math.inf
             try:
                 token = await self._token.current(self._settings.timeout)
                 sent_at = time.monotonic()
@@ -171,53 +173,45 @@ class _Connection:
                 return body
             except LaneError as caught:
                 waited = min(request.wait, time.monotonic() - sent_at)
-                if caught.status == 401 and waited > _ACCEPTED_SECONDS:
-                    request, is_token_new = replace(request, wait=max(0.001, request.wait - waited)), False
-                    self._token.expired(token)
-                if caught.status == 401 and not is_token_new and self._token.refused(token):
-                    is_token_new = True
-                    continue
-                error = self._token.refused_again(token, caught) if caught.status == 401 else caught
-                is_token_new = False
-                if error.code == "request_expired":
-                    redates += 1
-                    if redates <= 3 and self._redate(tries, error.body):
-                        continue
-                    raise LaneError(str(error), "outcome_unknown", 503) from error
+                was_parked = waited > _PARKED_SECONDS
+                error = self._token.refused(token, caught, was_parked) if caught.status == 401 else caught
+                is_expired = error.code == "request_expired"
                 tries.has_lost_response |= error.outcome_unknown
-                is_unsafe = error.outcome_unknown and not request.is_repeatable and not tries.is_strict
-                if not error.retriable or is_unsafe or is_stored_in_part(error):
-                    raise
-                # Usually this broker is healthy and has lost another member, which may be the next address.
-                if error.code == "outcome_unknown" and may_stay:
-                    may_stay = False
-                    continue
-                if error.status == 429:
-                    refusals += 1
-                    pause = min(30, 0.25 * 2**refusals) if error.retry_after is None else error.retry_after
-                else:
-                    if error.code not in ("no_token", "tier_unavailable"):
-                        self._addresses.failed(address, error)
-                        # A member that responds, as during an election, will be ready sooner than a frozen one.
-                        candidates = [each for each in candidates[1:] if not (error.status and each.is_frozen)]
-                        if candidates:
-                            continue
-                    rounds += 1
-                    pause = max(min(2 if error.code == "no_leader" else 5, 0.05 * 2**rounds), error.retry_after or 0)
-                    candidates = self._addresses.in_order()
-                deadline = deadline or time.monotonic() + self._settings.retry_for
-                if request.is_background or refusals >= _REFUSALS_MAX or time.monotonic() + pause > deadline:
+                # A member that responds, as during an election, will be ready sooner than a frozen one.
+                others = [each for each in candidates[1:] if not (error.status and each.is_frozen)]
+                failure = Failure(
+                    error,
+                    at=time.monotonic(),
+                    is_unsafe=error.outcome_unknown and not request.is_repeatable and not tries.is_strict,
+                    was_parked=was_parked,
+                    refused_token=token if caught.status == 401 and self._token.is_renewable else None,
+                    can_redate=is_expired and self._redate(tries, error.body),
+                    can_fail_over=len(self._addresses) > 1,
+                    has_next_address=bool(others),
+                    is_for_caller=is_stored_in_part(error),
+                )
+                step = next_step(request.policy(self._settings.retry_for), step, failure, random.uniform(1, 1.2))
+                if step.is_address_down:
+                    self._addresses.failed(address, error)
+                if step.action == "fail" and is_expired:
+                    raise LaneError(str(error), "outcome_unknown", 503) from error
+                if step.action == "fail":
                     raise error from error.__cause__
-                if rounds + refusals == 5:
-                    log.warning("%s is being retried: %s", request, error)
-                # Calls that wait for a full account must not hold up those for other accounts.
-                await turn.aclose()
-                await asyncio.sleep(pause * random.uniform(1, 1.2))
-                await self._take_turn(request, turn)
+                if step.action == "renew_token" and was_parked:
+                    request = replace(request, wait=max(0.001, request.wait - waited))
+                if step.action in ("throttle", "back_off"):
+                    if step.rounds + step.throttles == 5:
+                        log.warning("%s is being retried: %s", request, error)
+                    # Calls that wait for a full account must not hold up those for other accounts.
+                    await turn.aclose()
+                    await asyncio.sleep(step.pause)
+                    await self._take_turn(request, turn)
+                if step.action in ("next_address", "back_off"):
+                    candidates = others if step.action == "next_address" else self._addresses.in_order()
 
     def _redate(self, tries: _Tries, facts: Mapping[str, Any]) -> bool:
         """Adopts the broker's clock. False if an earlier copy may have been applied and forgotten since."""
-        if "nowMs" not in facts:
+        if "nowMs" not in facts or "retainedMs" not in facts:
             return False
         tries.issued_at = facts["nowMs"] / 1000
         self._clock_offset = tries.issued_at - time.time()
@@ -299,9 +293,17 @@ def _read(request: Request, status: int, headers: Mapping[str, str], text: bytes
         reason = f"it is redirected to {headers.get('Location')}: use that address"
     code = facts.get("code") or ("body_too_large" if status == 413 else "http_error")
     error = LaneError(f"{request} failed with status {status}: {reason}", code, status, facts)
-    with contextlib.suppress(KeyError, ValueError):
-        error.retry_after = max(0.0, float(headers["Retry-After"]))
+    error.retry_after = retry_after(headers.get("Retry-After", ""), time.time())
     raise error
+
+
+def retry_after(text: str, now: float) -> float | None:
+    """The header holds seconds or a date."""
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
+        return float(text)
+    with contextlib.suppress(ValueError, OverflowError):
+        return max(0.0, mktime_tz(date) - now) if (date := parsedate_tz(text)) else None
+    return None
 
 
 def is_stored_in_part(error: LaneError) -> bool:
