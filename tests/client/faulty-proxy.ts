@@ -22,6 +22,8 @@ export class FaultyProxy {
   faultOf: (request: Proxied) => Fault | Promise<Fault> = () => 'none';
   /** Drops the header `Idempotency-Key`, which has the same effect as a broker that ignores it. */
   dropsKeys = false;
+  /** Responds to every request in place of the broker, as a proxy does that has lost its route. */
+  page: { status: number; headers?: Record<string, string>; body?: string } | null = null;
   url = '';
   readonly #late: (() => Promise<unknown>)[] = [];
   readonly #held: (() => Promise<{ readonly head: IncomingMessage }>)[] = [];
@@ -71,6 +73,7 @@ export class FaultyProxy {
     const seen = { method, path, bytes: body.length };
     const isProbe = isKeyProbe(from);
     if (!isProbe) this.seen.push(seen);
+    if (this.page !== null) return void to.writeHead(this.page.status, this.page.headers).end(this.page.body);
     const fault = isProbe ? 'none' : await this.faultOf(seen);
     if (fault === 'hold' || fault === 'copy') this.#held.push(forward);
     if (typeof fault === 'number') to.writeHead(fault).end('refused by the proxy');

@@ -7,6 +7,7 @@ const sdkModule = (path: string) => import(new URL(`../../../packages/client/dis
 const { LaneError } = await sdkModule('errors');
 const { firstStep, nextStep } = await sdkModule('transport/retry-rules');
 const { retryAfterOf } = await sdkModule('transport/transport');
+const { isForeign } = await sdkModule('transport/proxy-responses');
 const cases = JSON.parse(readFileSync(new URL('../../../tests/client/retry-cases.json', import.meta.url), 'utf8'));
 
 for (const [name, attempts] of Object.entries(cases.calls)) {
@@ -27,4 +28,10 @@ for (const [name, attempts] of Object.entries(cases.calls)) {
 test('Retry-After holds seconds or a date', () => {
   for (const [text, seconds] of Object.entries(cases.retryAfterAtEpoch))
     assert.equal(retryAfterOf(text, 0), seconds, text);
+});
+
+test("a proxy's response is told from a broker's", () => {
+  for (const [sender, rows] of Object.entries(cases.responses)) {
+    for (const row of rows) assert.equal(isForeign(...row), sender === 'proxy', JSON.stringify(row));
+  }
 });

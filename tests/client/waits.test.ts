@@ -58,7 +58,9 @@ for (const [name, poll] of Object.entries(polls)) {
 }
 
 test('long errors on a large batch fit into a body of 1 MB', async () => {
-  await using server = await ScriptedServer.start((_, response) => answer(response, 200, []));
+  await using server = await ScriptedServer.start((_, response, n) =>
+    answer(response, 200, n === 1 ? [] : { success: false }),
+  );
   await using client = new LaneClient({ url: server.url, logger: null });
   const messages = Array.from({ length: 500 }, (_, n) => ({ partitionId: '1', transactionId: `t${n}` }));
   const context = { error: `declined ${'語'.repeat(11_000)}` };

@@ -7,7 +7,7 @@ import type { SchemaIssue } from './queues/schema.ts';
 
 /** Codes for failures that no answer of the broker reports. */
 export const clientErrorTable = {
-  network: { retriable: true, meaning: 'The connection failed or was lost.' },
+  network: { retriable: true, meaning: 'The connection failed or was lost, or a proxy has lost its route.' },
   deadline: { retriable: true, meaning: 'The request timed out.' },
   no_token: { retriable: true, meaning: 'The bearerToken function failed or returned an expired token.' },
   aborted: { retriable: false, meaning: 'The call was aborted by its signal.' },

@@ -132,7 +132,8 @@ function escaped(character: string): string {
 
 /** Why a call failed, without the request: log lines name who made the call. */
 export function reasonText(error: LaneError): string {
-  return error.code === 'network' && error.cause !== undefined ? networkReason(error.cause) : error.message;
+  const isBroken = error.code === 'network' && error.cause !== undefined && !(error.cause instanceof LaneError);
+  return isBroken ? networkReason(error.cause) : error.message;
 }
 
 /** Text of what `fetch` threw because there was no answer. */

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lanemq import LaneError
+from lanemq._responses import is_foreign, retry_after
 from lanemq._retry import Backoff, Failure, Policy, Step, next_step
-from lanemq._transport import retry_after
 
 CASES = json.loads((Path(__file__).parents[3] / "tests/client/retry-cases.json").read_text())
 
@@ -33,3 +33,9 @@ def test_rules(name):
 
 def test_retry_after_holds_seconds_or_a_date():
     assert {text: retry_after(text, 0) for text in CASES["retryAfterAtEpoch"]} == CASES["retryAfterAtEpoch"]
+
+
+def test_a_proxys_response_is_told_from_a_brokers():
+    for sender, rows in CASES["responses"].items():
+        for path, status, body in rows:
+            assert is_foreign(path, status, body) == (sender == "proxy"), (path, status, body)

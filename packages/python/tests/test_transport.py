@@ -25,6 +25,8 @@ class Proxy(ThreadingHTTPServer):
         self.upstream, self.faults, self.drops_keys = upstream.removeprefix("http://"), list(faults), drops_keys
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.keys: list[str] = []
+        self.page: tuple[int, dict[str, str], bytes] | None = None
+        self.pages_sent = 0
         self.thawed = threading.Event()
         self.thawed.set()
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
@@ -46,7 +48,10 @@ class Forwarder(BaseHTTPRequestHandler):
             proxy.keys.append(self.headers["Idempotency-Key"])
             fault = proxy.faults.pop(0) if proxy.faults else None
         proxy.thawed.wait()
-        if isinstance(fault, tuple):
+        if page := proxy.page:
+            status, headers, body = page
+            proxy.pages_sent += 1
+        elif isinstance(fault, tuple):
             status, headers, body = fault[0], {"Retry-After": "0"}, json.dumps({"code": fault[1]}).encode()
         else:
             if proxy.drops_keys:
@@ -110,6 +115,58 @@ def test_retries_end_with_an_error_that_says_whether_the_write_may_have_happened
     with pytest.raises(LaneError, match=proxy.url) as failure:
         Client(proxy.url, retry_for=0.2).push("q", 1)
     assert (failure.value.code, failure.value.outcome_unknown) == ("network", False)
+
+
+PAGES = [
+    (404, {}, b"404 page not found\n"),
+    (403, {}, b'{"error":"denied"}'),
+    (200, {}, b"<html>maintenance</html>"),
+    (200, {}, b"{}"),
+    (302, {"Location": "/login"}, b""),
+]
+
+
+@pytest.mark.parametrize("page", PAGES, ids=str)
+def test_a_worker_and_its_callers_outlast_a_proxy_without_a_route(broker, own, page):
+    proxy, runs = own(Proxy(broker.url)), []
+    app = App(proxy.url)
+
+    @app.queue(f"routeless-{PAGES.index(page)}").task
+    def lose_route(n: int) -> int:
+        runs.append(n)
+        proxy.page, sent = page, proxy.pages_sent
+        threading.Thread(
+            target=lambda: (until(lambda: proxy.pages_sent > sent + 3), setattr(proxy, "page", None))
+        ).start()
+        return n
+
+    def test():
+        assert lose_route.enqueue(1).result(60) == 1
+        job = lose_route.enqueue(2)
+        until(lambda: len(runs) == 2)
+        assert app.client.incr("routeless", str(PAGES.index(page)), ttl=None) == 1
+        assert job.result(60) == 2
+
+    beside([Worker(app)], test)
+    assert runs == [1, 2]
+
+
+@pytest.mark.parametrize("page", PAGES, ids=str)
+def test_a_wrong_url_is_reported_at_once(broker, own, page):
+    proxy = own(Proxy(broker.url))
+    proxy.page = page
+    with pytest.raises(LaneError, match=f"no broker responded at {proxy.url}.*status {page[0]}") as failure:
+        Client(proxy.url).push("q", 1)
+    assert (failure.value.retriable, proxy.pages_sent) == (False, 1)
+
+
+def test_a_request_that_a_firewall_blocks_fails(broker, own):
+    proxy = own(Proxy(broker.url, [None, (403, "BLOCKED"), (403, "BLOCKED")]))
+    client = Client(proxy.url)
+    client.push("firewall", 1)
+    with pytest.raises(LaneError) as failure:
+        client.push("firewall", 2)
+    assert (failure.value.status, failure.value.retriable) == (403, False)
 
 
 def test_a_wrong_clock_is_corrected(broker, monkeypatch):

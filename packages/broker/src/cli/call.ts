@@ -1,6 +1,7 @@
 /** Commands that call a broker: they share flags, the choice of the broker, the printer and the exit codes. */
 
 import { LaneError, type Logger } from '@lanemq/client';
+import { errorTable } from '@lanemq/protocol';
 import { EncodingError, type Environment, oneLine } from '../platform/config/mod.ts';
 import type { FlagFacts, OperandFacts } from './arguments.ts';
 import { readFlags, usage } from './arguments.ts';
@@ -150,8 +151,10 @@ function adviceOn({ code, message, status, outcomeUnknown }: LaneError, token: s
 /** The exit code for a failed call, by the statuses of the error table. */
 export function exitCodeOf({ code, status, retriable }: LaneError): ExitCode {
   if (status === 401 || status === 403) return exitCode.denied;
-  if (status === 404 || status === 410) return exitCode.nothing;
-  if (retriable) return exitCode.unavailable;
+  // A proxy's 404 does not say that a key or queue is missing.
+  const isFromBroker = Object.hasOwn(errorTable, code);
+  if (status === 404 || status === 410) return isFromBroker ? exitCode.nothing : exitCode.unavailable;
+  if (retriable || code === 'bad_answer' || (code === 'http_error' && status !== 400)) return exitCode.unavailable;
   return status === 400 || code === 'bad_argument' || code === 'bad_where' ? exitCode.usage : exitCode.failed;
 }
 

@@ -385,7 +385,7 @@ export class Ephemeral {
     } catch (error) {
       if (!(error instanceof LaneError) || error.status !== 404 || error.code === EPHEMERAL_QUEUE_NOT_FOUND)
         throw error;
-      const message = 'the broker, or a proxy in front of it, does not support ephemeral queues';
+      const message = `the broker, or a proxy in front of it, does not support ephemeral queues: ${error.message}`;
       throw new LaneError({ code: EPHEMERAL_UNSUPPORTED, status: 404, message, cause: error });
     }
   }

@@ -5,6 +5,7 @@
 import { LaneError } from '../errors.ts';
 import type { FetchInit } from './host-fetch.ts';
 import type { HttpResponse } from './node-dispatch.ts';
+import { foreign } from './proxy-responses.ts';
 
 export type Send = (url: string, init: FetchInit) => Promise<HttpResponse>;
 
@@ -15,6 +16,8 @@ const privateHeaders: readonly string[] = ['authorization', 'proxy-authorization
 export function isRedirect({ status, headers }: HttpResponse): boolean {
   return status > 300 && [301, 302, 303, 307, 308].includes(status) && headers.get('location') !== null;
 }
+
+const lastSegment = ({ pathname }: URL): string | undefined => pathname.split('/').at(-1);
 
 /** Returns the final response to a request that got `redirect`. @throws LaneError when it cannot be followed. */
 export async function follow(send: Send, url: string, init: FetchInit, redirect: HttpResponse): Promise<HttpResponse> {
@@ -31,7 +34,7 @@ export async function follow(send: Send, url: string, init: FetchInit, redirect:
       const target = next === null ? '' : ` to ${next.protocol}//${next.host}${next.pathname}`;
       const message = `${init.method} ${at.pathname} was redirected with status ${status}${target}: ${fault}`;
       // 303 names the result of a request that was processed.
-      throw new LaneError({ code: 'http_error', status, message, outcomeUnknown: status === 303 });
+      throw foreign(new LaneError({ code: 'http_error', status, message, outcomeUnknown: status === 303 }));
     };
     if (next === null || !/^https?:$/.test(next.protocol) || next.username !== '' || next.password !== '')
       return fail('the Location header is not a usable address');
@@ -43,8 +46,14 @@ export async function follow(send: Send, url: string, init: FetchInit, redirect:
     at = next;
     response = await send(at.href, { ...init, headers });
   }
+  // Even a broker's error is then about another route, such as that of a login page.
+  if (!response.ok && response.status !== 401 && lastSegment(at) !== lastSegment(new URL(url))) {
+    await response.arrayBuffer();
+    const message = `${init.method} was redirected to ${at.origin}${at.pathname}, which returned status ${response.status}`;
+    throw foreign(new LaneError({ code: 'http_error', status: redirect.status, message }));
+  }
   if (response.status !== 401 || 'authorization' in headers === 'authorization' in init.headers) return response;
   await response.arrayBuffer();
   const message = `credentials are not sent after a redirect to another origin: use ${at.origin} as the address`;
-  throw new LaneError({ code: 'auth_required', status: 401, message });
+  throw foreign(new LaneError({ code: 'auth_required', status: 401, message }));
 }

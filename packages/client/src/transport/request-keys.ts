@@ -20,11 +20,18 @@ export class RequestKeys {
   /** What the broker's clock is ahead of this host's, as far as a broker has said so. */
   offsetMs = 0;
   areHonoured = false;
+  /** The status with which a proxy responded to the latest probe, in place of a broker. */
+  foreignStatus: number | null = null;
   #probeAtMs = 0;
   #probing: Promise<void> | null = null;
 
   get needsProbe(): boolean {
     return !this.areHonoured && performance.now() >= this.#probeAtMs;
+  }
+
+  /** A proxy has lost its route, so a probe that it responded to has shown nothing. */
+  reprobe(): void {
+    if (this.foreignStatus !== null) this.#probeAtMs = 0;
   }
 
   /**

@@ -20,13 +20,15 @@ export interface Failure {
   readonly canRedate: boolean;
   readonly canFailOver: boolean;
   readonly hasNextAddress: boolean;
+  /** After a response that is not a broker's: no broker has ever responded, or one does at this address now. */
+  readonly suspect: 'url' | 'request' | null;
   /** The caller handles this error itself. */
   readonly isForCaller: boolean;
 }
 
 /** What to do next, and what the rules need to know about the attempts so far. */
 export const firstStep = {
-  action: 'send' as 'send' | 'renew_token' | 'next_address' | 'throttle' | 'back_off' | 'fail',
+  action: 'send' as 'send' | 'confirm' | 'renew_token' | 'next_address' | 'throttle' | 'back_off' | 'fail',
   pauseMs: 0,
   isAddressDown: false,
   rounds: 0,
@@ -58,6 +60,11 @@ export function nextStep(policy: RetryPolicy, last: Step, failure: Failure, jitt
   const mayRenew = last.action !== 'renew_token' || (wasParked && refusedToken !== last.refusedToken);
   if (refusedToken !== null && mayRenew) return { ...step, action: 'renew_token' };
   if (failure.canRedate && last.redates < 3) return { ...step, action: 'send', redates: last.redates + 1 };
+  if (failure.suspect === 'url' && failure.canFailOver && failure.hasNextAddress && !failure.isUnsafe)
+    return { ...step, action: 'next_address', isAddressDown: true };
+  // The proxy's route may have returned only after this attempt.
+  if (failure.suspect === 'request' && last.action !== 'confirm' && !failure.isUnsafe)
+    return { ...step, action: 'confirm' };
   if (!retriable || failure.isForCaller) return step;
   const throttles = last.throttles + 1;
   if (status === 429) return pause({ ...step, action: 'throttle', throttles }, throttles, policy.throttle);

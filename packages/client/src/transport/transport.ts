@@ -6,7 +6,7 @@
  */
 
 import type { ErrorBody, ErrorBodyV1, ErrorCode, Health, PushResult } from '@lanemq/protocol';
-import { counted, idempotencyKeyHeader, type RequestExpiredFacts, replayedHeader } from '@lanemq/protocol';
+import { counted, errorTable, idempotencyKeyHeader, type RequestExpiredFacts, replayedHeader } from '@lanemq/protocol';
 import type { ClientSettings } from '../client-options.ts';
 import type { Conventions } from '../conventions.ts';
 import { CLIENT_DEFAULTS } from '../defaults.ts';
@@ -22,6 +22,15 @@ import { checkedHeaders } from './header-values.ts';
 import { type FetchInit, hostFetch } from './host-fetch.ts';
 import { type LongPoll, LongPolls, restOf } from './long-poll.ts';
 import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
+import {
+  foreign,
+  foreignErrors,
+  isForeign,
+  mayBeBlocked,
+  provesBroker,
+  routeLost,
+  wrongUrl,
+} from './proxy-responses.ts';
 import { follow, isRedirect, type Send } from './redirects.ts';
 import { RequestKey, RequestKeys } from './request-keys.ts';
 import { RequestStop } from './request-stop.ts';
@@ -161,6 +170,8 @@ export class Transport {
   /** Warnings of the broker that were logged. */
   readonly #warnings = new Set<string>();
   #isClosed = false;
+  /** A broker has responded, so the URL is right. */
+  #hasReachedBroker = false;
   /** The requests of `#active` that consume. */
   readonly #consuming = new Set<RequestStop>();
   #consumes = true;
@@ -248,6 +259,7 @@ export class Transport {
   /** Whether the broker honours idempotency keys; null = no address has responded. Members of a cluster agree on it. */
   async #probeKeys(endpoints: readonly Endpoint[], token: string | null): Promise<boolean | null> {
     const others = new AbortController();
+    this.#keys.foreignStatus = null;
     const probe: Call = {
       method: 'GET',
       path: '/api/v1/raft/liveness',
@@ -258,7 +270,10 @@ export class Transport {
     const ask = (endpoint: Endpoint): Promise<boolean> =>
       this.#sendOnce(probe, undefined, endpoint, token, null).then(
         ({ headers }) => headers.get(idempotencyKeyHeader) === 'honoured',
-        (error: LaneError) => (error.status === 0 || error.retriable ? Promise.reject(error) : false),
+        (error: LaneError) => {
+          if (foreignErrors.has(error)) this.#keys.foreignStatus = error.status;
+          return error.status === 0 || error.retriable ? Promise.reject(error) : false;
+        },
       );
     const areHonoured = await Promise.any(endpoints.map(ask)).catch(() => null);
     others.abort();
@@ -285,6 +300,7 @@ export class Transport {
         sentAtMs = performance.now();
         const answer = await this.#attempt(call, body, endpoint, token, key);
         this.#polledSinceMs = Math.max(this.#polledSinceMs, sentAtMs);
+        this.#hasReachedBroker ||= provesBroker(call.path, answer.headers);
         if (endpoint.isDown) this.#endpoints.markUp(endpoint);
         this.#addressCheck?.answered(endpoint);
         if (call.path !== '/health') this.#token.accepted(token);
@@ -293,7 +309,11 @@ export class Transport {
         if (!(caught instanceof LaneError)) throw caught;
         const waitedMillis = call.waiting ? performance.now() - sentAtMs : 0;
         const wasParked = waitedMillis > parkedMillisMin;
-        const error = caught.status === 401 ? this.#token.refused(token, caught, wasParked) : caught;
+        const refusal = caught.status === 401 ? this.#token.refused(token, caught, wasParked) : caught;
+        const { error, suspect } = foreignErrors.has(refusal)
+          ? await this.#diagnose(call, endpoint, refusal)
+          : { error: refusal, suspect: null };
+        this.#hasReachedBroker ||= suspect === null && Object.hasOwn(errorTable, error.code) && error.status !== 413;
         const isExpired = error.code === 'request_expired';
         tries.hasLostAnswer ||= error.outcomeUnknown;
         // A member that responds, as during an election, will be ready sooner than a frozen one.
@@ -307,6 +327,7 @@ export class Transport {
           canRedate: isExpired && key?.redate(keyFacts.get(error) ?? {}, tries.hasLostAnswer) === true,
           canFailOver: enableFailover && this.#endpoints.count > 1,
           hasNextAddress: others.length > 0,
+          suspect,
           isForCaller: isForCaller(call, error, tries),
         };
         step = nextStep(this.#policyOf(call), step, failure, 1 + Math.random() / 5);
@@ -324,6 +345,22 @@ export class Transport {
         if (step.action === 'back_off') candidates = this.#endpoints.order(call.affinityKey ?? '', call.shard);
       }
     }
+  }
+
+  /** Finds the cause of a response that is not a broker's: a wrong URL, a request that a proxy blocks, or a lost route. */
+  async #diagnose(
+    call: Call,
+    { url }: Endpoint,
+    error: LaneError,
+  ): Promise<{ error: LaneError } & Pick<Failure, 'suspect'>> {
+    const { code, status, message } = error;
+    if (!this.#hasReachedBroker) return { error: wrongUrl(url, nameOf(call), error), suspect: 'url' };
+    // If the probe before it met the same response, the route was lost before the request left.
+    const outcomeUnknown = status !== 401 && !(call.repeatable === false && status === this.#keys.foreignStatus);
+    if (mayBeBlocked(call.path, status, call.bodyBytes !== undefined) && (await this.#health(url)) !== null)
+      return { error: new LaneError({ code, status, message, outcomeUnknown, cause: error }), suspect: 'request' };
+    this.#keys.reprobe();
+    return { error: routeLost(nameOf(call), error, outcomeUnknown), suspect: null };
   }
 
   #policyOf(call: Call): RetryPolicy {
@@ -477,11 +514,12 @@ export class Transport {
       watch?.heard();
       if (call.shard !== undefined) this.#endpoints.heard(endpoint, response.headers);
       if (isRedirect(response)) response = await follow(send, url, init, response);
-      isStreaming = call.isStream === true && response.ok;
+      isStreaming =
+        call.isStream === true && response.ok && isEventStream.test(response.headers.get('content-type') ?? '');
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
       this.#passOnWarning(call, response.headers.get('lanemq-warning'));
-      return await readAnswer(response, call.parse ?? this.parse, call.accepts);
+      return await readAnswer(response, call.parse ?? this.parse, call);
     } catch (error) {
       // Next.js throws to learn that a route cannot be rendered at build time.
       if (error instanceof LaneError || Object(error).digest === 'DYNAMIC_SERVER_USAGE') throw error;
@@ -546,8 +584,8 @@ export class Transport {
   async #health(url: string): Promise<Partial<Health> | null> {
     try {
       const response = await this.#get(url, '/health', AbortSignal.timeout(probeTimeoutMillis));
-      const text = await response.text();
-      return response.ok ? ((parsedOrUndefined(text) as Health | null | undefined) ?? {}) : null;
+      const health = parsedOrUndefined(await response.text()) as Health | null | undefined;
+      return response.ok && (health?.status === 'healthy' || health?.status === 'partial') ? health : null;
     } catch {
       return null;
     }
@@ -616,12 +654,13 @@ export function closedError(outcomeUnknown = false): LaneError {
   return new LaneError({ code: 'closed', message: 'the client is closed', outcomeUnknown });
 }
 
+const isEventStream = /^text\/event-stream\b/i;
 const isJson = /^application\/json\b/i;
 
 async function readAnswer(
   response: HttpResponse,
   parse: ClientSettings['parse'],
-  form: BinaryForm | undefined,
+  { path, accepts: form, isStream }: Call,
 ): Promise<Answer> {
   const { status, headers } = response;
   // A proxy may have changed the type, but not into that of JSON.
@@ -631,19 +670,23 @@ async function readAnswer(
       return { status, headers, body: form.read(bytes, parse), text: '' };
     } catch (cause) {
       const message = `the response with status ${status} cannot be read: ${errorText(cause)}`;
-      throw new LaneError({ code: 'bad_answer', status, message, cause });
+      const error = new LaneError({ code: 'bad_answer', status, message, cause });
+      // Under the broker's own type, it is the client's `parse` that has failed.
+      throw headers.get('content-type')?.startsWith(form.type) ? error : foreign(error);
     }
   }
   const text = status === 204 ? '' : await response.text();
-  const retryAfter = response.ok ? null : retryAfterOf(headers.get('retry-after') ?? '', Date.now());
-  if (!response.ok) throw refusalOf(status, text, retryAfter, headers.get(replayedHeader) !== null);
-  if (text === '') return { status, headers, body: null, text };
-  const body = parsedOrUndefined(text, parse);
-  if (body === undefined) {
-    const message = `the response with status ${status} is not JSON`;
-    throw new LaneError({ code: 'bad_answer', status, message });
+  if (!response.ok) {
+    const retryAfter = retryAfterOf(headers.get('retry-after') ?? '', Date.now());
+    const error = refusalOf(status, text, retryAfter, headers.get(replayedHeader) !== null);
+    throw isForeign(path, status, parsedOrUndefined(text)) ? foreign(error) : error;
   }
-  return { status, headers, body, text };
+  const body = status === 204 ? null : parsedOrUndefined(text, parse);
+  const isOwn = !isStream && !isForeign(path, status, body === undefined ? parsedOrUndefined(text) : body);
+  if (isOwn && body !== undefined) return { status, headers, body, text };
+  const fault = body === undefined ? 'is not JSON' : "is not in a broker's format";
+  const error = new LaneError({ code: 'bad_answer', status, message: `the response with status ${status} ${fault}` });
+  throw isOwn ? error : foreign(error);
 }
 
 /** The broker's own code and text when the body has them; a body over the limit is answered in plain text. */

@@ -31,10 +31,10 @@ class Address:
 class Addresses:
     """A client stays with one address until that fails.
 
-    `probe(address, path)` returns the status of a GET, or None if there was no response within a second.
+    `probe(address, path)` returns whether a GET shows a healthy broker, or None without a response in a second.
     """
 
-    def __init__(self, urls: Sequence[str], probe: Callable[[Address, str], Awaitable[int | None]]) -> None:
+    def __init__(self, urls: Sequence[str], probe: Callable[[Address, str], Awaitable[bool | None]]) -> None:
         if not urls:
             raise ValueError("a client needs at least one URL")
         self._all = [Address(url.strip()) for url in urls]
@@ -73,7 +73,7 @@ class Addresses:
                 if await self._probe(address, "/api/v1/raft/liveness") is not None:
                     continue
                 others = [self._probe(other, "/health") for other in self._all if other is not address]
-                if 200 in await asyncio.gather(*others) and address.heard_at < since:
+                if any(await asyncio.gather(*others)) and address.heard_at < since:
                     address.is_frozen = True
                     for request in address.requests:
                         if not request.expired():

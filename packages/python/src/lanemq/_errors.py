@@ -28,6 +28,7 @@ class LaneError(Exception):
         self.retriable = status == 429 or status >= 500 or code in ("network", "no_token")
         self.outcome_unknown = status >= 500 and code not in _NOT_APPLIED
         """The request may have taken effect."""
+        self._is_foreign = False
         self.stored: list[Pushed | None] = []
         """After a push: for each message, its receipt, or None if it is not known to be stored."""
 

@@ -32,13 +32,15 @@ class Failure(NamedTuple):
     can_redate: bool  # After `request_expired`: the request can safely get a new timestamp.
     can_fail_over: bool
     has_next_address: bool
+    # After a response that is not a broker's: no broker has ever responded, or one does at this address now.
+    suspect: Literal["url", "request"] | None
     is_for_caller: bool  # The caller handles this error itself.
 
 
 class Step(NamedTuple):
     """What to do next, and what the rules need to know about the attempts so far."""
 
-    action: Literal["send", "renew_token", "next_address", "throttle", "back_off", "fail"] = "send"
+    action: Literal["send", "confirm", "renew_token", "next_address", "throttle", "back_off", "fail"] = "send"
     pause: float = 0
     is_address_down: bool = False
     rounds: int = 0
@@ -71,6 +73,11 @@ def next_step(policy: Policy, last: Step, failure: Failure, jitter: float) -> St
         return step._replace(action="renew_token")
     if failure.can_redate and last.redates < 3:
         return step._replace(action="send", redates=last.redates + 1)
+    if failure.suspect == "url" and failure.can_fail_over and failure.has_next_address and not failure.is_unsafe:
+        return step._replace(action="next_address", is_address_down=True)
+    # The proxy's route may have returned only after this attempt.
+    if failure.suspect == "request" and last.action != "confirm" and not failure.is_unsafe:
+        return step._replace(action="confirm")
     if not error.retriable or failure.is_for_caller:
         return step
     if error.status == 429:

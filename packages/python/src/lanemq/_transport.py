@@ -10,13 +10,11 @@ import contextlib
 import math
 import os
 import random
-import re
 import secrets
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from email.utils import mktime_tz, parsedate_tz
-from typing import Any
+from typing import Any, Literal
 
 import aiohttp
 from yarl import URL
@@ -24,9 +22,9 @@ from yarl import URL
 from ._addresses import Address, Addresses
 from ._credentials import TLS, TLSContext, Token, TokenSource
 from ._errors import LaneError
+from ._responses import may_be_blocked, proves_broker, read
 from ._retry import Backoff, Failure, Policy, Step, next_step
 from ._runtime import log, on_io_thread, runtime
-from ._values import from_json
 
 TEST_BROKER = "LANEMQ_TEST_BROKER"
 """Holds `URL TOKEN`. The pytest plugin sets it, and it overrides the settings of every client."""
@@ -128,6 +126,8 @@ class _Connection:
         self._clock_offset = 0.0
         self._honours_keys = False
         self._probe_keys_at = 0.0
+        self._foreign_probe_status: int | None = None
+        self._has_reached_broker = False
         self._warnings: set[str] = set()
 
     async def send(self, request: Request) -> Any:
@@ -167,14 +167,19 @@ class _Connection:
                     if not request.is_repeatable:
                         await self._probe_keys(address, token)
                     tries.is_strict = self._honours_keys
-                body, _ = await self._send_once(request, address, token, tries.key())
+                body, headers = await self._send_once(request, address, token, tries.key())
                 address.is_down = False
+                self._has_reached_broker = self._has_reached_broker or proves_broker(request.path, headers)
                 self._token.accepted(token)
                 return body
             except LaneError as caught:
                 waited = min(request.wait, time.monotonic() - sent_at)
                 was_parked = waited > _PARKED_SECONDS
                 error = self._token.refused(token, caught, was_parked) if caught.status == 401 else caught
+                suspect = None
+                if error._is_foreign:
+                    error, suspect = await self._diagnose(request, address, error)
+                self._has_reached_broker |= suspect is None and "code" in error.body
                 is_expired = error.code == "request_expired"
                 tries.has_lost_response |= error.outcome_unknown
                 # A member that responds, as during an election, will be ready sooner than a frozen one.
@@ -188,6 +193,7 @@ class _Connection:
                     can_redate=is_expired and self._redate(tries, error.body),
                     can_fail_over=len(self._addresses) > 1,
                     has_next_address=bool(others),
+                    suspect=suspect,
                     is_for_caller=is_stored_in_part(error),
                 )
                 step = next_step(request.policy(self._settings.retry_for), step, failure, random.uniform(1, 1.2))
@@ -209,6 +215,25 @@ class _Connection:
                 if step.action in ("next_address", "back_off"):
                     candidates = others if step.action == "next_address" else self._addresses.in_order()
 
+    async def _diagnose(
+        self, request: Request, address: Address, error: LaneError
+    ) -> tuple[LaneError, Literal["url", "request"] | None]:
+        """Finds the cause of a response that is not a broker's: a wrong URL, a blocked request, or a lost route."""
+        status = error.status
+        if not self._has_reached_broker:
+            error.args = (f"no broker responded at {address.url}, so check the URL and any proxy: {error}",)
+            error.outcome_unknown = status < 300 or status == 303 or (status >= 400 and status != 401)
+            return error, "url"
+        # If the probe before it met the same response, the route was lost before the request left.
+        error.outcome_unknown = status != 401 and (request.is_repeatable or status != self._foreign_probe_status)
+        if may_be_blocked(request.path, status) and await self._probe(address, "/health"):
+            return error, "request"
+        if self._foreign_probe_status is not None:
+            self._probe_keys_at = 0
+        lost = LaneError(f"a proxy at {address.url} responded in place of the broker: {error}", "network")
+        lost.outcome_unknown, lost.__cause__ = error.outcome_unknown, error
+        return lost, None
+
     def _redate(self, tries: _Tries, facts: Mapping[str, Any]) -> bool:
         """Adopts the broker's clock. False if an earlier copy may have been applied and forgotten since."""
         if "nowMs" not in facts or "retainedMs" not in facts:
@@ -223,6 +248,7 @@ class _Connection:
         """Older brokers ignore idempotency keys, and a proxy may drop them."""
         if self._honours_keys or time.monotonic() < self._probe_keys_at:
             return
+        self._foreign_probe_status = None
         try:
             _, headers = await self._send_once(Request("GET", "/api/v1/raft/liveness"), address, token, "probe")
             self._honours_keys = headers.get("Idempotency-Key") == "honoured"
@@ -230,14 +256,15 @@ class _Connection:
             error.outcome_unknown = False
             if error.retriable or error.status == 401:
                 raise
+            self._foreign_probe_status = error.status if error._is_foreign else None
         self._probe_keys_at = time.monotonic() + 60
 
-    async def _probe(self, address: Address, path: str) -> int | None:
+    async def _probe(self, address: Address, path: str) -> bool | None:
         try:
-            await self._send_once(Request("GET", path, timeout=1), address, self._token.held, None)
+            body, _ = await self._send_once(Request("GET", path, timeout=1), address, self._token.held, None)
         except LaneError as error:
-            return error.status or None
-        return 200
+            return False if error.status else None
+        return isinstance(body, dict) and body.get("status") in ("healthy", "partial")
 
     async def _send_once(
         self, request: Request, address: Address, token: str | None, key: str | None
@@ -272,38 +299,7 @@ class _Connection:
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)
-        return _read(request, response.status, response.headers, text), response.headers
-
-
-def _read(request: Request, status: int, headers: Mapping[str, str], text: bytes) -> Any:
-    try:
-        body = from_json(text) if text else None
-    except ValueError:
-        body = None
-        if status < 300:
-            raise LaneError(
-                f"the response to {request} is not JSON: is this a broker?", "bad_response", status
-            ) from None
-    if status < 300:
-        return body
-    facts = body if isinstance(body, dict) else {}
-    facts["isRecorded"] = "Idempotent-Replayed" in headers
-    reason = facts.get("detail") or facts.get("error") or text[:500].decode(errors="replace")
-    if status < 400:
-        reason = f"it is redirected to {headers.get('Location')}: use that address"
-    code = facts.get("code") or ("body_too_large" if status == 413 else "http_error")
-    error = LaneError(f"{request} failed with status {status}: {reason}", code, status, facts)
-    error.retry_after = retry_after(headers.get("Retry-After", ""), time.time())
-    raise error
-
-
-def retry_after(text: str, now: float) -> float | None:
-    """The header holds seconds or a date."""
-    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
-        return float(text)
-    with contextlib.suppress(ValueError, OverflowError):
-        return max(0.0, mktime_tz(date) - now) if (date := parsedate_tz(text)) else None
-    return None
+        return read(request.method, request.path, response.status, response.headers, text), response.headers
 
 
 def is_stored_in_part(error: LaneError) -> bool:

@@ -1,0 +1,89 @@
+/**
+ * Tells a broker's responses from those of a proxy, by their bodies: older brokers and Queen MQ have no header that
+ * identifies them. `_responses.py` has the same rules, and both must pass `tests/client/retry-cases.json`.
+ */
+import { LaneError } from '../errors.ts';
+
+interface Route {
+  readonly path: RegExp;
+  /** A broker's 2xx body has one of these fields. `[]` stands for a list, and `204` for no body. */
+  readonly fields: readonly string[];
+  /** The request carries payloads, which a firewall may refuse. */
+  readonly hasPayloads?: true;
+}
+
+/** The routes that producers and workers depend on. */
+const routes: readonly Route[] = [
+  { path: /^\/api\/v1\/push$/, fields: ['[]'], hasPayloads: true },
+  { path: /^\/api\/v1\/pop\b/, fields: ['messages', '204'] },
+  { path: /^\/api\/v1\/ack\/batch$/, fields: ['[]', 'error'] },
+  { path: /^\/api\/v1\/raft\/liveness$/, fields: ['alive'] },
+  { path: /^\/api\/v1\/lease\//, fields: ['success', 'progressVersion'] },
+  { path: /^\/api\/v1\/transaction\b/, fields: ['success', 'responses'], hasPayloads: true },
+  { path: /^\/api\/v1\/(kv|timers)$/, fields: ['results', 'ok'], hasPayloads: true },
+  { path: /^\/api\/v1\/resources\/queues\/[^?]+\/messages\/[^/?]+\/status(\?|$)/, fields: ['state', 'final'] },
+  { path: /^\/queue\/v1\/[^?]+\/partitions\/\d+\/(poll|messages)(\?|$)/, fields: ['messages', 'committed'] },
+  {
+    path: /^\/queue\/v1\/namespaces\/[^/]+\/queues\/[^/]+\/messages$/,
+    fields: ['results', 'purged'],
+    hasPayloads: true,
+  },
+  { path: /^\/streams\/v1\/(cycle|state\/get)$/, fields: ['success', 'rows'], hasPayloads: true },
+];
+
+/** These mean the same from a proxy as from a broker, and so does 5xx. */
+const sharedStatuses: readonly number[] = [413, 414, 429, 431];
+const contentStatuses: readonly number[] = [400, 403, 406, 415, 422];
+
+const routeOf = (path: string): Route | undefined => routes.find((route) => route.path.test(path));
+
+/** True for a response that is not a broker's, and so says nothing about the request. `body`: undefined unless it is JSON. */
+export function isForeign(path: string, status: number, body: unknown): boolean {
+  if (status >= 500 || sharedStatuses.includes(status)) return false;
+  if (status === 204) return routeOf(path)?.fields.includes('204') === false;
+  if (typeof body !== 'object' || body === null) return true;
+  if (status < 300)
+    return routeOf(path)?.fields.some((field) => (field === '[]' ? Array.isArray(body) : field in body)) === false;
+  const { code, error, message, status: repeated } = body as Record<string, unknown>;
+  if (/^\/(queue|graph)\//.test(path) && typeof message === 'string' && repeated === status) return false;
+  if (typeof code === 'string' && /^[a-z_]+$/.test(code)) return false;
+  // A pop's 400 has no code, nor have some errors of Queen MQ.
+  return !(typeof error === 'string' && [400, 409, 422].includes(status));
+}
+
+/** On other routes, any JSON passes for a 2xx response, so it takes the header that LaneMQ puts on all of them. */
+export function provesBroker(path: string, headers: Pick<Headers, 'get'>): boolean {
+  return routeOf(path) !== undefined || headers.get('cache-control') === 'no-store';
+}
+
+/** True if a proxy that reaches the broker may refuse this request for good: its content, or a route that it hides. */
+export function mayBeBlocked(path: string, status: number, isBinary: boolean): boolean {
+  const route = routeOf(path);
+  return route === undefined || (contentStatuses.includes(status) && (route.hasPayloads ?? isBinary));
+}
+
+/** The errors that stand for a foreign response. */
+export const foreignErrors = new WeakSet<LaneError>();
+
+export function foreign(error: LaneError): LaneError {
+  foreignErrors.add(error);
+  return error;
+}
+
+/** For an address behind which a broker has responded before. To callers, it is like a broken connection. */
+export function routeLost(request: string, cause: LaneError, outcomeUnknown: boolean): LaneError {
+  const message = `no response to ${request}: a proxy responded in place of the broker, with ${summaryOf(cause)}`;
+  return new LaneError({ code: 'network', message, outcomeUnknown, cause });
+}
+
+/** For a client that no broker has responded to. */
+export function wrongUrl(url: string, request: string, cause: LaneError): LaneError {
+  const { code, status } = cause;
+  const message = `no broker responded at ${url}, so check the URL and any proxy: ${request} got ${summaryOf(cause)}`;
+  const outcomeUnknown = cause.outcomeUnknown || status < 300 || (status >= 400 && status !== 401);
+  return new LaneError({ code, status, message, outcomeUnknown, cause });
+}
+
+function summaryOf({ status, message }: LaneError): string {
+  return `status ${status} (${message.replace(/\s+/g, ' ').trim().slice(0, 300)})`;
+}
