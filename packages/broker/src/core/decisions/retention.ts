@@ -208,8 +208,7 @@ export function isAbandoned(state: BrokerState, slot: number, nowUs: number, idl
   if (state.revisits.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.links.refersTo(partitions.pid[slot], 0, Number.POSITIVE_INFINITY)) return false;
   if (state.pausedPartitions.has(partitions.pid[slot])) return false;
-  const queue = state.queueOfSlot(slot);
-  if (queue.keptEmptyUs(0) > 0 && partitionRows.some((each) => each.keeps?.(state, slot, nowUs))) return false;
+  if (partitionRows.some((each) => each.keeps?.(state, slot, nowUs))) return false;
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     if (cursors.memoStamp[row] > sinceUs) return false;
     const subscription = state.subscriptionOf(row);

@@ -232,7 +232,8 @@ export class Queue {
   /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */
   keptEmptyUs(cleanupUs: number): number {
     const idleUs = this.idleUs || this.forgetUs;
-    return idleUs > 0 ? Math.max(idleUs, this.dedupUs) : cleanupUs;
+    if (idleUs > 0) return Math.max(idleUs, this.dedupUs);
+    return cleanupUs > 0 && this.isSet('dedupWindowSeconds') ? Math.max(cleanupUs, this.dedupUs) : cleanupUs;
   }
 
   overrideRate(record: PartitionRateRecord): void {

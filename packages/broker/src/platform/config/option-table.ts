@@ -1067,7 +1067,8 @@ export const optionTable = {
     default: 30,
     min: 0,
     max: 36_500,
-    meaning: 'Idle time after which an empty partition without dead letters is deleted; 0 = never.',
+    meaning:
+      'Idle time after which an empty partition without dead letters, timers or stream state is deleted; 0 = never.',
   },
   diskFullShare: {
     kind: 'share',

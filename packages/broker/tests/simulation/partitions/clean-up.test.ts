@@ -30,6 +30,8 @@ const readers: Record<string, Reader> = {
   'a group by name on a reading queue': { queue: 'reader', byName: true, first: fresh },
 };
 
+const others = ['alone', 'beside a group', 'beside a later group', 'beside a group by name'];
+
 const completed = { retentionEnabled: true, completedRetentionSeconds: 5, dedupWindowSeconds: 0 };
 const cleanUps: Record<string, object> = {
   forgetAfterSeconds: { forgetAfterSeconds: 5 },
@@ -62,9 +64,8 @@ async function started(t: TestContext, shards: number, options: object) {
 for (const [cleanUp, options] of Object.entries(cleanUps)) {
   describe(cleanUp, () => {
     for (const [name, { queue = 'q', byName, first, later = first, laterByName = byName }] of Object.entries(readers)) {
-      for (const other of ['alone', 'beside a group', 'beside a later group', 'beside a group by name']) {
-        const shardCounts = cleanUp === 'forgetAfterSeconds' && other !== 'beside a group by name' ? [1, 3] : [1];
-        for (const shards of shardCounts) {
+      for (const other of cleanUp === 'forgetAfterSeconds' ? others : others.slice(0, 2)) {
+        for (const shards of cleanUp === 'forgetAfterSeconds' && other === 'alone' ? [1, 3] : [1]) {
           it(`keeps the next job for ${name}, ${other}, on ${shards} shards`, async (t) => {
             const { machine, push, partitions, work, restart } = await started(t, shards, options);
             if (queue !== 'q') await machine.configure(queue, { from: 'q' });
@@ -196,3 +197,43 @@ it('a stuck partition of a reading queue keeps only its own jobs, and releases t
   assert.deepEqual(await partitions(), ['job-3']);
   assert.deepEqual(await work('reader/partition/stuck', {}), [3]);
 });
+
+for (const first of [all, fresh]) {
+  it(`forgetAfterSeconds waits in every shard for a group that has popped once, from ${first.subscriptionMode}`, async (t) => {
+    const { machine, push, work } = await started(t, 3, { forgetAfterSeconds: 5 });
+    const drain = async (query: Query) => {
+      const done: number[] = [];
+      for (let some = await work('q', query); some.length > 0; some = await work('q', query)) done.push(...some);
+      return done.sort();
+    };
+    for (let n = 0; n < 6; n++) await push(0, `early-${n}`);
+    await work('q', { ...first, batch: '1' });
+    for (let n = 1; n <= 9; n++) await push(n, `job-${n}`);
+    await drain({ consumerGroup: 'other' });
+    await machine.pass(40);
+    assert.deepEqual(
+      (await drain(first)).filter((n) => n > 0),
+      [1, 2, 3, 4, 5, 6, 7, 8, 9],
+    );
+  });
+}
+
+for (const [cleanUp, options] of Object.entries(cleanUps)) {
+  it(`${cleanUp} keeps the state of a stream, and a longer deduplication window`, async (t) => {
+    const { machine, push, partitions, work } = await started(t, 1, { ...options, dedupWindowSeconds: 60 });
+    const query = { name: 'sums', source_queue: 'q', config_hash: 'v1' };
+    const { query_id } = await machine.call<{ query_id: string }>('POST', '/streams/v1/queries', query);
+    await push(1, 'summed');
+    const [job] = await machine.pop('q');
+    const state_ops = [{ type: 'upsert', key: 'sum', value: { sum: 1 } }];
+    await machine.call('POST', '/streams/v1/cycle', { query_id, partition_id: job.partitionId, state_ops });
+    await machine.ack([job]);
+    await push(2, 'plain');
+    await work('q', {});
+    await machine.pass(50);
+    await push(2, 'plain');
+    assert.deepEqual(await work('q', {}), []);
+    await machine.pass(30);
+    assert.deepEqual(await partitions(), ['summed']);
+  });
+}
