@@ -17,6 +17,12 @@ const env = { ...brokerEnvironment, LANEMQ_SHARDS: '3', LANEMQ_PUBLIC_PATHS: '/a
 const alsoExpected: readonly Correction[] = [
   ...spreadCorrections,
   { reason: 'They describe the cluster', request: /^GET \S*\/(raft\/|health|metrics)/, accepts: /^\/body/ },
+  { reason: 'A member leads only some shards', request: /./, accepts: /^\/headers\/lanemq-leads: was "0,1,2", now "/ },
+  {
+    reason: 'A follower adds an idempotency key to the writes that it forwards',
+    request: /^(?!GET)/,
+    accepts: /^\/headers\/idempotent-replayed: was absent, now "false"/,
+  },
   { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
 ];
 

@@ -110,13 +110,21 @@ class Broker(Process):
 class WorkerProgram(Process):
     """`programs/worker.py` or `programs/worker.mjs`, which have the same tasks, and print events as lines of JSON."""
 
-    def __init__(self, language: str, *, concurrency: int = 4, grace: float = 25, env: dict[str, str] | None = None):
+    def __init__(
+        self,
+        language: str,
+        *,
+        concurrency: int = 4,
+        grace: float = 25,
+        env: dict[str, str] | None = None,
+        programs: Path = PROGRAMS,
+    ):
         if language == "python":
             command = [sys.executable, "-m", "lanemq", "worker", "worker:app", "--concurrency", concurrency]
             command += ["--grace", grace]
         else:
             command = ["node", "worker.mjs", concurrency, grace]
-        super().__init__(command, env, cwd=PROGRAMS)
+        super().__init__(command, env, cwd=programs)
 
     def events(self, kind: str) -> list[dict]:
         events = map(json.loads, re.findall(r'^(\{"event".*)\n', self.output(), re.MULTILINE))
