@@ -348,11 +348,11 @@ for (const path of ['README.md', 'packages/client/README.md', ...manual.filter((
 }
 
 const reference = withApiReference(pages, routes, version);
-const declared = declaredRoutes(JSON.parse(reference['packages/broker/openapi.json']));
+const api = JSON.parse(reference['packages/broker/openapi.json']);
 const files = {
   ...reference,
-  'packages/broker/src/http/declared-parameters.ts': declaredParametersSource(declared),
-  'packages/client/src/arguments/signatures.ts': signaturesSource(narrowingNames(declared)),
+  'packages/broker/src/http/declared-parameters.ts': declaredParametersSource(api),
+  'packages/client/src/arguments/signatures.ts': signaturesSource(narrowingNames(declaredRoutes(api))),
 };
 const stale = Object.entries(files).filter(([path, text]) => current(path) !== text);
 for (const [path, text] of stale) {

@@ -20,6 +20,8 @@ const extended = [
   'tests/runtimes/',
   'tests/parity/single-broker',
   'tests/parity/delivery',
+  'tests/parity/round-trips',
+  'tests/parity/sdk-round-trips',
   'tests/e2e/browser',
   'tests/e2e/foreign-pages',
   'tests/e2e/grants-visibility',

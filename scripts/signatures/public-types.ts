@@ -159,9 +159,12 @@ class Reader {
   }
 }
 
-/** Methods that destroy, skip or release something. tests/client/narrowing.test.ts finds those that are missing. */
+/**
+ * Methods that destroy, skip or release something, except `redrive`, which checks its options itself.
+ * tests/client/narrowing.test.ts finds those that are missing.
+ */
 export const destructiveMethod =
-  /^(delete|remove|purge|reset|cancel|redrive|resume|try|handOver|rateLimit|updateConsumerGroup)|^(enable|disable|batch)$/;
+  /^(delete|remove|purge|reset|cancel|resume|try|handOver|rateLimit|updateConsumerGroup)|^(enable|disable|batch)$/;
 
 /** By the name of the class. Of constructors, only that of `LaneClient`: the other clients take its first parameter. */
 export function readPublicMethods(): Record<string, Method[]> {

@@ -7,30 +7,15 @@ import { after, before, describe, it, mock } from 'node:test';
 import { LaneClient, Queen } from '@lanemq/client';
 import { destructiveRoutes, isExact, keyOf, narrowing } from '../e2e/declared-api.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
+import { argumentsOf, methodsOf, parametersOf, time } from './sdk-methods.ts';
 
-const signatures = await import(new URL('../../../packages/client/dist/arguments/signatures.js', import.meta.url).href);
-
-const time = '2030-01-01T00:00:00Z';
-const message = { partitionId: '1', transactionId: 't', id: 't', leaseId: 'l' };
-/** Arguments that their types do not tell, by parameter name. */
-const samples = {
-  message,
-  messages: [message],
-  status: 'completed',
-  target: { toEnd: true },
-  time: { delayMs: 5 },
-  timestamp: time,
-  body: { offset: 1 },
-  slot: { token: 1 },
-  quota: { tenant: 'x' },
-  settings: {},
-  operations: [{ op: 'delete', ns: 'n', key: 'k' }],
-};
-const optionSamples = { commit: { offset: 1, watermark: null }, configure: { ttl: 1 } };
 /** They run until they are stopped, or end the client. Their requests are those of pop and ack. */
 const endless = /^(consume|messages|follow|watch|run|close|constructor|(en|dis)ableGracefulShutdown)$/;
 /** They create or write, and remove nothing. */
 const creating = /^(create|ensure|readFrom|schedule|put|putIfAbsent|once|incr|acquire|renew|get\w*|list|count\w+)$/;
+
+/** Fields of an entry or of a write's options, which cannot narrow the deletion of one key. */
+const describesKey = /^(error|id|index|key|max|messageId|name|status|text|timestamp|until)$/;
 
 const handles = {
   client: (client) => client,
@@ -53,32 +38,6 @@ before(async () => {
   server = await ScriptedServer.start((_, response) => answer(response, 409, { error: 'recorded' }));
 });
 after(() => server[Symbol.asyncDispose]());
-
-function* prototypesOf(object: object) {
-  for (let each = Object.getPrototypeOf(object); each !== Object.prototype; each = Object.getPrototypeOf(each))
-    yield each;
-}
-
-function methodsOf(object: object): string[] {
-  const members = [...prototypesOf(object)].flatMap((each) => Object.entries(Object.getOwnPropertyDescriptors(each)));
-  return [...new Set(members.filter(([, { value }]) => typeof value === 'function').map(([name]) => name))];
-}
-
-function parametersOf(object: object, method: string): [string, { fields?: object; has?: string[] } | string][] {
-  const tables = [...prototypesOf(object)].map(({ constructor: type }) => signatures[type.name.replace(/^_|\d$/, '')]);
-  const table = [...tables, signatures[object.constructor.name]].find((each) => each?.[method]);
-  return Object.entries(table?.[method][0] ?? {});
-}
-
-function argumentsOf(client, object: object, method: string): unknown[] {
-  return parametersOf(object, method).map(([key, shape]) => {
-    const name = key.replace('?', '');
-    if (shape.has && name === 'queue') return client.queue('q');
-    if (name === 'options') return optionSamples[method] ?? {};
-    if (method === 'replay' && name === 'target') return {};
-    return samples[name] ?? (shape.fields ? {} : ({ number: 1, boolean: true }[shape] ?? name));
-  });
-}
 
 const matches = (route, { method, path }) =>
   route.method === method &&
@@ -141,7 +100,7 @@ for (const Client of [LaneClient, Queen]) {
     });
 
     it('sends or refuses every narrowing option', async () => {
-      const findings = await widened(({ make, method, values, parameters, plain }) => {
+      const findings = await widened(({ label, make, method, values, parameters, plain }) => {
         const [, last] = parameters.at(-1) ?? [];
         const takesOptions = last?.fields !== undefined && !last.list;
         const given = takesOptions ? values.slice(0, -1) : values;
@@ -150,9 +109,12 @@ for (const Client of [LaneClient, Queen]) {
         const names = isExact(plain.route) || /^(release|commit)$/.test(method) ? ['dryRun'] : narrowing;
         return names
           .filter((name) => !(takesOptions && name in last.fields))
+          .filter((name) => label !== 'kv.delete' || !describesKey.test(name))
+          // The labels of a queue are settings, which an empty value leaves unset.
+          .filter((name) => method !== 'configure' || !/^(namespace|task)$/.test(name))
           .map((name, i) => [
             name,
-            () => make(client)[method](...given, { ...options, [name]: ['x', '', null][i % 3] }),
+            () => make(client)[method](...given, { ...options, [name]: name === 'dryRun' || ['x', '', null][i % 3] }),
           ]);
       });
       assert.deepEqual(findings, []);
@@ -164,6 +126,8 @@ for (const Client of [LaneClient, Queen]) {
           Object.keys((!isExact(plain.route) && shape.fields) || {})
             .filter((name) => narrowing.includes(name) && !(name in values[at]))
             .flatMap((name) => ['', null].map((value) => [name, value]))
+            // Null is no limit, and no dry run.
+            .filter(([name, value]) => value !== null || !/^(max|dryRun)$/.test(name))
             .map(([name, value]) => [
               `${name}=${value}`,
               () => make(client)[method](...values.with(at, { ...values[at], [name]: value })),
@@ -171,6 +135,12 @@ for (const Client of [LaneClient, Queen]) {
         ),
       );
       assert.deepEqual(findings, []);
+    });
+
+    it('takes a null max for no limit, so it does not excuse limit()', async () => {
+      const letters = client.queue('q').dlq();
+      assert.deepEqual(await requestOf(() => letters.redrive({ max: null })), await requestOf(() => letters.redrive()));
+      await assert.rejects(letters.limit(5).redrive({ max: null }), { code: 'bad_argument' });
     });
 
     it('does not leave out an argument that is empty, null or undefined', async () => {

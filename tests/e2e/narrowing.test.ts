@@ -68,6 +68,16 @@ const isHarmless = (route, name: string) =>
     ? !/^(dry|status$|group$|consumerGroup$)/.test(name)
     : route.audit === 'traffic' && /^(workerId|hostname|node)$/.test(name);
 
+/** Where no time could select anything, it can only be meant to defeat caches. */
+const isCacheBuster = (route, name: string) =>
+  name === 'timestamp' &&
+  (route.method === 'GET' ||
+    /(messages|due|timers|members)\/.*\*$|(configure|rate|quotas?|system\/.*)$/.test(route.path) ||
+    keyOf(route).startsWith('PUT /graph/'));
+
+/** A lock's token names one grant. */
+const isRelease = ({ path }) => path === '/api/v1/locks';
+
 it('derives the parameters from the API', () => {
   for (const name of ['account', 'partition', 'consumerGroup', 'error', 'where', 'until', 'max', 'expect', 'dryRun'])
     assert.ok(narrowing.includes(name), name);
@@ -79,6 +89,7 @@ it('refuses a parameter that the route does not read, in any spelling', async ()
   const findings = await accepted((route, { parameters }) =>
     [...narrowing, ...spellings]
       .filter((name) => !route.query.includes(name) && !isLabel(route, name) && !isHarmless(route, name))
+      .filter((name) => !isCacheBuster(route, name))
       .map((name, i) => [name, { parameters: { ...parameters, [name]: i % 4 === 0 ? '' : 'other' } }]),
   );
   assert.deepEqual(findings, []);
@@ -97,10 +108,11 @@ it('refuses an empty value of a parameter that it reads', async () => {
 
 it('refuses a field that the route does not read', async () => {
   const findings = await accepted((route, { body }) =>
-    (route.method === 'GET' ? [] : isExact(route) ? ['dryRun'] : narrowing)
+    (route.method === 'GET' ? [] : isExact(route) || isRelease(route) ? ['dryRun'] : narrowing)
       .filter((name) => !route.fields.includes(name) && !(name in (body ?? {})) && !isHarmless(route, name))
       .filter(
-        (name) => !/v1\/(kv|locks|timers$)/.test(route.path) || !/^(id|name|status|error|text|timestamp)$/.test(name),
+        (name) =>
+          !/v1\/(kv|timers$)/.test(route.path) || !/^(id|index|messageId|name|status|error|text|timestamp)$/.test(name),
       )
       // Fields of the other operations on keys, which cannot narrow one key.
       .filter((name) => !route.path.includes('/kv/') || !/^(after|limit|max|prefix)$/.test(name))
@@ -114,7 +126,7 @@ it('refuses a field that an operation or an ack does not read', async () => {
     const list = ['operations', 'acknowledgments', 'acks'].find((name) => body?.[name]);
     if (list === undefined) return [];
     const [first] = body[list];
-    return (isExact(route) ? ['dryRun'] : ['account', 'group', 'where', 'dryRun']).map((name) => [
+    return (isExact(route) || isRelease(route) ? ['dryRun'] : ['account', 'group', 'where', 'dryRun']).map((name) => [
       name,
       { body: { ...body, [list]: [{ ...first, [name]: 'other' }] } },
     ]);
@@ -135,6 +147,37 @@ it('refuses an empty value of a field that it reads', async () => {
       .map((name) => [name, { body: { ...body, [name]: '' } }]),
   );
   assert.deepEqual(findings, []);
+});
+
+it('refuses a returned object that is about a part of the target, or has a limit added', async () => {
+  const queue = '/api/v1/resources/queues/orders';
+  const [detail, page] = [await client.json('GET', queue), await client.json('GET', '/api/v1/dlq')];
+  const [letter] = page.messages;
+  const { id, failedAt, partition, partitionId, transactionId } = letter;
+  const limits = [{ account: 'a' }, { partitions: [partition] }, { partitions: [0] }, { limit: 1 }, { dryRun: true }];
+  const cases = [
+    ...limits.flatMap((limit) => [
+      ['DELETE', queue, { ...detail, ...limit }],
+      ['POST', '/api/v1/configure', { ...detail, ...limit, options: { ttl: 1 } }],
+    ]),
+    ...[letter, page, detail.partitions[0], { queue: 'orders', id, failedAt }].flatMap((part) => [
+      ['DELETE', queue, part],
+      ['DELETE', '/api/v1/dlq?queue=orders', part],
+    ]),
+    ['DELETE', queue, { queue: 'orders', partitions: [] }],
+    ['DELETE', `${queue}/partitions/${partition}`, letter],
+    ['DELETE', `${queue}/partitions/${partition}/messages/${transactionId}`, letter],
+    ['DELETE', `/api/v1/messages/${partitionId}/${transactionId}`, letter],
+    ['POST', '/api/v1/transaction', { positions: [{ ...letter, partition: undefined }] }],
+  ];
+  for (const [method, path, body] of cases) {
+    const response = await client.call(method, path, body);
+    assert.match(
+      `${response.status} ${response.body}`,
+      /^400 .*nothing was changed/,
+      `${path} ${JSON.stringify(body)}`,
+    );
+  }
 });
 
 it('has changed nothing', async () => {
@@ -175,9 +218,11 @@ it('fails a message for an unknown status that means failure', async () => {
 
 it('accepts what narrows nothing', async () => {
   const body = { queue: 'orders', account: null, dryRun: false, reason: 'unused' };
-  const pop = '/api/v1/pop/queue/orders?autoAck=true&namespace=shop&task=work&consumerGroup=';
+  const pop = '/api/v1/pop/queue/orders?autoAck=true&namespace=shop&task=work&consumerGroup=&timestamp=1798530000000';
   assert.ok((await client.json('GET', pop)).messages.length > 0);
   await client.json('GET', '/api/v1/pop/queue/orders?account=other');
+  const count = { op: 'incr', ns: 'settings', key: 'count', delta: 1, forever: true, account: 'a' };
+  assert.equal((await client.json('POST', '/api/v1/transaction', { kv: [count] })).success, true);
   await client.json('POST', '/api/v1/push?queue=orders', { items: [{ queue: 'orders', payload: 1 }] });
   await client.json('POST', '/api/v1/configure', { queue: 'orders', partition: 'p', options: { leaseTime: 9 } });
   await client.json('POST', '/api/v1/dlq/redrive', { queue: 'orders', partition: null, error: null, dryRun: true });

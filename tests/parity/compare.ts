@@ -38,10 +38,17 @@ function* differences(was: unknown, now: unknown, path = ''): Generator<string> 
   for (const key of Object.keys({ ...was, ...now })) yield* differences(was[key], now[key], `${path}/${key}`);
 }
 
-function routeOf({ line }: Step): string | undefined {
+export function routeOf({ line }: Step): string | undefined {
   return routes
     .map(({ method, path }) => `${method} ${path}`)
     .find((route) => new RegExp(`^${route.replace('**', '.+').replaceAll('*', '[^/?]+')}(\\?|$)`).test(line));
+}
+
+/** Sets the variables that the step takes from its response. */
+export function bind({ binds = {} }: Step, text: string, variables: Variables): void {
+  for (const [name, member] of Object.entries(binds)) {
+    variables[name] = new RegExp(`"${member}":"?([\\w.:-]{1,200})`).exec(text)?.[1] ?? '1';
+  }
 }
 
 /** A redrive that still runs would race with the requests that follow, such as the one that cancels it. */
@@ -102,9 +109,7 @@ export async function compare({
     }
     const requests = variables.map((values) => validRequest(step, values));
     for (const [side, { status, text }] of (await exchange(step, requests)).entries()) {
-      for (const [name, member] of Object.entries(step.binds ?? {})) {
-        variables[side][name] = new RegExp(`"${member}":"?([\\w.:-]{1,200})`).exec(text)?.[1] ?? '1';
-      }
+      bind(step, text, variables[side]);
       const isAccepted = status === step.status || (status < 300 && !text.includes('"success":false'));
       const isForOperators = status === 403 && 'tenant' in initial;
       if (side === 0 && !variants && !isAccepted && !isForOperators)

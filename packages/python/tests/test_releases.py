@@ -41,6 +41,14 @@ def test_jobs_are_stored_as_the_latest_release_stores_them(lanemq):
         assert message == job["message"]
 
 
+def test_returned_objects_are_accepted_back(lanemq):
+    client = lanemq.client
+    configured = client.configure("q", ttl=60)
+    assert client.configure("q", **configured["options"] | {"leaseTime": 9})["options"]["leaseTime"] == 9
+    configured["options"]["leaseTime"] = 8
+    assert client.request("POST", "/api/v1/configure", configured)["options"]["leaseTime"] == 8
+
+
 @pytest.fixture
 def start_released_worker(tmp_path, own):
     archive = subprocess.check_output(["git", "archive", f"{RELEASES[-1]}:packages/python"], cwd=ROOT)

@@ -155,7 +155,18 @@ import { setMaintenance, showMaintenance } from '../http/operators/maintenance-r
 import { answerMetrics, answerPrometheus } from '../http/operators/metrics-route.ts';
 import { answerOpenApi } from '../http/operators/openapi-route.ts';
 import { deleteTenant, forOperators, listTenants, setQuota, showTenant } from '../http/operators/tenant-routes.ts';
-import { additive, bodyRoute, endless, exact, hashed, noted, reading, route, traffic } from '../http/route-row.ts';
+import {
+  additive,
+  bodyRoute,
+  endless,
+  exact,
+  hashed,
+  noted,
+  reading,
+  route,
+  single,
+  traffic,
+} from '../http/route-row.ts';
 import * as rules from './grant-rules.ts';
 
 const databases = '/graph/v3/databases';
@@ -214,7 +225,7 @@ export const routes: readonly Route[] = [
   ),
   inPath(
     'manage',
-    traffic(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage)),
+    traffic(single(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage))),
   ),
   inPath('read', route('GET', `${queues}/*/partitions/*/messages/*/status`, 'read-only', 'partition', messageStatus)),
   inPath('read', route('GET', `${queues}/*/partitions/*/peek`, 'read-only', 'partition', peekPartition)),
@@ -313,7 +324,10 @@ export const routes: readonly Route[] = [
 
   filtered('read', route('GET', '/api/v1/messages', 'read-only', 'all', listMessages)),
   byId('read', route('GET', '/api/v1/messages/*/*', 'read-only', 'id', showMessage)),
-  byId('manage', noted('deadLetter.delete', route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress))),
+  byId(
+    'manage',
+    noted('deadLetter.delete', single(route('DELETE', '/api/v1/messages/*/*', 'admin', 'id', deleteAddress))),
+  ),
   inBody(
     rules.replayed,
     noted('deadLetter.replay', bodyRoute('POST', '/api/v1/messages/*/*/retry', 'read-write', 'id', replayAddress)),
@@ -338,8 +352,8 @@ export const routes: readonly Route[] = [
   ...Object.entries(delayedTargets).flatMap(([path, target]) => {
     const declared = target === 'id' ? byId : inPath;
     return [
-      declared('manage', traffic(bodyRoute('POST', path, 'read-write', target, moveDue))),
-      declared('manage', traffic(route('DELETE', path, 'read-write', target, cancelDue))),
+      declared('manage', traffic(single(exact(bodyRoute('POST', path, 'read-write', target, moveDue))))),
+      declared('manage', traffic(single(route('DELETE', path, 'read-write', target, cancelDue)))),
     ];
   }),
 
@@ -403,7 +417,10 @@ export const routes: readonly Route[] = [
   filtered('read', route('GET', '/api/v1/timers', 'read-only', 'all', listAllTimers)),
   inPath('read', route('GET', '/api/v1/timers/*', 'read-only', 'all', listTimers)),
   inPath('read', route('GET', '/api/v1/timers/*/**', 'read-only', timerShard, peekTimer)),
-  guarded(rules.cancelledTimer, traffic(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
+  guarded(
+    rules.cancelledTimer,
+    traffic(single(route('DELETE', '/api/v1/timers/*/**', 'read-write', timerShard, cancelTimer))),
+  ),
 
   inBody(
     rules.streamQuery,
@@ -465,7 +482,10 @@ export const routes: readonly Route[] = [
   route('GET', '/api/v1/raft/members', 'read-only', 'node', listMembers),
   route('GET', '/api/v1/raft/liveness', 'public', 'node', showLiveness),
   noted('cluster.handOver', bodyRoute('POST', '/api/v1/raft/hand-over', 'admin', 'tenant', forOperators(handOver))),
-  noted('cluster.remove', route('DELETE', '/api/v1/raft/members/*', 'admin', 'tenant', forOperators(removeMember))),
+  noted(
+    'cluster.remove',
+    single(route('DELETE', '/api/v1/raft/members/*', 'admin', 'tenant', forOperators(removeMember))),
+  ),
   route('GET', '/openapi.json', 'public', 'node', answerOpenApi),
   route('GET', '/health', 'public', 'node', answerHealth),
   // Open to everybody unless the option publicPaths leaves them out.

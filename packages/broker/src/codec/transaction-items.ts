@@ -452,10 +452,17 @@ function unreadOfPositions(positions: readonly object[]): string[] {
   for (const position of positions as readonly Record<string, unknown>[]) {
     for (const [name, value] of Object.entries(position)) {
       const isRead = name === 'metadata' ? position['offset'] !== null || !value : positionFields.includes(name);
-      if (!isRead && value !== null && value !== false) names.add(name);
+      if (!isRead && value !== null && value !== false && !describesMessage(name, position)) names.add(name);
     }
   }
   return [...names];
+}
+
+/** A position may be made from a message. Beside the partition's name, the message's IDs and labels select nothing. */
+function describesMessage(name: string, position: Record<string, unknown>): boolean {
+  if (!position['partition']) return false;
+  if (name === 'leaseId' || name === 'consumerGroups') return 'transactionId' in position;
+  return /^((transaction|partition)_?id|queueName|namespace|task)$/i.test(name);
 }
 
 function readPosition(sent: unknown, item: number): SentPosition {

@@ -82,6 +82,8 @@ export interface Route {
   readonly isAdditive?: boolean;
   /** It names each message by its ID, so other names cannot narrow it. */
   readonly isExact?: boolean;
+  /** Its path names one message, timer or member, so an object that describes it cannot narrow the request. */
+  readonly isSingle?: boolean;
   readonly handler: Handler;
 }
 

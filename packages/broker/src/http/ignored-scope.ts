@@ -1,9 +1,11 @@
 /** Finds a parameter or field that was meant to narrow a change, on a route that would ignore it and change more. */
 import type { Route } from './call.ts';
-import { narrowingNames, queryParameters } from './declared-parameters.ts';
+import { itemLabels, narrowingNames, queryParameters } from './declared-parameters.ts';
 import { BadBody } from './exchange/bad-input.ts';
 import { announcedBytes, unwantedBytesMax } from './exchange/broker-request.ts';
 import type { ClientRequest } from './exchange/client-request.ts';
+import { isDryRun, isNarrowing, repeatsUrl, stemOf } from './parameter-names.ts';
+import { descriptionsIn, type Field } from './returned-objects.ts';
 
 /** A route that reads no body waits no longer than this for one. */
 const bodyWaitMs = 1000;
@@ -14,24 +16,9 @@ const committingPop = /(?:^|&)(?:autoAck|commitOnDelivery)=true/;
 const harmlessInPop = (name: string, isRead: boolean): boolean =>
   name === 'namespace' || name === 'task' || (isRead && /group$/i.test(name));
 
-/** The same for `account`, `Accounts[]` and `account_id`. */
-function stemOf(name: string): string {
-  return name
-    .toLowerCase()
-    .replace(/[^a-z]/g, '')
-    .replace(/(?<=.)(name|id)?s?$/, '');
-}
-
-const narrowingStems = new Set(narrowingNames.map(stemOf));
-
-export function isNarrowing(name: string): boolean {
-  return narrowingStems.has(stemOf(name));
-}
-
 /** Clients name themselves in these. They select only in calls of operators. */
 const callerStems = new Set(['workerId', 'hostname', 'node'].map(stemOf));
-/** These describe a key, lock or timer that other fields name. They are neither part of its address nor a condition. */
-const labelStems = new Set(['id', 'name', 'status', 'error', 'text', 'timestamp'].map(stemOf));
+const labelStems = new Set(itemLabels.map(stemOf));
 
 function narrowsTraffic(name: string): boolean {
   return isNarrowing(name) && !callerStems.has(stemOf(name));
@@ -49,8 +36,9 @@ function narrowingOf({ isExact, audit }: Route): (name: string) => boolean {
   return audit === 'traffic' ? narrowsTraffic : isNarrowing;
 }
 
-export function isDryRun(name: string): boolean {
-  return stemOf(name) === 'dryrun';
+/** True if no time selects what the route acts on, so `?timestamp=` can only be meant to defeat caches. */
+function isTimeless({ method, isSingle, audit }: Route): boolean {
+  return method === 'GET' || isSingle === true || /\.(configure|change|rate|quota|switch)$/.test(audit);
 }
 
 /** True if the route can destroy, skip or release something. */
@@ -67,9 +55,10 @@ export function ignoredScope(route: Route, query: string, url = ''): string | nu
   const parameters = [...new URLSearchParams(query)];
   for (const [name, value] of parameters) {
     const isRead = declared.includes(name);
-    if ((isRead && value !== '') || !narrows(name) || (isPop && harmlessInPop(name, isRead))) continue;
+    const isSuspect = isRead ? value === '' && isNarrowing(name) : narrows(name);
+    if (!isSuspect || (isPop && harmlessInPop(name, isRead))) continue;
     if (isRead) return emptyScope(name);
-    if (isDryRun(name) && value === 'false') continue;
+    if ((isDryRun(name) && value === 'false') || (name === 'timestamp' && isTimeless(route))) continue;
     const read = new URLSearchParams(parameters.filter(([each]) => declared.includes(each)));
     if (isPop && repeatsUrl(name, value, `${url.split('?')[0]}?${read}`)) continue;
     const scopes = declared.filter(isNarrowing);
@@ -93,50 +82,39 @@ function ignoredText(name: string): string {
   return `nothing was changed: this request would ignore the field ${name}`;
 }
 
-/** True if the URL has the value, and not as another kind of name: the account `acme` does not repeat `queues/acme`. */
-function repeatsUrl(name: string, value: unknown, url: string): boolean {
-  if (typeof value !== 'string' || value === '') return false;
-  const stem = stemOf(name);
-  const isSameKind = (label: string): boolean => stemOf(label).endsWith(stem) || stem === 'name' || stem === 'id';
-  const [path, query] = url.split('?');
-  if ([...new URLSearchParams(query)].some(([label, given]) => given === value && isSameKind(label))) return true;
-  const parts = path.replace(/^.*?\/v\d+\/(resources\/|pop\/)?/, '').split('/');
-  return parts.some((part, index) => {
-    if (index === 0 || (part !== value && part !== encodeURIComponent(value))) return false;
-    return !isNarrowing(parts[index - 1]) || isSameKind(parts[index - 1]);
-  });
-}
-
-/** Null and false narrow nothing, nor does a field that only repeats a name in the URL. */
+/**
+ * The first of these ignored fields that could make the request do less. Null and false cannot, nor can a name that the URL
+ * has. In an object that the broker returned, neither can the fields that describe the request's target.
+ */
 export function narrowingField(
-  fields: readonly (readonly [string, unknown])[],
+  fields: readonly Field[],
   url = '',
   narrows = isNarrowing,
+  route?: Route,
 ): string | undefined {
-  return fields.find(
+  const suspects = fields.filter(
     ([name, value]) => value !== null && value !== false && narrows(name) && !repeatsUrl(name, value, url),
-  )?.[0];
+  );
+  if (suspects.length === 0) return undefined;
+  const isDescription = descriptionsIn(fields, url, route);
+  return suspects.find((field) => !isDescription(field))?.[0];
 }
 
 /** Throws BadBody if one of these ignored fields would narrow the request. */
 export function refuseIgnoredFields(
-  fields: readonly (readonly [string, unknown])[],
+  fields: readonly Field[],
   narrows: (name: string) => boolean,
   url?: string,
+  route?: Route,
 ): void {
-  const name = narrowingField(fields, url, narrows);
+  const name = narrowingField(fields, url, narrows, route);
   if (name !== undefined) throw new BadBody(ignoredText(name));
 }
 
 /** Throws BadBody for a validated body with a narrowing field that was ignored, or is empty. */
-export function refuseWideBody(
-  route: Route,
-  sent: object,
-  ignored: readonly (readonly [string, unknown])[],
-  url?: string,
-): void {
+export function refuseWideBody(route: Route, sent: object, ignored: readonly Field[], url?: string): void {
   const narrows = narrowingOf(route);
-  refuseIgnoredFields(ignored, narrows, url);
+  refuseIgnoredFields(ignored, narrows, url, route);
   const empty = Object.entries(sent).find(
     ([each, value]) => value === '' && narrowingNames.includes(each) && narrows(each),
   );
@@ -167,7 +145,12 @@ export function ignoredBodyScope(route: Route, request: ClientRequest): Promise<
 
 function bodyRefusal(route: Route, chunks: readonly Uint8Array[], url: string): string | null {
   try {
-    const name = narrowingField(Object.entries(JSON.parse(Buffer.concat(chunks).toString())), url, narrowingOf(route));
+    const name = narrowingField(
+      Object.entries(JSON.parse(Buffer.concat(chunks).toString())),
+      url,
+      narrowingOf(route),
+      route,
+    );
     return name === undefined ? null : `nothing was changed: this route reads no body, so it would ignore ${name}`;
   } catch {
     // A body that is not JSON names no field.

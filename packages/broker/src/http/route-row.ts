@@ -53,6 +53,10 @@ export function exact(row: OpenRow): OpenRow {
   return { ...row, isExact: true };
 }
 
+export function single(row: OpenRow): OpenRow {
+  return { ...row, isSingle: true };
+}
+
 export function hashed(ephemeral: NonNullable<Route['ephemeral']>, row: Route): Route {
   return { ...row, ephemeral };
 }

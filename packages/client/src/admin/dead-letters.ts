@@ -270,7 +270,9 @@ export class DeadLetterQueue<T = unknown> {
 
   async #redrive<Answer>(options: RedriveOptions, dryRun: boolean): Promise<Answer> {
     refuseUnknownOptions('redrive', options);
-    if (options.max === undefined) this.#refusePage('redrive()', 'it replays all that match, up to its option max');
+    if (!dryRun) refuseMissingFilter(options);
+    if ((options.max ?? null) === null)
+      this.#refusePage('redrive()', 'it replays all that match, up to its option max');
     const given = Object.fromEntries(Object.entries(snapshot(options)).filter(([, value]) => value !== null));
     const body: RedriveBody = { ...(await this.#selection('redrive()', true)), ...given, dryRun };
     const call = { method: 'POST', path: '/api/v1/dlq/redrive', body, repeatable: dryRun } as const;
@@ -301,4 +303,12 @@ export class DeadLetterQueue<T = unknown> {
     return new DeadLetterQueue<T>(this.#context, this.#queue, this.#settings, this.#schema, page);
   }
 }
+/** A null filter would match everything. Options with all three were copied from a `Redrive`, where null says so. */
+function refuseMissingFilter({ error, from, to }: RedriveOptions): void {
+  const filters = Object.entries({ error, from, to });
+  const [name] = filters.find(([, value]) => value === null) ?? [];
+  if (name === undefined || filters.every(([, value]) => value !== undefined)) return;
+  refuseWidening(`redrive() got null for ${name}: give it a value, or omit it`);
+}
+
 checkMethods(DeadLetterQueue, signatures.DeadLetterQueue);

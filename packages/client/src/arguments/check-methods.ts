@@ -54,6 +54,7 @@ function refuseIgnoredOptions(
     for (const name of narrowing) {
       const value = Object.hasOwn(options, name) ? Reflect.get(options, name) : undefined;
       if (value === undefined || value === false || (name in fields && value !== null)) continue;
+      if (name === 'dryRun' && value === null) continue;
       const fault = name in fields ? `got null for ${name}: give it a value, or omit it` : `has no option ${name}`;
       throw badArgument(`${method}() ${fault}. Nothing was changed`);
     }

@@ -2,7 +2,8 @@
 import type { Signatures } from './check-methods.ts';
 import type { Shape } from './read-argument.ts';
 
-const narrowing = ['account', 'action', 'after', 'before', 'consumerGroup', 'database', 'direction', 'dryRun', 'error', 'expect', 'filters', 'from', 'group', 'hostname', 'id', 'index', 'key', 'lane', 'leaseId', 'limit', 'max', 'messageId', 'minLagSeconds', 'name', 'namespace', 'node', 'offset', 'outcome', 'overridden', 'partition', 'partitionId', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'status', 'subject', 'table', 'task', 'tenant', 'tenantId', 'text', 'timerKey', 'timestamp', 'to', 'toBeginning', 'toEnd', 'transactionId', 'until', 'watermark', 'where', 'workerId'];
+const narrowing = ['account', 'action', 'after', 'before', 'consumerGroup', 'database', 'direction', 'dryRun', 'error', 'expect', 'filters', 'from', 'group', 'hostname', 'id', 'index', 'key', 'lane', 'leaseId', 'limit', 'max', 'messageId', 'minLagSeconds', 'name', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'status', 'subject', 'table', 'task', 'tenant', 'tenantId', 'text', 'timerKey', 'timestamp', 'to', 'toBeginning', 'toEnd', 'transactionId', 'until', 'watermark', 'where', 'workerId'];
+const narrowingOneKey = ['account', 'action', 'after', 'before', 'consumerGroup', 'database', 'direction', 'dryRun', 'expect', 'filters', 'from', 'group', 'hostname', 'lane', 'leaseId', 'limit', 'minLagSeconds', 'namespace', 'node', 'offset', 'outcome', 'partition', 'partitionId', 'partitions', 'prefix', 'queue', 'ranges', 'start', 'subject', 'table', 'task', 'tenant', 'tenantId', 'timerKey', 'to', 'toBeginning', 'toEnd', 'transactionId', 'watermark', 'where', 'workerId'];
 
 export const AccountChangesShape: Shape = { fields: { maxLeasedPartitions: 'number', maxPerSecond: 'number', maxSize: 'number', priority: 'number', weight: 'number' } };
 export const PauseTermsShape: Shape = { fields: { until: 'Date string', by: 'string', reason: 'string' } };
@@ -163,7 +164,7 @@ export const DeadLetterQueue = {
   replay: [{ id: 'string', 'target?': ReplayTargetShape }, 'Promise'],
   purge: [{}, 'Promise', narrowing],
   countRedrive: [{ 'options?': RedriveOptionsShape }, 'Promise'],
-  redrive: [{ 'options?': RedriveOptionsShape }, 'Promise', narrowing],
+  redrive: [{ 'options?': RedriveOptionsShape }, 'Promise'],
 } satisfies Signatures;
 
 export const Ephemeral = {
@@ -187,7 +188,7 @@ export const KeyValue = {
   put: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', expect: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   putIfAbsent: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   once: [{ ns: 'string', key: 'string', options: { fields: { ttlSeconds: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
-  delete: [{ ns: 'string', key: 'string', 'options?': KvConditionShape }, 'Promise', narrowing],
+  delete: [{ ns: 'string', key: 'string', 'options?': KvConditionShape }, 'Promise', narrowingOneKey],
   incr: [{ ns: 'string', key: 'string', delta: 'number', options: { fields: { ttlSeconds: 'number', min: 'number', max: 'number', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }, 'Promise'],
   watch: [{ ns: 'string', watched: { fields: { key: 'string', prefix: 'string' } }, 'options?': { fields: { signal: { has: ['addEventListener'] } } } }, 'AsyncGenerator'],
   run: [{ operations: { list: KvOperationBodyShape } }, 'Promise'],
@@ -376,7 +377,7 @@ export const TransactionKeys = {
   getMany: [{ ns: 'string', keys: { list: 'string' } }],
   put: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', expect: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
   putIfAbsent: [{ ns: 'string', key: 'string', value: 'any', options: { fields: { ttlSeconds: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
-  delete: [{ ns: 'string', key: 'string', 'options?': { fields: { expect: 'number', required: 'boolean' } } }, undefined, narrowing],
+  delete: [{ ns: 'string', key: 'string', 'options?': { fields: { expect: 'number', required: 'boolean' } } }, undefined, narrowingOneKey],
   incr: [{ ns: 'string', key: 'string', delta: 'number', options: { fields: { ttlSeconds: 'number', min: 'number', max: 'number', required: 'boolean', ttl: 'string', until: 'Date number string', forever: 'boolean' } } }],
   check: [{ ns: 'string', key: 'string', options: { fields: { expect: 'number', required: 'boolean' } } }],
 } satisfies Signatures;

@@ -111,10 +111,24 @@ async function followRedrive({ client: { admin }, given, printer }: Call): Promi
   printer.result(state, redriveText(state));
 }
 
+async function includes(letters: DeadLetterQueue, id: string): Promise<boolean> {
+  for (let offset = 0; ; ) {
+    const { messages } = await letters.offset(offset).get();
+    if (messages.some((letter) => letter.id === id)) return true;
+    if (messages.length === 0) return false;
+    offset += messages.length;
+  }
+}
+
 async function replayLetter(call: Call): Promise<void> {
   const { given, printer } = call;
-  given.refuseBeside('--letter', ['--dry-run', '--error', '--from', '--to']);
-  const replayed = await selected(call).replay(given.required('--letter'));
+  given.refuseBeside('--letter', ['--dry-run']);
+  const [letters, id] = [selected(call), given.required('--letter')];
+  // The broker checks only the queue, lane and group of a replay.
+  const isFiltered = ['--error', '--from', '--to'].some((flag) => given.has(flag));
+  if (isFiltered && !(await includes(letters, id)))
+    throw new UsageError(`no dead letter ${id} matches the filter: nothing was changed`);
+  const replayed = await letters.replay(id);
   printer.result(replayed, `${replayed.consumerGroup} gets it again in ${replayed.partition}`);
 }
 

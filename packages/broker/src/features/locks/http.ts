@@ -6,7 +6,8 @@ import { BadBody } from '../../http/exchange/bad-input.ts';
 import { kvErrors } from '../../http/exchange/error-format.ts';
 import { clamped, ok } from '../../http/exchange/read-route.ts';
 import { unreadWarnings } from '../../http/exchange/unknown-names.ts';
-import { ignoredField, narrowsOneItem } from '../../http/ignored-scope.ts';
+import { ignoredField } from '../../http/ignored-scope.ts';
+import { isDryRun } from '../../http/parameter-names.ts';
 import { lockPageJson, lockResultsJson } from './http-json.ts';
 import { heldLocks, runLocks } from './operations.ts';
 
@@ -18,7 +19,8 @@ export const runLockOperations = endpoint({
   admission: 'waiting',
   input: ({ body, exchange }) => {
     if (!body.ok) throw new BadBody(body.message, { reason: body.reason });
-    const ignored = body.operations.some(({ op }) => op === 'release') && ignoredField(body.unread, narrowsOneItem);
+    // The token names one grant, so no field can make a release do less.
+    const ignored = body.operations.some(({ op }) => op === 'release') && ignoredField(body.unread, isDryRun);
     if (ignored) throw new BadBody(ignored, { reason: 'locks_bad_body' });
     exchange.warnings = unreadWarnings(body.unread, lockFields);
     return body;

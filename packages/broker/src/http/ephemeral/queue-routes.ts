@@ -25,7 +25,8 @@ import { jsonAnswer, readParameters, replyWith } from '../exchange/read-route.ts
 import { isObject } from '../exchange/small-body.ts';
 import { unknownName } from '../exchange/unknown-names.ts';
 import { switchEverywhere } from '../forwarding/shard-gate.ts';
-import { isDryRun, refuseIgnoredFields } from '../ignored-scope.ts';
+import { refuseIgnoredFields } from '../ignored-scope.ts';
+import { isDryRun } from '../parameter-names.ts';
 import { BadEphemeralRequest, ephemeralName, readName } from './names.ts';
 import { ephemeralOptions } from './queue-options.ts';
 

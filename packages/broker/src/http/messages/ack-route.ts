@@ -14,7 +14,8 @@ import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanAck } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
 import { hasOlderMember } from '../forwarding/result-gate.ts';
-import { ignoredField, isDryRun } from '../ignored-scope.ts';
+import { ignoredField } from '../ignored-scope.ts';
+import { isDryRun } from '../parameter-names.ts';
 
 export function statusWarning(status: string): string {
   const effect = meansFailure(status) ? 'failed' : 'completed, and the message is not redelivered';

@@ -18,7 +18,8 @@ import { WholeRequest } from '../exchange/whole-request.ts';
 import { type BatchForward, batchForward } from '../forwarding/batch-forward.ts';
 import { forwardedHeaders, staleName } from '../forwarding/headers.ts';
 import { allTaken, LinkedResponse } from '../forwarding/linked-response.ts';
-import { ignoredField, isDryRun } from '../ignored-scope.ts';
+import { ignoredField } from '../ignored-scope.ts';
+import { isDryRun } from '../parameter-names.ts';
 import { runWhole } from '../router.ts';
 
 const responsesStart = '{"responses":[';

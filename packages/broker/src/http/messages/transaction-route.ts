@@ -22,7 +22,8 @@ import { packedPayloadBytes } from '../exchange/packed-payloads.ts';
 import { kvErrorCode } from '../exchange/refusal-words.ts';
 import { scanTransaction } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
-import { ignoredField, isDryRun, narrowsOneItem } from '../ignored-scope.ts';
+import { ignoredField, narrowsOneItem } from '../ignored-scope.ts';
+import { isDryRun } from '../parameter-names.ts';
 import { statusWarning } from './ack-route.ts';
 
 /** Refusals that the contract answers as a rollback: the request will not succeed as it is. */
@@ -92,7 +93,10 @@ class TransactionExchange extends BodyExchange implements Reply<Committed | Roll
     const { items, unread, unknownStatuses } = scanned;
     if (!this.authorize(items.request)) return;
     if (unread.length + unknownStatuses.length > 0) {
-      const ignored = ignoredField(unread, isDryRun) ?? ignoredField(scanned.unreadOfOthers, narrowsOneItem);
+      const { kv, timers, positions } = items.request;
+      const destroys = positions.length > 0 || [...kv, ...timers].some(({ op }) => /^(put|delete|cancel)$/.test(op));
+      const ignored =
+        ignoredField(unread, isDryRun) ?? ignoredField(destroys ? scanned.unreadOfOthers : [], narrowsOneItem);
       if (ignored !== null) {
         this.failBody(ignored);
         return;

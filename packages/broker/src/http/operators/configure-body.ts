@@ -13,7 +13,8 @@ import { BadBody } from '../exchange/bad-input.ts';
 import * as field from '../exchange/body-schema.ts';
 import { isObject, type JsonObject, type Unread } from '../exchange/small-body.ts';
 import { withHint } from '../exchange/unknown-names.ts';
-import { isDryRun, narrowingField } from '../ignored-scope.ts';
+import { narrowingField } from '../ignored-scope.ts';
+import { isDryRun } from '../parameter-names.ts';
 import { readingEntries } from './reading-options.ts';
 
 /** Most ignored names of one body that are reported. */
@@ -153,7 +154,7 @@ export function refuseWideOptions(
   ].filter(([name]) => !(allowsPartition && name === 'partition'));
   const expiring = expiringOptions.find((each) => options[each]);
   const risky = expiring === undefined ? unread.filter(([each]) => isDryRun(each)) : unread;
-  const name = narrowingField(risky, `?queue=${encodeURIComponent(queue)}`);
+  const name = narrowingField(risky, `/queues/${encodeURIComponent(queue)}`);
   if (name === undefined) return;
   throw new BadBody(
     `nothing was changed: ${expiring ?? 'the options'} would apply to the whole queue, whatever ${name} says`,
