@@ -107,15 +107,17 @@ for (const Client of [LaneClient, Queen]) {
         const options = takesOptions ? values.at(-1) : {};
         // These take the object that an earlier call returned.
         const names = isExact(plain.route) || /^(release|commit)$/.test(method) ? ['dryRun'] : narrowing;
-        return names
-          .filter((name) => !(takesOptions && name in last.fields))
-          .filter((name) => label !== 'kv.delete' || !describesKey.test(name))
-          // The labels of a queue are settings, which an empty value leaves unset.
-          .filter((name) => method !== 'configure' || !/^(namespace|task)$/.test(name))
-          .map((name, i) => [
-            name,
-            () => make(client)[method](...given, { ...options, [name]: name === 'dryRun' || ['x', '', null][i % 3] }),
-          ]);
+        return (
+          names
+            .filter((name) => !(takesOptions && name in last.fields))
+            .filter((name) => label !== 'kv.delete' || !describesKey.test(name))
+            // The labels of a queue are settings, which an empty value leaves unset.
+            .filter((name) => method !== 'configure' || !/^(namespace|task)$/.test(name))
+            .map((name, i) => [
+              name,
+              () => make(client)[method](...given, { ...options, [name]: name === 'dryRun' || ['x', '', null][i % 3] }),
+            ])
+        );
       });
       assert.deepEqual(findings, []);
     });

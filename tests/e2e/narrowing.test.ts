@@ -114,6 +114,8 @@ it('refuses a field that the route does not read', async () => {
         (name) =>
           !/v1\/(kv|timers$)/.test(route.path) || !/^(id|index|messageId|name|status|error|text|timestamp)$/.test(name),
       )
+      // The route reads it as another spelling of `tenant`.
+      .filter((name) => name !== 'tenantId' || !route.path.endsWith('/tenant'))
       // Fields of the other operations on keys, which cannot narrow one key.
       .filter((name) => !route.path.includes('/kv/') || !/^(after|limit|max|prefix)$/.test(name))
       .map((name, i) => [name, { body: { ...body, [name]: name === 'dryRun' || (i % 4 === 0 ? '' : 'other') } }]),

@@ -175,13 +175,10 @@ it('accepts a returned object wherever 0.5 does, unless that could destroy more 
   assert.ok(unexplained.length === 0, `${unexplained.length} are refused:\n${unexplained.join('\n')}`);
   const stale = Object.keys(harmful).filter((reason) => !refusals.some((line) => harmful[reason].test(line)));
   assert.deepEqual(stale, []);
+  const tried = [...released.trips.keys()].map((label) => label.replace(/ \(.*?\)/g, '').split(' ← '));
   const changes = destructiveRoutes.filter(({ method }) => method !== 'GET').map(keyOf);
-  assert.deepEqual(
-    changes.filter((route) => !accepted.some((label) => label.startsWith(`${route} `))),
-    [],
-  );
-  const unused = Object.keys(subjects).filter(
-    (name) => !accepted.some((label) => subjects[name].objects.test(label.split(' ← ')[1].replace(/ \(.*/, ''))),
-  );
+  const untried = changes.filter((route) => !tried.some(([to]) => to.startsWith(`${route} `)));
+  assert.deepEqual(untried, [], 'each destructive route needs a subject');
+  const unused = Object.keys(subjects).filter((name) => !tried.some(([, from]) => subjects[name].objects.test(from)));
   assert.deepEqual(unused, []);
 });
