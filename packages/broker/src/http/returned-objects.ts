@@ -11,6 +11,9 @@ export type Field = readonly [name: string, value: unknown];
 /** Returned objects count or list their parts in these. A list of `messages` is always a selection. */
 const parts = /^(partitions|lanes|groups|queues|keys)$/;
 
+/** A deletion that ignored one of these would reach other groups, or a timer of the same key in another partition. */
+const places = /^(queue|account|partition|lane|(consumer_?)?group)(_?name)?s?$/i;
+
 function hasResponseFields(fields: readonly Field[]): boolean {
   const names = fields.map(([name]) => name).filter((name) => responseOnlyNames.includes(name));
   // A caller may write one or two names such as `queueName` by hand. A push's result has three, and no others.
@@ -38,8 +41,7 @@ export function descriptionsIn(fields: readonly Field[], url: string, route?: Ro
   // The body of a PUT is commonly the response to a GET.
   if (!hasResponseFields(fields) && route?.method !== 'PUT') return () => false;
   if (route?.isSingle) {
-    // A deletion would also take the message from the other groups.
-    return ([name]) => !isDryRun(name) && !(route.method === 'DELETE' && stemOf(name).endsWith('group'));
+    return ([name]) => !isDryRun(name) && !(route.method === 'DELETE' && places.test(name));
   }
   const isNamedInBody = route === undefined || route.ephemeral === 'configure' || route.ephemeral === 'reset';
   const namesTarget = isNamedInBody || fields.some(([name, value]) => repeatsUrl(name, value, path));
