@@ -105,7 +105,10 @@ const explainedLimits = {
   pausedPartitionsMax: [count, 'Individually paused partitions in total. Further ones get `too_many_paused`.'],
   separatorChangePartitionsMax: [count, 'Partitions of a queue whose `accountSeparator` can still be changed.'],
   redrivesRunningMax: [count, "A tenant's concurrent redrives. Further ones get `retry`."],
-  readsAtOnceMax: [count, 'Concurrent lists and searches. Further ones get `retry`.'],
+  readsAtOnceMax: [
+    count,
+    'Concurrent lists and searches of one tenant; fewer while others run some. Further ones get `retry`.',
+  ],
   parkedFetchesMax: [count, 'Concurrent fetches that wait for messages. Further ones get `retry`.'],
   kvKeyBytesMax: [size, 'A key of the key-value store.'],
   kvValueBytesMax: [size, 'A value of the key-value store, as JSON.'],

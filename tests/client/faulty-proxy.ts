@@ -15,6 +15,8 @@ export interface Proxied {
   readonly method: string | undefined;
   readonly path: string;
   readonly bytes: number;
+  /** Only in `faultOf`. */
+  readonly key?: string | undefined;
 }
 
 export class FaultyProxy {
@@ -74,7 +76,8 @@ export class FaultyProxy {
     const isProbe = isKeyProbe(from);
     if (!isProbe) this.seen.push(seen);
     if (this.page !== null) return void to.writeHead(this.page.status, this.page.headers).end(this.page.body);
-    const fault = isProbe ? 'none' : await this.faultOf(seen);
+    const key = from.headers['idempotency-key'] as string | undefined;
+    const fault = isProbe ? 'none' : await this.faultOf({ ...seen, key });
     if (fault === 'hold' || fault === 'copy') this.#held.push(forward);
     if (typeof fault === 'number') to.writeHead(fault).end('refused by the proxy');
     else if (fault === 'none' || fault === 'copy') {

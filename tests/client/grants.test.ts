@@ -242,6 +242,34 @@ it('keeps the idempotency keys of short-lived tokens apart, unless they have the
   assert.deepEqual(responses, ['201 undefined', '201 undefined', '201 true']);
 });
 
+it('gives a stored response only to the caller of its request, who may have rotated its token', async () => {
+  const [first, rotated] = [await tokenWith('admin', 'ann'), await tokenWith('admin', 'ann')];
+  const others = [await tokenWith('admin', 'bob'), await tokenWith('read-write', 'ann')];
+  const pusher = await tokenWith(['push:replayed'], 'ann');
+  const requests = {
+    'PUT /api/v1/kv/replayed/k': { value: 'secret', forever: true },
+    'POST /api/v1/ephemeral/push': { queue: 'replayed', messages: [{ payload: 1 }] },
+    'POST /api/v1/push': { items: [{ queue: 'replayed', payload: 1 }] },
+  };
+  for (const [index, [line, json]] of Object.entries(requests).entries()) {
+    const session = `session-of-ann-${index};seq=1;at=${Date.now()}`;
+    const send = async (token: string, key: string, [method, path] = line.split(' '), body: object = json) => {
+      const headers = { authorization: `Bearer ${token}`, 'idempotency-key': key };
+      const { status, bytes } = await broker.client.request(method, path, { json: body, headers });
+      return status < 300 ? `${bytes}` : status;
+    };
+    for (const key of [session, `plain-${index}`]) {
+      const response = await send(first, key);
+      assert.equal(typeof response, 'string');
+      for (const other of others) assert.equal(await send(other, key), 409, `${line} ${key}`);
+      assert.equal(await send(rotated, key), response);
+    }
+    // Ephemeral queues have keys of their own.
+    if (line.includes('ephemeral')) continue;
+    assert.equal(await send(pusher, session, ['POST', '/api/v1/push'], requests['POST /api/v1/push']), 409);
+  }
+});
+
 it('streams events to another origin with the token in the URL, until the issuer is revoked', async () => {
   const issuer = await tokenWith(['read:feed'], 'site');
   await admin.queue('feed').partition('p').push('hello');

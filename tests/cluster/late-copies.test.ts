@@ -84,13 +84,19 @@ describe('writes in a cluster', { skip: withoutNats }, () => {
     const brokers = await roles();
     const client = clientOf(t, brokers, { retryAttempts: 20 });
     const name = freshName('counted');
+    const statuses = new Set<string>();
     const calls = await acrossFailover(brokers[0], () =>
       Promise.all([
+        client
+          .queue(name)
+          .push(1)
+          .then(({ status }) => statuses.add(status)),
         client.kv.incr(name, 'alone', 1, forever),
         client.transaction().kv.incr(name, 'together', 1, forever).commit(),
       ]),
     );
     for (const key of ['alone', 'together']) assert.equal((await client.kv.get(name, key)).value, calls);
+    assert.deepEqual([...statuses], ['queued']);
   });
 
   it('without a key are retried by the follower across a failover, and applied once', async (t) => {
@@ -103,9 +109,10 @@ describe('writes in a cluster', { skip: withoutNats }, () => {
       push: { items: [{ queue: name, partition: 'p', payload: 1 }] },
     };
     const calls = await acrossFailover(leader, async () => {
-      for (const [path, json] of Object.entries(requests)) {
+      const named = { items: [{ queue: name, partition: 'named', transactionId: freshName('id'), payload: 1 }] };
+      for (const [path, json] of [...Object.entries(requests), ['push', named]]) {
         const { status, bytes } = await follower.client.request('POST', `/api/v1/${path}`, { json });
-        assert.ok(status < 300 && !bytes.includes('"error":"'), `${path}: ${status} ${bytes}`);
+        assert.ok(status < 300 && !/"error":"|"duplicate"/.test(`${bytes}`), `${path}: ${status} ${bytes}`);
       }
     });
     const client = clientOf(t, [follower]);

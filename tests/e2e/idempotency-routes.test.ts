@@ -47,11 +47,9 @@ async function stateOf(client: BrokerClient, { queue, plain }: Record<string, st
   return texts;
 }
 
-function comparable(route: string, { status, bytes }: Answer<unknown>): string {
+function comparable({ status, bytes }: Answer<unknown>): string {
   // A response is recorded with its effect, so it shows no progress that the backfill of a reading queue has made since.
-  const text = `${status} ${bytes}`.replace(/,"(catchUp":\{.*?\}|catchingUp":\w+)/g, '');
-  // The second response to a session's push comes from the deduplication index.
-  return route === 'POST /api/v1/push' ? text.replace(/"?(queued|duplicates?)"?(:\d+)?/g, '') : text;
+  return `${status} ${bytes}`.replace(/,"(catchUp":\{.*?\}|catchingUp":\w+)/g, '');
 }
 
 const keyForms = {
@@ -103,7 +101,7 @@ describe('a request with an idempotency key', { concurrency: true }, () => {
           route.includes('/ack') &&
           bytes?.includes(variables['lease'] ?? '$') &&
           !/"(failed|dlq)"/.test(bytes.toString());
-        const [before, after] = [first, second].map((response) => comparable(route, response));
+        const [before, after] = [first, second].map(comparable);
         if (after !== before && !isLeased) faults.push(`${step.line}:\n  first ${before}\n  then  ${after}`);
         const isRecorded = !isLeased && !isSpread && !/ephemeral\/(push|ack)|v1\/push|\/batch$/.test(route);
         if (isRecorded && form === 'a plain key' && bytes?.toString().startsWith('{')) {

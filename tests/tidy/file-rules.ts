@@ -96,6 +96,7 @@ const suiteFolders: readonly string[] = [
 
 /** Tests that cover several sources, or a program as a whole. */
 const testsOfSeveralFiles: Readonly<Record<string, string>> = {
+  'packages/broker/tests/runtime/tenants/shared-tables.test.ts': 'every table that tenants share, in a whole shard',
   'packages/broker/tests/cli/process.test.ts': 'the executable as a process',
   'packages/broker/tests/platform/config/documents.test.ts': 'the pages made of tables',
   'packages/broker/tests/answers/byte-answers.test.ts': 'the writers of all answers',

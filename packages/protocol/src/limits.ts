@@ -23,7 +23,7 @@ export const limits = {
   idempotencySeconds: 600,
   /** How far the time in a session's idempotency key may be ahead of the broker's. */
   idempotencyAheadSecondsMax: 48 * 3600,
-  /** Memory of a shard's client sessions. Beyond it, the least recently used ones are dropped early. */
+  /** Most memory of a shard's client sessions. Beyond it, the least recently used ones are dropped early. */
   idempotencyBytesMax: 32 * 1024 * 1024,
   /** A larger response is not kept for a retry. */
   idempotentResponseBytesMax: 4 * 1024 * 1024,

@@ -86,6 +86,12 @@ def test_a_lost_response_applies_a_write_once(broker, own):
     assert re.fullmatch(r"[\w-]{16};seq=2;at=\d+;strict", proxy.keys[5])
 
 
+def test_a_push_whose_response_was_lost_is_no_duplicate(broker, own):
+    client = Client(own(Proxy(broker.url, ["lose", None] * 3)).url)
+    pushed = [client.push("retried", 1, key=key) for key in (None, "a", "a")]
+    assert [(each.offset, each.is_duplicate) for each in pushed] == [(0, False), (1, False), (1, True)]
+
+
 def test_without_idempotency_keys_only_a_push_is_repeated(broker, own):
     proxy = own(Proxy(broker.url, ["lose", "lose"], drops_keys=True))
     client = Client(proxy.url)

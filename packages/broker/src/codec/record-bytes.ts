@@ -30,7 +30,7 @@ import { sameBytes } from './json-text.ts';
 import { readKvWritten, writeKvWritten } from './kv-record.ts';
 import { someAreLinks, writeLinkBlock } from './link-block.ts';
 import { type ReadRecord, type RecordOutput, recordCodec, recordVersion, writeHeader } from './record-layout.ts';
-import { readRequest, writeRequest } from './request-record.ts';
+import { callerRequestVersion, readRequest, writeRequest } from './request-record.ts';
 import { readTimer, writeTimer } from './timer-record.ts';
 
 /** Records without a handler are skipped. */
@@ -501,7 +501,7 @@ export function readRecord(bytes: Uint8Array, view: DataView, at: number, end: n
   if (read === undefined) {
     throw new Error(`the log holds a record of unknown type ${type}: it was written by a newer release`);
   }
-  if (version !== recordVersion) {
+  if (version !== recordVersion && (type !== recordType.request || version !== callerRequestVersion)) {
     throw new Error(`the log holds a record of type ${type} in version ${version}, which this release cannot read`);
   }
   if (length < recordHeaderBytes || at + length > end) throw new Error(`record of ${length} bytes leaves its entry`);

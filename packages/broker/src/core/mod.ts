@@ -153,16 +153,20 @@ export { storageRefusal, tooManyRefusal } from './decisions/quota.ts';
 export { hasId, offsetOfStoredId, unlessOrphan } from './decisions/record-lookup.ts';
 export {
   type AppliedRequest,
-  applied,
   appliedRequests,
   checkRequest,
   decideAdoptedRequests,
   dueExpiry,
   type Moment,
   pinsEntry,
+  pushedStamps,
   type RequestId,
+  type RequestLimits,
+  requestLimits,
   requestRecord,
   responseGone,
+  shareRefusal,
+  trimRequests,
 } from './decisions/requests.ts';
 export {
   progressKey,
@@ -189,6 +193,7 @@ export {
   type Trim,
 } from './decisions/retention.ts';
 export { retriesMax, waitsUntilUs } from './decisions/retry-policy.ts';
+export { exceedsShare } from './decisions/shared-bounds.ts';
 export { atomicRule, otherShard, unequalSeparators, unequalWidths, widthOf } from './decisions/spread.ts';
 export { cycleItemsRefusal, streamQueueRefusal, streamShardRefusal } from './decisions/spread-streams.ts';
 export {
@@ -426,12 +431,14 @@ export type { MemoryGate } from './state/memory-gate.ts';
 export { defaultGroup, Queue, type Subscription } from './state/queue.ts';
 export { QueueCounters } from './state/queue-counters.ts';
 export {
+  applied,
   type RequestRecord,
   type RequestResult,
   RequestTable,
   requestEntryBytes,
   resultKinds,
 } from './state/request-table.ts';
+export { withReferences } from './state/request-values.ts';
 export { type PartitionScope, scopedNamespace, scopedTimerKey, unscopedTimerKey } from './state/scoped-names.ts';
 export type { StatePiece } from './state/snapshot-section.ts';
 export { remainsOf } from './state/state-remains.ts';

@@ -8,7 +8,7 @@ import type { EdgeJournal, EdgeRecordHandlers } from './edges/edge-records.ts';
 import type { BrokerIdentity } from './ids.ts';
 import { type JsonMethods, json } from './json-kinds.ts';
 import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from './links/link-records.ts';
-import type { RequestRecord, RequestsExpiredRecord } from './state/request-table.ts';
+import type { RequestRecord, RequestsEvictedRecord, RequestsExpiredRecord } from './state/request-table.ts';
 import type {
   CutRecord,
   TierClaimedRecord,
@@ -468,6 +468,7 @@ export const recordType = {
   tierErased: json<TierErasedRecord>(76),
   request: 90,
   requestsExpired: json<RequestsExpiredRecord>(91),
+  requestsEvicted: json<RequestsEvictedRecord>(92),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */

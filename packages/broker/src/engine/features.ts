@@ -42,6 +42,8 @@ export const features = [
   'idempotency',
   // Applies the queue option `forgetAfterSeconds`.
   'forget-after',
+  // Reads version 2 of the record `request`, and `requestsEvicted`. Lists old keys in `appliedRequests`.
+  'request-callers',
 ] as const;
 
 export type Feature = (typeof features)[number];

@@ -21,6 +21,6 @@ export interface PlacementEngine {
   of(tenant: string, reply: Reply<TenantPlacements>): void;
   inventory(reply: Reply<PlacementInventory>): void;
   /** The caller's requests with idempotency keys, for a shard that may get their copies under a new placement. */
-  appliedRequests(reply: Reply<readonly AppliedRequest[]>): void;
+  appliedRequests(after: string | null, reply: Reply<readonly AppliedRequest[]>): void;
   adoptRequests(requests: readonly AppliedRequest[], reply: Reply<null>): void;
 }

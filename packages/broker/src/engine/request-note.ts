@@ -17,6 +17,10 @@ export class RequestNote {
   isRepeat = false;
   /** False while deduplication covers all that a push has stored. */
   needsResponse = true;
+  /** See `DecisionContext.request`. */
+  shownPlaces: string[] | null = null;
+  /** A push that takes several turns, so that its messages have several stamps. */
+  hasParts = false;
 
   constructor(id: RequestId) {
     this.id = id;

@@ -115,7 +115,7 @@ export class Services {
   turn = 0;
   isTurnEnding = false;
   /** Lists and searches that the engine is working on. */
-  readsRunning = 0;
+  readonly readsRunning = new Set<{ readonly caller: Caller }>();
   /** True once the server closes: every answer then ends its connection. */
   closing = false;
   /** Time of the last log line about each kind of mistake, in milliseconds of the monotonic clock. */

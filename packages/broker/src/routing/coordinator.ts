@@ -16,6 +16,7 @@ import {
   type TenantPlacements,
   tenantGone,
 } from '../core/mod.ts';
+import type { Feature } from '../engine/mod.ts';
 import { asked, type Called, isRefused, orThrow, Refused } from './called.ts';
 import { copyQuota } from './copy-quota.ts';
 import { cancelled } from './delivery.ts';
@@ -38,8 +39,8 @@ export interface QueueChange<Response> {
 export interface CoordinatorHost extends Pick<Routing, 'engine' | 'router' | 'map' | 'time'> {
   /** False while the tenant is being deleted. */
   isOpen(tenant: TenantPlace): boolean;
-  /** False while a member of the cluster does not know idempotency keys. */
-  honoursKeys(): boolean;
+  /** False while a member of the cluster lacks the feature. */
+  allHave(feature: Feature): boolean;
   /** Passes durable placements on to other threads. Resolves with true when every router has them, which a cluster never knows. */
   publish(placements: TenantPlacements): Promise<boolean>;
 }
@@ -244,12 +245,20 @@ export class Coordinator {
   }
 
   async #copyRequests(from: number, to: number, context: Context): Promise<void> {
+    if (!this.#host.allHave('idempotency')) return;
+    await this.#copyPage(from, to, null, context);
+    let after = this.#host.allHave('request-callers') ? '' : undefined;
+    while (after !== undefined) after = await this.#copyPage(from, to, after, context);
+  }
+
+  /** Resolves with the last key; undefined = there was none. */
+  async #copyPage(from: number, to: number, after: string | null, context: Context): Promise<string | undefined> {
     const { router } = this.#host;
-    if (!this.#host.honoursKeys()) return;
-    const requests = orThrow(await router.call(from, 'appliedRequests', null, context));
+    const requests = orThrow(await router.call(from, 'appliedRequests', after, context));
     for (let at = 0; at < requests.length; at += requestsPerCall) {
       orThrow(await router.call(to, 'adoptRequests', requests.slice(at, at + requestsPerCall), context));
     }
+    return requests.at(-1)?.key;
   }
 
   /** Uses this broker's engine directly, so a deposed coordinator cannot write to the new owner. */

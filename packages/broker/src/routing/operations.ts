@@ -137,7 +137,8 @@ export const operations = {
   ),
   appliedRequests: served(
     { ...read('appliedRequests'), withoutTenant: [] },
-    ({ placements }, _: null, reply: Reply<readonly AppliedRequest[]>) => placements.appliedRequests(reply),
+    ({ placements }, after: string | null, reply: Reply<readonly AppliedRequest[]>) =>
+      placements.appliedRequests(after, reply),
   ),
   adoptRequests: served(
     idempotent('adoptRequests'),

@@ -48,6 +48,7 @@ export function shardOptions(config: BrokerConfig, shards: () => number): ShardO
   const isAlone = config.cluster.length === 0;
   return {
     memory: new SystemMemory(stateLimitBytes(config) / (isAlone ? 1 : config.shards), isAlone),
+    stateShareBytes: stateLimitBytes(config) / config.shards,
     snapshotLogBytes: config.snapshotLogBytes,
     isQueenMode: config.compat === 'queen',
     parkedPopsMax: config.maxParkedPops,

@@ -126,6 +126,8 @@ export interface DecisionContext {
   readonly tenant: number;
   /** Missing unless the command comes with a scoped token. */
   readonly scope?: GrantScope | undefined;
+  /** Missing unless the command has an idempotency key. Collects the keys whose large values its response may show. */
+  readonly request?: { shownPlaces: string[] | null } | undefined;
   /** Stamp of this command, greater than every stamp given before. */
   readonly nowUs: number;
 }

@@ -54,20 +54,23 @@ export function readKvChanges(context: DecisionContext, command: KvWatchCommand)
   if (typeof watched !== 'string') return watched;
   const last = history.next - 1;
   const after = command.after ?? last;
-  if (after < history.from - 1 || after > last) {
+  const first = history.from(context.tenant) - 1;
+  if (after < first || after > last) {
     return {
       ok: false,
       code: 'kv_history_gone',
-      message: `changes are known from version ${history.from - 1} to ${last}, not from ${after} on: read the keys again, and watch from the present version`,
+      message: `changes are known from version ${first} to ${last}, not from ${after} on: read the keys again, and watch from the present version`,
     };
   }
   /** Version of the last change of each key, in the order of these versions. */
   const latest = new Map<string, number>();
-  history.forEachAfter(after, (place, version) => {
+  const visit = (place: string, version: number): void => {
     if (!isWatched(place, watched, isPrefix)) return;
     latest.delete(place);
     latest.set(place, version);
-  });
+  };
+  history.forEachOlder(context.tenant, after, visit);
+  history.forEachAfter(after, visit);
   const changes: KvChange[] = [];
   let bytes = 0;
   for (const [place, version] of latest) {

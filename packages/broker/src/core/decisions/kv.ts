@@ -11,6 +11,7 @@ import { keyQuota } from '../kinds/keys.ts';
 import type { KvWrittenRecord } from '../record-kinds.ts';
 import { type KvEntry, kvPlace, kvWeight, namesOfPlace, textBytes } from '../state/kv-table.ts';
 import { usPerSecond } from '../state/queue.ts';
+import { referencedValueLengthMin } from '../state/request-values.ts';
 import type { DecisionContext } from './decision.ts';
 import { clientResult, type Namespaced, storedOperation } from './kv-scope.ts';
 import type { Refusal } from './outcomes.ts';
@@ -173,6 +174,12 @@ export function kvOffRefusal({ state }: Pick<DecisionContext, 'state'>): Refusal
   };
 }
 
+function noteShown({ request, tenant }: DecisionContext, namespace: string, shown: KvRow | KvWriteResult): void {
+  if (request === undefined || (shown.value?.length ?? 0) < referencedValueLengthMin) return;
+  request.shownPlaces ??= [];
+  request.shownPlaces.push(kvPlace(tenant, namespace, shown.key));
+}
+
 /** Plans operations on keys. Changes nothing but `planned`. */
 export function planKv(
   context: DecisionContext,
@@ -183,8 +190,11 @@ export function planKv(
   if (isOff) return isOff;
   const results: KvResult[] = [];
   let readBytes = 0;
-  const read = (rows: readonly KvRow[], keysOnly = false): void => {
-    for (const row of rows) readBytes += rowBytes(row.key, keysOnly ? null : row);
+  const read = (namespace: string, rows: readonly KvRow[], keysOnly = false): void => {
+    for (const row of rows) {
+      readBytes += rowBytes(row.key, keysOnly ? null : row);
+      if (!keysOnly) noteShown(context, namespace, row);
+    }
   };
   for (const [item, sent] of operations.entries()) {
     const operation = storedOperation(context, sent);
@@ -192,25 +202,26 @@ export function planKv(
     switch (operation.op) {
       case 'get': {
         const row = rowOf(context, planned, operation.namespace, operation.key);
-        if (row !== null) read([row]);
+        if (row !== null) read(operation.namespace, [row]);
         results.push({ op: 'get', key: operation.key, row });
         break;
       }
       case 'getMany': {
         const result = many(context, planned, operation.namespace, operation.keys, limits.kvReadBytesMax - readBytes);
-        read(result.rows);
+        read(operation.namespace, result.rows);
         results.push(result);
         break;
       }
       case 'getPrefix': {
         const result = page(context, planned, operation, limits.kvReadBytesMax - readBytes);
-        read(result.rows, operation.keysOnly);
+        read(operation.namespace, result.rows, operation.keysOnly);
         results.push(result);
         break;
       }
       default: {
         const result = write(context, planned, operation);
         const { reason } = result;
+        noteShown(context, operation.namespace, result);
         if (reason !== null && operation.isRequired) return { item, lost: clientResult(sent, { ...result, reason }) };
         results.push(result);
       }

@@ -66,6 +66,8 @@ export class PushDecider {
   #outcome = newOutcome(64);
   #dues = new Float64Array(64);
   #hasReaders = false;
+  /** Set during `planRetry`. */
+  #retriedAt: readonly number[] | null = null;
   #hasAccountLimits = false;
   /** False: the messages may raise the lag of an account above its `maxSize`. */
   checksAccountSize = true;
@@ -196,6 +198,28 @@ export class PushDecider {
     }
     this.#links?.emit();
     this.#links = null;
+  }
+
+  /**
+   * After `plan`, for a retry: reports the duplicates that earlier copies of the same push have stored, at `stamps`, as
+   * those copies did.
+   */
+  reportAsQueued(context: DecisionContext, items: PushItems, stamps: readonly number[]): void {
+    const { statuses, dues, stamps: stored } = this.#outcome;
+    const own = new Set(stamps);
+    for (let item = 0; item < items.count; item++) {
+      if (statuses[item] !== itemStatus.duplicate || this.isRepeat(item) || !own.has(stored[item])) continue;
+      statuses[item] = itemStatus.queued;
+      if (dues !== null && items.due) dues[item] = dueUsOf({ ...context, nowUs: stored[item] }, items.due, item);
+    }
+  }
+
+  /** Like `plan`, but an item that deduplication does not find is looked for by its position in an append at `stamps`. */
+  planRetry(context: DecisionContext, items: PushItems, stamps: readonly number[]): PushOutcome | Refusal | NeedsLoad {
+    this.#retriedAt = stamps;
+    const outcome = this.plan(context, items, null);
+    this.#retriedAt = null;
+    return outcome;
   }
 
   /** True when an earlier item of the same push has the same id. */
@@ -353,8 +377,32 @@ export class PushDecider {
         fresh++;
       }
       this.#groupFresh[group] = fresh;
+      const isSought = this.#retriedAt !== null && complete && fresh > 0 && slot >= 0 && items.hasClientIds !== true;
+      if (isSought) complete = this.#findByPosition(context, group, this.#retriedAt ?? []);
     }
     return complete;
+  }
+
+  /** Marks the items of a group as duplicates, if an append at one of the stamps has them all. False when ids must be loaded. */
+  #findByPosition(context: DecisionContext, group: number, stamps: readonly number[]): boolean {
+    const outcome = this.#outcome;
+    const slot = this.#groupSlot[group];
+    const pid = context.state.partitions.pid[slot];
+    for (const stampUs of stamps) {
+      const stored: number[] = [];
+      for (let item = this.#groupHead[group]; item >= 0; item = this.#nextOfGroup[item]) {
+        const isOthers = outcome.statuses[item] === itemStatus.duplicate && outcome.stamps[item] !== stampUs;
+        if (!isOthers && !this.isRepeat(item)) stored.push(item);
+      }
+      const last = offsetOfMessageId(context, slot, pid, { stampUs, number: pid, index: stored.length - 1 });
+      if (last === idLookup.missing) return false;
+      if (last === idLookup.absent) continue;
+      const first = last - stored.length + 1;
+      for (const [index, item] of stored.entries()) fillDuplicate(outcome, item, first + index, pid, stampUs, index);
+      this.#groupFresh[group] = 0;
+      break;
+    }
+    return true;
   }
 
   /** A queue that does not exist yet gets the default window. */

@@ -1,17 +1,25 @@
 /** Decides whether a request with an idempotency key is new, a repetition, or a copy that has come too late. */
 import { limits, type RequestExpiredFacts } from '@lanemq/protocol';
+import type { Journal } from '../record-kinds.ts';
 import {
+  applied,
   clockToleranceMs,
+  entryOf,
+  type RequestEntry,
+  type RequestHorizon,
   type RequestRecord,
   type RequestResult,
   type RequestsExpiredRecord,
   type RequestTable,
+  sentKey,
+  tableKey,
 } from '../state/request-table.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
 
 /** The identity of a request. It travels with calls between brokers, so its field names are part of their protocol. */
-export interface RequestId extends Pick<RequestRecord, 'key' | 'sequence' | 'issuedMs' | 'fingerprint' | 'step'> {
+export interface RequestId
+  extends Pick<RequestRecord, 'key' | 'callerId' | 'sequence' | 'issuedMs' | 'fingerprint' | 'step'> {
   /** The sender retries in the belief that the key is honoured, so the request must not run without it. */
   readonly isStrict: boolean;
   /** A broker made the key for a client that sent none. */
@@ -29,12 +37,32 @@ export interface Moment {
 const retentionMs = limits.idempotencySeconds * 1000;
 const retentionUs = retentionMs * 1000;
 
-/** The result of a request that has taken effect, without its response. */
-export const applied: RequestResult = { step: '', kind: 'applied', status: 0, body: '' };
+/** The limits of a table, in bytes. */
+export interface RequestLimits {
+  /** Sessions with their responses. */
+  readonly sessions: number;
+  /** The plain keys that still have their responses, and the responses of pinned sessions. */
+  readonly responses: number;
+  readonly plainKeys: number;
+  readonly pinnedSessions: number;
+}
 
-/** Session keys are random, and outlive their tenant. Other keys are chosen by the application. */
-function tableKey({ key, sequence }: RequestId, tenant: number): string {
-  return sequence === 0 ? `${tenant}:${key}` : key;
+/** @param stateBytes the shard's part of the memory budget, against which heap counts three times and old keys twice */
+export function requestLimits(stateBytes = Number.POSITIVE_INFINITY): RequestLimits {
+  return {
+    sessions: Math.min(limits.idempotencyBytesMax, stateBytes / 16),
+    responses: Math.min(limits.idempotencyBytesMax, stateBytes / 32),
+    plainKeys: stateBytes / 5,
+    pinnedSessions: stateBytes / 32,
+  };
+}
+
+function find(table: RequestTable, { key, sequence }: RequestId, tenant: number): RequestEntry | undefined {
+  return table.find(key, sequence > 0, tenant);
+}
+
+function isSameCaller(entry: RequestEntry, id: RequestId, tenant: number): boolean {
+  return entry.tenant === tenant && (entry.callerId === undefined || entry.callerId === id.callerId);
 }
 
 /** A client that sent no key knows only `outcome_unknown`. */
@@ -45,7 +73,10 @@ function expired({ isInternal }: RequestId, message: string, facts: Partial<Requ
 
 /** The refusal of a repetition whose first response cannot be given again. */
 export function responseGone(id: RequestId): Refusal {
-  return expired(id, 'the request was applied before, at least in part, and its response is no longer known');
+  return expired(
+    id,
+    'the request was applied before, at least in part, and its response is no longer known or belongs to another caller',
+  );
 }
 
 const keyReused: Refusal = {
@@ -62,22 +93,30 @@ export function checkRequest(
   tenant: number,
   moment: Moment,
 ): RequestResult | Refusal | null {
-  const entry = table.find(tableKey(id, tenant));
-  if (entry === undefined || entry.sequence < id.sequence) return ageRefusal(table, id, moment);
+  const entry = find(table, id, tenant);
+  if (entry === undefined || entry.sequence < id.sequence) return ageRefusal(table.horizonOf(tenant), id, moment);
   if (entry.sequence > id.sequence) return expired(id, 'a later request of the same session was applied already');
   if (entry.fingerprint !== id.fingerprint) return keyReused;
-  // The tenant was deleted since, or the request was served whole at one time and in steps at another.
-  if (entry.tenant !== tenant || (entry.results[0].step === '') !== (id.step === '')) return applied;
+  if (!isSameCaller(entry, id, tenant)) return applied;
+  // The request was served whole at one time and in steps at another.
+  if ((entry.results[0].step === '') !== (id.step === '')) return applied;
   const result = entry.results.find(({ step }) => step === id.step);
   return result === undefined || result.kind === 'undone' || id.isRedone ? null : result;
 }
 
-function ageRefusal(table: RequestTable, id: RequestId, { nowUs, timeMs }: Moment): Refusal | null {
+/** The stamps of the messages that earlier copies of a push have stored. Without a body, the record has that stamp itself. */
+export function pushedStamps(table: RequestTable, id: RequestId, tenant: number): number[] {
+  const entry = find(table, id, tenant);
+  if (entry === undefined || entry.sequence !== id.sequence || !isSameCaller(entry, id, tenant)) return [];
+  const listed = entry.results.filter(({ kind, body }) => body !== '' && (kind === 'applied' || kind === 'undone'));
+  return [...new Set([...listed.flatMap(({ body }) => JSON.parse(body) as number[]), entry.usedUs])];
+}
+
+function ageRefusal(horizon: RequestHorizon, id: RequestId, { nowUs, timeMs }: Moment): Refusal | null {
   if (id.sequence === 0) return null;
-  const { horizon } = table;
-  const forgottenMs = horizon === null ? 0 : horizon.issuedMs;
+  const forgottenMs = horizon.issuedMs;
   const nowMs = Math.max(timeMs, forgottenMs + 1);
-  const retainedMs = Math.min(retentionMs, Math.floor((nowUs - (horizon?.usedUs ?? 0)) / 1000));
+  const retainedMs = Math.min(retentionMs, Math.floor((nowUs - horizon.usedUs) / 1000));
   // A broker does not date a request again, so a horizon in the future would refuse all its new ones.
   const isOld = id.issuedMs <= (id.isInternal ? timeMs - retainedMs : Math.max(forgottenMs, timeMs - retentionMs));
   const isAhead = id.issuedMs > nowMs + limits.idempotencyAheadSecondsMax * 1000 && !id.isInternal;
@@ -94,7 +133,19 @@ function aheadMsOf({ issuedMs, isInternal }: RequestId, timeMs: number): number 
 /** True if recording the request adds an entry that cannot be evicted. */
 export function pinsEntry(table: RequestTable, id: RequestId, tenant: number, { timeMs }: Moment): boolean {
   const isPinned = id.sequence === 0 || aheadMsOf(id, timeMs) > clockToleranceMs;
-  return isPinned && table.find(tableKey(id, tenant)) === undefined;
+  return isPinned && !table.has(tableKey(id.key, id.sequence > 0, tenant));
+}
+
+/** Refuses a request that would pin an entry, if its caller or tenant has used its share of the memory for those. */
+export function shareRefusal(table: RequestTable, id: RequestId, tenant: number, max: RequestLimits): Refusal | null {
+  const isPlain = id.sequence === 0;
+  const usage = isPlain ? table.pinned.keys : table.pinned.sessions;
+  if (usage.hasCapacity({ tenant, callerId: id.callerId }, isPlain ? max.plainKeys : max.pinnedSessions)) return null;
+  const [what, remedy] = isPlain
+    ? ['idempotency keys', 'send fewer, use sessions']
+    : ['sessions that are dated ahead', "correct the client's clock"];
+  const message = `the ${what} of this caller or tenant have used its share of memory: nothing was done; ${remedy}, or raise --memory-limit-bytes`;
+  return { ok: false, code: 'rate_limited', message, retryAfterSeconds: 5 };
 }
 
 export function requestRecord(
@@ -106,7 +157,8 @@ export function requestRecord(
   const isKept = body.length <= limits.idempotentResponseBytesMax;
   return {
     tenant,
-    key: tableKey(id, tenant),
+    callerId: id.callerId,
+    key: tableKey(id.key, id.sequence > 0, tenant),
     sequence: id.sequence,
     issuedMs: id.isInternal ? Math.min(id.issuedMs, timeMs) : id.issuedMs,
     aheadMs: aheadMsOf(id, timeMs),
@@ -120,21 +172,25 @@ export function requestRecord(
 }
 
 /** A request that another shard has applied, without its responses. */
-export interface AppliedRequest extends Pick<RequestId, 'key' | 'sequence' | 'issuedMs' | 'fingerprint'> {
+export interface AppliedRequest extends Pick<RequestId, 'key' | 'callerId' | 'sequence' | 'issuedMs' | 'fingerprint'> {
   readonly steps: readonly string[];
   readonly ageMs: number;
 }
 
-export function appliedRequests(table: RequestTable, tenant: number, nowUs: number): AppliedRequest[] {
-  return [...table.all()]
+/** @param after null = all but the old keys; otherwise as in `OldKeys.page` */
+export function appliedRequests({ state, tenant, nowUs }: DecisionContext, after: string | null): AppliedRequest[] {
+  const table = state.requests;
+  const entries = after === null ? [...table.all()] : table.oldKeys.page(tenant, after).map(entryOf);
+  return entries
     .filter((entry) => entry.tenant === tenant)
-    .map(({ key, sequence, issuedMs, fingerprint, results, usedUs }) => ({
-      key: key.slice(key.indexOf(':') + 1),
-      sequence,
-      issuedMs,
-      fingerprint,
-      steps: results.filter(({ kind }) => kind !== 'undone').map(({ step }) => step),
-      ageMs: Math.floor((nowUs - usedUs) / 1000),
+    .map((entry) => ({
+      key: sentKey(entry),
+      callerId: entry.callerId,
+      sequence: entry.sequence,
+      issuedMs: entry.issuedMs,
+      fingerprint: entry.fingerprint,
+      steps: entry.results.filter(({ kind }) => kind !== 'undone').map(({ step }) => step),
+      ageMs: Math.floor((nowUs - entry.usedUs) / 1000),
     }));
 }
 
@@ -142,7 +198,9 @@ export function appliedRequests(table: RequestTable, tenant: number, nowUs: numb
 export function decideAdoptedRequests(
   { state, journal, tenant, nowUs }: DecisionContext,
   requests: readonly AppliedRequest[],
+  max: RequestLimits,
 ): void {
+  trimRequests(state.requests, journal, nowUs, max);
   for (const { steps, ageMs, ...request } of requests) {
     const usedUs = nowUs - ageMs * 1000;
     const moment = { nowUs: usedUs, timeMs: Math.floor(state.timeline.timeOf(usedUs) / 1000) };
@@ -161,11 +219,28 @@ export function decideAdoptedRequests(
  */
 export function dueExpiry(table: RequestTable, nowUs: number, responsesUs = retentionUs): RequestsExpiredRecord | null {
   const keptUs = Math.min(responsesUs, retentionUs);
-  const isFull = table.evictableBytes > limits.idempotencyBytesMax;
-  const hasTooManyResponses = table.pinnedResponseBytes > limits.idempotencyBytesMax;
+  // Release 0.6 cannot read `requestsEvicted`, so the limits are kept here while a member may run it.
+  const isFull = !table.hasCallers && table.evictableBytes > limits.idempotencyBytesMax;
+  const hasTooManyResponses = !table.hasCallers && table.pinnedResponseBytes > limits.idempotencyBytesMax;
   const isOverdue = nowUs - table.oldestUs > retentionUs * 1.1 || nowUs - table.oldestResponseUs > keptUs * 1.1;
   if (!isFull && !hasTooManyResponses && !isOverdue) return null;
   const evictedBeforeUs = isFull ? table.medianUseUs() + 1 : 0;
   const responsesBeforeUs = Math.max(nowUs - keptUs, hasTooManyResponses ? table.medianPinnedResponseUs() + 1 : 0);
   return { beforeUs: nowUs - retentionUs, evictedBeforeUs, responsesBeforeUs };
+}
+
+/** Drops what is overdue, and half of each part of the table that is over its limit. */
+export function trimRequests(
+  table: RequestTable,
+  journal: Pick<Journal, 'requestsExpired' | 'requestsEvicted'>,
+  nowUs: number,
+  max: RequestLimits,
+): void {
+  const expiry = dueExpiry(table, nowUs);
+  if (expiry !== null) journal.requestsExpired(expiry);
+  if (!table.hasCallers) return;
+  if (table.evictableBytes > max.sessions)
+    journal.requestsEvicted({ isPinned: false, keptBytes: Math.floor(max.sessions / 2), stampUs: nowUs });
+  if (table.pinnedBytes > max.responses)
+    journal.requestsEvicted({ isPinned: true, keptBytes: Math.floor(max.responses / 2), stampUs: nowUs });
 }

@@ -15,6 +15,11 @@ export interface SharedBound {
   own(): number;
 }
 
+/** The rule, for a limit that has an error message of its own. `own` of `used` belongs to the tenant that wants `more`. */
+export function exceedsShare(tenants: Tenants, max: number, used: number, own: number, more = 1): boolean {
+  return used + more + (tenants.count === 1 ? 0 : Math.min(own, used) + more) > max;
+}
+
 /** Why a tenant may not have `more` of what is bounded; null = it may. */
 export function sharedBoundFault(tenants: Tenants, bound: SharedBound, more: number): string | null {
   if (more <= 0) return null;

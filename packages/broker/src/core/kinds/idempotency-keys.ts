@@ -1,13 +1,14 @@
 /** Idempotency keys with their responses. No deletion removes them, because a late copy of its request would then run. */
 import { dueExpiry } from '../decisions/requests.ts';
+import { requestSection } from '../state/request-snapshot.ts';
 import { requestEntryBytes } from '../state/request-table.ts';
-import { jsonSection } from '../state/snapshot-section.ts';
+import { withValues } from '../state/request-values.ts';
 import type { StateKind } from './state-kind.ts';
 
-export const idempotencyKeys: StateKind<'request' | 'requestsExpired'> = {
+export const idempotencyKeys: StateKind<'request' | 'requestsExpired' | 'requestsEvicted'> = {
   records: {
     request(state, record) {
-      state.requests.add(record);
+      state.requests.add(withValues(record, state.kv));
       state.seen(record.stampUs);
       state.mix(state.requests.evictableBytes);
     },
@@ -15,17 +16,17 @@ export const idempotencyKeys: StateKind<'request' | 'requestsExpired'> = {
       state.requests.expire(record);
       state.mix(state.requests.count);
     },
+    requestsEvicted(state, record) {
+      state.requests.evict(record);
+      state.mix(state.requests.count);
+    },
   },
-  snapshot: jsonSection(
-    { position: 24, name: 'requests', formats: { 11: (state) => state.requests.horizon !== null } },
-    (state) => state.requests.all(),
-    (state, row) => state.requests.restore(row),
-  ),
+  snapshot: requestSection,
   memory: ({ requests }) => ({
     name: 'idempotency keys',
     cure: 'send fewer of them',
-    bytes: requests.count * requestEntryBytes + requests.pinnedResponseBytes,
-    tableBytes: 0,
+    bytes: requests.count * requestEntryBytes + requests.pinnedResponseBytes + requests.oldKeys.bytes,
+    tableBytes: requests.oldKeys.bytes,
     heapItems: requests.count,
   }),
   quota: null,
@@ -41,5 +42,5 @@ export const idempotencyKeys: StateKind<'request' | 'requestsExpired'> = {
   describeLoss: null,
   partitionDeletion: null,
   queueDeletion: null,
-  tenantDeletion: null,
+  tenantDeletion: { deleted: (state, tenant) => state.requests.shareHorizon(tenant) },
 };

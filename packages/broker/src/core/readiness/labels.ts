@@ -2,9 +2,11 @@
  * Pops by namespace or task: the queues that they cover, the order in which those are served, and where a group starts
  * in a queue that is created later. Which partition of a queue comes next is left to the schedule.
  */
+
 import { isListed, type Viewer } from '../grants.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
+import { TenantNames } from '../state/tenant-names.ts';
 
 /** Null matches any value. */
 export interface Labels {
@@ -57,7 +59,6 @@ export interface Polling {
 }
 
 interface Note extends Polling {
-  readonly tenant: number;
   readonly group: string;
   /** The group was deleted from some queue since the last pop. */
   wasDeleted: boolean;
@@ -72,7 +73,7 @@ const keyLengthMax = 1024;
  */
 export class LabelPolls {
   /** The least recently used first. */
-  readonly #notes = new Map<string, Note>();
+  readonly #notes = new TenantNames<Note>();
 
   /** Records a pop, and returns what was known before it. `arrivedUs`: of this pop, or of the first that it continues. */
   note(
@@ -82,22 +83,22 @@ export class LabelPolls {
     queues: readonly Queue[],
     arrivedUs: number,
   ): Polling {
-    const key = JSON.stringify([tenant, group, labels.namespace, labels.task, scope?.grants.plain.list]);
-    let before: Polling | undefined = this.#notes.get(key);
-    if (before === undefined || this.#notes.get(key)?.wasDeleted) {
+    const key = JSON.stringify([group, labels.namespace, labels.task, scope?.grants.plain.list]);
+    let before: Polling | undefined = this.#notes.get(tenant, key);
+    if (before === undefined || this.#notes.get(tenant, key)?.wasDeleted) {
       const registered = queues.flatMap((queue) => queue.subscription(group) ?? []).filter((each) => each.registered);
       const sinceUs = registered.reduce((us, each) => Math.min(us, each.createdAtUs), arrivedUs);
       if (before === undefined) before = { sinceUs, lastUs: sinceUs };
       else if (registered.length === 0) before = { sinceUs: nowUs, lastUs: nowUs };
     }
-    this.#notes.delete(key);
-    if (this.#notes.size === notesMax) this.#notes.delete(this.#notes.keys().next().value as string);
-    const note = { tenant, group, sinceUs: before.sinceUs, lastUs: nowUs, wasDeleted: false };
-    if (key.length <= keyLengthMax) this.#notes.set(key, note);
+    this.#notes.delete(tenant, key);
+    if (this.#notes.size === notesMax) this.#notes.evict();
+    const note = { group, sinceUs: before.sinceUs, lastUs: nowUs, wasDeleted: false };
+    if (key.length <= keyLengthMax) this.#notes.set(tenant, key, note);
     return before;
   }
 
   groupDeleted(tenant: number, group: string): void {
-    for (const note of this.#notes.values()) note.wasDeleted ||= note.tenant === tenant && note.group === group;
+    for (const note of this.#notes.of(tenant).values()) note.wasDeleted ||= note.group === group;
   }
 }

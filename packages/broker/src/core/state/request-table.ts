@@ -2,6 +2,8 @@
  * The requests that a shard has applied, by idempotency key, with their responses. A client session takes one entry,
  * that of its latest request. See docs/internals/idempotency.md.
  */
+import { type KeyRun, type OldKey, OldKeys, oldKeyBytes, oldKeyLength } from './old-keys.ts';
+import { beyondFairShare, type Owner, Usage } from './request-usage.ts';
 
 /** How a step of a request ended. `applied`: its response is not kept. `undone`: it may run again. */
 export const resultKinds = ['applied', 'undone', 'response', 'refusal'] as const;
@@ -15,8 +17,7 @@ export interface RequestResult {
   readonly body: string;
 }
 
-export interface RequestRecord extends RequestResult {
-  readonly tenant: number;
+export interface RequestRecord extends RequestResult, Owner {
   readonly key: string;
   /** 0 = the key is not that of a session. */
   readonly sequence: number;
@@ -38,6 +39,17 @@ export interface RequestsExpiredRecord {
   readonly responsesBeforeUs: number;
 }
 
+/**
+ * Shrinks a part of the table to `keptBytes`, by `beyondFairShare`. A caller loses its large responses first, and then
+ * what it has used least recently.
+ */
+export interface RequestsEvictedRecord {
+  /** The entries that are pinned, or the others. */
+  readonly isPinned: boolean;
+  readonly keptBytes: number;
+  readonly stampUs: number;
+}
+
 export interface RequestEntry {
   readonly key: string;
   tenant: number;
@@ -49,6 +61,7 @@ export interface RequestEntry {
   /** The stamp from which the entry ages: `usedUs`, or later for a client whose clock is ahead. */
   agesFromUs: number;
   results: readonly RequestResult[];
+  callerId?: number | undefined;
 }
 
 /** What a table knows of the entries that it has dropped. */
@@ -61,6 +74,17 @@ export interface RequestHorizon {
 
 /** Estimated heap bytes of an entry without its responses. */
 export const requestEntryBytes = 256;
+
+/** Estimated heap bytes of each owner of a run of old keys. */
+const runOwnerBytes = 200;
+
+/** From this size on, a response is evicted before smaller ones, and its session stays. */
+const largeResponseBytes = 4096;
+
+const noHorizon: RequestHorizon = { issuedMs: 0, usedUs: 0 };
+
+/** The result of a request that has taken effect, without its response. */
+export const applied: RequestResult = { step: '', kind: 'applied', status: 0, body: '' };
 
 /** A clock that is less far ahead counts as right. */
 export const clockToleranceMs = 5000;
@@ -76,18 +100,51 @@ function bodyBytes({ results }: RequestEntry): number {
   return bytes;
 }
 
+/** What evicting the entry can free. A pinned session itself stays. */
+function evictedBytes(entry: RequestEntry): number {
+  return bodyBytes(entry) + (entry.sequence > 0 && isPinned(entry) ? 0 : requestEntryBytes);
+}
+
+function laterOf(a: RequestHorizon, b: RequestHorizon): RequestHorizon {
+  return { issuedMs: Math.max(a.issuedMs, b.issuedMs), usedUs: Math.max(a.usedUs, b.usedUs) };
+}
+
+/** Session keys are random, and outlive their tenant. Other keys are chosen by the application. */
+export function tableKey(key: string, isSession: boolean, tenant: number): string {
+  return isSession ? key : `${tenant}:${key}`;
+}
+
+/** The inverse of `tableKey`. */
+export function sentKey({ key }: RequestEntry): string {
+  return key.slice(key.indexOf(':') + 1);
+}
+
+export function entryOf({ key, ...old }: OldKey): RequestEntry {
+  const fields = { sequence: 0, issuedMs: 0, agesFromUs: old.usedUs, results: [applied] };
+  return { ...old, ...fields, key: tableKey(key, false, old.tenant) };
+}
+
 function medianUseUs(entries: readonly RequestEntry[]): number {
   return Float64Array.from(entries, ({ usedUs }) => usedUs).sort()[(entries.length - 1) >> 1];
 }
 
 export class RequestTable {
   readonly #entries = new Map<string, RequestEntry>();
+  readonly oldKeys = new OldKeys();
+  /** False until a record has named its caller. Until then, release 0.6 can read the table, and its limits apply. */
+  hasCallers = false;
+  /** Later horizons of the tenants whose sessions were evicted. */
+  readonly tenantHorizons = new Map<number, RequestHorizon>();
+  /** What cannot be evicted. A plain key counts with its size as an old key. */
+  pinned = { keys: new Usage(), sessions: new Usage() };
   /** Null until the first request. */
   horizon: RequestHorizon | null = null;
   /** Estimated memory of the entries that are not pinned. */
   evictableBytes = 0;
   /** Size of the responses of the pinned entries. */
   pinnedResponseBytes = 0;
+  /** Estimated memory that evicting the pinned entries would free. */
+  pinnedBytes = 0;
   /** Lower bounds of `agesFromUs`, and of `usedUs` among the entries with a response. */
   oldestUs = Number.POSITIVE_INFINITY;
   oldestResponseUs = Number.POSITIVE_INFINITY;
@@ -96,8 +153,23 @@ export class RequestTable {
     return this.#entries.size;
   }
 
-  find(key: string): RequestEntry | undefined {
-    return this.#entries.get(key);
+  /** Ignores the old keys. */
+  has(key: string): boolean {
+    return this.#entries.has(key);
+  }
+
+  find(key: string, isSession: boolean, tenant: number): RequestEntry | undefined {
+    const entry = this.#entries.get(tableKey(key, isSession, tenant));
+    if (entry !== undefined || isSession) return entry;
+    const old = this.oldKeys.find(tenant, key);
+    // An old key that was copied from another shard has only its first characters.
+    return old === undefined ? this.#entries.get(tableKey(key.slice(0, oldKeyLength), false, tenant)) : entryOf(old);
+  }
+
+  horizonOf(tenant: number): RequestHorizon {
+    const own = this.tenantHorizons.get(tenant);
+    const shared = this.horizon ?? noHorizon;
+    return own === undefined ? shared : laterOf(own, shared);
   }
 
   all(): Iterable<RequestEntry> {
@@ -115,20 +187,22 @@ export class RequestTable {
   }
 
   add(record: RequestRecord): void {
-    const { key, tenant, sequence, issuedMs, fingerprint, stampUs, step, kind, status, body } = record;
+    const { key, tenant, callerId, sequence, issuedMs, fingerprint, stampUs, step, kind, status, body } = record;
     const result: RequestResult = { step, kind, status, body };
     const agesFromUs = stampUs + record.aheadMs * 1000;
     const entry = this.#entries.get(key);
+    if (callerId !== undefined) this.hasCallers = true;
     if (entry === undefined) {
-      this.horizon ??= { issuedMs: 0, usedUs: 0 };
-      this.restore({ key, tenant, sequence, issuedMs, fingerprint, usedUs: stampUs, agesFromUs, results: [result] });
+      this.horizon ??= noHorizon;
+      const results = [result];
+      this.restore({ key, tenant, sequence, issuedMs, fingerprint, usedUs: stampUs, agesFromUs, results, callerId });
       return;
     }
-    if (isPinned(entry)) this.pinnedResponseBytes -= bodyBytes(entry);
-    else this.evictableBytes -= requestEntryBytes + bodyBytes(entry);
+    this.#count(entry, -1);
     const isSame = entry.sequence === sequence;
     entry.results = isSame ? [...entry.results.filter((other) => other.step !== step), result] : [result];
     entry.tenant = tenant;
+    entry.callerId = callerId;
     entry.sequence = sequence;
     entry.issuedMs = Math.max(entry.issuedMs, issuedMs);
     entry.fingerprint = fingerprint;
@@ -142,31 +216,77 @@ export class RequestTable {
     this.#count(entry);
   }
 
+  restoreRun(run: KeyRun): void {
+    this.oldKeys.runs.push(run);
+    this.#countRun(run);
+  }
+
   expire({ beforeUs, evictedBeforeUs, responsesBeforeUs }: RequestsExpiredRecord): void {
-    let { issuedMs, usedUs } = this.horizon ?? { issuedMs: 0, usedUs: 0 };
-    this.evictableBytes = 0;
-    this.pinnedResponseBytes = 0;
-    this.oldestUs = Number.POSITIVE_INFINITY;
-    this.oldestResponseUs = Number.POSITIVE_INFINITY;
+    let horizon = this.horizon ?? noHorizon;
     for (const entry of this.#entries.values()) {
       if (entry.agesFromUs < beforeUs || (entry.usedUs < evictedBeforeUs && !isPinned(entry))) {
         this.#entries.delete(entry.key);
-        issuedMs = Math.max(issuedMs, entry.issuedMs);
-        usedUs = Math.max(usedUs, entry.usedUs);
-        continue;
-      }
-      if (entry.usedUs < responsesBeforeUs) entry.results = entry.results.map(withoutBody);
-      this.#count(entry);
+        horizon = laterOf(horizon, entry);
+      } else if (entry.usedUs < responsesBeforeUs) entry.results = entry.results.map(withoutBody);
     }
-    this.horizon = { issuedMs, usedUs };
+    this.horizon = horizon;
+    for (const [tenant, { usedUs }] of this.tenantHorizons) if (usedUs < beforeUs) this.shareHorizon(tenant);
+    this.oldKeys.expire(beforeUs);
+    this.#recount();
   }
 
-  #count(entry: RequestEntry): void {
+  /** Applies a tenant's horizon to all. A deleted tenant needs that, because it has another number if it is created again. */
+  shareHorizon(tenant: number): void {
+    if (this.tenantHorizons.has(tenant)) this.horizon = this.horizonOf(tenant);
+    this.tenantHorizons.delete(tenant);
+  }
+
+  evict(record: RequestsEvictedRecord): void {
+    const isLarge = (entry: RequestEntry): number => Number(bodyBytes(entry) >= largeResponseBytes);
+    const entries = [...this.all()]
+      .filter((entry) => isPinned(entry) === record.isPinned)
+      .sort((a, b) => isLarge(a) - isLarge(b) || b.usedUs - a.usedUs);
+    const old: OldKey[] = [];
+    for (const entry of beyondFairShare(entries, evictedBytes, record.keptBytes)) {
+      const { tenant, callerId, fingerprint, usedUs } = entry;
+      if (entry.sequence > 0 && (record.isPinned || isLarge(entry))) {
+        entry.results = entry.results.map(withoutBody);
+        continue;
+      }
+      this.#entries.delete(entry.key);
+      if (entry.sequence === 0) old.push({ tenant, callerId, key: sentKey(entry), fingerprint, usedUs });
+      else this.tenantHorizons.set(tenant, laterOf(this.horizonOf(tenant), entry));
+    }
+    this.oldKeys.add(old, record.stampUs);
+    this.#recount();
+  }
+
+  #recount(): void {
+    this.evictableBytes = 0;
+    this.pinnedBytes = 0;
+    this.pinnedResponseBytes = 0;
+    this.pinned = { keys: new Usage(), sessions: new Usage() };
+    this.oldestUs = Number.POSITIVE_INFINITY;
+    this.oldestResponseUs = Number.POSITIVE_INFINITY;
+    for (const entry of this.#entries.values()) this.#count(entry);
+    for (const run of this.oldKeys.runs) this.#countRun(run);
+  }
+
+  #count(entry: RequestEntry, sign: 1 | -1 = 1): void {
     const bytes = bodyBytes(entry);
-    if (isPinned(entry)) this.pinnedResponseBytes += bytes;
-    else this.evictableBytes += requestEntryBytes + bytes;
+    if (isPinned(entry)) {
+      this.pinnedResponseBytes += sign * bytes;
+      this.pinnedBytes += sign * evictedBytes(entry);
+      if (entry.sequence === 0) this.pinned.keys.add(entry, sign * oldKeyBytes);
+      else this.pinned.sessions.add(entry, sign * requestEntryBytes);
+    } else this.evictableBytes += sign * (requestEntryBytes + bytes);
     this.oldestUs = Math.min(this.oldestUs, entry.agesFromUs);
     if (bytes > 0) this.oldestResponseUs = Math.min(this.oldestResponseUs, entry.usedUs);
+  }
+
+  #countRun({ owners, newestUs }: KeyRun): void {
+    for (const owner of owners) this.pinned.keys.add(owner, runOwnerBytes + owner.count * oldKeyBytes);
+    this.oldestUs = Math.min(this.oldestUs, newestUs);
   }
 }
 

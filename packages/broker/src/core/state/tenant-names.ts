@@ -44,4 +44,12 @@ export class TenantNames<Value> {
   delete(tenant: number, name: string): void {
     if (this.#byTenant.get(tenant)?.delete(name) === true) this.size--;
   }
+
+  /** Deletes the oldest name of the tenant that has the most. */
+  evict(): void {
+    let largest = new Map<string, Value>();
+    for (const names of this.#byTenant.values()) if (names.size > largest.size) largest = names;
+    const [oldest] = largest.keys();
+    if (largest.delete(oldest)) this.size--;
+  }
 }

@@ -143,11 +143,11 @@ export class FetchOperation implements Operation, FetchWaiter {
     const { host, parkedFetches: waiters } = this.#reads.session;
     // A record counts for at least one byte: the available ones are enough, and this fetch will not wait.
     if ((available && this.#request.minBytes <= 1) || waiters.has(this)) return null;
-    if (waiters.count >= limits.parkedFetchesMax || waiters.watchedCount >= limits.parkedFetchEntriesMax) {
+    if (!waiters.hasCapacity(this.caller.tenant)) {
       return {
         ok: false,
         code: 'retry',
-        message: `${waiters.count} fetches of ${waiters.watchedCount} entries are waiting, which is the limit`,
+        message: `${waiters.count} fetches of ${waiters.watchedCount} entries are waiting, which is the limit for this tenant`,
         retryAfterSeconds: 1,
       };
     }

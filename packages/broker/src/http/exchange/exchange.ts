@@ -321,7 +321,7 @@ export class Exchange implements Supervised {
     this.answered = true;
     const missed = this.caller.scope?.missed;
     if (missed) services.refusalNotes.add(this.call, scopeDenied(missed));
-    if (this.isLargeRead) services.readsRunning--;
+    if (this.isLargeRead) services.readsRunning.delete(this);
     const { requestTimes, supervisor } = services;
     if (this.list !== null && this.#cancel === null)
       requestTimes[this.timedAs].observe((performance.now() - this.sinceMs) / 1000);
@@ -374,6 +374,7 @@ export class Exchange implements Supervised {
     const { replay } = note;
     const isFinal = (note.state === 'final' || note.response !== null) && status < 500 && status !== 429;
     if (replay === null) {
+      if (note.isRepeat && status < 300) headers.push(replayedHeader, 'true');
       if (isFinal && status >= 400) headers.push(replayedHeader, 'false');
       return false;
     }

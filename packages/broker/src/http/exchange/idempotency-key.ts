@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { idempotencyKeyHeader } from '@lanemq/protocol';
 import type { RequestId } from '../../core/mod.ts';
 import { RequestNote } from '../../engine/mod.ts';
+import type { Identity } from '../access/identity.ts';
 import type { Call, Route } from '../call.ts';
 import { type ClientRequest, headerOf } from './client-request.ts';
 
@@ -36,9 +37,23 @@ export function fingerprintOf({ request, query }: Call, body: Uint8Array = new U
   return digestOf(JSON.stringify([request.method, path, query]), body).readUInt32LE() || 1;
 }
 
-function sessionId([, key, sequence, issuedMs, strict]: RegExpExecArray): RequestId {
+const callerIds = new WeakMap<Identity, number>();
+
+/** Tokens with the same subject and permissions are one caller, so a retry may come with a rotated token. */
+function callerIdOf(identity: Identity): number {
+  const known = callerIds.get(identity);
+  if (known !== undefined) return known;
+  const { subject, roles, grants } = identity;
+  const scope = grants && [grants.plain.partition, ...[...grants.plain.list].sort()];
+  const callerId = digestOf(JSON.stringify([subject, [...roles].sort(), scope])).readUIntLE(0, 6);
+  callerIds.set(identity, callerId);
+  return callerId;
+}
+
+function sessionId([, key, sequence, issuedMs, strict]: RegExpExecArray, callerId: number): RequestId {
   return {
     key,
+    callerId,
     sequence: Number(sequence),
     issuedMs: Number(issuedMs),
     fingerprint: 0,
@@ -53,8 +68,9 @@ function sessionId([, key, sequence, issuedMs, strict]: RegExpExecArray): Reques
 export function requestIdOf(call: Call, body?: Uint8Array): RequestId | null {
   const text = keyTextOf(call.request);
   if (text === '') return null;
+  const callerId = callerIdOf(call.identity);
   const usual = sessionForm.exec(text);
-  if (usual !== null) return sessionId(usual);
+  if (usual !== null) return sessionId(usual, callerId);
   const [, key, flags] = anyForm.exec(text) as RegExpExecArray;
   const marks = {
     isStrict: flags.includes(';strict'),
@@ -62,7 +78,7 @@ export function requestIdOf(call: Call, body?: Uint8Array): RequestId | null {
     isRedone: flags.includes(';redo'),
   };
   const session = sessionForm.exec(key);
-  if (session !== null) return Object.assign(sessionId(session), marks);
+  if (session !== null) return Object.assign(sessionId(session, callerId), marks);
   // A scoped token may be in the hands of an end user, who must not use up the keys of others.
   // Short-lived tokens all have the subject of their issuer, so only their grants tell them apart.
   const { subject, grants } = call.identity;
@@ -70,7 +86,7 @@ export function requestIdOf(call: Call, body?: Uint8Array): RequestId | null {
   // The IETF draft quotes the key, and most clients do not. A hash of it is stored, since it may hold personal data.
   const digest = digestOf(JSON.stringify([owner, unquoted(key)])).toString('base64url', 0, 16);
   const fingerprint = Number(/;hash=(\d+)/.exec(flags)?.[1] ?? fingerprintOf(call, body)) >>> 0;
-  return { key: digest, sequence: 0, issuedMs: 0, fingerprint, step: '', ...marks };
+  return { key: digest, callerId, sequence: 0, issuedMs: 0, fingerprint, step: '', ...marks };
 }
 
 export function requestNoteOf(call: Call, route: Route): RequestNote | null {

@@ -45,11 +45,14 @@ export function beginRead(exchange: Exchange): boolean {
   const { services } = exchange;
   if (!admitLargeResponse(exchange)) return false;
   // The data that a running read collects is not counted as answer bytes, and a disconnect does not end the read.
-  if (services.readsRunning >= limits.readsAtOnceMax) {
-    exchange.fail('retry', `${services.readsRunning} large reads are running, which is the limit`);
+  const { readsRunning } = services;
+  const own = [...readsRunning].filter(({ caller }) => caller.tenant === exchange.caller.tenant).length;
+  // A tenant alone can run `readsAtOnceMax`. A second one can still run half as many, and so on.
+  if (own + readsRunning.size >= 2 * limits.readsAtOnceMax) {
+    exchange.fail('retry', `${readsRunning.size} large reads are running, which is the limit for this tenant`);
     return false;
   }
-  services.readsRunning++;
+  readsRunning.add(exchange);
   exchange.isLargeRead = true;
   services.supervisor.handedOver(exchange);
   return true;

@@ -55,7 +55,7 @@ export class ShardGate implements OtherShards {
     this.coordinator = new Coordinator({
       ...routing,
       isOpen: ({ name, number }) => services.whyGone(name, number) === null,
-      honoursKeys: () => services.cluster?.allHave('idempotency') ?? true,
+      allHave: (feature) => services.cluster?.allHave(feature) ?? true,
       publish: (placements) =>
         threads.publish(placements).then(
           () => directory === null,

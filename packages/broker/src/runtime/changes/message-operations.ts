@@ -101,6 +101,7 @@ export class MessageOperations implements LargePushHost {
       note.needsResponse = note.id.sequence === 0;
     }
     if (isLargePush(items)) {
+      if (note !== undefined) note.hasParts = true;
       this.#session.submit(new LargePush(this, items, reply));
       return;
     }
@@ -150,18 +151,24 @@ export class MessageOperations implements LargePushHost {
   decidePart(items: PushItems, { request: note, tenant }: Caller): PushOutcome | Refusal | NeedsLoad {
     const ready = this.isEncrypting ? this.#encrypted(items) : items;
     const outcome = 'ok' in ready ? ready : this.#decidePush(ready, note);
-    // A retry would store this part again.
-    if (outcome.ok === true && note?.isRepeat === false && !this.#pushDecider.isDeduplicated) {
-      this.#session.idempotency.begin(note, tenant);
+    if (outcome.ok === true && note?.isRepeat === false) {
+      const { context, idempotency } = this.#session;
+      this.#pushDecider.reportAsQueued(context, ready as PushItems, idempotency.stampsOf(note, tenant));
+      idempotency.storedPart(note, tenant, this.#pushDecider.isDeduplicated);
     }
     return outcome;
   }
 
-  /** A push that was applied before stores nothing. It has a response if all its messages are still known as duplicates. */
+  /** A push that was applied before stores nothing. It gets its first outcome if all its messages are still known. */
   #repeatPush(items: PushItems, note: RequestNote): PushOutcome | Refusal | NeedsLoad {
-    const outcome = this.#pushDecider.plan(this.#session.context, items, null);
+    const { context, idempotency } = this.#session;
+    const stamps = idempotency.stampsOf(note, context.tenant);
+    // If another copy is still storing the later parts, the client would take them for refused and send them again.
+    const outcome = this.#pushDecider.planRetry(context, items, note.hasParts ? [] : stamps);
     const isLost = outcome.ok === true && outcome.statuses.subarray(0, outcome.count).includes(itemStatus.queued);
-    return isLost ? responseGone(note.id) : outcome;
+    if (isLost) return responseGone(note.id);
+    if (outcome.ok === true) this.#pushDecider.reportAsQueued(context, items, stamps);
+    return outcome;
   }
 
   #decidePush(items: PushItems, note: RequestNote | undefined): PushOutcome | Refusal | NeedsLoad {
@@ -171,7 +178,7 @@ export class MessageOperations implements LargePushHost {
       ? this.#repeatPush(items, note)
       : this.#pushDecider.decide(context, items, this.encryptedQueues);
     if (note !== undefined && !this.#pushDecider.isDeduplicated) note.needsResponse = true;
-    if (outcome.ok === true) tally.countPushed(outcome);
+    if (outcome.ok === true && note?.isRepeat !== true) tally.countPushed(outcome);
     // The ids fetched for this part are of no use to the next part of a large push.
     if (outcome.ok !== 'needs-load') access.end();
     return outcome;
@@ -187,13 +194,13 @@ export class MessageOperations implements LargePushHost {
   }
 
   pop(request: PopRequest, reply: ReadReply<PopOutcome>): () => void {
-    const { options, parkedPops } = this.#session;
+    const { options, pace, parkedPops } = this.#session;
     const operation = new PopOperation(this.#session, request, reply);
-    if (request.wait && parkedPops.count >= options.parkedPopsMax) {
+    if (request.wait && pace.hasShareOf(reply.caller.tenant, parkedPops.count, options.parkedPopsMax)) {
       reply.send({
         ok: false,
         code: 'retry',
-        message: `${parkedPops.count} pops are waiting, which is the limit`,
+        message: `${parkedPops.count} pops are waiting, which is the limit for this tenant`,
         retryAfterSeconds: 1,
       });
     } else this.#session.submit(operation);

@@ -18,10 +18,12 @@ import {
 } from '@lanemq/protocol';
 import {
   type BrokerState,
+  exceedsShare,
   isListed,
   quotaWaitSeconds,
   type Refusal,
   type RequestId,
+  requestLimits,
   spend,
   type Tenant,
   TenantNames,
@@ -121,7 +123,7 @@ export class EphemeralQueues implements EphemeralEngine {
   /** Queues that went to other members since the last two tidyings. A late request must not create them again. */
   #given = [new TenantNames<true>(), new TenantNames<true>()] as const;
   readonly #tombstones = new Tombstones();
-  readonly #requests = new RecentRequests();
+  readonly #requests: RecentRequests;
   readonly counters: EphemeralCounters = {
     ephemeralPushed: 0,
     ephemeralDelivered: 0,
@@ -138,7 +140,8 @@ export class EphemeralQueues implements EphemeralEngine {
   #isTidying = false;
   #isClosed = false;
 
-  constructor(host: EphemeralHost, settings: EphemeralSettings) {
+  constructor(host: EphemeralHost, settings: EphemeralSettings, keyLimits = requestLimits()) {
+    this.#requests = new RecentRequests(keyLimits);
     this.#host = host;
     this.#settings = settings;
     this.#followers = new Followers(host.scheduler);
@@ -236,10 +239,13 @@ export class EphemeralQueues implements EphemeralEngine {
       return refused('ephemeral_quota_exceeded', message);
     }
     const { bytesMax } = this.#settings;
-    const isFull = () => this.#bytes + bytes > bytesMax;
-    if (isFull()) this.#dropSpare(this.#queues.values(), isFull);
+    const isFull = () => exceedsShare(this.#state.tenants, bytesMax, this.#bytes, this.#bytesOf(number), bytes);
+    if (isFull()) this.#dropSpare(this.#queues.of(number).values(), isFull);
+    // Only a tenant with less than an equal share may drop the messages of others.
+    const isSmall = () => this.#bytesOf(number) * this.#use.size <= this.#bytes;
+    if (isFull() && isSmall()) this.#dropSpare(this.#queues.values(), isFull);
     if (!isFull()) return null;
-    const message = `ephemeral queues take ${this.#bytes} bytes of memory, the limit of --ephemeral-bytes is ${bytesMax}: nothing was stored`;
+    const message = `ephemeral queues take ${this.#bytes} bytes of memory, the limit of --ephemeral-bytes is ${bytesMax}${this.#shareNote()}: nothing was stored`;
     return refused('ephemeral_unavailable', message, retryAfterSeconds);
   }
 
@@ -247,13 +253,31 @@ export class EphemeralQueues implements EphemeralEngine {
    * A refusal when leases and groups take far too much memory. Messages alone never do: so there is always somebody whose acks make
    * room.
    */
-  #leaseRefusal({ number, quota }: Tenant): Refusal | null {
-    const isFull = this.#bytes > this.#settings.bytesMax * leasedShare;
+  #leaseRefusal({ number, quota }: Tenant, addsFurtherGroup = false): Refusal | null {
+    const bytesMax = this.#settings.bytesMax * leasedShare;
+    const isOverShare = this.#state.tenants.count > 1 && this.#bytesOf(number) > bytesMax / 2;
+    const isFull = this.#bytes > bytesMax || (isOverShare && (addsFurtherGroup || this.#hasLeases(number)));
     const isOver = quota.maxEphemeralBytes > 0 && this.useOf(number).bytes > quota.maxEphemeralBytes * leasedShare;
     if (!isFull && !isOver) return null;
     const message =
       'leases and groups of ephemeral queues take too much memory: ack messages or wait for leases to expire';
     return refused('ephemeral_unavailable', message, retryAfterSeconds);
+  }
+
+  /** What a tenant uses on this member. */
+  #bytesOf(tenant: number): number {
+    return this.#use.get(tenant)?.bytes ?? 0;
+  }
+
+  #hasLeases(tenant: number): boolean {
+    for (const { groups } of this.#queues.of(tenant).values()) {
+      for (const { leases } of groups.values()) if (leases > 0) return true;
+    }
+    return false;
+  }
+
+  #shareNote(): string {
+    return this.#state.tenants.count === 1 ? '' : ', of which a tenant may have no more than it leaves free';
   }
 
   #dropSpare(queues: Iterable<EphemeralQueue>, isNeeded: () => boolean): void {
@@ -307,8 +331,8 @@ export class EphemeralQueues implements EphemeralEngine {
     if (!isDeclared && max > 0 && this.#countQueues(number) >= max) {
       return refused('ephemeral_quota_exceeded', `the tenant has ${counted(max, 'ephemeral queue')}, its quota`);
     }
-    if (this.#queues.size >= limits.ephemeralQueuesMax) {
-      const message = `${this.#queues.size} ephemeral queues are in memory, the limit ephemeralQueuesMax`;
+    if (exceedsShare(this.#state.tenants, limits.ephemeralQueuesMax, this.#queues.size, this.#queues.of(number).size)) {
+      const message = `${this.#queues.size} ephemeral queues are in memory, the limit ephemeralQueuesMax is ${limits.ephemeralQueuesMax}${this.#shareNote()}`;
       return refused('ephemeral_unavailable', message, retryAfterSeconds);
     }
     const options = this.#optionsOf(number, name);
@@ -441,7 +465,7 @@ export class EphemeralQueues implements EphemeralEngine {
       return existing;
     }
     const tenant = this.#host.state()?.tenants.find(queue.tenant);
-    const tooMuch = tenant === undefined ? null : this.#leaseRefusal(tenant);
+    const tooMuch = tenant === undefined ? null : this.#leaseRefusal(tenant, queue.groups.size > 0);
     if (tooMuch !== null) return tooMuch;
     if (queue.groups.size >= limits.ephemeralGroupsMax) {
       const message = `the queue has ${queue.groups.size} groups, the limit ephemeralGroupsMax; to send every message to many clients, let them follow the queue`;

@@ -3,14 +3,19 @@ import { errorTable } from '@lanemq/protocol';
 import {
   applied,
   checkRequest,
-  dueExpiry,
   type Moment,
   pinsEntry,
+  pushedStamps,
   type Refusal,
+  type RequestLimits,
   type RequestResult,
   requestEntryBytes,
+  requestLimits,
   requestRecord,
   responseGone,
+  shareRefusal,
+  trimRequests,
+  withReferences,
 } from '../../core/mod.ts';
 import type { Caller, RequestNote } from '../../engine/mod.ts';
 import { awaitReports, pollMs, requireFeature } from './feature-gate.ts';
@@ -43,9 +48,21 @@ export class Idempotency {
   /** Results that were given to a second copy of their request. */
   readonly #replayed = new WeakSet<RequestResult>();
   readonly #waitedMs = new WeakMap<RequestNote, number>();
+  #limits: RequestLimits | null = null;
 
   constructor(session: Session) {
     this.#session = session;
+  }
+
+  get limits(): RequestLimits {
+    this.#limits ??= requestLimits(this.#session.options.stateShareBytes);
+    return this.#limits;
+  }
+
+  /** False while a member of the cluster can read only the records of release 0.6. */
+  get recordsCallers(): boolean {
+    const { host, state } = this.#session;
+    return state.requests.hasCallers || host.allMembersHave?.('request-callers') !== false;
   }
 
   #moment(): Moment {
@@ -86,8 +103,11 @@ export class Idempotency {
     const moment = this.#moment();
     const found = checkRequest(state.requests, note.id, tenant, moment);
     if (found !== null) return note.state === 'begun' && !isRefusal(found) && found.kind === 'applied' ? null : found;
-    const isGrowth = pinsEntry(state.requests, note.id, tenant, moment);
-    return isGrowth ? state.tenants.memory.admit(4 * requestEntryBytes, 0, note.id.sequence > 0) : null;
+    if (!pinsEntry(state.requests, note.id, tenant, moment)) return null;
+    const { memory } = state.tenants;
+    const isSession = note.id.sequence > 0;
+    if (!this.recordsCallers) return memory.admit(4 * requestEntryBytes, 0, isSession);
+    return shareRefusal(state.requests, note.id, tenant, this.limits) ?? memory.admit(requestEntryBytes, 0, isSession);
   }
 
   #awaitUpgrade(note: RequestNote): void {
@@ -117,8 +137,26 @@ export class Idempotency {
   /** Records that the request has taken effect, so that no other copy of it does. */
   begin(note: RequestNote, tenant: number): void {
     if (note.state !== 'new') return;
-    this.#record(note, tenant, applied);
+    // The entry has only its latest stamp, which another part or step would replace.
+    const listsStamps = note.hasParts || (note.isPush && note.id.step !== '');
+    this.#record(note, tenant, listsStamps ? this.#withStamps(applied, note, tenant) : applied);
     note.state = 'begun';
+  }
+
+  /** See `pushedStamps`. */
+  stampsOf(note: RequestNote, tenant: number): number[] {
+    return note.state === 'ignored' ? [] : pushedStamps(this.#session.state.requests, note.id, tenant);
+  }
+
+  #withStamps(result: Result, note: RequestNote, tenant: number): Result {
+    return { ...result, body: JSON.stringify([...this.stampsOf(note, tenant), this.#session.context.nowUs]) };
+  }
+
+  /** Records that a push has stored one of its parts. A retry may store the others if deduplication covers this one. */
+  storedPart(note: RequestNote, tenant: number, isDeduplicated: boolean): void {
+    if (note.state === 'ignored') return;
+    if (!isDeduplicated) note.state = 'begun';
+    this.#record(note, tenant, this.#withStamps(note.state === 'begun' ? applied : undone, note, tenant));
   }
 
   /** Lets a retry run a request again whose effect the caller now undoes. False: a retry already has its response. */
@@ -132,8 +170,10 @@ export class Idempotency {
 
   #record(note: RequestNote, tenant: number, result: Result): void {
     const { context, journal, state } = this.#session;
-    const expiry = dueExpiry(state.requests, context.nowUs);
-    if (expiry !== null) journal.write.requestsExpired(expiry);
-    journal.write.request(requestRecord(note.id, tenant, this.#moment(), result));
+    trimRequests(state.requests, journal.write, context.nowUs, this.limits);
+    const record = requestRecord(note.id, tenant, this.#moment(), result);
+    if (!this.recordsCallers) journal.write.request({ ...record, callerId: undefined });
+    else if (note.shownPlaces === null || record.callerId === undefined) journal.write.request(record);
+    else journal.write.request(withReferences(record, state.kv, note.shownPlaces));
   }
 }

@@ -76,8 +76,9 @@ export class Wait<Request extends Operation = Operation> {
   park(untilUs = Number.POSITIVE_INFINITY): boolean {
     const { context, host, options, pace } = this.#session;
     const parked = this.#parked;
-    if (context.nowUs >= this.#deadlineUs || parked.isClosed || parked.count >= options.parkedPopsMax) return false;
+    if (context.nowUs >= this.#deadlineUs || parked.isClosed) return false;
     const { tenant } = this.request.caller;
+    if (pace.hasShareOf(tenant, parked.count, options.parkedPopsMax)) return false;
     const overQuota = pace.parkRefusal(tenant);
     parked.add(this);
     this.#isParked = true;

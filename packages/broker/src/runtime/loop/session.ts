@@ -171,6 +171,7 @@ export class Session {
       fanOut: pushFanOut(this),
       tenant: nobody,
       scope: undefined,
+      request: undefined,
       nowUs: 0,
     };
     this.context = context;

@@ -32,6 +32,8 @@ export interface ShardOptions {
   readonly isQueenMode?: boolean;
   /** Missing: the state may grow without limit. */
   readonly memory?: Memory;
+  /** This shard's equal share of the memory for state. Missing: unlimited. */
+  readonly stateShareBytes?: number;
   readonly tenancy?: Partial<TenancyOptions>;
   readonly housekeeping?: Partial<HousekeepingOptions>;
   readonly ephemeral?: Partial<EphemeralSettings>;

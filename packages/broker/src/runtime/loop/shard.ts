@@ -32,6 +32,7 @@ import type {
   RolledBack,
   Timeline,
 } from '../../core/mod.ts';
+import { requestLimits } from '../../core/mod.ts';
 import type {
   Caller,
   Cancel,
@@ -116,7 +117,11 @@ export class Shard implements Engine {
           ? this.session.pace.parkRefusal(number)
           : parkRefusal(this.#ephemeral.useOf(number).waiting, quota.maxParkedPolls),
     };
-    this.#ephemeral = new EphemeralQueues(ephemeralHost, { ...ephemeralDefaults, ...options.ephemeral });
+    this.#ephemeral = new EphemeralQueues(
+      ephemeralHost,
+      { ...ephemeralDefaults, ...options.ephemeral },
+      requestLimits(options.stateShareBytes),
+    );
     this.#owner = {
       host,
       options,

@@ -70,6 +70,7 @@ export const nobody = -1;
 interface MutableContext {
   tenant: number;
   scope: GrantScope | undefined;
+  request: RequestNote | undefined;
   nowUs: number;
 }
 
@@ -262,6 +263,7 @@ export class Turns {
     this.#context.nowUs = nowUs;
     this.#context.tenant = tenant;
     this.#context.scope = caller.scope;
+    this.#context.request = caller.request;
     // What has ended by this operation's time has ended for all of it, whoever looks.
     if (schedule.deadlines.minKey <= nowUs) schedule.advance(nowUs, turnLimits.deadlines);
     else schedule.nowUs = nowUs;
@@ -271,6 +273,7 @@ export class Turns {
     const result = audit === undefined ? operation.decide() : decideNoted(this.#session, operation, audit);
     this.#context.tenant = nobody;
     this.#context.scope = undefined;
+    this.#context.request = undefined;
     if (isFenced) caller.isAdmitted = result === 'done' || result === 'parked' || journal.recordCount > recordsBefore;
     loader.decided(operation);
     // Blocks that were read for an operation stay until it is decided: each read brings the decision nearer.
@@ -300,6 +303,7 @@ export class Turns {
     if (release === null) return false;
     this.#context.tenant = nobody;
     this.#context.scope = undefined;
+    this.#context.request = undefined;
     loader.decided(operation);
     if (facts.awaited !== null) void facts.awaited.then(() => this.submit(operation));
     else {

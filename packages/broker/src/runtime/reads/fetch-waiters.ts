@@ -2,7 +2,8 @@
  * Parked fetches, by the partitions they watch. An append wakes all of them, because a fetch takes nothing away from
  * the others. Partitions are kept by name: a fetch may wait for one that does not exist yet.
  */
-import { type BrokerState, type Queue, type Refusal, TenantNames } from '../../core/mod.ts';
+import { limits } from '@lanemq/protocol';
+import { type BrokerState, exceedsShare, type Queue, type Refusal, TenantNames } from '../../core/mod.ts';
 import type { Caller } from '../../engine/mod.ts';
 import type { RecordIndex } from '../../platform/ports/mod.ts';
 import type { ParkedCount } from '../tenants/tenant-pace.ts';
@@ -28,6 +29,7 @@ export class FetchWaiters {
   readonly #all = new Set<FetchWaiter>();
   /** Number of watched partitions over all fetches; one watched by two counts twice. */
   watchedCount = 0;
+  readonly #byTenant = new Map<number, { readonly count: number; readonly watched: number }>();
 
   constructor(state: BrokerState, index: RecordIndex, pace: ParkedCount) {
     this.#state = state;
@@ -43,10 +45,27 @@ export class FetchWaiters {
     return this.#all.has(waiter);
   }
 
+  /** False if the tenant has its share of the waiting fetches, or of the partitions that they watch. */
+  hasCapacity(tenant: number): boolean {
+    const { count = 0, watched = 0 } = this.#byTenant.get(tenant) ?? {};
+    const { tenants } = this.#state;
+    return (
+      !exceedsShare(tenants, limits.parkedFetchesMax, this.count, count) &&
+      !exceedsShare(tenants, limits.parkedFetchEntriesMax, this.watchedCount, watched)
+    );
+  }
+
+  #count({ caller: { tenant }, watched: { length } }: FetchWaiter, change: 1 | -1): void {
+    const { count = 0, watched = 0 } = this.#byTenant.get(tenant) ?? {};
+    if (count + change === 0) this.#byTenant.delete(tenant);
+    else this.#byTenant.set(tenant, { count: count + change, watched: watched + change * length });
+    this.watchedCount += change * length;
+    this.#pace.countParked(tenant, change);
+  }
+
   add(waiter: FetchWaiter): void {
     this.#all.add(waiter);
-    this.#pace.countParked(waiter.caller.tenant, 1);
-    this.watchedCount += waiter.watched.length;
+    this.#count(waiter, 1);
     for (const { queue, partition } of waiter.watched) {
       let byPartition = this.#byQueue.get(waiter.caller.tenant, queue);
       if (byPartition === undefined) {
@@ -62,8 +81,7 @@ export class FetchWaiters {
   /** Does nothing when the fetch is not parked. */
   remove(waiter: FetchWaiter): void {
     if (!this.#all.delete(waiter)) return;
-    this.#pace.countParked(waiter.caller.tenant, -1);
-    this.watchedCount -= waiter.watched.length;
+    this.#count(waiter, -1);
     for (const { queue, partition } of waiter.watched) {
       const byPartition = this.#byQueue.get(waiter.caller.tenant, queue);
       const waiters = byPartition?.get(partition);

@@ -77,14 +77,17 @@ export class PlacementOperations implements PlacementEngine {
     this.#session.submit(new SimpleOperation(decide, reply));
   }
 
-  appliedRequests(reply: Reply<readonly AppliedRequest[]>): void {
-    const { context, state } = this.#session;
-    this.#session.decide(() => appliedRequests(state.requests, context.tenant, context.nowUs), reply);
+  appliedRequests(after: string | null, reply: Reply<readonly AppliedRequest[]>): void {
+    this.#session.decide(() => appliedRequests(this.#session.context, after), reply);
   }
 
   adoptRequests(requests: readonly AppliedRequest[], reply: Reply<null>): void {
     this.#session.decide(() => {
-      decideAdoptedRequests(this.#session.context, requests);
+      const { context, idempotency } = this.#session;
+      const adopted = idempotency.recordsCallers
+        ? requests
+        : requests.map((each) => ({ ...each, callerId: undefined }));
+      decideAdoptedRequests(context, adopted, idempotency.limits);
       return null;
     }, reply);
   }

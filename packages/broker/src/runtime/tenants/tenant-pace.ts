@@ -2,7 +2,7 @@
  * Quotas of tenants on rates and on waiting requests. They belong to the process: after a start every tenant begins anew.
  */
 import { counted } from '@lanemq/protocol';
-import { defaultTenant, quotaWaitSeconds, type Refusal, spend, type Tenants } from '../../core/mod.ts';
+import { defaultTenant, exceedsShare, quotaWaitSeconds, type Refusal, spend, type Tenants } from '../../core/mod.ts';
 import type { Clock } from '../../platform/ports/mod.ts';
 import type { SharedLimits } from './shared-limits.ts';
 
@@ -74,6 +74,11 @@ export class TenantPace implements ParkedCount {
   parkRefusal(number: number): Refusal | null {
     const max = this.#tenants.find(number)?.quota.maxParkedPolls ?? 0;
     return max === 0 ? null : parkRefusal(this.parkedOf(number), max);
+  }
+
+  /** True if the tenant has its share of a limit on waiting requests, of which there are `count`. */
+  hasShareOf(number: number, count: number, max: number): boolean {
+    return count >= max >> 1 && exceedsShare(this.#tenants, max, count, this.parkedOf(number));
   }
 
   parkedOf(number: number): number {

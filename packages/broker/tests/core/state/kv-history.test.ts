@@ -18,19 +18,27 @@ it('tells of every write that can be watched, and from which version on it knows
     // Two of three writes are changes of the state of a stream.
     if (version % 3 !== 0) history.pass();
     else {
-      history.add(`key ${version}`);
-      written.push([`key ${version}`, version]);
+      history.add(`0 key ${version}`);
+      written.push([`0 key ${version}`, version]);
     }
     if (version % 40_000 !== 0) continue;
-    assert.deepEqual(after(history.from - 1), known());
+    assert.deepEqual(after(0), known());
     assert.deepEqual(
       after(version - 10),
       written.filter(([, at]) => at > version - 10),
     );
   }
-  // As many watched writes as there is room for: the first is still known. One more pushes it out.
-  assert.deepEqual([written.length, history.from], [kvHistoryMax, 100]);
-  history.add('one more');
-  assert.equal(history.from, written[0][1] + 1);
-  assert.equal(after(0).length, kvHistoryMax);
+  assert.deepEqual([written.length, history.from(0)], [kvHistoryMax, 100]);
+  for (let more = 0; more < 20_000; more++) {
+    written.push(['0 more', history.next]);
+    history.add('0 more');
+  }
+  const from = history.from(0);
+  const older: [string, number][] = [];
+  history.forEachOlder(0, from - 1, (place, at) => older.push([place, at]));
+  assert.ok(from > 100 && older.length > 0);
+  assert.deepEqual(
+    [...older, ...after(from - 1)],
+    written.filter(([, at]) => at >= from),
+  );
 });

@@ -29,7 +29,13 @@ import type {
 import { CronCalendar } from '../../../src/platform/system/cron-calendar.ts';
 import { SystemClock } from '../../../src/platform/system/system-clock.ts';
 import { zlibCompression } from '../../../src/platform/system/zlib-compression.ts';
-import { type HousekeepingOptions, Shard, type Store, type TierOptions } from '../../../src/runtime/mod.ts';
+import {
+  type HousekeepingOptions,
+  Shard,
+  type ShardOptions,
+  type Store,
+  type TierOptions,
+} from '../../../src/runtime/mod.ts';
 import { KeptFolder } from '../../../src/storage/folder/kept-folder.ts';
 import { buildSnapshot } from '../../../src/storage/folder/snapshots.ts';
 import type { IndexOptions } from '../../../src/storage/index/index-segmented.ts';
@@ -63,6 +69,7 @@ export interface ProcessHost {
   readonly identity?: BrokerIdentity;
   readonly snapshotLogBytes: number;
   readonly housekeeping?: Partial<HousekeepingOptions>;
+  readonly shardOptions?: Partial<ShardOptions>;
   /** With it, `random` must not repeat its numbers in the next life: they name the objects. */
   readonly tier?: (TierOptions & { readonly bucket: SimulatedBucket }) | undefined;
   /** Time for which a pack job rests between two steps. */
@@ -258,6 +265,7 @@ export class SimulatedProcess {
           parkedPopsMax,
           housekeeping: host.housekeeping ?? {},
           tenancy: { shards: () => host.shards ?? 1 },
+          ...host.shardOptions,
         },
       );
     } catch (error) {

@@ -198,7 +198,7 @@ export class PlacementWorld {
       ...this.#routing(gate),
       engine,
       isOpen: () => true,
-      honoursKeys: () => true,
+      allHave: () => true,
       publish: () => Promise.resolve(false),
     };
     this.#leader = { coordinator: new Coordinator(host), gate };

@@ -1,0 +1,88 @@
+/** Plain keys outlast their responses in a compact form, within a fixed share of the memory. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { limits } from '@lanemq/protocol';
+import {
+  BrokerState,
+  checkRequest,
+  type RequestId,
+  requestLimits,
+  requestRecord,
+  shareRefusal,
+  trimRequests,
+} from '../../../src/core/mod.ts';
+import { OldKeys } from '../../../src/core/state/old-keys.ts';
+import { requestSection } from '../../../src/core/state/request-snapshot.ts';
+import { stateLimitBytes } from '../../../src/platform/config/mod.ts';
+import { sized } from '../../sized.ts';
+
+const miB = 1024 * 1024;
+const startMs = 1_800_000_000_000;
+
+/** Evenly distributed, like a hash. */
+function keyOf(n: number): string {
+  return Buffer.from(Int32Array.of(Math.imul(n, 0x9e3779b1), Math.imul(n, 0x85ebca6b), n, 0).buffer).toString(
+    'base64url',
+  );
+}
+
+function idOf(n: number): RequestId {
+  const marks = { isStrict: true, isInternal: false, isRedone: false };
+  return { key: keyOf(n), callerId: 1, sequence: 0, issuedMs: 0, fingerprint: n, step: '', ...marks };
+}
+
+it('takes 2,000 keyed pushes a second in 512 MiB without end, and knows each key for ten minutes', () => {
+  // Every limit is proportional to the budget, so outside the soak both are scaled down.
+  const scale = sized(1, 20) / 20;
+  const buffers = { admissionBytes: 32 * miB, answerBytes: 32 * miB, ephemeralBytes: 64 * miB };
+  const config = { ...buffers, tailBytes: 16 * miB, coldBytes: 16 * miB, shards: 1, memoryLimitBytes: 512 * miB };
+  const budget = stateLimitBytes(config) * scale;
+  const perSecond = 2000 * scale;
+  const max = requestLimits(budget);
+  let state = new BrokerState(4);
+  const result = { kind: 'response', status: 201, body: 'x'.repeat(170) } as const;
+  const retained = perSecond * limits.idempotencySeconds;
+  let peakBytes = 0;
+  for (let n = 0; n < 2.5 * retained; n++) {
+    const nowUs = startMs * 1000 + (n * 1e6) / perSecond;
+    const moment = { nowUs, timeMs: Math.floor(nowUs / 1000) };
+    const { requests } = state;
+    assert.equal(checkRequest(requests, idOf(n), 0, moment) ?? shareRefusal(requests, idOf(n), 0, max), null);
+    trimRequests(requests, state, nowUs, max);
+    state.request(requestRecord(idOf(n), 0, moment, result));
+    if (n % 97 !== 0) continue;
+    // As the memory guard counts them.
+    peakBytes = Math.max(peakBytes, 3 * requests.pinnedBytes + 2 * requests.oldKeys.bytes);
+    const oldest = idOf(Math.max(0, n - retained + 1));
+    assert.match(checkRequest(requests, oldest, 0, moment)?.kind, /applied|response/);
+    assert.equal(checkRequest(requests, { ...oldest, fingerprint: n + 1 }, 0, moment)?.code, 'idempotency_key_reused');
+    assert.equal(checkRequest(requests, oldest, 1, moment), null);
+    if (n > 1.3 * retained) assert.equal(checkRequest(requests, idOf(n - 1.3 * retained), 0, moment), null);
+    if (n % 9700 !== 0) continue;
+    const loaded = new BrokerState(4);
+    for (const { name, bytes } of requestSection.save(state)) requestSection.load[name](loaded, bytes);
+    assert.equal(loaded.requests.pinned.keys.total, requests.pinned.keys.total);
+    state = loaded;
+  }
+  assert.ok(peakBytes < 0.4 * budget, `${peakBytes} of ${budget} bytes`);
+});
+
+it("lists each of a tenant's old keys once, in pages", () => {
+  const old = new OldKeys();
+  const keys = Array.from({ length: 40_000 }, (_, n) => ({
+    tenant: n % 2,
+    callerId: n % 7,
+    key: keyOf(n).slice(0, 12),
+    fingerprint: 0xffff_ffff - n,
+    usedUs: n,
+  }));
+  old.add(keys.slice(0, 20_000), 20_000);
+  old.add(keys.slice(20_000), 60_000_000);
+  const pages = [old.page(1, '')];
+  while (pages[0].length > 0) pages.unshift(old.page(1, pages[0].at(-1).key));
+  assert.ok(pages.length > 3);
+  assert.deepEqual(
+    pages.flat().sort((a, b) => a.usedUs - b.usedUs),
+    keys.filter(({ tenant }) => tenant === 1),
+  );
+});
