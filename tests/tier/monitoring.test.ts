@@ -46,7 +46,9 @@ it('sums the shards, and names the bucket to operators only', async (t) => {
   const { body: metrics } = await broker.operator.request<Record<string, number>>('GET', '/metrics');
   assert.deepEqual([metrics['tierBudgetBytes'], metrics['tierFailing']], [budgetBytes, 1]);
   const { body: health } = await broker.operator.request<Health>('GET', '/health');
+  // The CLI of 0.6 looks for `lanemq status` in this text, as does any CLI in the details of other members.
   assert.equal(health.detail, 'tiered storage is failing: see `lanemq status` or the log');
+  assert.deepEqual(health.concerns, [{ code: 'tier_failing', detail: health.detail }]);
   const headers = { 'x-queen-tenant': '7e7a2700-0000-4000-8000-000000000000' };
   const read = async (path: string): Promise<string> => (await fetch(broker.url + path, { headers })).text();
   assert.match(await read('/metrics/prometheus'), /^lanemq_tier_errors_total\{shard="1"\} [1-9]/m);

@@ -70,6 +70,10 @@ export interface LaneErrorFacts {
   readonly results?: readonly PushResult[];
   /** Findings of the schema, with `bad_payload` only. */
   readonly issues?: readonly SchemaIssue[];
+  /** The JSON body of the error response. */
+  readonly body?: Readonly<Record<string, unknown>>;
+  /** Method and path of a request that got no response from a broker. */
+  readonly request?: string;
   /** The error behind this one. */
   readonly cause?: unknown;
 }
@@ -106,6 +110,10 @@ export class LaneError extends Error {
   readonly results: readonly PushResult[];
   /** Findings of the schema, with the code `bad_payload`; otherwise empty. */
   readonly issues: readonly SchemaIssue[];
+  /** The JSON body of the error response, with fields such as the `account` of `queue_full`; otherwise empty. */
+  readonly body: Readonly<Record<string, unknown>>;
+  /** Method and path of a request that got no response from a broker, such as `POST /api/v1/push`; otherwise null. */
+  readonly request: string | null;
 
   constructor(facts: LaneErrorFacts) {
     super(facts.message, facts.cause === undefined ? undefined : { cause: facts.cause });
@@ -117,6 +125,8 @@ export class LaneError extends Error {
     this.retryAfterSeconds = facts.retryAfterSeconds ?? null;
     this.results = facts.results ?? [];
     this.issues = facts.issues ?? [];
+    this.body = facts.body ?? {};
+    this.request = facts.request ?? null;
   }
 
   /**
@@ -138,13 +148,13 @@ export class LaneError extends Error {
 /** The same error for a call of which an earlier try may have been done. */
 export function afterLostAnswer(error: LaneError): LaneError {
   if (error.outcomeUnknown) return error;
-  const { code, status, retryAfterSeconds, results } = error;
+  const { code, status, retryAfterSeconds, results, body } = error;
   // The broker's text is true only of the last attempt.
   const message = error.message.replace(
     /nothing was (?:done|changed|stored)/i,
     'an earlier attempt may have been applied',
   );
-  return new LaneError({ code, message, status, retryAfterSeconds, results, outcomeUnknown: true, cause: error });
+  return new LaneError({ code, message, status, retryAfterSeconds, results, body, outcomeUnknown: true, cause: error });
 }
 
 /** True for a {@link LaneError} with this code. */

@@ -53,6 +53,8 @@ export interface AckResult {
   readonly noop: boolean;
   /** Only for an item with a `result`: null if it is stored, else why not. That does not fail the ack. */
   readonly resultError?: string | null;
+  /** Present if the `result` was not stored because the message was cancelled. */
+  readonly cancelled?: true;
 }
 
 /** The body of a progress report. */
@@ -67,7 +69,7 @@ export interface ProgressBody {
   readonly ttlSeconds?: number;
 }
 
-/** The `resultError` of a cancelled message. */
+/** The `resultError` of a cancelled message. Before 0.7, brokers and SDKs have no other sign of it. */
 export const cancelledText = 'the message was cancelled';
 
 /** Response to a progress report. */

@@ -268,6 +268,10 @@ export interface ErrorBody {
   readonly code: ErrorCode;
   /** Present on routes whose responses have `success`. */
   readonly success?: false;
+  /** With `queue_full`, if only one account is full: its name. */
+  readonly account?: string;
+  /** With `account`: its queue. */
+  readonly queue?: string;
   readonly [fact: string]: unknown;
 }
 

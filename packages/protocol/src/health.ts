@@ -19,6 +19,12 @@ export interface Health {
   readonly instance?: string;
   /** A human-readable description of a problem, or empty. */
   readonly detail?: string;
+  /** The parts of `detail` about shards that accept writes; absent if there are none. */
+  readonly concerns?: readonly {
+    /** Set for some causes. `partition_memory`: memory is short, and partitions take the most. */
+    readonly code?: 'disk_full' | 'tier_failing' | 'partition_memory';
+    readonly detail: string;
+  }[];
   /** Shards that reject writes; absent if there are none. */
   readonly failingShards?: readonly { readonly shard: number; readonly status: string; readonly detail: string }[];
   /** Members of the cluster not heard from within `--cluster-lease-ms`; absent if there are none. */

@@ -61,6 +61,8 @@ export interface TransactionAckResult {
   readonly leaseReleased?: boolean;
   /** Only for an ack with a `result`: null if it is stored, else why not. The transaction commits either way. */
   readonly resultError?: string | null;
+  /** Present if the `result` was not stored because the message was cancelled. */
+  readonly cancelled?: true;
 }
 
 /** Result of one pushed item in a committed transaction. */

@@ -1,5 +1,6 @@
 /** The answer of an ack: one element per item, in input order. */
 
+import { cancelledText } from '@lanemq/protocol';
 import { asciiBytes, type ByteWriter } from '../codec/mod.ts';
 import { type AckItems, type AckOutcome, ackError, resultIgnored } from '../core/mod.ts';
 
@@ -48,6 +49,8 @@ function resultErrorOf({ results }: AckItems, { resultErrors }: AckOutcome, item
 export function writeResultError(writer: ByteWriter, items: AckItems, outcome: AckOutcome, item: number): void {
   const error = resultErrorOf(items, outcome, item);
   if (error !== undefined) writer.text(`,"resultError":${JSON.stringify(error)}`);
+  // The shard may be that of an older broker, which sends only the text.
+  if (error === cancelledText) writer.text(',"cancelled":true');
 }
 
 /** Null if all results are stored; undefined if there are none. */

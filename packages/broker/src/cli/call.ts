@@ -140,11 +140,11 @@ export function clientOf({ url, token }: Target, timeoutMillis?: number, logger:
   });
 }
 
-function adviceOn({ code, message, status, outcomeUnknown }: LaneError, token: string | undefined): string {
+function adviceOn({ code, request, status, outcomeUnknown }: LaneError, token: string | undefined): string {
   if (status === 401 && !token) return ': give a token in LANEMQ_TOKEN, or store one with `lanemq profile save`';
   if (code === 'has_readers') return ' (--force)';
   // A pop is the only GET that changes anything.
-  const isRead = /response to (GET (?!\/api\/v1\/(ephemeral\/)?pop)|POST \S+\/kv\/list)/.test(message);
+  const isRead = /^(GET (?!\/api\/v1\/(ephemeral\/)?pop)|POST \S+\/kv\/list)/.test(request ?? '');
   return outcomeUnknown && !isRead ? ' (the request may still have been applied)' : '';
 }
 

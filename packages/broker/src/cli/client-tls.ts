@@ -35,8 +35,10 @@ export async function useClientTls(environment: Environment, warn?: (text: strin
 }
 
 /** With TLS 1.3, a broker that rejects a client certificate may just close the connection after the handshake. */
-export function clientTlsAdvice({ code, message }: LaneError, url: string, environment: Environment): string {
-  const isClosed = code === 'network' && /other side closed|ECONNRESET|EPIPE|\balert /.test(message);
+export function clientTlsAdvice({ code, cause }: LaneError, url: string, environment: Environment): string {
+  // `fetch` wraps the socket's error.
+  const socketCode = Object(cause).cause?.code ?? Object(cause).code;
+  const isClosed = code === 'network' && /^(UND_ERR_SOCKET|ECONNRESET|EPIPE)$|_ALERT_/.test(socketCode ?? '');
   if (!isClosed || !url.includes('https://')) return '';
   return environment['LANEMQ_CLIENT_CERT']
     ? '; unless the broker has stopped, check that the broker trusts the CA of LANEMQ_CLIENT_CERT'

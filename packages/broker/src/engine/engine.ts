@@ -137,6 +137,7 @@ export interface DeleteQueueOutcome {
 export interface HealthReport {
   readonly state: 'settling' | 'healthy' | 'failed' | 'stopping';
   readonly detail: string;
+  readonly detailCode?: 'disk_full' | 'tier_failing' | 'partition_memory';
   readonly epoch: number;
   readonly sequence: number;
   readonly durableSequence: number;

@@ -157,5 +157,6 @@ function ackResult(item: AckItem, index: number, row: Partial<AckResult> | null 
     dlq: row?.dlq === true,
     noop: row?.noop === true,
     ...(row?.resultError !== undefined && { resultError: row.resultError }),
+    ...(row?.cancelled && { cancelled: true }),
   };
 }

@@ -77,10 +77,10 @@ export function ackText<Item extends OutgoingAck>(ack: Item): string {
 export function checkResults(
   log: Log,
   items: readonly OutgoingAck[],
-  rows: readonly { readonly success: boolean; readonly resultError?: string | null }[],
+  rows: readonly { readonly success: boolean; readonly resultError?: string | null; readonly cancelled?: true }[],
 ): void {
   for (const [index, item] of items.entries()) {
-    if (item.resultText === undefined || !rows[index].success) continue;
+    if (item.resultText === undefined || !rows[index].success || rows[index].cancelled) continue;
     const { resultError = 'the broker does not support results: upgrade it' } = rows[index];
     if (resultError !== null && resultError !== cancelledText) logDropped(log, item, resultError);
   }

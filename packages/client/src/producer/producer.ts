@@ -69,10 +69,19 @@ export class Producer {
         index,
       };
     });
-    const { code, status, retryAfterSeconds } = error;
+    const { code, status, retryAfterSeconds, body } = error;
     const reason = error.message.replace(/[,:;] (nothing was stored|an earlier attempt may have been applied)$/, '');
     const message = `${reason}; ${missing.length} of ${items.length} items were not stored: see results`;
-    return new LaneError({ code, message, status, retryAfterSeconds, results, outcomeUnknown: true, cause: error });
+    return new LaneError({
+      code,
+      message,
+      status,
+      retryAfterSeconds,
+      results,
+      body,
+      outcomeUnknown: true,
+      cause: error,
+    });
   }
 
   /** Like `send`, for a buffer, which batches, orders and retries by itself. */

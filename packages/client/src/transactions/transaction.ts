@@ -79,7 +79,7 @@ export class TransactionError extends LaneError {
 
 /** The broker responds with 400 or 413. Applications see a rollback, as for any other invalid operation. */
 function isInvalidKeyOperation(error: unknown): error is LaneError {
-  return error instanceof LaneError && error.message.startsWith('bad transaction: kv_');
+  return error instanceof LaneError && error.body['success'] === false && /^kv_/.test(String(error.body['reason']));
 }
 
 type Collected =

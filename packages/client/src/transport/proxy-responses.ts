@@ -73,7 +73,7 @@ export function foreign(error: LaneError): LaneError {
 /** For an address behind which a broker has responded before. To callers, it is like a broken connection. */
 export function routeLost(request: string, cause: LaneError, outcomeUnknown: boolean): LaneError {
   const message = `no response to ${request}: a proxy responded in place of the broker, with ${summaryOf(cause)}`;
-  return new LaneError({ code: 'network', message, outcomeUnknown, cause });
+  return new LaneError({ code: 'network', message, request, outcomeUnknown, cause });
 }
 
 /** For a client that no broker has responded to. */
@@ -81,7 +81,7 @@ export function wrongUrl(url: string, request: string, cause: LaneError): LaneEr
   const { code, status } = cause;
   const message = `no broker responded at ${url}, so check the URL and any proxy: ${request} got ${summaryOf(cause)}`;
   const outcomeUnknown = cause.outcomeUnknown || status < 300 || (status >= 400 && status !== 401);
-  return new LaneError({ code, status, message, outcomeUnknown, cause });
+  return new LaneError({ code, status, message, request, outcomeUnknown, cause });
 }
 
 function summaryOf({ status, message }: LaneError): string {

@@ -525,7 +525,7 @@ export class Transport {
       if (error instanceof LaneError || Object(error).digest === 'DYNAMIC_SERVER_USAGE') throw error;
       if (late) {
         const message = `no complete response to ${nameOf(call)} within ${timeoutMillis} ms`;
-        throw new LaneError({ code: 'deadline', message, cause: error });
+        throw new LaneError({ code: 'deadline', message, request: nameOf(call), cause: error });
       }
       this.#throwIfEnded(call.signal, true);
       if (call.consumes && !this.#consumes) throw closedError(true);
@@ -533,6 +533,7 @@ export class Transport {
       throw new LaneError({
         code: 'network',
         message: `no response to ${nameOf(call)}: ${networkReason(error)}`,
+        request: nameOf(call),
         cause: error,
       });
     } finally {
@@ -618,7 +619,7 @@ export function isOutage(error: unknown): boolean {
 
 function frozenError(call: Call): LaneError {
   const message = `no response to ${nameOf(call)}: the broker is silent, while another address responds`;
-  return new LaneError({ code: 'network', message, outcomeUnknown: true });
+  return new LaneError({ code: 'network', message, request: nameOf(call), outcomeUnknown: true });
 }
 
 /** Made once, so that every try sends what the arguments were at the call. */
@@ -702,7 +703,14 @@ export function refusalOf(status: number, text: string, retryAfterSeconds: numbe
   // A push that was stored in part: the producer resends only the rest.
   const listed: readonly PushResult[] = Array.isArray(body?.['results']) ? body['results'] : [];
   const results = listed.some((result) => ['queued', 'duplicate'].includes(result?.status)) ? listed : [];
-  const error = new LaneError({ code, message, status, results, retryAfterSeconds });
+  const error = new LaneError({
+    code,
+    message,
+    status,
+    results,
+    retryAfterSeconds,
+    body: typeof body === 'object' ? { ...body } : {},
+  });
   keyFacts.set(error, code === 'request_expired' ? { ...body, isFinal: false } : { isFinal });
   return error;
 }

@@ -1,5 +1,13 @@
 /** What needs somebody, the most urgent first: the list of the first view. */
-import type { DeadLetter, GroupRow, LaggingPartition, LaneRanking, LaneStanding, QueueRow } from '@lanemq/protocol';
+import type {
+  DeadLetter,
+  GroupRow,
+  Health,
+  LaggingPartition,
+  LaneRanking,
+  LaneStanding,
+  QueueRow,
+} from '@lanemq/protocol';
 import { groupLink, laneLink, linkTo, queueLink } from '../frame/place.ts';
 import { type State, stateOfStanding } from '../parts/mark.tsx';
 import { counted, groupName, percent } from '../parts/words.ts';
@@ -31,6 +39,7 @@ interface Facts {
   readonly tierAlerts: readonly string[];
   /** What the broker reports about itself; '' = nothing. */
   readonly detail: string;
+  readonly concerns: NonNullable<Health['concerns']>;
 }
 
 /** A group that fails on many lanes is one thing to look at. */
@@ -157,8 +166,9 @@ function tier({ tierAlerts }: Facts): Need[] {
 }
 
 /** A full disk and tiered storage have alerts of their own. */
-function broker({ detail }: Facts): Need[] {
-  if (detail === '' || /^(shard \d+: )?(the disk is full|tiered storage)/.test(detail)) return [];
+function broker({ detail, concerns }: Facts): Need[] {
+  const covered = concerns.filter(({ code }) => code === 'disk_full' || code === 'tier_failing');
+  if (detail === covered.map((each) => each.detail).join('; ')) return [];
   return [{ link: linkTo(['broker']), state: 'dead', name: 'Broker', text: detail, since: null }];
 }
 

@@ -39,6 +39,7 @@ export function NowView() {
         newestDead: newestDead.value.value ?? [],
         diskShare: Number(metrics.value.value?.figures['diskUsedRatio'] ?? 0),
         detail: health.value.value?.detail ?? '',
+        concerns: health.value.value?.concerns ?? [],
         tierAlerts: tier?.alerts ?? [],
       })
     : undefined;

@@ -101,7 +101,8 @@ class Acks:
 def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:
     if not row["success"] and ack.status != "retry":
         log.warning("the ack of %s failed, so it may run again: %s", message, row["error"])
-    if row.get("resultError") not in (None, "the message was cancelled"):
+    # Brokers before 0.7 report a cancellation only in the text.
+    if not row.get("cancelled") and row.get("resultError") not in (None, "the message was cancelled"):
         log.error("the result of %s was not stored: %s", message, row["resultError"])
     if ack.status in ("failed", "dlq"):
         reason = str(ack.error).partition("\n")[0] if ack.exception else ack.error

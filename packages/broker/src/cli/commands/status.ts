@@ -36,26 +36,26 @@ export function ofGroup({
   return [...failures, { concern: `no active consumers in ${place}: ${lag}`, command }];
 }
 
-/** The detail about tiered storage only refers to this command, which has alerts for it. */
+/** For a detail that comes without a code. The one about tiered storage only refers to this command's own alerts. */
 function isAlert(detail: string): boolean {
   return detail !== '' && !detail.includes('lanemq status');
 }
 
 /** Whatever the shards that take writes report about themselves, such as a full disk, corrupt data or memory pressure. */
-function ofHealth({ status, detail = '', failingShards = [] }: Health, queues: readonly QueueRow[]): Concern[] {
-  if (status !== 'healthy' && status !== 'partial') return [];
-  // Failing shards have alerts of their own.
-  const isNew = (text: string): boolean =>
-    isAlert(text) && !failingShards.some(({ shard }) => text.startsWith(`shard ${shard}:`));
-  return detail
-    .split(/; (?=shard \d+:)/)
-    .filter(isNew)
-    .map((concern) => ({ concern: withLargestQueue(concern, queues), command: 'lanemq status --output json' }));
+function ofHealth({ status, detail = '', concerns }: Health, queues: readonly QueueRow[]): Concern[] {
+  // Brokers before 0.7 have only the detail. Failing shards and tiered storage have alerts of their own.
+  const listed = concerns ?? (status === 'healthy' && isAlert(detail) ? [{ detail }] : []);
+  return listed
+    .filter(({ code }) => code !== 'tier_failing')
+    .map(({ code, detail }) => ({
+      concern: code === 'partition_memory' ? withLargestQueue(detail, queues) : detail,
+      command: 'lanemq status --output json',
+    }));
 }
 
 /** The broker's detail is public, so it names no queue. */
 function withLargestQueue(concern: string, queues: readonly QueueRow[]): string {
-  if (!concern.includes('partitions take the most') || queues.length === 0) return concern;
+  if (queues.length === 0) return concern;
   const { name, partitions } = queues.reduce((most, queue) => (queue.partitions > most.partitions ? queue : most));
   return `${concern}; queue ${name} has ${count(partitions, 'partition')}`;
 }

@@ -127,7 +127,7 @@ export function accountFullRefusal(
       `account ${account} of queue ${queue.name} holds ${counted(lag, 'unfinished message')}, its maxSize ` +
       `is ${maxSize}: ${fresh} more would not fit, nothing was stored`,
     retryAfterSeconds: 1,
-    fullAccount: { name: account, separator: queue.accountSeparator },
+    fullAccount: { name: account, queue: queue.name, separator: queue.accountSeparator },
   };
 }
 

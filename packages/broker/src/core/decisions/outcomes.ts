@@ -22,6 +22,8 @@ export interface Refusal {
 
 export interface FullAccount {
   readonly name: string;
+  /** Absent if a broker before 0.7 has refused. */
+  readonly queue?: string;
   /** The `accountSeparator` of its queue. */
   readonly separator: string;
 }

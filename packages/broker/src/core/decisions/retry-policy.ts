@@ -139,3 +139,8 @@ export function givenUpText(queue: Queue, record: CursorRecord): string {
   const ending = record.leaseStamp !== 0 ? 'the last lease ended without an ack' : 'it was last given back by an ack';
   return `${delivered} (maxDeliveries ${queue.deliveriesMax}): ${ending}`;
 }
+
+/** True for a text of `givenUpText`. A stored dead letter has nothing else that tells it from a worker's failure. */
+export function isGivenUpText(error: string): boolean {
+  return /^delivered \d+ times without being settled(: \d+ leases ended| \(maxDeliveries \d+\): )/.test(error);
+}

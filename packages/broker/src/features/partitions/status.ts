@@ -5,6 +5,7 @@ import {
   type DeadLetterRecord,
   findQueue,
   isCancelled,
+  isGivenUpText,
   isGone,
   isLive,
   type OriginPlace,
@@ -256,6 +257,6 @@ export class StatusRead implements WaitingStatus {
 
 function deadView({ offset, error, retryCount }: DeadLetterRecord): MessageView {
   // The broker's text for lost leases has the number of deliveries, which the dead letter does not.
-  const attempts = error.startsWith('delivered ') ? null : retryCount + 1;
+  const attempts = isGivenUpText(error) ? null : retryCount + 1;
   return { state: 'dead', offset, attempts, lastError: error, nextDeliveryUs: 0 };
 }

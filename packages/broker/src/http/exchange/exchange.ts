@@ -248,8 +248,11 @@ export class Exchange implements Supervised {
   }
 
   /** Like `fail`, with the refusal's further fields. */
-  failAs({ code, message, facts, retryAfterSeconds }: Refusal): void {
-    if (facts === undefined) this.fail(code, message, retryAfterSeconds);
+  failAs({ code, message, facts, fullAccount, retryAfterSeconds }: Refusal): void {
+    if (fullAccount?.queue !== undefined) {
+      const body = { ...this.errors.body(code, message), account: fullAccount.name, queue: fullAccount.queue };
+      this.failWith(errorTable[code].status, Buffer.from(JSON.stringify(body)), retryAfter(code, retryAfterSeconds));
+    } else if (facts === undefined) this.fail(code, message, retryAfterSeconds);
     else this.answerValue(errorTable[code].status, { error: message, code, ...facts });
   }
 

@@ -40,7 +40,10 @@ function answer(exchange: Exchange, others: readonly NumberedReport[]): void {
   const isFirstServed = report.state === 'healthy';
   const shards = isFirstServed || !isServed ? others : [{ shard: 0, health: report }, ...others];
   const facts = { ...health, ...failingOf(shards, isServed) };
-  exchange.answerValue(isServed ? 200 : 503, isServed ? { ...facts, detail: detailOf(report, shards) } : facts);
+  exchange.answerValue(
+    isServed ? 200 : 503,
+    isServed ? { ...facts, detail: detailOf(report, shards), ...concernsOf(report, shards) } : facts,
+  );
 }
 
 type ShardHealth = Omit<NumberedReport, 'figures'>;
@@ -55,12 +58,25 @@ function failingOf(shards: readonly ShardHealth[], isServed: boolean): Partial<H
 }
 
 /** What is wrong, also in shards that take writes. What the first shard says itself is not repeated for the others. */
-function detailOf({ state, detail }: HealthReport, shards: readonly ShardHealth[]): string {
-  const own = state === 'healthy' && detail !== '' ? [detail] : [];
+function problemsOf(first: HealthReport, shards: readonly ShardHealth[]): HealthReport[] {
+  const own = first.state === 'healthy' && first.detail !== '' ? [first] : [];
   const others = shards
-    .filter(({ health }) => health.state !== 'healthy' || (health.detail !== '' && !own.includes(health.detail)))
-    .map(({ shard, health }) => `shard ${shard}: ${health.detail}`);
-  return [...own, ...others].join('; ');
+    .filter(({ health }) => health.state !== 'healthy' || (health.detail !== '' && health.detail !== own[0]?.detail))
+    .map(({ shard, health }) => ({ ...health, detail: `shard ${shard}: ${health.detail}` }));
+  return [...own, ...others];
+}
+
+function detailOf(first: HealthReport, shards: readonly ShardHealth[]): string {
+  return problemsOf(first, shards)
+    .map(({ detail }) => detail)
+    .join('; ');
+}
+
+function concernsOf(first: HealthReport, shards: readonly ShardHealth[]): Pick<Health, 'concerns'> {
+  const concerns = problemsOf(first, shards)
+    .filter(({ state }) => state === 'healthy')
+    .map(({ detail, detailCode: code }) => ({ ...(code && { code }), detail }));
+  return concerns.length === 0 ? {} : { concerns };
 }
 
 /** Lets a client tell a failed broker from one that it merely cannot ask. */

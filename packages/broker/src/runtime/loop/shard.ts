@@ -429,17 +429,24 @@ export class Shard implements Engine {
     return this.session.tenants;
   }
 
+  /** The most urgent problem. */
+  #concern(isTierFailing: boolean): Pick<HealthReport, 'detail' | 'detailCode'> {
+    const memory = this.#session?.memory;
+    if (this.#detail) return { detail: this.#detail };
+    if (this.#host.isDiskFull()) return { detail: diskFullDetail, detailCode: 'disk_full' };
+    if (this.#tally.damage) return { detail: this.#tally.damage };
+    if (isTierFailing && !memory?.detail) return { detail: tierDetail, detailCode: 'tier_failing' };
+    const detail = memory?.detail || memory?.warning || '';
+    return detail && memory?.blamesPartitions ? { detail, detailCode: 'partition_memory' } : { detail };
+  }
+
   health(): HealthReport {
     const store = this.#session?.store;
     const isServing = this.#phase === 'serving';
     const tier = isServing ? this.session.housekeeping.reclaimer.tiering?.report() : undefined;
     return {
       state: isServing ? 'healthy' : this.#phase === 'reloading' ? 'settling' : 'stopping',
-      detail:
-        this.#detail ||
-        (this.#host.isDiskFull() ? diskFullDetail : this.#tally.damage) ||
-        this.#session?.memory?.detail ||
-        (tier?.problem ? tierDetail : (this.#session?.memory?.warning ?? '')),
+      ...this.#concern(Boolean(tier?.problem)),
       epoch: store?.epoch ?? 0,
       sequence: (store?.log.nextSequence ?? 1) - 1,
       durableSequence: store?.log.durableSequence ?? 0,

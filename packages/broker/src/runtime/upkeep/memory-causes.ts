@@ -7,6 +7,7 @@ export interface MemoryCause {
   readonly bytes: number;
   /** Names the cause and its cure. */
   readonly advice: string;
+  readonly isPartitions?: boolean;
 }
 
 export interface LargeQueue extends MemoryCause {
@@ -39,7 +40,7 @@ export function largestKind(store: Store): MemoryCause {
     ['message indexes', store.stats()['sidecarBytes'] ?? 0, 'shorten retention and dedupWindowSeconds'],
   ];
   const [name, bytes, cure] = kinds.reduce((largest, kind) => (kind[1] > largest[1] ? kind : largest));
-  return { bytes, advice: `${name} take the most: ${cure}` };
+  return { bytes, advice: `${name} take the most: ${cure}`, isPartitions: name === 'partitions' };
 }
 
 /** Queues whose partitions and dead letters take at least `tableBytes`, largest first. */

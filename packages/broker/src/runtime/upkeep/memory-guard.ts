@@ -54,6 +54,8 @@ export class MemoryGuard implements MemoryGate {
   detail = '';
   /** Set while much of a budget is used. Public too. */
   warning = '';
+  /** The latest of these texts names partitions as the cause. */
+  blamesPartitions = false;
   readonly #memory: Memory;
   readonly #shard: GuardedShard;
   readonly #heapBudget: number;
@@ -188,9 +190,10 @@ export class MemoryGuard implements MemoryGate {
   }
 
   #kindAdvice(): string {
-    const { bytes, advice } = this.#shard.largestKind();
+    const { bytes, advice, isPartitions = false } = this.#shard.largestKind();
     // The cause may be in another shard.
     const isLarge = bytes * copies.table >= this.#stateBytes * namedShare;
+    this.blamesPartitions = isLarge && isPartitions;
     return isLarge ? advice : 'delete unused queues, groups, keys or dead letters';
   }
 

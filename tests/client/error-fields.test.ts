@@ -1,0 +1,81 @@
+/**
+ * Programs read fields, not texts. The texts here must stay all the same: the SDKs and CLI of 0.6 parse them, and so does
+ * this SDK when a broker before 0.7 sends no field.
+ */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { LaneClient, LaneError } from '@lanemq/client';
+import { freshName } from '../e2e/broker-client.ts';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import '../e2e/documented-responses.ts';
+import { answer, ScriptedServer } from './scripted-server.ts';
+
+const { fullAccountOf } = await import(
+  new URL('../../../packages/client/dist/producer/full-accounts.js', import.meta.url).href
+);
+
+let broker: BrokerProcess;
+let client: LaneClient;
+before(async () => {
+  broker = await BrokerProcess.pooled();
+  client = new LaneClient({ url: broker.url, logger: null, retry429: { maxAttempts: 1 } });
+});
+after(async () => {
+  await client.close();
+  await broker.dispose();
+});
+
+const two = [{ value: 1 }, { value: 2 }];
+const failureOf = (call: PromiseLike<unknown>) => call.then(assert.fail, (error) => error as LaneError);
+
+test('a full account is named in fields, and in the text that SDKs of 0.6 parse', async () => {
+  const queue = client.queue(freshName('accounts'));
+  await queue.configure({ accountSeparator: ':', maxSizePerAccount: 1 });
+  const lane = queue.partition('acme:1');
+  for (const call of [() => lane.pushMany(two), () => client.transaction().push(lane, 1).push(lane, 2).commit()]) {
+    const { code, message, body, retryAfterSeconds } = await failureOf(call());
+    assert.deepEqual([code, body.account, body.queue, retryAfterSeconds], ['queue_full', 'acme', queue.name, 1]);
+    assert.match(message, new RegExp(`^account acme of queue ${queue.name} holds .*, nothing was stored$`));
+    assert.equal(fullAccountOf(new LaneError({ code, message: 'reworded', body }), queue.name), 'acme');
+    assert.equal(fullAccountOf(new LaneError({ code, message }), queue.name), 'acme');
+  }
+});
+
+test('a full queue names no account, and its text does not begin like that of one', async () => {
+  const queue = client.queue(freshName('full'));
+  await queue.configure({ maxSize: 1 });
+  const error = await failureOf(queue.pushMany(two));
+  assert.match(error.message, /^queue /);
+  assert.equal(fullAccountOf(error, queue.name), null);
+});
+
+test('an invalid key operation is known by its reason, and keeps the prefix that SDKs of 0.6 look for', async () => {
+  const commit = (of: LaneClient) =>
+    failureOf(of.transaction().kv.put('ns', 'k'.repeat(5000), 1, { forever: true }).commit());
+  const error = await commit(client);
+  assert.equal(error.code, 'rolled_back');
+  assert.match(error.result.error, /^bad transaction: kv_/);
+  const body = { success: false, error: 'reworded', code: 'payload_too_large', reason: 'kv_key_too_large' };
+  await using server = await ScriptedServer.start((_, response) => answer(response, 413, body));
+  await using reworded = new LaneClient(server.url);
+  assert.equal((await commit(reworded)).code, 'rolled_back');
+});
+
+test('the result of a cancelled message has a field, and the text that SDKs of 0.6 compare', async () => {
+  const lane = client.queue(freshName('cancelled')).partition('a');
+  await lane.push(1, { transactionId: 'job' });
+  const messages = await lane.pop();
+  await lane.cancel('job');
+  const [{ cancelled, resultError }] = (await client.ack(messages, true, { result: 1 })).results;
+  assert.deepEqual([cancelled, resultError], [true, 'the message was cancelled']);
+});
+
+test("a worker's error keeps its attempts, although it begins like the broker's text for lost leases", async () => {
+  const lane = client.queue(freshName('dead')).partition('a');
+  for (const error of ['delivered to the wrong address', 'delivered 3 times']) {
+    await lane.push(1, { transactionId: error });
+    await client.ack(await lane.pop(), 'dlq', { error });
+    const { state, attempts } = await lane.status(error);
+    assert.deepEqual([state, attempts], ['dead', 1]);
+  }
+});
