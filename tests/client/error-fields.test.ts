@@ -4,15 +4,15 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { LaneClient, LaneError } from '@lanemq/client';
+import { LaneClient } from '@lanemq/client';
 import { freshName } from '../e2e/broker-client.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import '../e2e/documented-responses.ts';
 import { answer, ScriptedServer } from './scripted-server.ts';
 
-const { fullAccountOf } = await import(
-  new URL('../../../packages/client/dist/producer/full-accounts.js', import.meta.url).href
-);
+const sdkModule = (path: string) => import(new URL(`../../../packages/client/dist/${path}.js`, import.meta.url).href);
+const { LaneError } = await sdkModule('errors');
+const { fullAccountOf } = await sdkModule('producer/full-accounts');
 
 let broker: BrokerProcess;
 let client: LaneClient;
@@ -26,7 +26,7 @@ after(async () => {
 });
 
 const two = [{ value: 1 }, { value: 2 }];
-const failureOf = (call: PromiseLike<unknown>) => call.then(assert.fail, (error) => error as LaneError);
+const failureOf = (call: PromiseLike<unknown>) => call.then(assert.fail, (error) => error);
 
 test('a full account is named in fields, and in the text that SDKs of 0.6 parse', async () => {
   const queue = client.queue(freshName('accounts'));

@@ -164,6 +164,7 @@ describe('a disk that fills up and gets room again', { concurrency: true }, () =
       const health = await client.request<{ status: string; detail: string }>('GET', '/health');
       assert.deepEqual([health.status, health.body.status], [200, 'healthy']);
       assert.match(health.body.detail, /disk is full: pushes are refused/);
+      assert.equal(health.body.concerns[0].code, 'disk_full');
       const [first] = await client.pop<{ n: number }>('q', { batch: 1 });
       assert.equal(first.data.n, 0);
       const [acked] = await client.ack([first]);

@@ -110,7 +110,10 @@ for (const [name, { settings, prepare, grow, rounds, cause, metric, backlog, del
     let response = await grow(broker, round);
     let warnedRounds = 0;
     while (response.status < 300 && round < 2000) {
-      const { detail } = (await broker.operator.request('GET', '/health')).body;
+      const { detail, concerns = [] } = (await broker.operator.request('GET', '/health')).body;
+      // The CLI of 0.6 looks for these words.
+      for (const each of concerns)
+        assert.equal(each.code === 'partition_memory', each.detail.includes('partitions take the most'), each.detail);
       if (new RegExp(`memory is filling up.*; ${cause} take the most`).test(detail)) warnedRounds++;
       response = await grow(broker, ++round);
     }
