@@ -1,5 +1,5 @@
 /**
- * Rows of a table by key, lowest first: a 4-ary heap in typed arrays. Each row is in it at most once. A column of the
+ * Rows of a table by key, lowest first: a heap in typed arrays, by default 4-ary. Each row is in it at most once. A column of the
  * table holds the row's place in the heap (place + 1, 0 = none), so moving or removing a row is O(log n) and leaves no
  * stale entries.
  */
@@ -20,9 +20,12 @@ export class Heap {
   #count = 0;
   readonly #table: HeapColumn;
   readonly #isBefore: ((a: number, b: number) => boolean) | null;
+  /** Binary logarithm of the number of children. */
+  readonly #shift: number;
 
   /** @param isBefore orders rows with equal keys. When its result for a row changes, `set` that row again. */
-  constructor(table: HeapColumn, isBefore: ((a: number, b: number) => boolean) | null = null) {
+  constructor(table: HeapColumn, isBefore: ((a: number, b: number) => boolean) | null = null, children: 2 | 4 = 4) {
+    this.#shift = Math.log2(children);
     this.#table = table;
     this.#isBefore = isBefore;
   }
@@ -36,7 +39,7 @@ export class Heap {
     return this.#count === 0 ? Number.POSITIVE_INFINITY : this.#keys[0];
   }
 
-  /** All rows by place: the one with the lowest key, then the four that may follow it, then the others. Valid until the next change. */
+  /** All rows by place: the one with the lowest key, then its children, then the others. Valid until the next change. */
   get rows(): Int32Array {
     return this.#rows.subarray(0, this.#count);
   }
@@ -89,16 +92,17 @@ export class Heap {
   #sift(start: number, row: number, key: number): void {
     const keys = this.#keys;
     const rows = this.#rows;
+    const shift = this.#shift;
     let place = start;
     while (place > 0) {
-      const parent = (place - 1) >> 2;
+      const parent = (place - 1) >> shift;
       if (!this.#precedes(row, key, rows[parent], keys[parent])) break;
       this.#put(place, rows[parent], keys[parent]);
       place = parent;
     }
-    for (let first = place * 4 + 1; first < this.#count; first = place * 4 + 1) {
+    for (let first = (place << shift) + 1; first < this.#count; first = (place << shift) + 1) {
       let least = first;
-      for (let child = first + 1; child < first + 4 && child < this.#count; child++) {
+      for (let child = first + 1; child < first + (1 << shift) && child < this.#count; child++) {
         if (this.#precedes(rows[child], keys[child], rows[least], keys[least])) least = child;
       }
       if (!this.#precedes(rows[least], keys[least], row, key)) break;

@@ -9,7 +9,7 @@
 
 import { limits } from '@lanemq/protocol';
 import { BlockReader } from '../../codec/mod.ts';
-import { type BrokerState, defaultGroup, type Queue, visibleQueues } from '../../core/mod.ts';
+import { type BrokerState, defaultGroup, Heap, type Queue, visibleQueues } from '../../core/mod.ts';
 import type { PayloadCipher } from '../../platform/ports/mod.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { comparedPerRow, type Walk, walkStepRows } from '../../runtime/loop/walk.ts';
@@ -131,8 +131,9 @@ export class RecordSearch {
   readonly #test: RecordTest;
   /** One for all blocks: they are read one after the other. */
   readonly #reader = new BlockReader();
-  /** A binary heap: the newest stamp is at 0. */
-  readonly #heap: Source[] = [];
+  readonly #sources: Source[] = [];
+  /** Indexes of the sources that have more records, the newest first. */
+  readonly #heap: Heap;
   #isBegun = false;
   #scannedRecords = 0;
   #scannedBytes = 0;
@@ -151,11 +152,13 @@ export class RecordSearch {
     this.#pace = pace;
     this.#candidates = candidates;
     this.#test = test;
+    // The order of messages with equal stamps depends on the number of children, and clients page by offset across releases.
+    this.#heap = new Heap({ heapPlace: new Int32Array(candidates.slots.length) }, null, 2);
   }
 
   /** True when everything in the range was read. */
   get isOver(): boolean {
-    return this.#isBegun && this.#heap.length === 0;
+    return this.#isBegun && this.#heap.count === 0;
   }
 
   /** True when the search has reached its limits. */
@@ -171,22 +174,21 @@ export class RecordSearch {
     if (!this.#isBegun) await this.#begin();
     const found: RecordView[] = [];
     const bytesEnd = this.#scannedBytes + bytesMax;
-    while (found.length < max && this.#scannedBytes < bytesEnd && this.#heap.length > 0 && !this.isExhausted) {
-      const source = this.#heap[0];
+    while (found.length < max && this.#scannedBytes < bytesEnd && this.#heap.count > 0 && !this.isExhausted) {
+      const row = this.#heap.rowAt(0);
+      const source = this.#sources[row];
       const { slot, pid } = source.candidate;
-      if (!this.#isKept(source)) {
-        this.#drop();
-        continue;
-      }
-      const block = await this.#access.readBlockIfKept(this.#state, slot, pid, source.offset, this.#reader);
+      const block = this.#isKept(source)
+        ? await this.#access.readBlockIfKept(this.#state, slot, pid, source.offset, this.#reader)
+        : null;
       if (block === null) {
-        this.#drop();
+        this.#heap.clear(row);
         continue;
       }
       this.#scannedBytes += block.length;
       this.#take(block, source, found);
       await this.#pace.read(block.length);
-      await this.#advance(source, block.firstOffset - 1);
+      await this.#advance(row, block.firstOffset - 1);
     }
     return found;
   }
@@ -214,7 +216,7 @@ export class RecordSearch {
         source.offset = Math.min(source.offset, first - 1);
         source.stampUs = this.#isKept(source) ? await this.#access.loadStamp(slot, pid, source.offset) : 0;
       }
-      if (source.stampUs >= this.#candidates.fromUs) this.#push(source);
+      if (source.stampUs >= this.#candidates.fromUs) this.#heap.set(this.#sources.push(source) - 1, -source.stampUs);
     }
     this.#isBegun = true;
   }
@@ -224,46 +226,13 @@ export class RecordSearch {
     return this.#state.isKept(candidate.slot, candidate.pid, offset);
   }
 
-  /** Moves the source at the head of the heap to its next append. */
-  async #advance(source: Source, offset: number): Promise<void> {
+  /** Moves a source to its next append. */
+  async #advance(row: number, offset: number): Promise<void> {
+    const source = this.#sources[row];
     source.offset = offset;
     const { slot, pid } = source.candidate;
     source.stampUs = this.#isKept(source) ? await this.#access.loadStamp(slot, pid, offset) : 0;
-    if (source.stampUs < this.#candidates.fromUs || source.stampUs === 0) this.#drop();
-    else this.#sink(0);
-  }
-
-  #push(source: Source): void {
-    const heap = this.#heap;
-    let place = heap.push(source) - 1;
-    while (place > 0) {
-      const parent = (place - 1) >> 1;
-      if (heap[parent].stampUs >= source.stampUs) break;
-      heap[place] = heap[parent];
-      place = parent;
-    }
-    heap[place] = source;
-  }
-
-  #drop(): void {
-    const last = this.#heap.pop();
-    if (last === undefined || this.#heap.length === 0) return;
-    this.#heap[0] = last;
-    this.#sink(0);
-  }
-
-  #sink(start: number): void {
-    const heap = this.#heap;
-    const source = heap[start];
-    let place = start;
-    for (;;) {
-      let child = place * 2 + 1;
-      if (child >= heap.length) break;
-      if (child + 1 < heap.length && heap[child + 1].stampUs > heap[child].stampUs) child++;
-      if (heap[child].stampUs <= source.stampUs) break;
-      heap[place] = heap[child];
-      place = child;
-    }
-    heap[place] = source;
+    if (source.stampUs < this.#candidates.fromUs || source.stampUs === 0) this.#heap.clear(row);
+    else this.#heap.set(row, -source.stampUs);
   }
 }
