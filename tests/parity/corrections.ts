@@ -26,11 +26,6 @@ export const spreadCorrections: readonly Correction[] = [
 
 export const corrections: readonly Correction[] = [
   {
-    reason: "A tenant's usage lists its timers before its keys",
-    request: /\/(tenants?|quotas?)\b/,
-    accepts: /\/use: order was .*,keyBytes,timers,.*, now .*,timers,keyBytes,/,
-  },
-  {
     reason: 'The OpenAPI document describes this build',
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,

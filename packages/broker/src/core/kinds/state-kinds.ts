@@ -44,8 +44,8 @@ export function dutiesOf<Name extends Duty>(duty: Name): NonNullable<StateKind[N
   return stateKinds.map((kind) => kind[duty]).filter((each) => each !== null);
 }
 
-/** What a tenant uses of the quotas of the kinds, in this shard. */
+/** What a tenant uses of the quotas of the kinds, in this shard, sorted by name. */
 export function kindUseOf(state: BrokerState, tenant: number): Record<KindUse, number> {
   const entries = dutiesOf('quota').map((quota) => [quota.use, quota.usedBy(state, tenant)]);
-  return Object.fromEntries(entries);
+  return Object.fromEntries(entries.sort());
 }
