@@ -14,7 +14,7 @@ import { failUnexpectedly } from '../exchange/unexpected-error.ts';
 import { entryRefusal } from './authorize.ts';
 import { refuseAccess } from './challenge.ts';
 import { anonymous, type Identity } from './identity.ts';
-import { handleForTenant } from './tenancy.ts';
+import { handleForTenant, runForTenant } from './tenancy.ts';
 
 /** A call for which nobody was identified: for refusals, and for routes that are open to everybody. */
 export function anonymousCall({ services, request, response, names, query }: Visit): Call {
@@ -54,7 +54,7 @@ function admit(visit: Visit, route: Route, identified: Identity | Refusal): void
   const call: Call = { services, request, response, identity, caller: defaultCaller, names, query, route: undefined };
   if (refusal === null) handleForTenant(call, route);
   else if (!isPublicPath(visit)) refuseAccess(exchangeByPath(call), refusal);
-  else if (!routesPublicly(visit, route)) route.handler(anonymousCall(visit));
+  else runForTenant(anonymousCall(visit), route, defaultCaller, defaultTenantName);
 }
 
 /** True if a request that needs no token has gone to the owner of its ephemeral queue. */
