@@ -13,7 +13,9 @@ describe('a call about ephemeral queues', () => {
   let server: ScriptedServer;
   let client: Queen;
   before(async () => {
-    server = await ScriptedServer.start((_seen, response) => answer(response, 200, { pushed: 1, messages: [] }));
+    server = await ScriptedServer.start((_seen, response) =>
+      answer(response, 200, { pushed: 1, messages: [], results: [] }),
+    );
     client = new Queen(server.url);
   });
   after(async () => {

@@ -42,10 +42,12 @@ describe('a proxy without a route', { concurrency: true }, () => {
         queue.push(2),
         client.queue(`buffered-${index}`).buffer({ messageCount: 1 }).push(1),
         client.kv.incr('lost-route', `n${index}`, 1, { forever: true }),
+        client.ephemeral.push(`presence-${index}`, [1]),
+        client.lock(`lock-${index}`, { ttl: '1m' }).acquire(),
         // Only the routes of producers and workers can tell JSON with status 200 from a broker's.
         page.body === '{}' ? null : client.admin.listQueues(),
       ]);
-      const paths = ['/ack/batch', '/kv'];
+      const paths = ['/ack/batch', '/kv', '/ephemeral/push', '/locks'];
       const seen = paths.map((path) => proxy.count(path));
       await until(async () => paths.every((path, at) => proxy.count(path) > seen[at] + 2), 'each call is retried');
       proxy.page = null;
@@ -98,4 +100,33 @@ it('a request that a proxy blocks fails after one more attempt, while the broker
   await assert.rejects(client.queue('q').push(1), { status: 403, retriable: false });
   await assert.rejects(client.admin.listQueues(), { status: 404, retriable: false });
   assert.equal(proxy.count('/resources/queues'), 2);
+});
+
+it('a blocked message does not hold up a buffer behind a gateway that hides /health', async () => {
+  using proxy = await FaultyProxy.start(broker.url);
+  await using client = clientAt(proxy.url, { retryAttempts: 1, closeTimeoutMillis: 100 });
+  const queue = client.queue('hidden-health');
+  await queue.push(1);
+  proxy.faultOf = ({ path, bytes }) => (path === '/health' ? 404 : bytes > 2000 ? 403 : 'none');
+  const buffered = queue.buffer({ messageCount: 1 });
+  const statuses: number[] = [];
+  await buffered.push('x'.repeat(3000)).onError((_items, error) => void statuses.push(error.status));
+  await buffered.push(2);
+  await until(async () => statuses.length > 0, 'the blocked message is reported');
+  await client.flushAllBuffers();
+  assert.deepEqual(statuses, [403]);
+  assert.equal((await queue.batch(5).pop()).length, 2);
+});
+
+it('a nack whose error a firewall blocks is reported, and does not hold its lease for ever', async () => {
+  using proxy = await FaultyProxy.start(broker.url);
+  await using client = clientAt(proxy.url, { closeTimeoutMillis: 100 });
+  const queue = client.queue('blocked-nack');
+  await queue.push(1);
+  proxy.faultOf = ({ path, bytes }) => (path.includes('/ack') && bytes > 2000 ? 403 : 'none');
+  let status = 0;
+  Promise.resolve(queue.each().consume(() => Promise.reject(new Error('select '.repeat(500))))).catch((error) => {
+    status = error.status;
+  });
+  await until(async () => status === 403, 'the consumer reports the refusal');
 });

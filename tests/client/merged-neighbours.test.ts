@@ -14,7 +14,7 @@ async function refusing(status: number, code: string) {
   const stored: string[] = [];
   const state = { isRefusing: true };
   const server = await ScriptedServer.start(({ body }, response) => {
-    if (body.transactions ?? body.operations) return answer(response, 200, {});
+    if (body.transactions ?? body.operations) return answer(response, 200, { results: [] });
     const items = body.items ?? body.messages ?? body;
     if (state.isRefusing && items.some(({ partition }) => partition?.startsWith('new'))) {
       return answer(response, status, { code, error: 'refused' });

@@ -59,7 +59,7 @@ for (const [name, poll] of Object.entries(polls)) {
 
 test('long errors on a large batch fit into a body of 1 MB', async () => {
   await using server = await ScriptedServer.start((_, response, n) =>
-    answer(response, 200, n === 1 ? [] : { success: false }),
+    answer(response, 200, n === 1 ? [] : { success: false, results: [] }),
   );
   await using client = new LaneClient({ url: server.url, logger: null });
   const messages = Array.from({ length: 500 }, (_, n) => ({ partitionId: '1', transactionId: `t${n}` }));

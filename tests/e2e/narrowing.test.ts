@@ -72,7 +72,7 @@ const isHarmless = (route, name: string) =>
 const isCacheBuster = (route, name: string) =>
   name === 'timestamp' &&
   (route.method === 'GET' ||
-    /(messages|due|timers|members)\/.*\*$|(configure|rate|quotas?|system\/.*)$/.test(route.path) ||
+    /(messages|due|timers|members)\/.*\*$|(configure|rate|quotas?|v1\/kv|v1\/locks|system\/.*)$/.test(route.path) ||
     keyOf(route).startsWith('PUT /graph/'));
 
 /** A lock's token names one grant. */
@@ -218,7 +218,21 @@ it('fails a message for an unknown status that means failure', async () => {
   });
 });
 
+it('refuses to delete a queue for its details with a part of its partitions', async () => {
+  const path = '/api/v1/resources/queues/trimmed';
+  await client.json('POST', '/api/v1/push', {
+    items: ['a', 'b'].map((partition) => ({ queue: 'trimmed', partition, payload: 1 })),
+  });
+  const details = await client.json('GET', path);
+  await assert.rejects(
+    client.json('DELETE', path, { ...details, partitions: details.partitions.slice(1) }),
+    /partitions/,
+  );
+  assert.equal((await client.json('GET', path)).partitions.length, 2);
+});
+
 it('accepts what narrows nothing', async () => {
+  await client.json('POST', '/api/v1/kv?timestamp=1', { operations: [{ op: 'get', ns: 'settings', key: 'count' }] });
   const body = { queue: 'orders', account: null, dryRun: false, reason: 'unused' };
   const pop = '/api/v1/pop/queue/orders?autoAck=true&namespace=shop&task=work&consumerGroup=&timestamp=1798530000000';
   assert.ok((await client.json('GET', pop)).messages.length > 0);

@@ -27,6 +27,7 @@ class Proxy(ThreadingHTTPServer):
         self.keys: list[str] = []
         self.page: tuple[int, dict[str, str], bytes] | None = None
         self.pages_sent = 0
+        self.blocks = lambda path, body: False
         self.thawed = threading.Event()
         self.thawed.set()
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
@@ -51,6 +52,8 @@ class Forwarder(BaseHTTPRequestHandler):
         if page := proxy.page:
             status, headers, body = page
             proxy.pages_sent += 1
+        elif proxy.blocks(self.path, body):
+            status, headers, body = 403, {}, b"blocked"
         elif isinstance(fault, tuple):
             status, headers, body = fault[0], {"Retry-After": "0"}, json.dumps({"code": fault[1]}).encode()
         else:
@@ -173,6 +176,34 @@ def test_a_request_that_a_firewall_blocks_fails(broker, own):
     with pytest.raises(LaneError) as failure:
         client.push("firewall", 2)
     assert (failure.value.status, failure.value.retriable) == (403, False)
+
+
+def test_a_blocked_request_fails_behind_a_gateway_that_hides_health(broker, own):
+    proxy = own(Proxy(broker.url))
+    proxy.blocks = lambda path, body: path == "/health" or b"select" in body
+    client = Client(proxy.url, retry_for=1)
+    client.push("hidden-health", 1)
+    with pytest.raises(LaneError) as failure:
+        client.push("hidden-health", "select")
+    assert (failure.value.status, failure.value.retriable) == (403, False)
+
+
+def test_an_ack_that_a_firewall_blocks_does_not_hold_up_other_jobs(broker, own):
+    proxy = own(Proxy(broker.url))
+    blocked = []
+    proxy.blocks = lambda path, body: "/ack" in path and b"select" in body and not blocked.append(path)
+    app = App(proxy.url)
+
+    @app.queue("blocked-ack").task
+    def repeat(text: str, times: int) -> str:
+        return text * times
+
+    def test():
+        repeat.enqueue("select", 1)
+        until(lambda: blocked)
+        assert repeat.enqueue("a", 2).result(20) == "aa"
+
+    beside([Worker(app, grace=1)], test)
 
 
 def test_a_wrong_clock_is_corrected(broker, monkeypatch):

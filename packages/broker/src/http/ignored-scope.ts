@@ -37,7 +37,8 @@ function narrowingOf({ isExact, audit }: Route): (name: string) => boolean {
 }
 
 /** True if no time selects what the route acts on, so `?timestamp=` can only be meant to defeat caches. */
-function isTimeless({ method, isSingle, audit }: Route): boolean {
+function isTimeless({ method, path, isSingle, audit }: Route): boolean {
+  if (/^\/api\/v1\/(kv|locks)$/.test(path)) return true;
   return method === 'GET' || isSingle === true || /\.(configure|change|rate|quota|switch)$/.test(audit);
 }
 

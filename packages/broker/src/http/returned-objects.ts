@@ -4,6 +4,7 @@
  */
 import type { Route } from './call.ts';
 import { responseOnlyNames } from './declared-parameters.ts';
+import { isObject } from './exchange/small-body.ts';
 import { isDryRun, isNarrowing, repeatsUrl, stemOf } from './parameter-names.ts';
 
 export type Field = readonly [name: string, value: unknown];
@@ -45,5 +46,8 @@ export function descriptionsIn(fields: readonly Field[], url: string, route?: Ro
   }
   const isNamedInBody = route === undefined || route.ephemeral === 'configure' || route.ephemeral === 'reset';
   const namesTarget = isNamedInBody || fields.some(([name, value]) => repeatsUrl(name, value, path));
-  return (field) => namesTarget && describesWhole(field, fields, path);
+  // The caller may have cut a list down to the partitions that it means to delete.
+  const isSelection = ([name, value]: Field): boolean =>
+    route?.method === 'DELETE' && name === 'partitions' && Array.isArray(value) && value.some(isObject);
+  return (field) => namesTarget && !isSelection(field) && describesWhole(field, fields, path);
 }

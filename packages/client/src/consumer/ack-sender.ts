@@ -96,8 +96,10 @@ export class AckSender {
     // Only an ack that completes leased messages has the same result when it is retried without a key.
     const hasKey = items.some(({ leaseId, status }) => !leaseId || status !== 'completed');
     const shard = this.#transport.shards.ofLease(items[0].leaseId);
-    const call = { method: 'POST', path: '/api/v1/ack/batch', shard, callerRepeats, hasKey, ...options } as const;
     const withResults = hasResults(items);
+    const hasHandlerText = withResults || items.some(({ error }) => error);
+    const path = '/api/v1/ack/batch';
+    const call = { method: 'POST', path, shard, callerRepeats, hasKey, hasHandlerText, ...options } as const;
     const list = () => (withResults ? `[${items.map(ackText).join(',')}]` : JSON.stringify(items));
     const json = () => `{"acknowledgments":${list()},"consumerGroup":${JSON.stringify(group)}}`;
     const bodyBytes =

@@ -10,6 +10,8 @@ interface Route {
   readonly fields: readonly string[];
   /** The request carries payloads, which a firewall may refuse. */
   readonly hasPayloads?: true;
+  /** A gateway may hide the route, or a broker may lack it. */
+  readonly isOptional?: true;
 }
 
 /** The routes that producers and workers depend on. */
@@ -19,8 +21,11 @@ const routes: readonly Route[] = [
   { path: /^\/api\/v1\/ack\/batch$/, fields: ['[]', 'error'] },
   { path: /^\/api\/v1\/raft\/liveness$/, fields: ['alive'] },
   { path: /^\/api\/v1\/lease\//, fields: ['success', 'progressVersion'] },
-  { path: /^\/api\/v1\/transaction\b/, fields: ['success', 'responses'], hasPayloads: true },
+  { path: /^\/api\/v1\/transaction\b/, fields: ['transactionId', 'results', 'reason', 'responses'], hasPayloads: true },
   { path: /^\/api\/v1\/(kv|timers)$/, fields: ['results', 'ok'], hasPayloads: true },
+  { path: /^\/api\/v1\/(locks|ephemeral\/ack)$/, fields: ['results'], isOptional: true },
+  { path: /^\/api\/v1\/ephemeral\/push$/, fields: ['pushed'], isOptional: true },
+  { path: /^\/api\/v1\/ephemeral\/pop\b/, fields: ['messages', '204'], isOptional: true },
   { path: /^\/api\/v1\/resources\/queues\/[^?]+\/messages\/[^/?]+\/status(\?|$)/, fields: ['state', 'final'] },
   { path: /^\/queue\/v1\/[^?]+\/partitions\/\d+\/(poll|messages)(\?|$)/, fields: ['messages', 'committed'] },
   {
@@ -46,6 +51,8 @@ export function isForeign(path: string, status: number, body: unknown): boolean 
     return routeOf(path)?.fields.some((field) => (field === '[]' ? Array.isArray(body) : field in body)) === false;
   const { code, error, message, status: repeated } = body as Record<string, unknown>;
   if (/^\/(queue|graph)\//.test(path) && typeof message === 'string' && repeated === status) return false;
+  // Gateways have codes too, but put their text in `message`.
+  if (error === undefined && typeof message === 'string') return true;
   if (typeof code === 'string' && /^[a-z_]+$/.test(code)) return false;
   // A pop's 400 has no code, nor have some errors of Queen MQ.
   return !(typeof error === 'string' && [400, 409, 422].includes(status));
@@ -56,10 +63,15 @@ export function provesBroker(path: string, headers: Pick<Headers, 'get'>): boole
   return routeOf(path) !== undefined || headers.get('cache-control') === 'no-store';
 }
 
-/** True if a proxy that reaches the broker may refuse this request for good: its content, or a route that it hides. */
-export function mayBeBlocked(path: string, status: number, isBinary: boolean): boolean {
+/**
+ * True if a proxy that reaches the broker may refuse this request for good: its content, or a route that it hides.
+ *
+ * @param hasContent the body is binary, or has text from the application
+ */
+export function mayBeBlocked(path: string, status: number, hasContent: boolean): boolean {
   const route = routeOf(path);
-  return route === undefined || (contentStatuses.includes(status) && (route.hasPayloads ?? isBinary));
+  if (route === undefined || route.isOptional) return true;
+  return contentStatuses.includes(status) && (route.hasPayloads ?? hasContent);
 }
 
 /** The errors that stand for a foreign response. */

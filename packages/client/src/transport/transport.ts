@@ -59,6 +59,8 @@ export interface Call {
   readonly bodyText?: string | undefined;
   /** Body in a binary form, whose type is in `headers`. */
   readonly bodyBytes?: Uint8Array<ArrayBuffer>;
+  /** The body has a handler's errors or results, which a firewall may refuse. */
+  readonly hasHandlerText?: boolean;
   /** A binary form in which the answer may come; else it is JSON. */
   readonly accepts?: BinaryForm;
   /** Ends the call. An answer whose head has arrived is still read to its end, so that a claim is not lost. */
@@ -138,6 +140,7 @@ const keyFacts = new WeakMap<object, KeyFacts>();
 /** A long poll that fails after this time had been accepted, so its token was valid. */
 const parkedMillisMin = 500;
 const fewAttempts = CLIENT_DEFAULTS.retryAttempts;
+const livenessPath = '/api/v1/raft/liveness';
 const probeTimeoutMillis = 2000;
 const keyProbeTimeoutMillis = 5000;
 /** Shorter than the keep-alive timeout of any server. */
@@ -209,7 +212,7 @@ export class Transport {
   #watchOf({ url }: Endpoint): SilenceWatch {
     const others = this.#settings.urls.filter((other) => other !== url);
     return new SilenceWatch(others, {
-      probe: async (signal) => (await this.#get(url, '/api/v1/raft/liveness', signal)).text(),
+      probe: async (signal) => (await this.#get(url, livenessPath, signal)).text(),
       confirm: async (other) => {
         const health = await this.#health(other);
         return health !== null && (hasUnlimitedConnections() || (health.silentMembers ?? 0) > 0);
@@ -262,7 +265,7 @@ export class Transport {
     this.#keys.foreignStatus = null;
     const probe: Call = {
       method: 'GET',
-      path: '/api/v1/raft/liveness',
+      path: livenessPath,
       headers: { [idempotencyKeyHeader]: 'probe' },
       timeoutMillis: Math.min(keyProbeTimeoutMillis, this.#settings.timeoutMillis),
       signal: others.signal,
@@ -357,7 +360,8 @@ export class Transport {
     if (!this.#hasReachedBroker) return { error: wrongUrl(url, nameOf(call), error), suspect: 'url' };
     // If the probe before it met the same response, the route was lost before the request left.
     const outcomeUnknown = status !== 401 && !(call.repeatable === false && status === this.#keys.foreignStatus);
-    if (mayBeBlocked(call.path, status, call.bodyBytes !== undefined) && (await this.#health(url)) !== null)
+    const hasContent = call.bodyBytes !== undefined || call.hasHandlerText === true;
+    if (mayBeBlocked(call.path, status, hasContent) && (await this.#reachesBroker(url)))
       return { error: new LaneError({ code, status, message, outcomeUnknown, cause: error }), suspect: 'request' };
     this.#keys.reprobe();
     return { error: routeLost(nameOf(call), error, outcomeUnknown), suspect: null };
@@ -589,6 +593,17 @@ export class Transport {
       return response.ok && (health?.status === 'healthy' || health?.status === 'partial') ? health : null;
     } catch {
       return null;
+    }
+  }
+
+  /** A gateway that passes on only `/api` hides `/health`. */
+  async #reachesBroker(url: string): Promise<boolean> {
+    if ((await this.#health(url)) !== null) return true;
+    try {
+      const response = await this.#get(url, livenessPath, AbortSignal.timeout(probeTimeoutMillis));
+      return 'alive' in JSON.parse(await response.text()) && response.ok;
+    } catch {
+      return false;
     }
   }
 

@@ -86,9 +86,11 @@ class Acks:
     async def _send(self, batch: list[_Entry]) -> list[dict[str, Any]]:
         items = b"[%s]" % b",".join(entry.text for entry in batch)
         body = with_field({"consumerGroup": self._group}, "acknowledgments", items)
+        has_text = any(entry.ack.error or entry.ack.result for entry in batch)
+        request = Request("POST", "/api/v1/ack/batch", body, is_background=True, has_handler_text=has_text)
         while True:
             try:
-                rows = await self._transport.send(Request("POST", "/api/v1/ack/batch", body, is_background=True))
+                rows = await self._transport.send(request)
                 if isinstance(rows, list) and len(rows) == len(batch):
                     return rows
                 raise LaneError("the response to an ack has the wrong form", "bad_response")

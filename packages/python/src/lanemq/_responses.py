@@ -26,7 +26,9 @@ _ROUTES = (
     _Route(re.compile(r"/api/v1/ack/batch$"), ("[]", "error")),
     _Route(re.compile(r"/api/v1/raft/liveness$"), ("alive",)),
     _Route(re.compile(r"/api/v1/lease/"), ("success", "progressVersion")),
-    _Route(re.compile(r"/api/v1/transaction\b"), ("success", "responses"), has_payloads=True),
+    _Route(
+        re.compile(r"/api/v1/transaction\b"), ("transactionId", "results", "reason", "responses"), has_payloads=True
+    ),
     _Route(re.compile(r"/api/v1/(kv|timers)$"), ("results", "ok"), has_payloads=True),
     _Route(re.compile(r"/api/v1/resources/queues/[^?]+/messages/[^/?]+/status(\?|$)"), ("state", "final")),
 )
@@ -45,6 +47,8 @@ def is_foreign(path: str, status: int, body: object) -> bool:
         route = _route_of(path)
         return not isinstance(found, set | dict) or (route is not None and not any(f in found for f in route.fields))
     facts = body if isinstance(body, dict) else {}
+    if "error" not in facts and isinstance(facts.get("message"), str):  # Gateways have codes too.
+        return not (path.startswith(("/queue/", "/graph/")) and facts.get("status") == status)
     has_code = isinstance(facts.get("code"), str) and re.fullmatch("[a-z_]+", facts["code"])
     # A pop's 400 has no code, nor have some errors of Queen MQ.
     return not (has_code or (isinstance(facts.get("error"), str) and status in (400, 409, 422)))
@@ -55,10 +59,10 @@ def proves_broker(path: str, headers: Mapping[str, str]) -> bool:
     return _route_of(path) is not None or headers.get("Cache-Control") == "no-store"
 
 
-def may_be_blocked(path: str, status: int) -> bool:
+def may_be_blocked(path: str, status: int, has_handler_text: bool) -> bool:
     """A proxy that reaches the broker may refuse this request for good: its content, or a route that it hides."""
     route = _route_of(path)
-    return route is None or (route.has_payloads and status in (400, 403, 406, 415, 422))
+    return route is None or ((route.has_payloads or has_handler_text) and status in (400, 403, 406, 415, 422))
 
 
 def read(method: str, path: str, status: int, headers: Mapping[str, str], text: bytes) -> Any:

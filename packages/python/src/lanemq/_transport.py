@@ -55,6 +55,8 @@ class Request:
     timeout: float | None = None
     is_background: bool = False
     """A consumer's own request. It needs no key, and gets one try per address, because the consumer repeats it."""
+    has_handler_text: bool = False
+    """The body has a handler's errors or results, which a firewall may refuse."""
     is_repeatable: bool = True
     """False: after a lost response, it is retried only if the broker honours idempotency keys."""
 
@@ -226,7 +228,7 @@ class _Connection:
             return error, "url"
         # If the probe before it met the same response, the route was lost before the request left.
         error.outcome_unknown = status != 401 and (request.is_repeatable or status != self._foreign_probe_status)
-        if may_be_blocked(request.path, status) and await self._probe(address, "/health"):
+        if may_be_blocked(request.path, status, request.has_handler_text) and await self._reaches_broker(address):
             return error, "request"
         if self._foreign_probe_status is not None:
             self._probe_keys_at = 0
@@ -265,6 +267,16 @@ class _Connection:
         except LaneError as error:
             return False if error.status else None
         return isinstance(body, dict) and body.get("status") in ("healthy", "partial")
+
+    async def _reaches_broker(self, address: Address) -> bool:
+        """A gateway that passes on only `/api` hides `/health`."""
+        if await self._probe(address, "/health"):
+            return True
+        try:
+            await self._send_once(Request("GET", "/api/v1/raft/liveness", timeout=1), address, self._token.held, None)
+        except LaneError:
+            return False
+        return True
 
     async def _send_once(
         self, request: Request, address: Address, token: str | None, key: str | None
