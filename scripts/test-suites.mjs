@@ -20,6 +20,7 @@ const extended = [
   'tests/runtimes/',
   'tests/parity/single-broker',
   'tests/parity/delivery',
+  'tests/parity/snapshots',
   'tests/parity/round-trips',
   'tests/parity/sdk-round-trips',
   'tests/e2e/browser',
