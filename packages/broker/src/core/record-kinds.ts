@@ -87,9 +87,14 @@ export interface SubscriptionRecord {
   readonly restarted?: boolean;
   /**
    * Of a group that is not registered: the stamp at which an idle partition was first deleted with one of its positions.
-   * The group cannot tell that partition from a new one, so it starts no later than this in any. Releases before 0.7 ignore it.
+   * Where it has no position, the group starts no later than this. Releases before 0.7 ignore it.
    */
   readonly positionDroppedUs?: number;
+  /**
+   * With `positionDroppedUs`: the name hashes of those partitions, in which retention waits for the group. Missing when there
+   * were too many; retention then waits in all.
+   */
+  readonly droppedNameHashes?: readonly number[];
 }
 
 /** Deletes a subscription with all its cursors. */

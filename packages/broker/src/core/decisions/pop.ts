@@ -9,11 +9,12 @@ import { taken } from '../readiness/ready-rows.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { Claimer } from './claim.ts';
 import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
+import { decideSeek } from './groups.ts';
 import type { PopOutcome, Refusal } from './outcomes.ts';
 import type { PopCommand, PopDecision, PopTarget } from './pop-command.ts';
 import { PopResponse } from './pop-response.ts';
 import { tooManyRefusal } from './quota.ts';
-import { passedOver, register, requestedStart, subscribe } from './subscribe.ts';
+import { passedOver, register, requestedStart, startOf, subscribe } from './subscribe.ts';
 
 type PartitionTarget = PopTarget & { readonly kind: 'partition' };
 
@@ -87,7 +88,10 @@ class Pop {
     const slot = this.#context.state.partitions.find(queue.number, partitionHash, name, 0, name.length);
     const subscription = slot < 0 ? (known ?? null) : this.#join(queue, known, slot);
     if (subscription !== null && 'ok' in subscription) return subscription;
-    if (subscription !== null && slot >= 0) this.#claimPartition(subscription, slot);
+    if (subscription !== null && slot >= 0) {
+      this.#claimPartition(subscription, slot);
+      if (!subscription.registered && queue.hasForgettableJobs) this.#ensurePosition(subscription, slot);
+    }
     return this.#decision(this.#outcome(target.queue, queue, subscription), subscription);
   }
 
@@ -236,6 +240,20 @@ class Pop {
       schedule.takeOut(row);
       this.#claimer.claim(subscription, row);
     }
+  }
+
+  /**
+   * `forgetAfterSeconds` waits for an unregistered group only where it has a position. A claim gives it one, but there is no
+   * claim in an empty or paused partition.
+   */
+  #ensurePosition(subscription: Subscription, slot: number): void {
+    const { state, schedule } = this.#context;
+    const { missing, unfinished } = this.#response;
+    if (state.cursors.isPlaced(schedule.rowOf(subscription, slot)) || missing.length > 0 || unfinished) return;
+    const { mode, sinceUs } = startOf(subscription, this.#command);
+    if (mode === 'all') decideSeek(this.#context, subscription, slot, { kind: 'beginning' });
+    else if (state.partitions.lastStampUs[slot] < sinceUs)
+      decideSeek(this.#context, subscription, slot, { kind: 'end' });
   }
 
   // The result

@@ -13,6 +13,7 @@ import { dutiesOf } from '../kinds/state-kinds.ts';
 import { heldSinceUs } from '../links/holds.ts';
 import type { OriginPlace } from '../links/link-records.ts';
 import { throttledUntilUs } from '../readiness/rates.ts';
+import type { SubscriptionRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
@@ -20,6 +21,8 @@ import type { DecisionContext } from './decision.ts';
 import { forgetProgress } from './results.ts';
 
 const partitionRows = dutiesOf('partitionDeletion');
+/** Bounds `droppedNameHashes`, which is part of the group's record. */
+const droppedNamesMax = 32;
 
 /** The rule by which appends of a partition expire now. One object, reused for every partition. */
 export interface ExpiryRule {
@@ -81,7 +84,7 @@ export function completedRule(
   for (const subscription of queue.subscriptions) {
     if (placed.has(subscription) || !isWaitedFor(subscription)) continue;
     // A group without a position here has consumed none of the records that it is to get.
-    rule.completedUntilUs = Math.min(rule.completedUntilUs, promisedFromUs(subscription));
+    rule.completedUntilUs = Math.min(rule.completedUntilUs, promisedFromUs(subscription, partitions.nameHash(slot)));
   }
   // Records that no group or reader ever consumed are kept.
   rule.completedThrough = isConsumed || isRead(queue, partitions.lastStampUs[slot]) ? lowest : -1;
@@ -90,13 +93,23 @@ export function completedRule(
 
 /** A job queue waits even for a group that has not finished a job yet. */
 function isWaitedFor(subscription: Subscription): boolean {
-  return subscription.isConsumer || subscription.queue.forgetUs > 0;
+  return subscription.isConsumer || subscription.queue.hasForgettableJobs;
 }
 
 /** The stamp from which the group gets every message of a partition in which it has no position; Infinity = each pop decides. */
-function promisedFromUs({ registered, mode, sinceUs, positionDroppedUs }: Subscription): number {
-  if (!registered) return positionDroppedUs;
-  return mode === 'all' ? 0 : sinceUs;
+function promisedFromUs(subscription: Subscription, nameHash: number): number {
+  const { registered, mode, sinceUs, positionDroppedUs, droppedNameHashes } = subscription;
+  if (registered) return mode === 'all' ? 0 : sinceUs;
+  return droppedNameHashes === null || droppedNameHashes.includes(nameHash)
+    ? positionDroppedUs
+    : Number.POSITIVE_INFINITY;
+}
+
+/** The group's record after its position was deleted with the partition of this name. */
+function withDroppedPosition(subscription: Subscription, nameHash: number, nowUs: number): SubscriptionRecord {
+  const { droppedNameHashes = [], positionDroppedUs = nowUs, ...record } = subscription.record();
+  const hashes = [...droppedNameHashes, nameHash];
+  return { ...record, positionDroppedUs, ...(hashes.length <= droppedNamesMax && { droppedNameHashes: hashes }) };
 }
 
 /** The groups that would miss the next message of the partition without their position in it. */
@@ -105,14 +118,15 @@ function groupsNeedingPosition(state: BrokerState, slot: number, nowUs: number):
   const groups: Subscription[] = [];
   for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
     const subscription = cursors.isPlaced(row) ? state.subscriptionOf(row) : undefined;
-    if (subscription !== undefined && promisedFromUs(subscription) > nowUs) groups.push(subscription);
+    if (subscription === undefined) continue;
+    if (promisedFromUs(subscription, partitions.nameHash(slot)) > nowUs) groups.push(subscription);
   }
   return groups;
 }
 
 /**
- * True when the group can do without its positions, by waiting in every partition from now on. Beside another reader,
- * that would keep the messages of all partitions that it never pops.
+ * True when the group's positions may be deleted, because retention waits for it instead. After many deletions it waits in
+ * every partition. Beside another reader, that would keep the messages of all partitions that the group never pops.
  */
 function mayDropPositions({ registered, queue }: Subscription): boolean {
   return !registered && queue.subscriptions.length === 1 && queue.readers.length === 0;
@@ -235,7 +249,7 @@ export function decideCleanup(
     if (!isAbandoned(state, slot, nowUs, idleUs)) continue;
     pids.push(state.partitions.pid[slot]);
     for (const subscription of groupsNeedingPosition(state, slot, nowUs)) {
-      journal.subscription({ ...subscription.record(), positionDroppedUs: nowUs });
+      journal.subscription(withDroppedPosition(subscription, state.partitions.nameHash(slot), nowUs));
     }
   }
   if (pids.length === 0) return pids;

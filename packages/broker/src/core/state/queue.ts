@@ -229,6 +229,11 @@ export class Queue {
     return Math.min(this.dedupMaxUs, Math.max(this.dedupUs, nowUs - partitions.oldestStampUs(slot)));
   }
 
+  /** True when `forgetAfterSeconds` applies to its messages, or to the payloads of its links. */
+  get hasForgettableJobs(): boolean {
+    return this.forgetUs > 0 || this.origins.some(({ forgetUs }) => forgetUs > 0);
+  }
+
   /** How long an empty partition stays after its last use; 0 = for ever. `cleanupUs`: the broker's default. */
   keptEmptyUs(cleanupUs: number): number {
     const idleUs = this.idleUs || this.forgetUs;
@@ -395,6 +400,7 @@ export class Subscription {
   restarted: boolean;
   /** See `SubscriptionRecord`; Infinity = never. */
   positionDroppedUs: number;
+  droppedNameHashes: readonly number[] | null;
   counters = new GroupCounters();
   /** Derived, kept by the schedule: partitions under a live lease, and the stamp of the latest pop. */
   leasedPartitions = 0;
@@ -427,6 +433,7 @@ export class Subscription {
     this.pauseTerms = record.pauseTerms ?? null;
     this.restarted = record.restarted ?? false;
     this.positionDroppedUs = record.positionDroppedUs ?? Number.POSITIVE_INFINITY;
+    this.droppedNameHashes = record.droppedNameHashes ?? null;
     this.#noteStart();
   }
 
@@ -444,6 +451,7 @@ export class Subscription {
     }
     if (record.restarted !== undefined) this.restarted = record.restarted;
     this.positionDroppedUs = record.positionDroppedUs ?? Number.POSITIVE_INFINITY;
+    this.droppedNameHashes = record.droppedNameHashes ?? null;
     this.mode = record.mode;
     this.sinceUs = record.sinceUs;
     this.conflation = record.conflation;
@@ -480,6 +488,7 @@ export class Subscription {
       ...(this.pauseTerms !== null ? { pauseTerms: this.pauseTerms } : {}),
       ...(this.restarted ? { restarted: true } : {}),
       ...(Number.isFinite(this.positionDroppedUs) ? { positionDroppedUs: this.positionDroppedUs } : {}),
+      ...(this.droppedNameHashes !== null ? { droppedNameHashes: this.droppedNameHashes } : {}),
     };
   }
 

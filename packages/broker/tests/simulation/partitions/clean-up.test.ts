@@ -120,6 +120,70 @@ it('forgetAfterSeconds keeps a job that a group by name has only skipped', async
   assert.deepEqual(await work('q', { consumerGroup: 'other' }), [1]);
 });
 
+for (const start of [all, fresh]) {
+  for (const condition of ['empty', 'paused']) {
+    it(`forgetAfterSeconds waits for a group from ${start.subscriptionMode} that found its partition ${condition}`, async (t) => {
+      const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5, partitionIdleSeconds: 30 });
+      await push(1);
+      await work('q', { consumerGroup: 'other' });
+      if (condition === 'empty') await machine.pass(20);
+      else await machine.call('POST', 'resources/queues/q/partitions/p/pause', {});
+      assert.deepEqual(await work('q/partition/p', start), []);
+      await machine.call('POST', 'resources/queues/q/partitions/p/resume', {});
+      await push(2);
+      await work('q', { consumerGroup: 'other' });
+      await machine.pass(60);
+      assert.ok((await work('q/partition/p', start)).includes(2));
+    });
+  }
+}
+
+it('forgetAfterSeconds keeps a payload for a group by name of a link target', async (t) => {
+  const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  for (const n of [1, 2]) {
+    await push(n);
+    const [job] = await machine.pop('q');
+    await machine.link(job, 'mail', 'p');
+    await machine.ack([job]);
+    await machine.pass(1);
+    if (n === 1) assert.deepEqual(await work('mail/partition/p', fresh), []);
+    await work('mail', { consumerGroup: 'other' });
+  }
+  await machine.pass(40);
+  assert.deepEqual(await work('mail/partition/p', fresh), [2]);
+});
+
+for (const shards of [1, 3]) {
+  it(`a group whose partition was forgotten keeps no jobs of other partitions, on ${shards} shards`, async (t) => {
+    const { machine, push, partitions, work, restart } = await started(t, shards, { forgetAfterSeconds: 5 });
+    await push(1);
+    await work('q/partition/p', {});
+    await machine.pass(40);
+    await restart();
+    for (let n = 2; n < 10; n++) {
+      await push(n, `job-${n}`);
+      assert.deepEqual(await work('q', { consumerGroup: 'other' }), [n]);
+    }
+    await machine.pass(40);
+    assert.deepEqual(await partitions(), []);
+  });
+}
+
+it('a group by name keeps its next jobs after more partitions were forgotten than its record can name', async (t) => {
+  const { machine, push, partitions, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  const names = Array.from({ length: 40 }, (_, n) => `device-${n}`);
+  for (const name of names) {
+    await push(1, name);
+    await work(`q/partition/${name}`, {});
+  }
+  await machine.pass(40);
+  assert.deepEqual(await partitions(), []);
+  for (const name of names) await push(2, name);
+  await work('q', { consumerGroup: 'other', partitions: '40' });
+  await machine.pass(40);
+  for (const name of names) assert.deepEqual(await work(`q/partition/${name}`, fresh), [2], name);
+});
+
 it('a partition that stays for a group by name goes once that group is deleted', async (t) => {
   const { machine, push, partitions, work } = await started(t, 1, { forgetAfterSeconds: 5 });
   for (const partition of ['p', 'unread']) await push(1, partition);
