@@ -139,7 +139,7 @@ export class RunningBroker {
     this.#storage.further?.leave();
   }
 
-  /** Each closes its log, whatever becomes of the others. */
+  /** Every shard closes its log, even if another fails to. */
   async #stopShards(): Promise<void> {
     const stopped = await Promise.allSettled([this.#shard.stop(), this.#storage.threads?.stop()]);
     for (const each of stopped) if (each.status === 'rejected') throw each.reason;

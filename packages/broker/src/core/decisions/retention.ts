@@ -74,7 +74,8 @@ export function completedRule(
     const subscription = state.subscriptionOf(row);
     if (subscription === undefined || (cursors.flags[row] & cursorBit.placed) === 0) continue;
     placed.add(subscription);
-    if (!isWaitedFor(subscription)) continue;
+    // A group that has nacked a message here is going to retry it.
+    if (!isWaitedFor(subscription) && cursors.memoStamp[row] === 0) continue;
     isConsumed ||= subscription.isConsumer;
     lowest = Math.min(lowest, cursors.committed[row]);
     // Records that the group is to get again are not consumed. Letters stay readable wherever the partition begins.

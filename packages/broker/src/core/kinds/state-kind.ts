@@ -83,7 +83,7 @@ export interface Loss {
 export interface Expiration {
   /** Runs in each pass of housekeeping. `eraseWithinUs`: the period of erasure; 0 = off. */
   expire?(context: DecisionContext, eraseWithinUs: number): void;
-  /** Garbage is invisible, so it is freed in slices and without records. */
+  /** Rows that no read shows any more, such as expired keys. Freeing them changes no result, so it needs no record. */
   readonly garbage?: { exists(state: BrokerState): boolean; collect(state: BrokerState, max: number): void };
   /** The clock was corrected: dates correspond to stamps that are `byUs` later. */
   moveDates?(state: BrokerState, byUs: number): void;
@@ -91,9 +91,9 @@ export interface Expiration {
 
 /** For a kind that may repeat data that was deleted elsewhere. */
 export interface Erasure {
-  /** Removes such rows before a pass. */
+  /** Runs before an erasure pass, and removes the rows that repeat deleted data. */
   erase?(context: DecisionContext): void;
-  /** The stamp of the oldest such row that stays. A pass counts as begun then. */
+  /** For rows that must stay until they expire: the stamp of the oldest. A pass erases only what was deleted before it. */
   oldestUs?(state: BrokerState): number;
 }
 

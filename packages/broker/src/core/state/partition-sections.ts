@@ -239,7 +239,7 @@ export function isDueRowNeeded(state: BrokerState, row: number): boolean {
   return isKept && due.isWaiting(row, state.lastStampUs);
 }
 
-/** Cancelled records and those still waiting. Rows of records whose time has come are left out. */
+/** Cancelled messages, and delayed messages that are not due yet. */
 function* duePieces(state: BrokerState): Generator<StatePiece> {
   const { due } = state;
   const bytes = new Uint8Array(pieceBytes - (pieceBytes % dueRowBytes));

@@ -11,13 +11,13 @@ export interface Section {
   readonly position: number;
   /** By format version: true for a state whose snapshot earlier versions cannot express. */
   readonly formats?: Readonly<Record<number, (state: BrokerState) => boolean>>;
-  /** Equal states must give equal bytes, whatever rows they use. A piece is valid until the next is requested. */
+  /** Equal states must give equal bytes, so sort by a key and not by position in memory. A piece is valid until the next is requested. */
   save(state: BrokerState): Iterable<StatePiece>;
   /** By the name of the piece. */
   readonly load: Readonly<Record<string, (state: BrokerState, bytes: Uint8Array) => void>>;
 }
 
-/** Characters take at most three bytes each, so a piece stays well below the largest piece of a snapshot. */
+/** At most 3 MiB as UTF-8, which is well below the limit of a chunk in a snapshot file. */
 const jsonPieceCharacters = 1024 * 1024;
 
 const encoder = new TextEncoder();

@@ -301,3 +301,12 @@ for (const [cleanUp, options] of Object.entries(cleanUps)) {
     assert.deepEqual(await partitions(), ['summed']);
   });
 }
+
+it('completed retention waits for a group by name that has nacked its first job', async (t) => {
+  const { machine, push, work } = await started(t, 1, completed);
+  await push(1);
+  await machine.ack(await machine.pop('q/partition/p'), () => 'failed');
+  await work('q', { consumerGroup: 'other' });
+  await machine.pass(40);
+  assert.deepEqual(await work('q/partition/p', {}), [1]);
+});
