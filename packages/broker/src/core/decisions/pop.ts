@@ -9,7 +9,7 @@ import { taken } from '../readiness/ready-rows.ts';
 import type { Queue, Subscription } from '../state/queue.ts';
 import { Claimer } from './claim.ts';
 import { type DecisionContext, findQueue, nameRefusal } from './decision.ts';
-import { decideSeek } from './groups.ts';
+import { decideSeek, type SeekTarget } from './groups.ts';
 import type { PopOutcome, Refusal } from './outcomes.ts';
 import type { PopCommand, PopDecision, PopTarget } from './pop-command.ts';
 import { PopResponse } from './pop-response.ts';
@@ -249,11 +249,14 @@ class Pop {
   #ensurePosition(subscription: Subscription, slot: number): void {
     const { state, schedule } = this.#context;
     const { missing, unfinished } = this.#response;
-    if (state.cursors.isPlaced(schedule.rowOf(subscription, slot)) || missing.length > 0 || unfinished) return;
+    const row = schedule.rowOf(subscription, slot);
+    if (state.cursors.isPlaced(row) || missing.length > 0 || unfinished) return;
     const { mode, sinceUs } = startOf(subscription, this.#command);
-    if (mode === 'all') decideSeek(this.#context, subscription, slot, { kind: 'beginning' });
-    else if (state.partitions.lastStampUs[slot] < sinceUs)
-      decideSeek(this.#context, subscription, slot, { kind: 'end' });
+    const start: SeekTarget = mode === 'all' ? { kind: 'beginning' } : { kind: 'time', stampUs: sinceUs };
+    if (decideSeek(this.#context, subscription, slot, start) || schedule.damage.has(row)) return;
+    // The start must be looked up on disk. The pop is then decided again.
+    missing.push({ row, slot, pid: state.partitions.pid[slot], offset: 0, count: 0, seekUs: sinceUs });
+    schedule.setLoading(row);
   }
 
   // The result

@@ -138,6 +138,29 @@ for (const start of [all, fresh]) {
   }
 }
 
+for (const paused of ['q', 'q/partitions/p']) {
+  for (const isOnDisk of [false, true]) {
+    it(`forgetAfterSeconds waits for a group from a past time that found ${paused} paused, ${isOnDisk ? 'after' : 'without'} a restart`, async (t) => {
+      const { machine, push, work, restart } = await started(t, 1, { forgetAfterSeconds: 5 });
+      await push(1);
+      await machine.pass(1);
+      const past = { subscriptionFrom: new Date(machine.nowUs / 1000 - 500).toISOString() };
+      await push(2);
+      // Fills the segment, so that its index is on disk.
+      const items = [{ queue: 'filler', payload: 'x'.repeat(8000) }];
+      for (let n = 0; n < 10; n++) await machine.call('POST', 'push', { items });
+      await push(3);
+      await machine.call('POST', `resources/queues/${paused}/pause`, {});
+      if (isOnDisk) await restart();
+      assert.deepEqual(await work('q/partition/p', past), []);
+      await machine.call('POST', `resources/queues/${paused}/resume`, {});
+      await work('q', { consumerGroup: 'other' });
+      await machine.pass(40);
+      assert.deepEqual(await work('q/partition/p', past), [2, 3]);
+    });
+  }
+}
+
 it('forgetAfterSeconds keeps a payload for a group by name of a link target', async (t) => {
   const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5 });
   for (const n of [1, 2]) {
