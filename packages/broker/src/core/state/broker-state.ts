@@ -718,6 +718,8 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     } else {
       // Without a position, the group counted from its start.
       if (subscription.mode !== 'all' && record.leaseStamp === 0 && position < next - 1) subscription.queue.rewind();
+      // An unregistered group did not count here at all.
+      if (!subscription.registered && position < next - 1) subscription.queue.rewind(partitions.oldestStampUs(slot));
       subscription.placedPending += next - 1 - position;
       subscription.placedRecords += next - 1 - gone;
       subscription.placedCursors++;

@@ -143,8 +143,8 @@ export class Queue {
    */
   unackedSinceUs = 0;
   unackedOriginsUs: ReadonlyMap<number, number> | null = null;
-  /** Derived: the number of calls of `rewind`. */
-  rewinds = 0;
+  /** The lowest stamp given to `rewind` since housekeeping began to derive those. */
+  rewoundToUs = 0;
 
   constructor(record: QueueRecord, owner: Tenant, base?: Queue) {
     this.base = base ?? this;
@@ -284,10 +284,10 @@ export class Queue {
     };
   }
 
-  /** Notes that older messages than before may be unacked now. */
-  rewind(): void {
-    this.unackedSinceUs = 0;
-    this.rewinds++;
+  /** Notes that older messages than before may be unacked now, from the stamp `toUs` on. */
+  rewind(toUs = 0): void {
+    this.unackedSinceUs = Math.min(this.unackedSinceUs, toUs);
+    this.rewoundToUs = Math.min(this.rewoundToUs, toUs);
   }
 
   addSlot(slot: number): void {

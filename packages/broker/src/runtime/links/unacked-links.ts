@@ -79,7 +79,7 @@ export class UnackedLinks {
 
   async #walk(holder: Queue, readBeforeUs: number): Promise<void> {
     const state = this.#state;
-    const { rewinds } = holder;
+    holder.rewoundToUs = Number.POSITIVE_INFINITY;
     // Links that are written during the walk have at least this stamp.
     const unreadSinceUs = holder.backfill?.nextUs ?? state.lastStampUs + 1;
     const walk: Walk = { readBeforeUs, known: new Map(), originsUs: new Map(), runs: 0, unreadSinceUs };
@@ -93,8 +93,7 @@ export class UnackedLinks {
       if (this.#isStepOver()) await this.#host.pause();
     }
     this.#known.set(holder, walk.known);
-    if (holder.rewinds !== rewinds) return;
-    holder.unackedSinceUs = walk.unreadSinceUs;
+    holder.unackedSinceUs = Math.min(walk.unreadSinceUs, holder.rewoundToUs);
     holder.unackedOriginsUs = walk.originsUs;
   }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import type * as Json from '@lanemq/protocol';
+import { UnackedLinks } from '../../../src/runtime/links/unacked-links.ts';
 import { HttpMachine } from '../links/http-machine.ts';
 
 type Query = Record<string, string>;
@@ -332,4 +333,27 @@ it('completed retention waits for a group by name that has nacked its first job'
   await work('q', { consumerGroup: 'other' });
   await machine.pass(40);
   assert.deepEqual(await work('q/partition/p', {}), [1]);
+});
+
+it('a link keeps its payload when a group by name first pops its partition during a pass of housekeeping', async (t) => {
+  const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  for (const n of [1, 2]) {
+    await push(n, `job-${n}`);
+    const [job] = await machine.pop('q');
+    await machine.link(job, 'mail', `to-${n}`);
+    await machine.ack([job]);
+  }
+  await work('mail/partition/to-1', {});
+  await work('mail', { consumerGroup: 'other', partitions: '2' });
+
+  const { measure } = UnackedLinks.prototype;
+  const slowPass = t.mock.method(UnackedLinks.prototype, 'measure', async function (this: UnackedLinks, nowUs: number) {
+    slowPass.mock.restore();
+    await measure.call(this, nowUs);
+    await new Promise<void>((resolve) => machine.scheduler.after(20_000, resolve));
+  });
+  await machine.pass(10);
+  await machine.ack(await machine.pop('mail/partition/to-2'), () => 'failed');
+  await machine.pass(40);
+  assert.deepEqual(await work('mail/partition/to-2', {}), [2]);
 });
