@@ -252,6 +252,8 @@ class Pop {
     const row = schedule.rowOf(subscription, slot);
     if (state.cursors.isPlaced(row) || missing.length > 0 || unfinished) return;
     const { mode, sinceUs } = startOf(subscription, this.#command);
+    // A position would give it the messages from before that start.
+    if (sinceUs > this.#context.nowUs) return;
     const start: SeekTarget = mode === 'all' ? { kind: 'beginning' } : { kind: 'time', stampUs: sinceUs };
     if (decideSeek(this.#context, subscription, slot, start) || schedule.damage.has(row)) return;
     // The start must be looked up on disk. The pop is then decided again.

@@ -357,3 +357,14 @@ it('a link keeps its payload when a group by name first pops its partition durin
   await machine.pass(40);
   assert.deepEqual(await work('mail/partition/to-2', {}), [2]);
 });
+
+it('a group by name gets no job from before its future start in a partition that it found empty', async (t) => {
+  const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5, partitionIdleSeconds: 300 });
+  await push(1);
+  await work('q', { consumerGroup: 'other' });
+  await machine.pass(20);
+  const future = { subscriptionFrom: new Date(machine.nowUs / 1000 + 3_600_000).toISOString() };
+  await work('q/partition/p', future);
+  await push(2);
+  assert.deepEqual(await work('q/partition/p', future), []);
+});
