@@ -24,6 +24,8 @@ export class FaultyProxy {
   faultOf: (request: Proxied) => Fault | Promise<Fault> = () => 'none';
   /** Drops the header `Idempotency-Key`, which has the same effect as a broker that ignores it. */
   dropsKeys = false;
+  /** Drops the header `Cache-Control` from the responses to these paths. */
+  stripsHeaderOf: RegExp | null = null;
   /** Responds to every request in place of the broker, as a proxy does that has lost its route. */
   page: { status: number; headers?: Record<string, string>; body?: string } | null = null;
   url = '';
@@ -83,6 +85,7 @@ export class FaultyProxy {
     else if (fault === 'none' || fault === 'copy') {
       const response = await forward();
       await this.#late.shift()?.();
+      if (this.stripsHeaderOf?.test(path)) delete response.head.headers['cache-control'];
       to.writeHead(response.head.statusCode ?? 502, response.head.headers).end(response.body);
     } else {
       if (fault === 'late') this.#late.push(forward);

@@ -44,8 +44,7 @@ describe('a proxy without a route', { concurrency: true }, () => {
         client.kv.incr('lost-route', `n${index}`, 1, { forever: true }),
         client.ephemeral.push(`presence-${index}`, [1]),
         client.lock(`lock-${index}`, { ttl: '1m' }).acquire(),
-        // Only the routes of producers and workers can tell JSON with status 200 from a broker's.
-        page.body === '{}' ? null : client.admin.listQueues(),
+        client.admin.listQueues(),
       ]);
       const paths = ['/ack/batch', '/kv', '/ephemeral/push', '/locks'];
       const seen = paths.map((path) => proxy.count(path));

@@ -25,14 +25,15 @@ it('finds the partitions of other accounts among thousands of a full one, in few
   assert.equal(requests, 17);
 });
 
-it('holds no partition for an outage, backpressure or a bad token, and sends the other queues', async () => {
-  for (const [code, status] of [
+it('holds no partition for an outage, a proxy without a route, backpressure or a bad token, and sends the other queues', async () => {
+  for (const [code, status, request] of [
     ['network', 0],
     ['outcome_unknown', 503],
     ['rate_limited', 429],
     ['auth_required', 401],
+    ['http_error', 403, 'POST /api/v1/push'],
   ]) {
-    const failure = new LaneError({ code, status, message: code });
+    const failure = new LaneError({ code, status, request, message: code });
     const push = async (queue) => queue === 'up' || Promise.reject(failure);
     const result = await sendRows([...rowsOf('down', ['a', 'b']), ...rowsOf('up', ['a'])], push, 8);
     assert.deepEqual(result, { sent: rowsOf('up', ['a']), refused: [], failure });

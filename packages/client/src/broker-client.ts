@@ -117,7 +117,11 @@ export abstract class BrokerClient {
       keys: new KvSender(transport),
       transactions: new TransactionSender(transport),
       enqueuer: new Enqueuer(transport, track),
-      buffers: new BufferManager((items, signal) => producer.sendBatch(items, signal), log, this.#watchBuffers),
+      buffers: new BufferManager(
+        { transport, path: '/api/v1/push', send: (items, signal) => producer.sendBatch(items, signal) },
+        log,
+        this.#watchBuffers,
+      ),
       leases: new LeaseBook(),
       autopilotDefault: parseBoolean(environmentVariable('QUEEN_SDK_POP_AUTOPILOT') ?? '') ?? true,
       said: new Set(),

@@ -27,6 +27,7 @@ class Proxy(ThreadingHTTPServer):
         self.keys: list[str] = []
         self.page: tuple[int, dict[str, str], bytes] | None = None
         self.pages_sent = 0
+        self.stripped: set[str] = set()
         self.blocks = lambda path, body: False
         self.thawed = threading.Event()
         self.thawed.set()
@@ -66,7 +67,7 @@ class Forwarder(BaseHTTPRequestHandler):
             upstream.close()
         if fault != "lose":
             self.send_response_only(status)
-            for name in {*headers} - {"Connection", "connection"}:
+            for name in {*headers} - {"Connection", "connection", *proxy.stripped}:
                 self.send_header(name, headers[name])
             self.end_headers()
             self.wfile.write(body)
@@ -167,6 +168,33 @@ def test_a_wrong_url_is_reported_at_once(broker, own, page):
     with pytest.raises(LaneError, match=f"no broker responded at {proxy.url}.*status {page[0]}") as failure:
         Client(proxy.url).push("q", 1)
     assert (failure.value.retriable, proxy.pages_sent) == (False, 1)
+
+
+@pytest.mark.parametrize("page", [(400, {}, b'{"error":"Bad Request"}'), (200, {}, b'{"error":"later"}')], ids=str)
+def test_an_ack_outlasts_json_that_could_be_a_brokers(broker, own, page):
+    proxy = own(Proxy(broker.url))
+    app = App(proxy.url)
+
+    @app.queue(f"json-page-{page[0]}").task
+    def lose_route() -> str:
+        proxy.page = page
+        return "done"
+
+    def test():
+        job = lose_route.enqueue()
+        until(lambda: proxy.pages_sent > 12)
+        proxy.page = None
+        assert job.result(20) == "done"
+
+    beside([Worker(app)], test)
+
+
+def test_a_proxy_may_begin_to_strip_the_brokers_header(broker, own):
+    proxy = own(Proxy(broker.url))
+    client = Client(proxy.url, retry_for=0)
+    client.push("stripped", 1)
+    proxy.stripped = {"Cache-Control"}
+    assert client.push("stripped", 2).offset == 1
 
 
 def test_a_request_that_a_firewall_blocks_fails(broker, own):

@@ -16,7 +16,8 @@ const backpressureCodes: readonly string[] = ['overloaded', 'rate_limited', 'htt
 
 /** True if other rows might be accepted. */
 function isRefusal(error: unknown): error is LaneError {
-  if (!(error instanceof LaneError)) return false;
+  // `request` is set if no broker responded.
+  if (!(error instanceof LaneError) || error.request !== null) return false;
   if (error.status === 429) return !backpressureCodes.includes(error.code);
   return [400, 403, 409, 413, 422].includes(error.status) || refusalCodes.includes(error.code);
 }

@@ -7,6 +7,7 @@
  * - a batch that failed stays in front and is sent again after a pause, with the same transactionIds;
  * - when the broker refuses a request for its content, smaller requests follow until the message to blame is alone:
  *   only that message is given up, and its push is told;
+ * - a proxy's response counts as an outage, unless the proxy refuses a request both before and after it passes an empty one;
  * - at `maxSize` messages an add waits for room, so memory is bounded while the broker is unreachable.
  */
 
@@ -18,7 +19,8 @@ import { startTimer } from '../host.ts';
 import { errorText, type Log } from '../log.ts';
 import { type AsyncContext, currentContext, sharedContext } from '../transport/async-context.ts';
 import { isAboutContent } from '../transport/merger.ts';
-import { abortedError, closedError, isOutage, pause } from '../transport/transport.ts';
+import { contentStatuses, isFromProxy } from '../transport/proxy-responses.ts';
+import { abortedError, closedError, isOutage, pause, type Transport } from '../transport/transport.ts';
 import { FullAccounts, fullAccountOf } from './full-accounts.ts';
 import { type OutgoingItem, type PushCallbacks, report } from './push.ts';
 
@@ -46,8 +48,12 @@ export interface BufferStats {
   readonly flushesPerformed: number;
 }
 
-/** Sends items and resolves with a result for each. */
-type Send = (items: readonly OutgoingItem[], signal: AbortSignal) => Promise<PushResult[]>;
+interface PushRoute {
+  readonly transport: Transport;
+  readonly path: string;
+  /** Sends items and resolves with a result for each. */
+  readonly send: (items: readonly OutgoingItem[], signal: AbortSignal) => Promise<PushResult[]>;
+}
 
 interface Entry {
   readonly outgoing: OutgoingItem;
@@ -65,7 +71,7 @@ const waitingSaidEveryMillis = 30_000;
 
 export class BufferManager {
   readonly #buffers = new Map<string, MessageBuffer>();
-  readonly #send: Send;
+  readonly #route: PushRoute;
   readonly #log: Log;
   readonly #onAdd: () => void;
   /** Pushes that were called and are not in their buffer yet. */
@@ -75,8 +81,8 @@ export class BufferManager {
   #sendWithinMillis: number | null = null;
 
   /** `onAdd` is called before messages are buffered. */
-  constructor(send: Send, log: Log, onAdd: () => void) {
-    this.#send = send;
+  constructor(route: PushRoute, log: Log, onAdd: () => void) {
+    this.#route = route;
     this.#log = log;
     this.#onAdd = onAdd;
   }
@@ -110,7 +116,7 @@ export class BufferManager {
     this.#onAdd();
     let buffer = this.#buffers.get(queue);
     if (buffer === undefined) {
-      buffer = new MessageBuffer(queue, this.#send, this.#log, limitsOf(options));
+      buffer = new MessageBuffer(queue, this.#route, this.#log, limitsOf(options));
       this.#buffers.set(queue, buffer);
     }
     const added = buffer.add(items, callbacks, signal);
@@ -180,7 +186,7 @@ export class BufferManager {
 
 class MessageBuffer {
   readonly #queue: string;
-  readonly #send: Send;
+  readonly #route: PushRoute;
   readonly #log: Log;
   readonly #limits: Limits;
   #entries: Entry[] = [];
@@ -195,6 +201,8 @@ class MessageBuffer {
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** A batch that may be stored. It is sent again as it was, so that it keeps its idempotency key. */
   #unconfirmed: { readonly batch: readonly Entry[]; readonly items: readonly OutgoingItem[] } | null = null;
+  /** A proxy refused the latest batch, and then passed an empty push. */
+  #suspectsContent = false;
   #draining: Promise<void> | null = null;
   #sending: Promise<void> | null = null;
   /** Set while a callback runs: lets the buffer go on without waiting for it. */
@@ -204,10 +212,10 @@ class MessageBuffer {
   #saidWaitingAtMs = Number.NEGATIVE_INFINITY;
   flushes = 0;
 
-  constructor(queue: string, send: Send, log: Log, limits: Limits) {
+  constructor(queue: string, route: PushRoute, log: Log, limits: Limits) {
     this.#queue = queue;
     this.#batchMax = limits.messageCount;
-    this.#send = send;
+    this.#route = route;
     this.#log = log;
     this.#limits = limits;
   }
@@ -358,10 +366,12 @@ class MessageBuffer {
     const batch = this.#unconfirmed?.batch ?? batchOf(this.#entries, this.#batchMax, this.#fullAccounts.admission());
     const items = this.#unconfirmed?.items ?? batch.map((entry) => entry.outgoing);
     const partitions = items.map(({ item }) => item.partition);
+    const suspectsContent = this.#suspectsContent;
     this.#unconfirmed = null;
+    this.#suspectsContent = false;
     if (batch.length === 0) return await pause(retryDelayMillis, this.#end.signal).catch(() => {});
     try {
-      const results = await this.#send(items, this.#end.signal);
+      const results = await this.#route.send(items, this.#end.signal);
       this.flushes += 1;
       this.#batchMax = Math.min(messageCount, this.#batchMax * 2);
       this.#fullAccounts.accepted(partitions, messageCount);
@@ -380,6 +390,10 @@ class MessageBuffer {
         if (error.outcomeUnknown && isOutage(error)) this.#unconfirmed = { batch, items };
         this.#sayItWaits(error);
         await pause(retryDelayMillis, this.#end.signal).catch(() => {});
+      } else if (isFromProxy(error) && !(suspectsContent && mayBeFirewall(error))) {
+        this.#sayItWaits(error as LaneError);
+        await pause(retryDelayMillis, this.#end.signal).catch(() => {});
+        this.#suspectsContent = mayBeFirewall(error) && (await passesEmptyPush(this.#route, this.#end.signal));
       } else if (batch.length > 1 && isAboutContent(error)) {
         // The broker stored nothing of the batch.
         this.#batchMax = Math.ceil(batch.length / 2);
@@ -456,6 +470,18 @@ class MessageBuffer {
       this.#log.error('buffer.refused', text, { queue, error: errorText(error) });
     }
   }
+}
+
+/** True if a broker responds to a push without messages, even with a refusal. */
+function passesEmptyPush({ transport, path }: PushRoute, signal: AbortSignal): Promise<boolean> {
+  return transport.send({ method: 'POST', path, body: { items: [] }, attempts: 1, hasKey: false, signal }).then(
+    () => true,
+    (error: LaneError) => !error.retriable && !isFromProxy(error),
+  );
+}
+
+function mayBeFirewall(error: unknown): boolean {
+  return error instanceof LaneError && contentStatuses.includes(error.status);
 }
 
 /** The first entries that can share a request. The broker deduplicates within one, even without a dedup window. */

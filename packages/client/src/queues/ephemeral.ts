@@ -118,7 +118,15 @@ export class Ephemeral {
   /** @internal */
   constructor(context: ClientContext, onBuffered: () => void) {
     this.#context = context;
-    this.#buffers = new BufferManager((items, signal) => this.#sendBuffered(items, signal), context.log, onBuffered);
+    this.#buffers = new BufferManager(
+      {
+        transport: context.transport,
+        path: '/api/v1/ephemeral/push',
+        send: (items, signal) => this.#sendBuffered(items, signal),
+      },
+      context.log,
+      onBuffered,
+    );
   }
 
   /** @internal Sends the buffered messages; resolves with the number left unsent. */

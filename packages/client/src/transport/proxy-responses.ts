@@ -1,6 +1,6 @@
 /**
- * Tells a broker's responses from those of a proxy, by their bodies: older brokers and Queen MQ have no header that
- * identifies them. `_responses.py` has the same rules, and both must pass `tests/client/retry-cases.json`.
+ * Tells a broker's responses from those of a proxy, mainly by their bodies: Queen MQ has no header that identifies it,
+ * and a proxy may strip LaneMQ's. `_responses.py` has the same rules, and both must pass `tests/client/retry-cases.json`.
  */
 import { LaneError } from '../errors.ts';
 
@@ -38,13 +38,19 @@ const routes: readonly Route[] = [
 
 /** These mean the same from a proxy as from a broker, and so does 5xx. */
 const sharedStatuses: readonly number[] = [413, 414, 429, 431];
-const contentStatuses: readonly number[] = [400, 403, 406, 415, 422];
+/** A firewall refuses the content of a request with these. */
+export const contentStatuses: readonly number[] = [400, 403, 406, 415, 422];
 
 const routeOf = (path: string): Route | undefined => routes.find((route) => route.path.test(path));
 
+export const isSharedStatus = (status: number): boolean => status >= 500 || sharedStatuses.includes(status);
+
+/** Every release of LaneMQ puts this header on all API responses, and browsers expose it across origins. */
+export const hasBrokerHeader = (headers: Pick<Headers, 'get'>): boolean => headers.get('cache-control') === 'no-store';
+
 /** True for a response that is not a broker's, and so says nothing about the request. `body`: undefined unless it is JSON. */
 export function isForeign(path: string, status: number, body: unknown): boolean {
-  if (status >= 500 || sharedStatuses.includes(status)) return false;
+  if (isSharedStatus(status)) return false;
   if (status === 204) return routeOf(path)?.fields.includes('204') === false;
   if (typeof body !== 'object' || body === null) return true;
   if (status < 300)
@@ -60,7 +66,7 @@ export function isForeign(path: string, status: number, body: unknown): boolean 
 
 /** On other routes, any JSON passes for a 2xx response, so it takes the header that LaneMQ puts on all of them. */
 export function provesBroker(path: string, headers: Pick<Headers, 'get'>): boolean {
-  return routeOf(path) !== undefined || headers.get('cache-control') === 'no-store';
+  return routeOf(path) !== undefined || hasBrokerHeader(headers);
 }
 
 /**
@@ -80,6 +86,11 @@ export const foreignErrors = new WeakSet<LaneError>();
 export function foreign(error: LaneError): LaneError {
   foreignErrors.add(error);
   return error;
+}
+
+/** True if a foreign response caused the error. */
+export function isFromProxy(error: unknown): boolean {
+  return error instanceof LaneError && (foreignErrors.has(error) || isFromProxy(error.cause));
 }
 
 /** For an address behind which a broker has responded before. To callers, it is like a broken connection. */

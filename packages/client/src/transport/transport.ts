@@ -25,7 +25,9 @@ import { fastFetch, type HttpResponse, plainFetch } from './node-dispatch.ts';
 import {
   foreign,
   foreignErrors,
+  hasBrokerHeader,
   isForeign,
+  isSharedStatus,
   mayBeBlocked,
   provesBroker,
   routeLost,
@@ -175,6 +177,10 @@ export class Transport {
   #isClosed = false;
   /** A broker has responded, so the URL is right. */
   #hasReachedBroker = false;
+  /** The latest response of a broker had LaneMQ's header. */
+  #expectsHeader = false;
+  /** The status that a proxy gives on every route, until a broker responds again. */
+  #catchAllStatus: number | null = null;
   /** The requests of `#active` that consume. */
   readonly #consuming = new Set<RequestStop>();
   #consumes = true;
@@ -511,6 +517,8 @@ export class Transport {
       const send = call.isStream === true && !this.#settings.setsHost ? plainFetch : this.#fetch;
       const url = endpoint.url + call.path;
       const init = this.#requestOf(call, body, endpoint.url, token, key, stop);
+      // The route may return between a proxy's response and the probe. An ack is safe to repeat on suspicion.
+      const suspectStatus = call.path === '/api/v1/ack/batch' ? this.#catchAllStatus : null;
       const sent = send(url, init);
       // After a blocked event loop, timers run before a response that has arrived is read.
       timer = startTimer(() => afterTurn(giveUp), timeoutMillis);
@@ -523,7 +531,14 @@ export class Transport {
       if (isStreaming) return { status: response.status, headers: response.headers, body: response.body, text: '' };
       cut?.removeEventListener('abort', onAbort);
       this.#passOnWarning(call, response.headers.get('lanemq-warning'));
-      return await readAnswer(response, call.parse ?? this.parse, call);
+      const reading = readAnswer(response, call.parse ?? this.parse, call);
+      if (hasBrokerHeader(response.headers)) {
+        this.#expectsHeader = true;
+        this.#catchAllStatus = null;
+      } else if ((this.#expectsHeader || suspectStatus !== null) && !isSharedStatus(response.status)) {
+        await this.#throwIfCatchAll(endpoint.url, response.status, reading, response.status === suspectStatus);
+      }
+      return await reading;
     } catch (error) {
       // Next.js throws to learn that a route cannot be rendered at build time.
       if (error instanceof LaneError || Object(error).digest === 'DYNAMIC_SERVER_USAGE') throw error;
@@ -548,6 +563,24 @@ export class Transport {
       else cut?.removeEventListener('abort', onAbort);
       if (!isStreaming || stop.isAborted) watch?.delete(stop);
     }
+  }
+
+  /**
+   * For a response that lacks LaneMQ's header, although the one before had it. A proxy may have begun to strip the header,
+   * so the response counts as foreign only if the liveness route gets the same status, and not from a broker.
+   */
+  async #throwIfCatchAll(url: string, status: number, reading: Promise<Answer>, isSuspect: boolean): Promise<void> {
+    await reading.catch((error: unknown) => {
+      if (!isLaneError(error, 'http_error') || foreignErrors.has(error)) throw error;
+    });
+    const probe = await this.#liveness(url);
+    const isCatchAll = probe?.status === status && !probe.isAlive;
+    if (probe !== null) this.#catchAllStatus = isCatchAll ? status : null;
+    if (isCatchAll || isSuspect) {
+      const message = 'the same status as for any other route';
+      throw foreign(new LaneError({ code: status < 300 ? 'bad_answer' : 'http_error', status, message }));
+    }
+    if (probe !== null) this.#expectsHeader = false;
   }
 
   /** Logs the broker's warning about parts of a request that had no effect; each text once. */
@@ -598,12 +631,17 @@ export class Transport {
 
   /** A gateway that passes on only `/api` hides `/health`. */
   async #reachesBroker(url: string): Promise<boolean> {
-    if ((await this.#health(url)) !== null) return true;
+    return (await this.#health(url)) !== null || (await this.#liveness(url))?.isAlive === true;
+  }
+
+  /** Null without a response. */
+  async #liveness(url: string): Promise<{ status: number; isAlive: boolean } | null> {
     try {
       const response = await this.#get(url, livenessPath, AbortSignal.timeout(probeTimeoutMillis));
-      return 'alive' in JSON.parse(await response.text()) && response.ok;
+      const body = Object(parsedOrUndefined(await response.text()));
+      return { status: response.status, isAlive: response.ok && 'alive' in body };
     } catch {
-      return false;
+      return null;
     }
   }
 

@@ -38,9 +38,19 @@ def _route_of(path: str) -> _Route | None:
     return next((route for route in _ROUTES if route.path.match(path)), None)
 
 
+def is_shared_status(status: int) -> bool:
+    """These mean the same from a proxy as from a broker."""
+    return status >= 500 or status in (413, 414, 429, 431)
+
+
+def has_broker_header(headers: Mapping[str, str]) -> bool:
+    """Every release of LaneMQ puts this header on all API responses."""
+    return headers.get("Cache-Control") == "no-store"
+
+
 def is_foreign(path: str, status: int, body: object) -> bool:
     """The response is not a broker's, and so says nothing about the request."""
-    if status >= 500 or status in (413, 414, 429, 431):  # These mean the same from a proxy.
+    if is_shared_status(status):
         return False
     if status < 300:
         found = {"204"} if status == 204 else {"[]"} if isinstance(body, list) else body
@@ -56,7 +66,7 @@ def is_foreign(path: str, status: int, body: object) -> bool:
 
 def proves_broker(path: str, headers: Mapping[str, str]) -> bool:
     """On other routes, any JSON passes for a 2xx response, so it takes the header that LaneMQ puts on all of them."""
-    return _route_of(path) is not None or headers.get("Cache-Control") == "no-store"
+    return _route_of(path) is not None or has_broker_header(headers)
 
 
 def may_be_blocked(path: str, status: int, has_handler_text: bool) -> bool:

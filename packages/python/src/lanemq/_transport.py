@@ -22,7 +22,7 @@ from yarl import URL
 from ._addresses import Address, Addresses
 from ._credentials import TLS, TLSContext, Token, TokenSource
 from ._errors import LaneError
-from ._responses import may_be_blocked, proves_broker, read
+from ._responses import has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from ._retry import Backoff, Failure, Policy, Step, next_step
 from ._runtime import log, on_io_thread, runtime
 
@@ -130,6 +130,8 @@ class _Connection:
         self._probe_keys_at = 0.0
         self._foreign_probe_status: int | None = None
         self._has_reached_broker = False
+        self._expects_header = False  # The latest response of a broker had LaneMQ's header.
+        self._catch_all_status: int | None = None  # What a proxy gives on every route, until a broker responds again.
         self._warnings: set[str] = set()
 
     async def send(self, request: Request) -> Any:
@@ -281,6 +283,48 @@ class _Connection:
     async def _send_once(
         self, request: Request, address: Address, token: str | None, key: str | None
     ) -> tuple[Any, Mapping[str, str]]:
+        # The route may return between a proxy's response and the probe. An ack is safe to repeat on suspicion.
+        suspect_status = self._catch_all_status if request.path == "/api/v1/ack/batch" else None
+        status, headers, text = await self._exchange(request, address, token, key)
+        is_suspect, has_header = status == suspect_status, has_broker_header(headers)
+        lacks_header = (self._expects_header or is_suspect) and not has_header and not is_shared_status(status)
+        if has_header:
+            self._expects_header, self._catch_all_status = True, None
+        try:
+            body = read(request.method, request.path, status, headers, text)
+        except LaneError as error:
+            if lacks_header and error.code == "http_error" and not error._is_foreign:
+                await self._raise_if_catch_all(request, address, status, is_suspect)
+            raise
+        if lacks_header:
+            await self._raise_if_catch_all(request, address, status, is_suspect)
+        return body, headers
+
+    async def _raise_if_catch_all(self, request: Request, address: Address, status: int, is_suspect: bool) -> None:
+        """For a response that lacks LaneMQ's header, although the one before had it.
+
+        A proxy may have begun to strip the header, so the response counts as foreign only if the liveness route gets
+        the same status, and not from a broker.
+        """
+        probe = Request("GET", "/api/v1/raft/liveness", timeout=2)
+        failed_with = None  # 0 without a response.
+        try:
+            read(probe.method, probe.path, *await self._exchange(probe, address, self._token.held, None))
+        except LaneError as failure:
+            failed_with = failure.status
+        if failed_with != 0:
+            self._catch_all_status = status if failed_with == status else None
+        if failed_with == status or is_suspect:
+            message = f"{request} got status {status}, as does any other route"
+            error = LaneError(message, "bad_response" if status < 300 else "http_error", status)
+            error._is_foreign = True
+            raise error
+        if failed_with != 0:
+            self._expects_header = False
+
+    async def _exchange(
+        self, request: Request, address: Address, token: str | None, key: str | None
+    ) -> tuple[int, Mapping[str, str], bytes]:
         headers = {"Content-Type": "application/json", **self._settings.headers}
         if token is not None:
             headers["Authorization"] = f"Bearer {token}"
@@ -311,7 +355,7 @@ class _Connection:
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)
-        return read(request.method, request.path, response.status, response.headers, text), response.headers
+        return response.status, response.headers, text
 
 
 def is_stored_in_part(error: LaneError) -> bool:
