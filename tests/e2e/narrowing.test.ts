@@ -231,6 +231,27 @@ it('refuses to delete a queue for its details with a part of its partitions', as
   assert.equal((await client.json('GET', path)).partitions.length, 2);
 });
 
+it('resumes a queue or sets its retention for its whole details, but not for a part of their partitions', async () => {
+  const path = '/api/v1/resources/queues/selected';
+  await client.json('POST', '/api/v1/push', {
+    items: ['a', 'a', 'b'].map((partition) => ({ queue: 'selected', partition, payload: 1 })),
+  });
+  await client.json('GET', '/api/v1/pop/queue/selected/partition/a?autoAck=true&batch=1');
+  await client.json('POST', `${path}/pause`, {});
+  const details = await client.json('GET', path);
+  const body = { ...details, options: { ...details.options, retentionEnabled: true, retentionSeconds: 3600 } };
+  for (const target of [`${path}/resume`, '/api/v1/configure']) {
+    for (const partitions of [body.partitions.slice(1), []])
+      await assert.rejects(client.json('POST', target, { ...body, partitions }), /nothing was changed.*partitions/);
+  }
+  await assert.rejects(client.json('DELETE', path, { ...details, partitions: [] }), /partitions/);
+  const kept = await client.json('GET', path);
+  assert.deepEqual([kept.paused, kept.options], [true, details.options]);
+  for (const target of [`${path}/resume`, '/api/v1/configure']) await client.json('POST', target, body);
+  const changed = await client.json('GET', path);
+  assert.deepEqual([changed.paused, changed.options.retentionSeconds], [false, 3600]);
+});
+
 it('accepts what narrows nothing', async () => {
   await client.json('POST', '/api/v1/kv?timestamp=1', { operations: [{ op: 'get', ns: 'settings', key: 'count' }] });
   const body = { queue: 'orders', account: null, dryRun: false, reason: 'unused' };

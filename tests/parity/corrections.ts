@@ -30,4 +30,9 @@ export const corrections: readonly Correction[] = [
     request: /^GET \/openapi\.json/,
     accepts: /^\/(body|headers\/etag)/,
   },
+  {
+    reason: "A queue's details count its partitions",
+    request: /^GET \/api\/v1\/(resources|status)\/queues\//,
+    accepts: /^\/body\/partitionsTotal: /,
+  },
 ];

@@ -205,6 +205,8 @@ export interface QueueDetail extends QueueFacts {
   readonly partitions: readonly PartitionRow[];
   /** Messages of the queue. */
   readonly messages: MessageCounts;
+  /** The number of partitions in the queue. */
+  readonly partitionsTotal: number;
   /** True when the page does not hold all partitions. */
   readonly partitionsTruncated: boolean;
   /** `partitionsAfter` of the next page; null on the last one. */

@@ -12,7 +12,7 @@ interface QueueStatus
       });
 }
 
-type PartitionFields = 'partitions' | 'partitionsNext' | 'partitionsTruncated';
+type PartitionFields = 'partitions' | 'partitionsNext' | 'partitionsTotal' | 'partitionsTruncated';
 
 // Named, so that generated clients have a type for it.
 interface QueueOptions extends NonNullable<P.ConfigureBody['options']> {}

@@ -31,6 +31,12 @@ function describesWhole([name, value]: Field, fields: readonly Field[], path: st
   return parts.test(name) && value.every((item) => typeof item === 'object' || repeatsUrl(name, item, path));
 }
 
+/** True for a queue's details (only they have `totals`) whose list was complete, and has since lost partitions. */
+function isTrimmed(partitions: readonly unknown[], fields: readonly Field[]): boolean {
+  const { partitionsTruncated, partitionsTotal, totals } = Object.fromEntries(fields);
+  return partitionsTruncated === false && isObject(totals) && partitions.length < Number(partitionsTotal);
+}
+
 /**
  * Returns the test for fields that only describe the target of the request.
  *
@@ -46,8 +52,10 @@ export function descriptionsIn(fields: readonly Field[], url: string, route?: Ro
   }
   const isNamedInBody = route === undefined || route.ephemeral === 'configure' || route.ephemeral === 'reset';
   const namesTarget = isNamedInBody || fields.some(([name, value]) => repeatsUrl(name, value, path));
-  // The caller may have cut a list down to the partitions that it means to delete.
+  // The caller may have cut a list down to the partitions that it means.
   const isSelection = ([name, value]: Field): boolean =>
-    route?.method === 'DELETE' && name === 'partitions' && Array.isArray(value) && value.some(isObject);
+    name === 'partitions' &&
+    Array.isArray(value) &&
+    ((route?.method === 'DELETE' && value.some(isObject)) || isTrimmed(value, fields));
   return (field) => namesTarget && !isSelection(field) && describesWhole(field, fields, path);
 }

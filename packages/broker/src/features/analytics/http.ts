@@ -85,7 +85,7 @@ export const statusQueue = endpoint({
   respond: (detail, _, { exchange, query, times }) => {
     if (detail === null) return errorAnswer(queueMissing);
     const json = queueFiguresDetailJson(detail, times);
-    const { partitions, partitionsNext, partitionsTruncated, ...summary } = json;
+    const { partitions, partitionsNext, partitionsTotal, partitionsTruncated, ...summary } = json;
     return ok({
       ...(hasRows(query) ? json : summary),
       queue: exchange.services.options.isQueenMode ? queenQueueJson(json) : json.queue,

@@ -143,6 +143,7 @@ export function queueDetailJson(queue: QueueDetail, times: Times): Json.QueueDet
   return {
     ...queueRowJson(queue, times),
     partitions: queue.partitions.map((partition) => partitionJson(partition, times)),
+    partitionsTotal: queue.partitionCount,
     partitionsTruncated: queue.partitions.length < queue.partitionCount,
     partitionsNext: nextJson(queue.partitionsNext),
     totals: countsJson(queue.messages),
