@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from servers import Broker, beside, cli, free_port, until
 
-from lanemq import TLS, App, Client, Job, JobFailed, LaneError, Limits, RetryLater, Worker
+from lanemq import TLS, App, Client, Job, JobFailed, LaneError, Limits, Push, RetryLater, Worker
 
 
 class Proxy(ThreadingHTTPServer):
@@ -94,6 +94,16 @@ def test_a_push_whose_response_was_lost_is_no_duplicate(broker, own):
     client = Client(own(Proxy(broker.url, ["lose", None] * 3)).url)
     pushed = [client.push("retried", 1, key=key) for key in (None, "a", "a")]
     assert [(each.offset, each.is_duplicate) for each in pushed] == [(0, False), (1, False), (1, True)]
+
+
+def test_a_generated_key_is_a_duplicate_only_if_the_application_repeats_it(broker, own):
+    client = Client(own(Proxy(broker.url, ["lose", None] * 2, drops_keys=True)).url)
+    generated, named, renamed = Push("generated", 1), Push("generated", 2, key="a"), Push("generated", 3)
+    renamed.key = "a"
+    client.push_many([named])
+    pushed = client.push_many([generated, generated, named, renamed])
+    assert [each.is_duplicate for each in pushed] == [False, True, True, True]
+    assert client.push_many([generated])[0].is_duplicate
 
 
 def test_without_idempotency_keys_only_a_push_is_repeated(broker, own):

@@ -133,7 +133,12 @@ export class Producer {
     try {
       const answer = unsent.length === 0 ? null : await this.#post(unsent, options);
       if (answer !== null) this.#transport.shards.learn(items[0].item.queue, answer);
-      const results = answer === null ? [] : arrayIn<PushResult>(answer, answer.body, unsent.length);
+      const results =
+        answer === null
+          ? []
+          : arrayIn<PushResult>(answer, answer.body, unsent.length).map((result, index) =>
+              outcomeOf(unsent[index], result),
+            );
       if (unsent.length === items.length) return results;
       let next = 0;
       return items.map((item, index) => ({ ...(this.#storedResult(item) ?? results[next++]), index }));
@@ -146,7 +151,8 @@ export class Producer {
       if (!hasResults) throw error;
       this.#stored ??= new WeakMap();
       for (const [index, item] of unsent.entries()) {
-        if (error.results[index].status !== 'error') this.#stored.set(item.original ?? item, error.results[index]);
+        const result = outcomeOf(item, error.results[index]);
+        if (result.status !== 'error') this.#stored.set(item.original ?? item, result);
       }
       return await this.#request(items, options).catch((next: unknown) => {
         const mayBeStored = error.outcomeUnknown || options.callerRepeats === true;
@@ -172,6 +178,11 @@ export class Producer {
       this.#usesBinary = false;
     });
   }
+}
+
+/** Only an earlier attempt can have stored a generated ID. The broker knows that only if it honours the idempotency key. */
+function outcomeOf({ hasGeneratedId }: OutgoingItem, result: PushResult): PushResult {
+  return hasGeneratedId && result.status === 'duplicate' ? { ...result, status: 'queued' } : result;
 }
 
 function mergedCall(

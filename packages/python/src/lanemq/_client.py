@@ -113,7 +113,7 @@ class Client:
         """Pushes in order. If it fails, the error's `stored` tells which messages are stored."""
         pushes = list(pushes)
         with self._send_span({push.queue for push in pushes}) as trace_headers:
-            return await push_all(self._transport, [push._encode(trace_headers) for push in pushes])
+            return await push_all(self._transport, pushes, trace_headers)
 
     def push_many(self, pushes: Iterable[Push]) -> list[Pushed]:
         # The iterable may be a database query, which must run in the caller's thread.

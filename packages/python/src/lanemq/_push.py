@@ -37,12 +37,15 @@ class Push:
         self.queue = queue
         self.partition = partition
         self.key = new_key() if key is None else key
+        # No other message has a generated key, until the application sends this one again.
+        self._unsent_key = self.key if key is None else None
         check_names(queue, partition, self.key)
         self.headers = dict(headers or {})
         self._payload = data.text if isinstance(data, EncodedJson) else to_json(data)
         self._timing = timing(delay)
 
     def _encode(self, trace_headers: Mapping[str, str]) -> bytes:
+        self._unsent_key = None
         item: dict[str, Any] = {"queue": self.queue, "partition": self.partition, "transactionId": self.key}
         if self.headers or trace_headers:
             item["headers"] = {**trace_headers, **self.headers}
@@ -61,11 +64,16 @@ class Pushed:
     is_duplicate: bool
 
 
-async def push_all(transport: Transport, items: list[bytes]) -> list[Pushed]:
+async def push_all(transport: Transport, pushes: list[Push], trace_headers: Mapping[str, str]) -> list[Pushed]:
+    items: list[bytes] = []
+    is_new: list[bool] = []
+    for push in pushes:
+        is_new.append(push._unsent_key == push.key)
+        items.append(push._encode(trace_headers))
     stored: list[Pushed | None] = [None] * len(items)
     try:
         for indexes in _requests_for(items):
-            await _push_items(transport, items, indexes, stored)
+            await _push_items(transport, items, is_new, indexes, stored)
     except LaneError as error:
         error.stored = stored
         if any(stored):
@@ -75,7 +83,7 @@ async def push_all(transport: Transport, items: list[bytes]) -> list[Pushed]:
 
 
 async def _push_items(
-    transport: Transport, items: list[bytes], indexes: list[int], stored: list[Pushed | None]
+    transport: Transport, items: list[bytes], is_new: list[bool], indexes: list[int], stored: list[Pushed | None]
 ) -> None:
     """Each round stores some of the items, or raises."""
     while indexes:
@@ -88,7 +96,9 @@ async def _push_items(
             rows = error.body["results"]
         for index, row in zip(indexes, rows, strict=True):
             if row["status"] != "error":
-                stored[index] = Pushed(row["transaction_id"], row["offset"], row["status"] == "duplicate")
+                # Without an idempotency key, the broker takes a retry for a duplicate.
+                is_duplicate = row["status"] == "duplicate" and not is_new[index]
+                stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
         if not any(stored[index] for index in indexes):
             raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")
         indexes = [index for index in indexes if stored[index] is None]
