@@ -78,6 +78,35 @@ for (const spread of [false, true]) {
       }
     });
 
+    it('is queued under a generated ID, also if its key does not reach the broker', async (t) => {
+      const queue = await freshQueue();
+      await queue.push(0, { transactionId: 'a' });
+      const keyless = await FaultyProxy.start(broker.url);
+      keyless.dropsKeys = true;
+      const sender = new LaneClient({ url: keyless.url, retryDelayMillis: 1, logger: null, handleSignals: false });
+      t.after(() => sender.close().finally(() => keyless[Symbol.dispose]()));
+      for (const count of [1, 40]) {
+        keyless.once('drop-response');
+        const items = [{ value: 0, transactionId: 'a' }, ...Array.from({ length: count }, (_, value) => ({ value }))];
+        const results = await sender.queue(queue.name).pushMany(items);
+        assert.deepEqual(
+          results.map(({ status }) => status),
+          ['duplicate', ...Array(count).fill('queued')],
+        );
+      }
+    });
+
+    it('does not report other messages as queued if a session repeats its sequence number', async () => {
+      const { name: queue } = await freshQueue();
+      const headers = { 'idempotency-key': `reused-sequence-number;seq=1;at=${Date.now()}` };
+      const push = (transactionId: string) =>
+        broker.client.request('POST', '/api/v1/push', {
+          json: { items: [{ queue, partition: 'p', transactionId, payload: 1 }] },
+          headers,
+        });
+      assert.deepEqual([(await push('stored')).status, (await push('not-stored')).status], [201, 409]);
+    });
+
     it('gets the same response with delays, in several turns, and after a crash', async () => {
       const { name: queue } = await freshQueue();
       const item = (n: number) => ({ queue, partition: `p${n % 50}`, transactionId: `id-${n}`, payload: n });

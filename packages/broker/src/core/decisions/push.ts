@@ -378,7 +378,8 @@ export class PushDecider {
       }
       this.#groupFresh[group] = fresh;
       const isSought = this.#retriedAt !== null && complete && fresh > 0 && slot >= 0 && items.hasClientIds !== true;
-      if (isSought) complete = this.#findByPosition(context, group, this.#retriedAt ?? []);
+      // An item that deduplication covers and does not find was not stored, whatever is at its position.
+      if (isSought && !this.isDeduplicated) complete = this.#findByPosition(context, group, this.#retriedAt ?? []);
     }
     return complete;
   }
