@@ -3,7 +3,7 @@ import { counted, type EphemeralOptions, limits } from '@lanemq/protocol';
 import type { EphemeralDeclaredRecord } from '../record-kinds.ts';
 import type { DecisionContext } from './decision.ts';
 import type { Refusal } from './outcomes.ts';
-import { sharedBoundFault } from './shared-bounds.ts';
+import { exceedsShare } from './shared-bounds.ts';
 
 type Scope = Pick<DecisionContext, 'state' | 'journal' | 'tenant'>;
 
@@ -19,10 +19,11 @@ export function declareEphemeral(
     const count = ephemeralQueues.of(tenant).size;
     if (quota > 0 && count >= quota)
       return tooMany(`the tenant has declared ${counted(count, 'ephemeral queue')}, its quota`);
-    const what = 'declared ephemeral queues (ephemeralQueuesMax)';
-    const bound = { what, max: limits.ephemeralQueuesMax, used: ephemeralQueues.size, own: () => count };
-    const fault = sharedBoundFault(tenants, bound, 1);
-    if (fault !== null) return tooMany(fault);
+    if (exceedsShare(tenants, limits.ephemeralQueuesMax, ephemeralQueues.size, count)) {
+      return tooMany(
+        `${ephemeralQueues.size} ephemeral queues are declared, the limit ephemeralQueuesMax for this tenant`,
+      );
+    }
     const pressure = tenants.memory.admit(4096, 0);
     if (pressure !== null) return pressure;
   }

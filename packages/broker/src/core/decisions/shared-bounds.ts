@@ -15,9 +15,15 @@ export interface SharedBound {
   own(): number;
 }
 
-/** The rule, for a limit that has an error message of its own. `own` of `used` belongs to the tenant that wants `more`. */
+/** Under `exceedsShare`, a tenant may have this multiple of what is free. */
+export const freeMultiple = 16;
+
+/**
+ * A more lenient rule, which takes effect only when a limit is nearly reached: one tenant gets 16/17 of it. `own` of `used`
+ * belongs to the tenant that wants `more`.
+ */
 export function exceedsShare(tenants: Tenants, max: number, used: number, own: number, more = 1): boolean {
-  return used + more + (tenants.count === 1 ? 0 : Math.min(own, used) + more) > max;
+  return used + more + (tenants.count === 1 ? 0 : Math.min(own, used) / freeMultiple) > max;
 }
 
 /** Why a tenant may not have `more` of what is bounded; null = it may. */

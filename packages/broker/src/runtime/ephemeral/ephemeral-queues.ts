@@ -19,6 +19,7 @@ import {
 import {
   type BrokerState,
   exceedsShare,
+  freeMultiple,
   isListed,
   quotaWaitSeconds,
   type Refusal,
@@ -239,11 +240,12 @@ export class EphemeralQueues implements EphemeralEngine {
       return refused('ephemeral_quota_exceeded', message);
     }
     const { bytesMax } = this.#settings;
-    const isFull = () => exceedsShare(this.#state.tenants, bytesMax, this.#bytes, this.#bytesOf(number), bytes);
-    if (isFull()) this.#dropSpare(this.#queues.of(number).values(), isFull);
+    const exceeds = (used: number) => exceedsShare(this.#state.tenants, bytesMax, used, this.#bytesOf(number), bytes);
+    const isFull = () => exceeds(this.#bytes) && exceeds(this.#bytes - this.#excessOfOthers(number));
     // Only a tenant with less than an equal share may drop the messages of others.
-    const isSmall = () => this.#bytesOf(number) * this.#use.size <= this.#bytes;
-    if (isFull() && isSmall()) this.#dropSpare(this.#queues.values(), isFull);
+    const mayDropOthers = () => isFull() && this.#bytesOf(number) * this.#use.size <= this.#bytes;
+    if (mayDropOthers()) this.#dropSpare(this.#queues.values(), mayDropOthers);
+    if (isFull()) this.#dropSpare(this.#queues.of(number).values(), isFull);
     if (!isFull()) return null;
     const message = `ephemeral queues take ${this.#bytes} bytes of memory, the limit of --ephemeral-bytes is ${bytesMax}${this.#shareNote()}: nothing was stored`;
     return refused('ephemeral_unavailable', message, retryAfterSeconds);
@@ -255,7 +257,7 @@ export class EphemeralQueues implements EphemeralEngine {
    */
   #leaseRefusal({ number, quota }: Tenant, addsFurtherGroup = false): Refusal | null {
     const bytesMax = this.#settings.bytesMax * leasedShare;
-    const isOverShare = this.#state.tenants.count > 1 && this.#bytesOf(number) > bytesMax / 2;
+    const isOverShare = exceedsShare(this.#state.tenants, bytesMax, this.#bytes, this.#bytesOf(number), 0);
     const isFull = this.#bytes > bytesMax || (isOverShare && (addsFurtherGroup || this.#hasLeases(number)));
     const isOver = quota.maxEphemeralBytes > 0 && this.useOf(number).bytes > quota.maxEphemeralBytes * leasedShare;
     if (!isFull && !isOver) return null;
@@ -269,6 +271,13 @@ export class EphemeralQueues implements EphemeralEngine {
     return this.#use.get(tenant)?.bytes ?? 0;
   }
 
+  /** What the leases of another tenant take beyond its share of the limit. It must not block this tenant's pushes. */
+  #excessOfOthers(tenant: number): number {
+    let largest = 0;
+    for (const [other, { bytes }] of this.#use) if (other !== tenant) largest = Math.max(largest, bytes);
+    return Math.max(0, largest - (this.#settings.bytesMax * freeMultiple) / (freeMultiple + 1));
+  }
+
   #hasLeases(tenant: number): boolean {
     for (const { groups } of this.#queues.of(tenant).values()) {
       for (const { leases } of groups.values()) if (leases > 0) return true;
@@ -277,7 +286,7 @@ export class EphemeralQueues implements EphemeralEngine {
   }
 
   #shareNote(): string {
-    return this.#state.tenants.count === 1 ? '' : ', of which a tenant may have no more than it leaves free';
+    return this.#state.tenants.count === 1 ? '' : ', of which the last part is reserved for tenants that use little';
   }
 
   #dropSpare(queues: Iterable<EphemeralQueue>, isNeeded: () => boolean): void {

@@ -164,16 +164,16 @@ const tables: Record<string, Table> = {
   },
   'leases of ephemeral messages': {
     async use(broker, client, n) {
-      const pushed = Array.from({ length: 100 }, () => ephemeralPush(broker, client, 'q', 1));
-      const request = { queue: 'q', partition: null, group: `g${n}`, batch: 1000, waitMs: 0, commitOnDelivery: false };
+      const pushed = Array.from({ length: 20 }, () => ephemeralPush(broker, client, 'q', 1));
+      const request = { queue: 'q', partition: null, group: `g${n}`, batch: 100, waitMs: 0, commitOnDelivery: false };
       broker.shard.ephemeral.pop(client, request, (outcome) => 'ok' in outcome && pushed.push(outcome));
       return pushed.find((refusal) => refusal !== null)?.code ?? 'ok';
     },
-    count: 50,
+    count: 150,
   },
   'long polls': { use: longPoll, count: 110 },
   fetches: { use: fetch(1), count: 110 },
-  'partitions of fetches': { use: fetch(100), count: 11 },
+  'partitions of fetches': { use: fetch(20), count: 55 },
   watches: {
     use: (broker, client) => watch(broker, client, broker.store.state.kv.nextVersion - 1, 30_000),
     count: 110,
@@ -199,6 +199,22 @@ for (const [name, { use, count, hasKeys }] of Object.entries(tables)) {
     // Nor does it move the time before which a session's request is too old.
     if (hasKeys) assert.equal(await keyed(session)(broker, others[0], 99), 'ok');
     await broker.check();
+  });
+}
+
+for (const [name, { use, count, hasKeys }] of Object.entries(tables)) {
+  if (hasKeys) continue;
+  it(`an idle tenant leaves nearly all the ${name} to a busy one`, async () => {
+    const accepted = async (tenant: string | null) => {
+      const broker = new Broker();
+      await broker.start();
+      const client = tenant === null ? { tenant: 0, callerId: 1 } : await broker.client(tenant, 1);
+      let n = 0;
+      while (n < count && /^(ok|waits)$/.test(await use(broker, client, n))) n++;
+      return n;
+    };
+    const [alone, beside] = [await accepted(null), await accepted('busy')];
+    assert.ok(alone > 0 && beside >= 0.9 * alone, `${beside} of ${alone}`);
   });
 }
 
