@@ -71,7 +71,7 @@ it('a plain key without its response still answers a push, through restarts and 
   const response = await send('mixed', 'push', mixed);
   await send('increment', 'kv', increment);
   for (const [n, json] of moved.entries()) await send(`moved-${n}`, 'push', json);
-  const filler = { items: Array.from({ length: 20 }, () => item({ queue: 'filler' })) };
+  const filler = { items: Array.from({ length: 100 }, () => item({ queue: 'filler' })) };
   for (let round = 0; round < 10; round++)
     await Promise.all(Array.from({ length: 30 }, (_, n) => send(`filler-${round}-${n}`, 'push', filler)));
   for (const restart of [() => undefined, () => broker.killAndRestart(), () => broker.restart()]) {

@@ -43,6 +43,8 @@ export interface RequestLimits {
   readonly sessions: number;
   /** The plain keys that still have their responses, and the responses of pinned sessions. */
   readonly responses: number;
+  /** The same, while memory is plentiful. */
+  readonly spareResponses: number;
   readonly plainKeys: number;
   readonly pinnedSessions: number;
 }
@@ -52,6 +54,7 @@ export function requestLimits(stateBytes = Number.POSITIVE_INFINITY): RequestLim
   return {
     sessions: Math.min(limits.idempotencyBytesMax, stateBytes / 16),
     responses: Math.min(limits.idempotencyBytesMax, stateBytes / 32),
+    spareResponses: Math.min(3 * limits.idempotencyBytesMax, stateBytes / 8),
     plainKeys: stateBytes / 5,
     pinnedSessions: stateBytes / 32,
   };
@@ -229,18 +232,36 @@ export function dueExpiry(table: RequestTable, nowUs: number, responsesUs = rete
   return { beforeUs: nowUs - retentionUs, evictedBeforeUs, responsesBeforeUs };
 }
 
-/** Drops what is overdue, and half of each part of the table that is over its limit. */
+/** An eviction blocks the shard, so it frees only this part of a limit. Sessions are sorted for each, so they get fewer. */
+const evictedShare = { responses: 1 / 64, sessions: 1 / 16 } as const;
+
+/** Memory is plentiful up to this share of the budget, which is below the level of the first warning. */
+const plentifulRatio = 0.4;
+
+/**
+ * Drops what is overdue, and evicts from each part of the table that is over its limit.
+ *
+ * @param usedRatio the used share of the memory budget
+ */
 export function trimRequests(
   table: RequestTable,
   journal: Pick<Journal, 'requestsExpired' | 'requestsEvicted'>,
   nowUs: number,
   max: RequestLimits,
+  usedRatio = 1,
 ): void {
   const expiry = dueExpiry(table, nowUs);
   if (expiry !== null) journal.requestsExpired(expiry);
   if (!table.hasCallers) return;
-  if (table.evictableBytes > max.sessions)
-    journal.requestsEvicted({ isPinned: false, keptBytes: Math.floor(max.sessions / 2), stampUs: nowUs });
-  if (table.pinnedBytes > max.responses)
-    journal.requestsEvicted({ isPinned: true, keptBytes: Math.floor(max.responses / 2), stampUs: nowUs });
+  if (table.evictableBytes > max.sessions) {
+    const keptBytes = Math.floor(max.sessions * (1 - evictedShare.sessions));
+    journal.requestsEvicted({ isPinned: false, keptBytes, stampUs: nowUs });
+  }
+  if (table.pinnedBytes > (usedRatio < plentifulRatio ? max.spareResponses : max.responses)) {
+    // When memory gets scarce, the table shrinks in steps.
+    const keptBytes = Math.floor(
+      Math.min(table.pinnedBytes, max.spareResponses) - max.responses * evictedShare.responses,
+    );
+    journal.requestsEvicted({ isPinned: true, keptBytes, stampUs: nowUs });
+  }
 }

@@ -12,6 +12,8 @@ export interface MemoryGate {
   readonly exhausted: Refusal | null;
   /** The message of the last refusal, without the name of any queue. */
   readonly detail: string;
+  /** Used share of the budget. */
+  readonly usedRatio: number;
 }
 
-export const unlimitedMemory: MemoryGate = { admit: () => null, exhausted: null, detail: '' };
+export const unlimitedMemory: MemoryGate = { admit: () => null, exhausted: null, detail: '', usedRatio: 0 };

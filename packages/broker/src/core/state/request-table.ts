@@ -3,7 +3,7 @@
  * that of its latest request. See docs/internals/idempotency.md.
  */
 import { type KeyRun, type OldKey, OldKeys, oldKeyBytes, oldKeyLength } from './old-keys.ts';
-import { beyondFairShare, type Owner, Usage } from './request-usage.ts';
+import { type Owner, Usage } from './request-usage.ts';
 
 /** How a step of a request ended. `applied`: its response is not kept. `undone`: it may run again. */
 export const resultKinds = ['applied', 'undone', 'response', 'refusal'] as const;
@@ -39,10 +39,7 @@ export interface RequestsExpiredRecord {
   readonly responsesBeforeUs: number;
 }
 
-/**
- * Shrinks a part of the table to `keptBytes`, by `beyondFairShare`. A caller loses its large responses first, and then
- * what it has used least recently.
- */
+/** Shrinks a part of the table to `keptBytes`, at the expense of its heaviest users. */
 export interface RequestsEvictedRecord {
   /** The entries that are pinned, or the others. */
   readonly isPinned: boolean;
@@ -81,6 +78,9 @@ const runOwnerBytes = 200;
 /** From this size on, a response is evicted before smaller ones, and its session stays. */
 const largeResponseBytes = 4096;
 
+/** A session counts as in use for this long after a request. */
+const activeSessionUs = 60_000_000;
+
 const noHorizon: RequestHorizon = { issuedMs: 0, usedUs: 0 };
 
 /** The result of a request that has taken effect, without its response. */
@@ -98,6 +98,10 @@ function bodyBytes({ results }: RequestEntry): number {
   let bytes = 0;
   for (const { body } of results) bytes += body.length;
   return bytes;
+}
+
+function isLarge(entry: RequestEntry): boolean {
+  return bodyBytes(entry) >= largeResponseBytes;
 }
 
 /** What evicting the entry can free. A pinned session itself stays. */
@@ -136,21 +140,29 @@ export class RequestTable {
   /** Later horizons of the tenants whose sessions were evicted. */
   readonly tenantHorizons = new Map<number, RequestHorizon>();
   /** What cannot be evicted. A plain key counts with its size as an old key. */
-  pinned = { keys: new Usage(), sessions: new Usage() };
+  readonly pinned = { keys: new Usage(), sessions: new Usage() };
+  /** What an eviction can free, among the pinned entries and among the others. */
+  readonly #evictable = { pinned: new Usage(), sessions: new Usage() };
   /** Null until the first request. */
   horizon: RequestHorizon | null = null;
-  /** Estimated memory of the entries that are not pinned. */
-  evictableBytes = 0;
   /** Size of the responses of the pinned entries. */
   pinnedResponseBytes = 0;
-  /** Estimated memory that evicting the pinned entries would free. */
-  pinnedBytes = 0;
   /** Lower bounds of `agesFromUs`, and of `usedUs` among the entries with a response. */
   oldestUs = Number.POSITIVE_INFINITY;
   oldestResponseUs = Number.POSITIVE_INFINITY;
 
   get count(): number {
     return this.#entries.size;
+  }
+
+  /** Estimated memory of the entries that are not pinned. */
+  get evictableBytes(): number {
+    return this.#evictable.sessions.total;
+  }
+
+  /** Estimated memory that evicting the pinned entries would free. */
+  get pinnedBytes(): number {
+    return this.#evictable.pinned.total;
   }
 
   /** Ignores the old keys. */
@@ -223,16 +235,20 @@ export class RequestTable {
 
   expire({ beforeUs, evictedBeforeUs, responsesBeforeUs }: RequestsExpiredRecord): void {
     let horizon = this.horizon ?? noHorizon;
+    this.oldestUs = Number.POSITIVE_INFINITY;
+    this.oldestResponseUs = Number.POSITIVE_INFINITY;
     for (const entry of this.#entries.values()) {
       if (entry.agesFromUs < beforeUs || (entry.usedUs < evictedBeforeUs && !isPinned(entry))) {
-        this.#entries.delete(entry.key);
+        this.#delete(entry);
         horizon = laterOf(horizon, entry);
-      } else if (entry.usedUs < responsesBeforeUs) entry.results = entry.results.map(withoutBody);
+        continue;
+      }
+      if (entry.usedUs < responsesBeforeUs) this.#dropResponses(entry);
+      this.#noteAge(entry);
     }
     this.horizon = horizon;
     for (const [tenant, { usedUs }] of this.tenantHorizons) if (usedUs < beforeUs) this.shareHorizon(tenant);
-    this.oldKeys.expire(beforeUs);
-    this.#recount();
+    this.#changeRuns(0, () => this.oldKeys.expire(beforeUs));
   }
 
   /** Applies a tenant's horizon to all. A deleted tenant needs that, because it has another number if it is created again. */
@@ -241,52 +257,76 @@ export class RequestTable {
     this.tenantHorizons.delete(tenant);
   }
 
-  evict(record: RequestsEvictedRecord): void {
-    const isLarge = (entry: RequestEntry): number => Number(bodyBytes(entry) >= largeResponseBytes);
-    const entries = [...this.all()]
-      .filter((entry) => isPinned(entry) === record.isPinned)
-      .sort((a, b) => isLarge(a) - isLarge(b) || b.usedUs - a.usedUs);
+  evict({ isPinned: ofPinned, keptBytes, stampUs }: RequestsEvictedRecord): void {
+    const usage = ofPinned ? this.#evictable.pinned : this.#evictable.sessions;
     const old: OldKey[] = [];
-    for (const entry of beyondFairShare(entries, evictedBytes, record.keptBytes)) {
-      const { tenant, callerId, fingerprint, usedUs } = entry;
-      if (entry.sequence > 0 && (record.isPinned || isLarge(entry))) {
-        entry.results = entry.results.map(withoutBody);
-        continue;
+    // The first pass spares pinned sessions that are in use, however early they were inserted.
+    for (let activeUs = stampUs - activeSessionUs; usage.total > keptBytes; activeUs = Number.POSITIVE_INFINITY) {
+      const isHeavy = usage.heaviest();
+      // A plain key is used once, so the order of insertion is that of age.
+      for (const entry of ofPinned ? this.all() : this.#sessionsToEvict(isHeavy)) {
+        if (usage.total <= keptBytes) break;
+        if (isPinned(entry) !== ofPinned || !isHeavy(entry)) continue;
+        const { tenant, callerId, fingerprint, usedUs } = entry;
+        if (ofPinned && entry.sequence > 0 && usedUs > activeUs) continue;
+        if (entry.sequence > 0 && (ofPinned || isLarge(entry))) {
+          this.#dropResponses(entry);
+          continue;
+        }
+        this.#delete(entry);
+        if (entry.sequence === 0) old.push({ tenant, callerId, key: sentKey(entry), fingerprint, usedUs });
+        else this.tenantHorizons.set(tenant, laterOf(this.horizonOf(tenant), entry));
       }
-      this.#entries.delete(entry.key);
-      if (entry.sequence === 0) old.push({ tenant, callerId, key: sentKey(entry), fingerprint, usedUs });
-      else this.tenantHorizons.set(tenant, laterOf(this.horizonOf(tenant), entry));
     }
-    this.oldKeys.add(old, record.stampUs);
-    this.#recount();
+    this.#changeRuns(Math.max(0, this.oldKeys.runs.length - 1), () => this.oldKeys.add(old, stampUs));
   }
 
-  #recount(): void {
-    this.evictableBytes = 0;
-    this.pinnedBytes = 0;
-    this.pinnedResponseBytes = 0;
-    this.pinned = { keys: new Usage(), sessions: new Usage() };
-    this.oldestUs = Number.POSITIVE_INFINITY;
-    this.oldestResponseUs = Number.POSITIVE_INFINITY;
-    for (const entry of this.#entries.values()) this.#count(entry);
-    for (const run of this.oldKeys.runs) this.#countRun(run);
+  /** Those with large responses come first, and then the least recently used. */
+  #sessionsToEvict(isHeavy: (owner: Owner) => boolean): RequestEntry[] {
+    const [large, small]: RequestEntry[][] = [[], []];
+    for (const entry of this.all()) {
+      if (!isPinned(entry) && isHeavy(entry)) (isLarge(entry) ? large : small).push(entry);
+    }
+    const byUse = (a: RequestEntry, b: RequestEntry): number => a.usedUs - b.usedUs;
+    return large.sort(byUse).concat(small.sort(byUse));
+  }
+
+  #delete(entry: RequestEntry): void {
+    this.#count(entry, -1);
+    this.#entries.delete(entry.key);
+  }
+
+  #dropResponses(entry: RequestEntry): void {
+    this.#count(entry, -1);
+    entry.results = entry.results.map(withoutBody);
+    this.#count(entry);
   }
 
   #count(entry: RequestEntry, sign: 1 | -1 = 1): void {
-    const bytes = bodyBytes(entry);
     if (isPinned(entry)) {
-      this.pinnedResponseBytes += sign * bytes;
-      this.pinnedBytes += sign * evictedBytes(entry);
+      this.pinnedResponseBytes += sign * bodyBytes(entry);
+      this.#evictable.pinned.add(entry, sign * evictedBytes(entry));
       if (entry.sequence === 0) this.pinned.keys.add(entry, sign * oldKeyBytes);
       else this.pinned.sessions.add(entry, sign * requestEntryBytes);
-    } else this.evictableBytes += sign * (requestEntryBytes + bytes);
-    this.oldestUs = Math.min(this.oldestUs, entry.agesFromUs);
-    if (bytes > 0) this.oldestResponseUs = Math.min(this.oldestResponseUs, entry.usedUs);
+    } else this.#evictable.sessions.add(entry, sign * evictedBytes(entry));
+    if (sign > 0) this.#noteAge(entry);
   }
 
-  #countRun({ owners, newestUs }: KeyRun): void {
-    for (const owner of owners) this.pinned.keys.add(owner, runOwnerBytes + owner.count * oldKeyBytes);
-    this.oldestUs = Math.min(this.oldestUs, newestUs);
+  #noteAge(entry: RequestEntry): void {
+    this.oldestUs = Math.min(this.oldestUs, entry.agesFromUs);
+    if (bodyBytes(entry) > 0) this.oldestResponseUs = Math.min(this.oldestResponseUs, entry.usedUs);
+  }
+
+  /** Updates the usage for a change of the runs from index `first` on. */
+  #changeRuns(first: number, change: () => void): void {
+    for (const run of this.oldKeys.runs.slice(first)) this.#countRun(run, -1);
+    change();
+    for (const run of this.oldKeys.runs.slice(first)) this.#countRun(run);
+  }
+
+  #countRun({ owners, newestUs }: KeyRun, sign: 1 | -1 = 1): void {
+    for (const owner of owners) this.pinned.keys.add(owner, sign * (runOwnerBytes + owner.count * oldKeyBytes));
+    if (sign > 0) this.oldestUs = Math.min(this.oldestUs, newestUs);
   }
 }
 

@@ -25,8 +25,11 @@ export class Usage {
   add({ tenant, callerId }: Owner, bytes: number): void {
     const use = this.#tenants.get(tenant) ?? { bytes: 0, callers: new Map<number | undefined, number>() };
     this.#tenants.set(tenant, use);
-    use.callers.set(callerId, (use.callers.get(callerId) ?? 0) + bytes);
+    const callerBytes = (use.callers.get(callerId) ?? 0) + bytes;
+    if (callerBytes === 0) use.callers.delete(callerId);
+    else use.callers.set(callerId, callerBytes);
     use.bytes += bytes;
+    if (use.bytes === 0) this.#tenants.delete(tenant);
     this.total += bytes;
   }
 
@@ -34,30 +37,22 @@ export class Usage {
   hasCapacity(owner: Owner, bytesMax: number): boolean {
     return this.ofTenant(owner) + this.ofCaller(owner) < freeMultiple * (bytesMax - this.total);
   }
-}
 
-/**
- * The items that do not fit into `keptBytes`, if tenants get equal shares, and so do the callers of a tenant. What one
- * does not need goes to the others. Each caller keeps a prefix of its items.
- */
-export function beyondFairShare<Item extends Owner>(
-  items: readonly Item[],
-  bytesOf: (item: Item) => number,
-  keptBytes: number,
-): Item[] {
-  let ranked = items.map((item) => ({ item, bytes: bytesOf(item), rank: 0 }));
-  for (const usedBy of ['ofCaller', 'ofTenant'] as const) {
-    const usage = new Usage();
-    for (const row of ranked) {
-      usage.add(row.item, row.bytes);
-      row.rank = usage[usedBy](row.item);
+  /**
+   * Returns a test for the heaviest users: in each tenant with over half the bytes of the largest one, the callers with
+   * over half the bytes of its largest caller. The thresholds are fixed, so an owner stops passing as its bytes are evicted.
+   */
+  heaviest(): (owner: Owner) => boolean {
+    let tenantMax = 0;
+    for (const { bytes } of this.#tenants.values()) tenantMax = Math.max(tenantMax, bytes);
+    const callerMaxima = new Map<number, number>();
+    for (const [tenant, { bytes, callers }] of this.#tenants) {
+      if (bytes <= tenantMax / 2) continue;
+      let callerMax = 0;
+      for (const callerBytes of callers.values()) callerMax = Math.max(callerMax, callerBytes);
+      callerMaxima.set(tenant, callerMax);
     }
-    ranked = ranked.sort((a, b) => a.rank - b.rank);
+    return (owner) =>
+      this.ofTenant(owner) > tenantMax / 2 && this.ofCaller(owner) > (callerMaxima.get(owner.tenant) ?? 0) / 2;
   }
-  let total = 0;
-  const first = ranked.findIndex(({ bytes }) => {
-    total += bytes;
-    return total > keptBytes;
-  });
-  return first < 0 ? [] : ranked.slice(first).map(({ item }) => item);
 }

@@ -170,7 +170,7 @@ export class Idempotency {
 
   #record(note: RequestNote, tenant: number, result: Result): void {
     const { context, journal, state } = this.#session;
-    trimRequests(state.requests, journal.write, context.nowUs, this.limits);
+    trimRequests(state.requests, journal.write, context.nowUs, this.limits, state.tenants.memory.usedRatio);
     const record = requestRecord(note.id, tenant, this.#moment(), result);
     if (!this.recordsCallers) journal.write.request({ ...record, callerId: undefined });
     else if (note.shownPlaces === null || record.callerId === undefined) journal.write.request(record);

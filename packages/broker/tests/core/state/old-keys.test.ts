@@ -67,6 +67,69 @@ it('takes 2,000 keyed pushes a second in 512 MiB without end, and knows each key
   assert.ok(peakBytes < 0.4 * budget, `${peakBytes} of ${budget} bytes`);
 });
 
+function record(state: BrokerState, id: RequestId, nowUs: number, bytes: number, tenant = 0): void {
+  const moment = { nowUs, timeMs: Math.floor(nowUs / 1000) };
+  state.request(requestRecord(id, tenant, moment, { kind: 'response', status: 200, body: 'x'.repeat(bytes) }));
+}
+
+it('keeps responses while memory is plentiful, and evicts them in small steps', () => {
+  const state = new BrokerState(4);
+  const { requests } = state;
+  const max = requestLimits(16 * miB);
+  const moment = { nowUs: startMs * 1000, timeMs: startMs };
+  const aheadSession = { ...idOf(-1), sequence: 1, issuedMs: startMs + 3_600_000 };
+  record(state, aheadSession, moment.nowUs, 170);
+  for (let n = 0; n < 12_000; n++) {
+    const count = requests.count;
+    trimRequests(requests, state, moment.nowUs + n, max, n < 6000 ? 0.1 : 0.9);
+    assert.ok(count - requests.count <= 25, `${count - requests.count} of ${count} were evicted at once`);
+    record(state, idOf(n), moment.nowUs + n, 170);
+    if (n === 4500) assert.equal(checkRequest(requests, idOf(0), 0, moment)?.kind, 'response');
+  }
+  assert.ok(requests.pinnedBytes <= max.responses + 1000);
+  assert.equal(checkRequest(requests, aheadSession, 0, moment)?.kind, 'response');
+});
+
+it('a table that is restored from a snapshot evicts like the original, and no key is forgotten early', () => {
+  const max = requestLimits(miB);
+  const saved = (state: BrokerState) => [...requestSection.save(state)];
+  const states = [new BrokerState(4), new BrokerState(4)];
+  const sent: { id: RequestId; tenant: number }[] = [];
+  for (let n = 0; n < 6000; n++) {
+    const random = (salt: number, below: number) => (Math.imul(n + 1, 0x9e3779b1 + 2 * salt ** 9) >>> 12) % below;
+    const timeMs = startMs + 200 * n;
+    const nowUs = timeMs * 1000;
+    const session = {
+      key: `session-${random(7, 500)}`,
+      sequence: n + 1,
+      issuedMs: timeMs + (random(8, 50) ? 0 : 9000),
+    };
+    const id = { ...idOf(n), callerId: random(9, 5), ...(random(10, 2) === 0 && session) };
+    const tenant = random(11, 3);
+    sent.push({ id, tenant });
+    for (const state of states) {
+      trimRequests(state.requests, state, nowUs, max, random(12, 2));
+      record(state, id, nowUs, [0, 50, 170, 170, 5000][random(13, 5)], tenant);
+    }
+    const earlier = sent[Math.max(0, n - random(14, 2900))];
+    assert.notEqual(checkRequest(states[1].requests, earlier.id, earlier.tenant, { nowUs, timeMs }), null);
+    if (n % 200 !== 0) continue;
+    // Only the time of an expiry may differ, so both get the same one.
+    const expiry = { beforeUs: nowUs - 600e6, evictedBeforeUs: 0, responsesBeforeUs: nowUs - 600e6 };
+    for (const state of states) state.requestsExpired(expiry);
+    assert.deepEqual(saved(states[1]), saved(states[0]));
+    states[1] = new BrokerState(4);
+    for (const { name, bytes } of saved(states[0])) requestSection.load[name](states[1], bytes);
+    const [original, restored] = states.map(({ requests }) => [
+      requests.evictableBytes,
+      requests.pinnedBytes,
+      requests.pinned.keys.total,
+      requests.pinned.sessions.total,
+    ]);
+    assert.deepEqual(restored, original);
+  }
+});
+
 it("lists each of a tenant's old keys once, in pages", () => {
   const old = new OldKeys();
   const keys = Array.from({ length: 40_000 }, (_, n) => ({
