@@ -169,7 +169,7 @@ test('callbacks of a push get what was stored, what was known and what was refus
   };
   const results = await client
     .queue<number>('q')
-    .pushMany(entries(oneTwoThree(5)))
+    .pushMany(oneTwoThree(5).map((value) => ({ value, transactionId: `id-${value}` })))
     .onSuccess(note('stored'))
     .onDuplicate(note('known'))
     .onError(note('refused'));
