@@ -622,7 +622,11 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       this.nextSubscriptionNumber = Math.max(this.nextSubscriptionNumber, record.number + 1);
       this.observer?.subscriptionAdded(subscription);
     }
-    this.queueByNumber.get(record.queueNumber)?.rewind();
+    // A new group that is not registered counts only where it gets a position.
+    if (existing !== undefined || record.registered) {
+      const fromUs = existing === undefined && record.mode !== 'all' ? record.sinceUs : 0;
+      this.queueByNumber.get(record.queueNumber)?.rewind(fromUs);
+    }
     this.noteTimedPause(this.subscriptions.get(record.number) as Subscription);
     this.seen(record.createdAtUs);
     this.mix(record.number);

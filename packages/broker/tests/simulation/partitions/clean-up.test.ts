@@ -368,3 +368,56 @@ it('a group by name gets no job from before its future start in a partition that
   await push(2);
   assert.deepEqual(await work('q/partition/p', future), []);
 });
+
+const newcomers: Record<string, (n: number) => [string, Query]> = {
+  'a new group by name': (n) => [`mail/partition/to-${n}`, { consumerGroup: `device-${n}` }],
+  'a new group from new': (n) => ['mail', { ...fresh, consumerGroup: `session-${n}` }],
+};
+for (const [name, popOf] of Object.entries(newcomers)) {
+  it(`forgetting goes on although every pass of housekeeping meets ${name} in a link target`, async (t) => {
+    const { machine, push, partitions, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+    await machine.configure('mail');
+    await work('mail', fresh);
+    const { measure } = UnackedLinks.prototype;
+    t.mock.method(UnackedLinks.prototype, 'measure', async function (this: UnackedLinks, nowUs: number) {
+      await measure.call(this, nowUs);
+      await new Promise<void>((resolve) => machine.scheduler.after(2500, resolve));
+    });
+    const groups = new Set(['g']);
+    for (let n = 0; n < 20; n++) {
+      await push(n, `job-${n}`);
+      const [job] = await machine.pop('q');
+      await machine.link(job, 'mail', `to-${n}`);
+      await machine.ack([job]);
+      const [place, query] = popOf(n);
+      if (place === 'mail') groups.add(query['consumerGroup']);
+      await work(place, query);
+      for (const consumerGroup of groups) await work('mail', { ...fresh, consumerGroup });
+      await machine.pass(1);
+    }
+    assert.ok(!(await partitions()).includes('job-0'));
+  });
+}
+
+it('a link keeps its payload for a group that starts before it during a pass of housekeeping', async (t) => {
+  const { machine, push, work } = await started(t, 1, { forgetAfterSeconds: 5 });
+  await push(1);
+  const [job] = await machine.pop('q');
+  const past = { subscriptionFrom: new Date(machine.nowUs / 1000 - 1).toISOString() };
+  await machine.link(job, 'mail', 'to-1');
+  await machine.ack([job]);
+  await work('mail', { consumerGroup: 'other' });
+  await machine.call('POST', 'resources/queues/mail/pause', {});
+
+  const { measure } = UnackedLinks.prototype;
+  const slowPass = t.mock.method(UnackedLinks.prototype, 'measure', async function (this: UnackedLinks, nowUs: number) {
+    slowPass.mock.restore();
+    await measure.call(this, nowUs);
+    await new Promise<void>((resolve) => machine.scheduler.after(20_000, resolve));
+  });
+  await machine.pass(10);
+  assert.deepEqual(await work('mail', past), []);
+  await machine.pass(40);
+  await machine.call('POST', 'resources/queues/mail/resume', {});
+  assert.deepEqual(await work('mail', past), [1]);
+});
