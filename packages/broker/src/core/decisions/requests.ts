@@ -97,7 +97,11 @@ export function checkRequest(
   moment: Moment,
 ): RequestResult | Refusal | null {
   const entry = find(table, id, tenant);
-  if (entry === undefined || entry.sequence < id.sequence) return ageRefusal(table.horizonOf(tenant), id, moment);
+  if (entry === undefined || entry.sequence < id.sequence) {
+    // The entry's time is later than that of any forgotten request of its session, so the horizon adds nothing.
+    const continuesSession = entry?.tenant === tenant && id.issuedMs >= entry.issuedMs;
+    return ageRefusal(table.horizonOf(tenant), id, moment, continuesSession);
+  }
   if (entry.sequence > id.sequence) return expired(id, 'a later request of the same session was applied already');
   if (entry.fingerprint !== id.fingerprint) return keyReused;
   if (!isSameCaller(entry, id, tenant)) return applied;
@@ -115,13 +119,20 @@ export function pushedStamps(table: RequestTable, id: RequestId, tenant: number)
   return [...new Set([...listed.flatMap(({ body }) => JSON.parse(body) as number[]), entry.usedUs])];
 }
 
-function ageRefusal(horizon: RequestHorizon, id: RequestId, { nowUs, timeMs }: Moment): Refusal | null {
+function ageRefusal(
+  horizon: RequestHorizon,
+  id: RequestId,
+  { nowUs, timeMs }: Moment,
+  continuesSession: boolean,
+): Refusal | null {
   if (id.sequence === 0) return null;
   const forgottenMs = horizon.issuedMs;
-  const nowMs = Math.max(timeMs, forgottenMs + 1);
+  // Evictions can move a horizon in the future up to the tolerance, and so overtake a request that is dated just after it.
+  const nowMs = Math.max(forgottenMs > timeMs ? timeMs + clockToleranceMs : timeMs, forgottenMs + 1);
   const retainedMs = Math.min(retentionMs, Math.floor((nowUs - horizon.usedUs) / 1000));
+  const oldMs = Math.max(continuesSession ? 0 : forgottenMs, timeMs - retentionMs);
   // A broker does not date a request again, so a horizon in the future would refuse all its new ones.
-  const isOld = id.issuedMs <= (id.isInternal ? timeMs - retainedMs : Math.max(forgottenMs, timeMs - retentionMs));
+  const isOld = id.issuedMs <= (id.isInternal ? timeMs - retainedMs : oldMs);
   const isAhead = id.issuedMs > nowMs + limits.idempotencyAheadSecondsMax * 1000 && !id.isInternal;
   if (!isOld && !isAhead) return null;
   const fault = isOld ? 'too old to be recognised' : 'dated too far ahead';

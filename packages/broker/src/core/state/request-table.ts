@@ -59,6 +59,8 @@ export interface RequestEntry {
   agesFromUs: number;
   results: readonly RequestResult[];
   callerId?: number | undefined;
+  /** The tenants of the session's earlier requests, if it has served several. Its eviction moves their horizons too. */
+  formerTenants?: readonly number[];
 }
 
 /** What a table knows of the entries that it has dropped. */
@@ -213,6 +215,8 @@ export class RequestTable {
     this.#count(entry, -1);
     const isSame = entry.sequence === sequence;
     entry.results = isSame ? [...entry.results.filter((other) => other.step !== step), result] : [result];
+    if (this.hasCallers && entry.tenant !== tenant && !entry.formerTenants?.includes(entry.tenant))
+      entry.formerTenants = [...(entry.formerTenants ?? []), entry.tenant];
     entry.tenant = tenant;
     entry.callerId = callerId;
     entry.sequence = sequence;
@@ -275,10 +279,15 @@ export class RequestTable {
         }
         this.#delete(entry);
         if (entry.sequence === 0) old.push({ tenant, callerId, key: sentKey(entry), fingerprint, usedUs });
-        else this.tenantHorizons.set(tenant, laterOf(this.horizonOf(tenant), entry));
+        else this.#advanceHorizons(entry);
       }
     }
     this.#changeRuns(Math.max(0, this.oldKeys.runs.length - 1), () => this.oldKeys.add(old, stampUs));
+  }
+
+  #advanceHorizons(evicted: RequestEntry): void {
+    for (const tenant of [evicted.tenant, ...(evicted.formerTenants ?? [])])
+      this.tenantHorizons.set(tenant, laterOf(this.horizonOf(tenant), evicted));
   }
 
   /** Those with large responses come first, and then the least recently used. */

@@ -75,6 +75,63 @@ it('evicts the oldest sessions of a flood, refuses their copies, and keeps accep
   assert.equal((checkRequest(table, idOf(count - 1), 0, momentOf(count)) as { body?: string }).body, body);
 });
 
+it("accepts the delayed request of a known session after another caller's sessions were evicted", () => {
+  const table = new RequestTable();
+  const momentOf = (ms: number): Moment => ({ nowUs: (startMs + ms) * 1000, timeMs: startMs + ms });
+  const idOf = (key: string, sequence: number, ms: number, callerId = 1): RequestId => {
+    return { ...plain, key, callerId, sequence, issuedMs: startMs + ms };
+  };
+  assert.ok(offer(table, idOf('quiet', 1, 0), momentOf(0)));
+  for (let n = 1; n <= 100; n++) assert.ok(offer(table, idOf(`flood-${n}`, 1, n, 2), momentOf(n)));
+  table.evict({ isPinned: false, keptBytes: table.evictableBytes / 2, stampUs: momentOf(100).nowUs });
+  assert.ok(!offer(table, idOf('flood-1', 1, 1, 2), momentOf(101)));
+  assert.ok(offer(table, idOf('quiet', 2, 1), momentOf(101)));
+  assert.ok(!offer(table, idOf('quiet', 2, 1), momentOf(102)));
+});
+
+it('names a time that is still accepted after further sessions with a fast clock were evicted', () => {
+  const table = new RequestTable();
+  const momentOf = (ms: number): Moment => ({ nowUs: (startMs + ms) * 1000, timeMs: startMs + ms });
+  const evictOneAt = (ms: number) => {
+    const id = { ...plain, key: `fast-${ms}`, callerId: 2, sequence: 1, issuedMs: startMs + ms + 4000 };
+    assert.ok(offer(table, id, momentOf(ms)));
+    table.evict({ isPinned: false, keptBytes: 0, stampUs: momentOf(ms).nowUs });
+  };
+  const id = { ...plain, key: 'new', callerId: 1, sequence: 1, issuedMs: startMs };
+  evictOneAt(0);
+  const { facts } = checkRequest(table, id, 0, momentOf(1)) as { facts: { nowMs: number } };
+  evictOneAt(10);
+  assert.ok(offer(table, { ...id, issuedMs: facts.nowMs }, momentOf(11)));
+  assert.equal(table.pinned.sessions.total, 0);
+});
+
+it('applies no request twice when a late copy of an earlier one brings an evicted session back', () => {
+  const event = fc.record({
+    copyOf: fc.option(fc.nat(), { freq: 3 }),
+    skewMs: fc.integer({ min: -3, max: 3 }),
+    tenant: fc.nat(1),
+    fate: fc.constantFrom('lost', 'kept', 'evicted'),
+  });
+  fc.assert(
+    fc.property(fc.array(event, { minLength: 30 }), (events) => {
+      const table = new RequestTable();
+      const sent: { id: RequestId; tenant: number; isApplied: boolean }[] = [];
+      for (const [n, { copyOf, skewMs, tenant, fate }] of events.entries()) {
+        const moment = { nowUs: (startMs + n) * 1000, timeMs: startMs + n };
+        const id = { ...plain, key: 'session', callerId: 1, sequence: n + 1, issuedMs: moment.timeMs + skewMs };
+        if (copyOf === null || n === 0) sent.push({ id, tenant, isApplied: false });
+        const request = sent[Math.max(0, sent.length - 1 - ((copyOf ?? 0) % 4))];
+        if (fate === 'lost' || checkRequest(table, request.id, request.tenant, moment) !== null) continue;
+        assert.ok(!request.isApplied);
+        request.isApplied = true;
+        table.add(requestRecord(request.id, request.tenant, moment, { kind: 'response', status: 200, body: '' }));
+        if (fate === 'evicted') table.evict({ isPinned: false, keptBytes: 0, stampUs: moment.nowUs });
+      }
+    }),
+    { numRuns: 500 },
+  );
+});
+
 it('keeps one entry for a session, and none once it has expired', () => {
   const table = new RequestTable();
   for (let sequence = 1; sequence <= 1000; sequence++) {
