@@ -17,7 +17,12 @@ export const idempotencyKeys: StateKind<'request' | 'requestsExpired' | 'request
       state.mix(state.requests.count);
     },
     requestsEvicted(state, record) {
-      state.requests.evict(record);
+      const { requests, tenants } = state;
+      requests.evict(record);
+      for (const tenant of requests.tenantHorizons.keys()) {
+        const isDeleted = tenant > 0 && tenant < tenants.nextNumber && !tenants.isOpen(tenant);
+        if (isDeleted) requests.shareHorizon(tenant);
+      }
       state.mix(state.requests.count);
     },
   },

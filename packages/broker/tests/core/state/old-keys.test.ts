@@ -90,6 +90,19 @@ it('keeps responses while memory is plentiful, and evicts them in small steps', 
   assert.equal(checkRequest(requests, aheadSession, 0, moment)?.kind, 'response');
 });
 
+it('refuses a copy in a tenant that was created again, if its session is evicted after the deletion', () => {
+  const state = new BrokerState(4);
+  const moment = { nowUs: startMs * 1000, timeMs: startMs };
+  const id = { ...idOf(0), sequence: 1, issuedMs: startMs };
+  const tenant = { number: 1, name: 'a', createdAtUs: 0, shard: null, exceptions: {}, isClosing: false };
+  state.tenants.set(tenant);
+  record(state, id, moment.nowUs, 0, 1);
+  state.tenants.set({ ...tenant, isClosing: true });
+  state.tenants.delete(1);
+  state.requestsEvicted({ isPinned: false, keptBytes: 0, stampUs: moment.nowUs });
+  assert.equal(checkRequest(state.requests, id, 2, moment)?.code, 'request_expired');
+});
+
 it('a table that is restored from a snapshot evicts like the original, and no key is forgotten early', () => {
   const max = requestLimits(miB);
   const saved = (state: BrokerState) => [...requestSection.save(state)];
