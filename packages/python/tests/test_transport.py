@@ -1,9 +1,11 @@
 """Retries, addresses and credentials, against real brokers and through a proxy that injects faults."""
 
 import asyncio
+import copy
 import http.client
 import json
 import logging
+import pickle
 import re
 import signal
 import subprocess
@@ -104,6 +106,27 @@ def test_a_generated_key_is_a_duplicate_only_if_the_application_repeats_it(broke
     pushed = client.push_many([generated, generated, named, renamed])
     assert [each.is_duplicate for each in pushed] == [False, True, True, True]
     assert client.push_many([generated])[0].is_duplicate
+
+
+@pytest.mark.parametrize("clone", [copy.copy, copy.deepcopy, lambda push: pickle.loads(pickle.dumps(push))])
+def test_a_push_and_its_copy_are_duplicates_of_each_other(broker, own, clone):
+    client = Client(own(Proxy(broker.url, [None, "lose", None] * 2)).url)
+    for order in (list, reversed):
+        original = Push("copied", 1)
+        pushed = [client.push_many([push])[0] for push in order([original, clone(original)])]
+        assert [each.is_duplicate for each in pushed] == [False, True]
+
+
+def test_a_generated_key_that_another_message_has_used_is_a_duplicate(broker):
+    client, push = Client(broker.url), Push("shared-key", 1)
+    client.push("shared-key", 2, key=push.key)
+    assert client.push_many([push])[0].is_duplicate
+
+
+def test_a_push_that_release_0_6_has_pickled_is_stored(broker):
+    push = Push.__new__(Push)
+    vars(push).update(queue="pickled", partition="Default", key="a", headers={}, _payload=b"1", _timing={})
+    assert not Client(broker.url).push_many([push])[0].is_duplicate
 
 
 def test_without_idempotency_keys_only_a_push_is_repeated(broker, own):

@@ -24,6 +24,8 @@ def new_key() -> str:
 class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
+    _unsent_key: str | None = None  # An instance that release 0.6 has pickled lacks it.
+
     def __init__(
         self,
         queue: str,
@@ -43,6 +45,11 @@ class Push:
         self.headers = dict(headers or {})
         self._payload = data.text if isinstance(data, EncodedJson) else to_json(data)
         self._timing = timing(delay)
+
+    def __getstate__(self) -> object:
+        # A copy or pickle has the same key, and either of the two may be sent first.
+        self._unsent_key = None
+        return super().__getstate__()
 
     def _encode(self, trace_headers: Mapping[str, str]) -> bytes:
         self._unsent_key = None
@@ -86,18 +93,21 @@ async def _push_items(
     transport: Transport, items: list[bytes], is_new: list[bool], indexes: list[int], stored: list[Pushed | None]
 ) -> None:
     """Each round stores some of the items, or raises."""
+    has_lost_response = False
     while indexes:
         body = b'{"items":[%s]}' % b",".join(items[index] for index in indexes)
+        request = Request("POST", "/api/v1/push", body)
         try:
-            rows = await transport.send(Request("POST", "/api/v1/push", body))
+            rows = await transport.send(request)
         except LaneError as error:
             if not is_stored_in_part(error):
                 raise
             rows = error.body["results"]
+        has_lost_response |= request.has_lost_response
         for index, row in zip(indexes, rows, strict=True):
             if row["status"] != "error":
                 # Without an idempotency key, the broker takes a retry for a duplicate.
-                is_duplicate = row["status"] == "duplicate" and not is_new[index]
+                is_duplicate = row["status"] == "duplicate" and not (has_lost_response and is_new[index])
                 stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
         if not any(stored[index] for index in indexes):
             raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")

@@ -59,6 +59,8 @@ class Request:
     """The body has a handler's errors or results, which a firewall may refuse."""
     is_repeatable: bool = True
     """False: after a lost response, it is retried only if the broker honours idempotency keys."""
+    has_lost_response: bool = False
+    """Set by the transport if an attempt had an unknown outcome."""
 
     def __str__(self) -> str:
         return f"{self.method} {self.path.partition('?')[0]}"
@@ -152,6 +154,7 @@ class _Connection:
                         error.add_note("The request may have taken effect.")
                 raise
             finally:
+                request.has_lost_response = tries.has_lost_response
                 # The next request reuses the session, which makes the broker refuse a late copy of this one.
                 if session is not None:
                     self._sessions.append(session)
