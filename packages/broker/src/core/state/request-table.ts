@@ -215,10 +215,11 @@ export class RequestTable {
     this.#count(entry, -1);
     const isSame = entry.sequence === sequence;
     entry.results = isSame ? [...entry.results.filter((other) => other.step !== step), result] : [result];
+    // An entry from a snapshot may lack this field. Setting it first keeps the order of the fields in the next snapshot.
+    entry.callerId = callerId;
     if (this.hasCallers && entry.tenant !== tenant && !entry.formerTenants?.includes(entry.tenant))
       entry.formerTenants = [...(entry.formerTenants ?? []), entry.tenant];
     entry.tenant = tenant;
-    entry.callerId = callerId;
     entry.sequence = sequence;
     entry.issuedMs = Math.max(entry.issuedMs, issuedMs);
     entry.fingerprint = fingerprint;

@@ -823,7 +823,9 @@ export class EphemeralQueues implements EphemeralEngine {
   once<Outcome>(id: RequestId | undefined, tenant: number, change: () => Outcome | Refusal): Outcome | Refusal {
     if (id === undefined) return change();
     const nowUs = this.#host.clock.nowUs();
-    const timeUs = this.#host.state()?.timeline.timeOf(nowUs) ?? nowUs;
+    const state = this.#host.state();
+    const timeUs = state?.timeline.timeOf(nowUs) ?? nowUs;
+    if (state) this.#requests.shareHorizonsOfDeleted(state.tenants);
     return this.#requests.once(
       id,
       tenant,

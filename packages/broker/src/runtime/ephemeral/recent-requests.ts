@@ -10,6 +10,7 @@ import {
   requestRecord,
   responseGone,
   shareRefusal,
+  type Tenants,
   trimRequests,
 } from '../../core/mod.ts';
 
@@ -23,6 +24,12 @@ export class RecentRequests {
 
   constructor(limits: RequestLimits) {
     this.#limits = limits;
+  }
+
+  /** See `RequestTable.shareHorizon`. */
+  shareHorizonsOfDeleted(tenants: Tenants): void {
+    const table = this.#table;
+    for (const tenant of table.tenantHorizons.keys()) if (!tenants.isOpen(tenant)) table.shareHorizon(tenant);
   }
 
   /** Runs `change` unless the request was applied before. Its outcome must be plain JSON. A refusal is not recorded. */

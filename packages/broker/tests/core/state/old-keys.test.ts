@@ -143,6 +143,15 @@ it('a table that is restored from a snapshot evicts like the original, and no ke
   }
 });
 
+it('saves a session of release 0.6 that moves to another tenant alike, with and without a restart', () => {
+  const [live, restored] = [new BrokerState(4), new BrokerState(4)];
+  const id = { ...idOf(0), sequence: 1, issuedMs: startMs };
+  record(live, { ...id, callerId: undefined }, startMs * 1000, 0);
+  for (const { name, bytes } of requestSection.save(live)) requestSection.load[name](restored, bytes);
+  for (const state of [live, restored]) record(state, { ...id, sequence: 2 }, startMs * 1000, 0, 1);
+  assert.deepEqual([...requestSection.save(restored)], [...requestSection.save(live)]);
+});
+
 it("lists each of a tenant's old keys once, in pages", () => {
   const old = new OldKeys();
   const keys = Array.from({ length: 40_000 }, (_, n) => ({

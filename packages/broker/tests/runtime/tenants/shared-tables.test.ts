@@ -218,6 +218,22 @@ for (const [name, { use, count, hasKeys }] of Object.entries(tables)) {
   });
 }
 
+it('an ephemeral change is not repeated in a tenant that was created again after its session was evicted', async () => {
+  const broker = new Broker();
+  await broker.start();
+  const { ephemeral, tenants } = broker.shard;
+  const first = await broker.client('a', 1);
+  for (let n = 0; n < 400; n++)
+    assert.equal(
+      ephemeral.once(session(first, n), first.tenant, () => n),
+      n,
+    );
+  await broker.call((reply) => tenants.delete('a', reply), String);
+  const second = await broker.client('a', 1);
+  assert.notEqual(second.tenant, first.tenant);
+  assert.equal(ephemeral.once(session(first, 0), second.tenant, () => null)?.code, 'request_expired');
+});
+
 it('a tenant that fills the history of keys ends no watch of another', async () => {
   const broker = new Broker();
   await broker.start();
