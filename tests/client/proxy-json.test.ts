@@ -102,3 +102,33 @@ it("an ack stays retriable if the route returns just after the proxy's response"
   Object.defineProperty(proxy, 'page', { get: () => (proxy.seen.at(-1).path.includes('/ack') ? json(200, []) : null) });
   await assert.rejects(ack(), { code: 'network' });
 });
+
+for (const page of [{ status: 200, body: '<html>app</html>' }, json(200, { status: 'ok' })]) {
+  it(`a pop without the header keeps its messages if a gateway responds to liveness with ${page.body}`, async () => {
+    using proxy = await FaultyProxy.start(broker.url);
+    await using client = clientAt(proxy.url, { retryAttempts: 1 });
+    const queue = client.queue(`fallback-${page.body.length}`);
+    await queue.push(1);
+    proxy.stripsHeaderOf = /pop/;
+    Object.defineProperty(proxy, 'page', { get: () => (proxy.seen.at(-1).path.endsWith('/liveness') ? page : null) });
+    assert.equal((await queue.commitOnDelivery().wait(false).pop()).length, 1);
+  });
+}
+
+for (const status of [200, 406]) {
+  it(`a buffer gives up only the message that a firewall refuses with ${status}`, async () => {
+    using proxy = await FaultyProxy.start(broker.url);
+    await using client = clientAt(proxy.url);
+    const queue = client.queue<string>(`firewall-${status}`);
+    await queue.push('a');
+    proxy.faultOf = ({ bytes }) => (bytes > 2000 ? status : 'none');
+    const [large, refused] = ['x'.repeat(2000), [] as unknown[]];
+    await queue
+      .buffer({ messageCount: 3, retryDelayMillis: 5 })
+      .pushMany(['b', large, 'c'].map((value) => ({ value })))
+      .onError((items) => refused.push(...items));
+    await until(async () => client.getBufferStats().totalBufferedMessages === 0, 'the buffer is empty');
+    const stored = (await queue.batch(9).pop()).map(({ data }) => data);
+    assert.deepEqual([stored, refused.length], [['a', 'b', 'c'], 1]);
+  });
+}

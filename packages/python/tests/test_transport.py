@@ -28,6 +28,7 @@ class Proxy(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.keys: list[str] = []
         self.page: tuple[int, dict[str, str], bytes] | None = None
+        self.page_path = "/"
         self.pages_sent = 0
         self.stripped: set[str] = set()
         self.blocks = lambda path, body: False
@@ -52,7 +53,7 @@ class Forwarder(BaseHTTPRequestHandler):
             proxy.keys.append(self.headers["Idempotency-Key"])
             fault = proxy.faults.pop(0) if proxy.faults else None
         proxy.thawed.wait()
-        if page := proxy.page:
+        if (page := proxy.page) and self.path.startswith(proxy.page_path):
             status, headers, body = page
             proxy.pages_sent += 1
         elif proxy.blocks(self.path, body):
@@ -222,12 +223,14 @@ def test_an_ack_outlasts_json_that_could_be_a_brokers(broker, own, page):
     beside([Worker(app)], test)
 
 
-def test_a_proxy_may_begin_to_strip_the_brokers_header(broker, own):
+@pytest.mark.parametrize("page", [None, (200, {}, b"<html>app</html>"), (200, {}, b'{"status":"ok"}')], ids=str)
+def test_a_proxy_may_begin_to_strip_the_brokers_header(broker, own, page):
     proxy = own(Proxy(broker.url))
     client = Client(proxy.url, retry_for=0)
-    client.push("stripped", 1)
+    first = client.incr("stripped", "n", ttl=None)
     proxy.stripped = {"Cache-Control"}
-    assert client.push("stripped", 2).offset == 1
+    proxy.page, proxy.page_path = page, "/api/v1/raft/liveness"
+    assert client.incr("stripped", "n", ttl=None) == first + 1
 
 
 def test_a_request_that_a_firewall_blocks_fails(broker, own):

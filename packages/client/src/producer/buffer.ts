@@ -394,7 +394,7 @@ class MessageBuffer {
         this.#sayItWaits(error as LaneError);
         await pause(retryDelayMillis, this.#end.signal).catch(() => {});
         this.#suspectsContent = mayBeFirewall(error) && (await passesEmptyPush(this.#route, this.#end.signal));
-      } else if (batch.length > 1 && isAboutContent(error)) {
+      } else if (batch.length > 1 && (isAboutContent(error) || isFromProxy(error))) {
         // The broker stored nothing of the batch.
         this.#batchMax = Math.ceil(batch.length / 2);
       } else {
@@ -481,7 +481,7 @@ function passesEmptyPush({ transport, path }: PushRoute, signal: AbortSignal): P
 }
 
 function mayBeFirewall(error: unknown): boolean {
-  return error instanceof LaneError && contentStatuses.includes(error.status);
+  return error instanceof LaneError && (error.status === 200 || contentStatuses.includes(error.status));
 }
 
 /** The first entries that can share a request. The broker deduplicates within one, even without a dedup window. */

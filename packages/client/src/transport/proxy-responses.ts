@@ -77,7 +77,15 @@ export function provesBroker(path: string, headers: Pick<Headers, 'get'>): boole
 export function mayBeBlocked(path: string, status: number, hasContent: boolean): boolean {
   const route = routeOf(path);
   if (route === undefined || route.isOptional) return true;
+  // Some firewalls send their block page with status 200. A buffer would retry that push for ever.
+  if (status === 200 && path === '/api/v1/push') return true;
   return contentStatuses.includes(status) && (route.hasPayloads ?? hasContent);
+}
+
+/** Compares two parsed bodies by their top-level field names, since a proxy's page may hold a timestamp or request ID. */
+export function haveSameFields(first: unknown, second: unknown): boolean {
+  const fieldsOf = (body: unknown) => (typeof body === 'object' && body !== null ? Object.keys(body).join() : null);
+  return fieldsOf(first) === fieldsOf(second);
 }
 
 /** The errors that stand for a foreign response. */

@@ -26,6 +26,7 @@ import {
   foreign,
   foreignErrors,
   hasBrokerHeader,
+  haveSameFields,
   isForeign,
   isSharedStatus,
   mayBeBlocked,
@@ -567,14 +568,15 @@ export class Transport {
 
   /**
    * For a response that lacks LaneMQ's header, although the one before had it. A proxy may have begun to strip the header,
-   * so the response counts as foreign only if the liveness route gets the same status, and not from a broker.
+   * so the response counts as foreign only if the liveness route gets the same status and fields, and not from a broker.
    */
   async #throwIfCatchAll(url: string, status: number, reading: Promise<Answer>, isSuspect: boolean): Promise<void> {
-    await reading.catch((error: unknown) => {
+    const { body } = await reading.catch((error: unknown) => {
       if (!isLaneError(error, 'http_error') || foreignErrors.has(error)) throw error;
+      return error;
     });
     const probe = await this.#liveness(url);
-    const isCatchAll = probe?.status === status && !probe.isAlive;
+    const isCatchAll = probe?.status === status && !probe.isAlive && haveSameFields(body, probe.body);
     if (probe !== null) this.#catchAllStatus = isCatchAll ? status : null;
     if (isCatchAll || isSuspect) {
       const message = 'the same status as for any other route';
@@ -635,11 +637,11 @@ export class Transport {
   }
 
   /** Null without a response. */
-  async #liveness(url: string): Promise<{ status: number; isAlive: boolean } | null> {
+  async #liveness(url: string): Promise<{ status: number; body: unknown; isAlive: boolean } | null> {
     try {
       const response = await this.#get(url, livenessPath, AbortSignal.timeout(probeTimeoutMillis));
-      const body = Object(parsedOrUndefined(await response.text()));
-      return { status: response.status, isAlive: response.ok && 'alive' in body };
+      const body = parsedOrUndefined(await response.text());
+      return { status: response.status, body, isAlive: response.ok && 'alive' in Object(body) };
     } catch {
       return null;
     }

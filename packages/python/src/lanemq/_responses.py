@@ -71,8 +71,19 @@ def proves_broker(path: str, headers: Mapping[str, str]) -> bool:
 
 def may_be_blocked(path: str, status: int, has_handler_text: bool) -> bool:
     """A proxy that reaches the broker may refuse this request for good: its content, or a route that it hides."""
+    if status == 200 and path == "/api/v1/push":  # Some firewalls send their block page with status 200.
+        return True
     route = _route_of(path)
     return route is None or ((route.has_payloads or has_handler_text) and status in (400, 403, 406, 415, 422))
+
+
+def fields_of(text: bytes) -> list[str] | None:
+    """The top-level field names or list indexes of a JSON body."""
+    with contextlib.suppress(ValueError):
+        body = from_json(text)
+        if isinstance(body, dict | list):
+            return [str(key) for key in (body if isinstance(body, dict) else range(len(body)))]
+    return None
 
 
 def read(method: str, path: str, status: int, headers: Mapping[str, str], text: bytes) -> Any:

@@ -22,7 +22,7 @@ from yarl import URL
 from ._addresses import Address, Addresses
 from ._credentials import TLS, TLSContext, Token, TokenSource
 from ._errors import LaneError
-from ._responses import has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
+from ._responses import fields_of, has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from ._retry import Backoff, Failure, Policy, Step, next_step
 from ._runtime import log, on_io_thread, runtime
 
@@ -297,27 +297,32 @@ class _Connection:
             body = read(request.method, request.path, status, headers, text)
         except LaneError as error:
             if lacks_header and error.code == "http_error" and not error._is_foreign:
-                await self._raise_if_catch_all(request, address, status, is_suspect)
+                await self._raise_if_catch_all(request, address, status, text, is_suspect)
             raise
         if lacks_header:
-            await self._raise_if_catch_all(request, address, status, is_suspect)
+            await self._raise_if_catch_all(request, address, status, text, is_suspect)
         return body, headers
 
-    async def _raise_if_catch_all(self, request: Request, address: Address, status: int, is_suspect: bool) -> None:
+    async def _raise_if_catch_all(
+        self, request: Request, address: Address, status: int, text: bytes, is_suspect: bool
+    ) -> None:
         """For a response that lacks LaneMQ's header, although the one before had it.
 
         A proxy may have begun to strip the header, so the response counts as foreign only if the liveness route gets
-        the same status, and not from a broker.
+        the same status and fields, and not from a broker.
         """
         probe = Request("GET", "/api/v1/raft/liveness", timeout=2)
         failed_with = None  # 0 without a response.
+        probe_text = b""
         try:
-            read(probe.method, probe.path, *await self._exchange(probe, address, self._token.held, None))
+            probe_status, headers, probe_text = await self._exchange(probe, address, self._token.held, None)
+            read(probe.method, probe.path, probe_status, headers, probe_text)
         except LaneError as failure:
             failed_with = failure.status
+        is_catch_all = failed_with == status and fields_of(text) == fields_of(probe_text)
         if failed_with != 0:
-            self._catch_all_status = status if failed_with == status else None
-        if failed_with == status or is_suspect:
+            self._catch_all_status = status if is_catch_all else None
+        if is_catch_all or is_suspect:
             message = f"{request} got status {status}, as does any other route"
             error = LaneError(message, "bad_response" if status < 300 else "http_error", status)
             error._is_foreign = True
