@@ -192,7 +192,8 @@ export abstract class BrokerClient {
 
   /**
    * Settles messages. `completed` (or true) settles a message and everything before it in its partition; `failed` (or
-   * false) returns it and charges a retry; `retry` returns it free of charge; `dlq` files it as a dead letter. With
+   * false) returns it and charges a retry; `retry` returns it free of charge; `dlq` files it as a dead letter, and also
+   * completes the unacked messages before it in its partition. With
    * `delayMs`, a returned message and its partition wait that long. A refusal of single messages is in the outcome, not thrown. Safe to repeat, and repeated like a push.
    *
    * @throws LaneError `bad_argument` when a message has no partitionId or transactionId, or the messages are of two
@@ -238,7 +239,8 @@ export abstract class BrokerClient {
   }
 
   /**
-   * Sends all buffered messages, and resolves when each is stored or refused.
+   * Sends all buffered messages, and resolves when each is stored or refused. A refusal goes to the push's `onError` or to
+   * the log, and does not reject this call. While no broker responds, even at a wrong URL, it waits without a time limit.
    *
    * @example
    * await client.flushAllBuffers();

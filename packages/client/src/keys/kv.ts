@@ -309,7 +309,7 @@ export class KeyValue {
   /**
    * Resolves with true for the first caller with this key, and with false for all others until the key expires. Work that
    * depends on it runs at most once: if the process crashes after the call, nobody does it. For work that must not be lost,
-   * push a message with the key as its `transactionId`.
+   * push a message with the key as its `transactionId`. That deduplicates within one partition and the queue's dedup window.
    *
    * @example
    * if (await client.kv.once('warnings', 'low-stock-tea', { ttl: '1h' })) console.log('tea is running low');

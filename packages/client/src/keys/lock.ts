@@ -33,7 +33,7 @@ export type LockOptions = LockLifetime & {
 
 /** How long to wait for a lock. */
 export interface LockWaitOptions {
-  /** Longest wait, such as `'10s'`. Default: none. Those who wait get the lock in the order in which they came. */
+  /** Longest wait, such as `'10s'`. Default: no waiting. Those who wait get the lock in the order in which they came. */
   readonly wait?: string;
   /** Ends the wait. */
   readonly signal?: AbortSignal;
@@ -182,13 +182,15 @@ export class Lock {
 
   /**
    * An operation on keys that makes a call of `client.kv.run` depend on the lock. `guard(lock)` of a transaction adds it by itself.
+   * It holds the current token, so a renewal that reaches the broker first fails the call although the lock is still held.
+   * A transaction retries in that case.
    *
    * @throws LaneError `LOCK_NOT_HELD`.
    *
    * @example
    * await client.lock('rates', { ttl: '30s' }).run(async (lock) => {
    *   const outcome = await client.kv.run([lock.guard(), { op: 'put', ns: 'rates', key: 'eur', value: 1.08, forever: true }]);
-   *   if (!('results' in outcome)) console.log('the lock was lost, and nothing was written');
+   *   if (!('results' in outcome)) console.log('nothing was written: the lock was lost or renewed');
    * });
    */
   guard(): KvOperationBody {

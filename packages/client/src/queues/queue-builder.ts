@@ -48,7 +48,8 @@ export class QueueBuilder<In = unknown, Out = In, Modes extends Mode = never> ex
    * call. Resolves once the message is durable; with `buffer()` once the message is in the buffer.
    *
    * Repeated after a broken connection or a 5xx, with the same transactionId, so nothing is stored twice. A
-   * transactionId that the partition knows already stores nothing, and the result says `duplicate`.
+   * transactionId that the partition has stored within the queue's dedup window, an hour by default, stores nothing, and
+   * the result says `duplicate`.
    *
    * @throws LaneError `bad_payload` when the schema does not take the value, `bad_argument` (also for an option that
    * does not exist), `queue_full`, `storage_full`, `name_too_long`, …; with `onError` declared nothing is thrown.

@@ -648,7 +648,9 @@ export abstract class QueueCalls<In = unknown, Out = In, Modes extends Mode = ne
   }
 
   /**
-   * Sends the buffered messages of this queue, of all partitions, and resolves when each is stored or refused.
+   * Sends the buffered messages of this queue, of all partitions, and resolves when each is stored or refused. A refusal
+   * goes to the push's `onError` or to the log, and does not reject this call. While no broker responds, even at a wrong
+   * URL, it waits without a time limit.
    *
    * @example
    * await client.queue('orders').flushBuffer();

@@ -457,7 +457,8 @@ export class Transaction {
   /**
    * Sends the transaction. Resolves once all of it is durable. After a broken connection or a 5xx it is sent again, and done
    * once. After an error, `commit` may be called again if the transaction acks or pushes: a broker that then finds everything
-   * done answers `duplicate`. One that has only keys or timers would be done a second time.
+   * done answers `duplicate`. One that has only keys or timers would be done a second time, and so would one without acks
+   * whose pushes are outside the queue's dedup window.
    *
    * @throws TransactionError when nothing was done: `rejected_ack` when a lease is over, so that the message comes again;
    * `duplicate` when a message with the same transactionId was stored before (see `onDuplicate`); `kv_precondition` when a required
