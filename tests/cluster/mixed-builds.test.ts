@@ -19,6 +19,11 @@ const alsoExpected: readonly Correction[] = [
   { reason: 'They describe the cluster', request: /^GET \S*\/(raft\/|health|metrics)/, accepts: /^\/body/ },
   { reason: 'A member leads only some shards', request: /./, accepts: /^\/headers\/lanemq-leads: was "0,1,2", now "/ },
   {
+    reason: 'Until a member learns that a change of placement has ended, it forwards requests without a hint',
+    request: /./,
+    accepts: /^\/headers\/lanemq-shards: was "[^"]*", now absent/,
+  },
+  {
     reason: 'A follower adds an idempotency key to the writes that it forwards',
     request: /^(?!GET)/,
     accepts: /^\/headers\/idempotent-replayed: was absent, now "false"/,

@@ -53,9 +53,12 @@ function maskBody(target: string, { headers, text }: Response, ignoresOrder: boo
   return Object.fromEntries([...text.matchAll(/^# TYPE (\S+) (\S+)/gm)].map(([, name, type]) => [name, type]));
 }
 
+/** The kernel chooses the thread that accepts a connection. */
+const variableHeaders = /^(date|content-length|lanemq-thread)$/;
+
 export function mask(target: string, response: Response, ignoresOrder: boolean): object {
   const headers = Object.entries(response.headers)
-    .map(([name, value]) => [name, /^(date|content-length)$/.test(name) ? '<present>' : maskText(`${value}`)])
+    .map(([name, value]) => [name, variableHeaders.test(name) ? '<present>' : maskText(`${value}`)])
     .sort();
   const body = maskBody(target, response, ignoresOrder);
   return { status: response.status, headers: Object.fromEntries(headers), body };
