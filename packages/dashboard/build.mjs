@@ -67,12 +67,12 @@ const writeFiles = {
   },
 };
 
-/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loop, push buffer, acks, transactions, argument checks, parts of its pops, and its HTTP client for Node. */
+/** Leaves out what a bundler cannot tell is unused: the SDK's consumer loops, push buffer, acks, transactions, lock handles, argument checks, parts of its pops, and its HTTP client for Node. */
 const withoutUnused = {
   name: 'without-unused',
   setup(builder) {
     const emptied =
-      /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$|transactions[\\/]transaction\.js$)/;
+      /client[\\/]dist[\\/](arguments[\\/]|consumer[\\/](ack|ack-sender|lease|results)\.js$|transactions[\\/]transaction\.js$|keys[\\/]lock\.js$|queue-v1[\\/]queue-v1-consumer\.js$)/;
     builder.onLoad({ filter: emptied }, ({ path }) => ({
       contents: [...readFileSync(path, 'utf8').matchAll(/^export (?:const|class|(?:async )?function) (\w+)/gm)]
         .map(
@@ -90,6 +90,11 @@ const withoutUnused = {
     builder.onLoad({ filter: /client[\\/]dist[\\/]producer[\\/]buffer\.js$/ }, ({ path }) => ({
       contents: `${readFileSync(path, 'utf8').replace('new MessageBuffer(', 'unused(')}
         function unused() { throw new Error("the dashboard buffers no pushes") }`,
+    }));
+    builder.onLoad({ filter: /client[\\/]dist[\\/]option-warnings\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8')
+        .replace(/^const optionNames = .*?^};/ms, '')
+        .replace('export function warnOfUnknownOptions', '$&() {} function unused'),
     }));
     builder.onLoad({ filter: /client[\\/]dist[\\/]transport[\\/]socket-dispatcher\.js$/ }, () => ({
       contents: 'export const socketDispatcher = undefined',
