@@ -252,25 +252,30 @@ describe('partition-scoped state', { timeout: 300_000 }, () => {
   });
 });
 
-it('keeps the keys and timers of a partition that is cleaned up', async () => {
+it('clean-up keeps the keys of an idle partition, and a partition that has a timer', async () => {
   const [port] = await freePorts(1);
   await serving({ port, clock, args: ['--shards', '2', '--partition-cleanup-days', '1'] }, async (broker) => {
     await using client = new LaneClient({ url: broker.url, logger: null });
     await client.queue('idle').config({ spread: true, retentionEnabled: true, retentionSeconds: 1 }).create();
     const lane = client.queue('idle').partition('p');
     const kv = client.kv.of({ queue: 'idle', partition: 'p' });
+    const timed = client.queue('idle').partition('timed');
+    await timed.push(1);
     await lane.push(1);
     await kv.put('n', 'k', 1, forever);
-    await client.timers.schedule(lane, 'k', 2, { delay: '30d' });
-    const isGone = async (): Promise<boolean> => {
-      const { body } = await broker.client.request<{ partitions: unknown[] }>('GET', '/api/v1/resources/queues/idle');
-      return body.partitions.length === 0;
+    await client.timers.schedule(timed, 'k', 2, { delay: '30d' });
+    const names = async (): Promise<string[]> => {
+      const path = '/api/v1/resources/queues/idle';
+      const { body } = await broker.client.request<{ partitions: { name: string }[] }>('GET', path);
+      return body.partitions.map(({ name }) => name);
     };
+    const isGone = async (): Promise<boolean> => !(await names()).includes('p');
     assert.equal(await isGone(), false);
     await broker.stop();
     await clock.advance(2 * 86_400_000);
     await broker.launch();
     await clock.advanceUntil(60_000, isGone, 'the partition is cleaned up');
-    assert.deepEqual([(await kv.get('n', 'k')).value, (await client.timers.get(lane, 'k'))?.value], [1, 2]);
+    assert.deepEqual([(await kv.get('n', 'k')).value, (await client.timers.get(timed, 'k'))?.value], [1, 2]);
+    assert.deepEqual(await names(), ['timed']);
   });
 });

@@ -238,8 +238,8 @@ describe('lanemq repair', () => {
     const { shard, target } = await repairAndAudit(directory);
     assert.deepEqual(shard.lost.other, [
       'dead letter of group "billing" in queue "orders", partition "a", offset 0 (tenant default)',
-      'timer "timer-1" of queue "reminders" (tenant default)',
       'queue/v1 message with seq 1 in partition 0 of bank/bookings (tenant default)',
+      'timer "timer-1" of queue "reminders" (tenant default)',
     ]);
     await serve(target, async (client) => {
       const bookings = client.v1('bank').queue('bookings');
