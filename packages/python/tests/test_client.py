@@ -98,7 +98,6 @@ print(client.get("forks", "parent").value, client.get("forks", "child").value, l
 
 
 def test_a_client_works_until_the_interpreter_ends(lanemq, tmp_path):
-    """A host name is resolved, and a token file is read, in another thread."""
     program = """
 import atexit, os, pathlib, sys, threading, lanemq
 url = os.environ.pop("LANEMQ_TEST_BROKER").split()[0].replace("127.0.0.1", "localhost")
@@ -106,10 +105,7 @@ def count():
     print(lanemq.Client(url, token=pathlib.Path(sys.argv[1]), retry_for=0).incr("exit", "calls", ttl=None))
 class Late:
     def __del__(self, write=os.write, client=lanemq.Client()):
-        try:
-            client.get("exit", "calls")
-        except RuntimeError:
-            write(1, b"refused")
+        write(1, b"%d" % client.get("exit", "calls").value)
 late = Late()
 atexit.register(count)
 lanemq.Client().get("exit", "calls")
@@ -117,7 +113,7 @@ threading.Thread(target=lambda: threading.main_thread().join() or count()).start
 """
     (token := tmp_path / "token").write_text(lanemq.token)
     ran = subprocess.run([sys.executable, "-uc", program, token], capture_output=True, text=True, timeout=20)
-    assert (ran.stdout, ran.stderr) == ("1\n2\nrefused", "")
+    assert (ran.stdout, ran.stderr) == ("1\n2\n2", "")
 
 
 @pytest.mark.parametrize("name", [None, ""])

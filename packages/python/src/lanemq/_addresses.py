@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
-import time
 from collections.abc import Awaitable, Callable, Sequence
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
-from ._runtime import log, runtime
+from ._clock import monotonic
+from ._runtime import log
 
 _QUIET_SECONDS = 1.0
 
@@ -21,11 +20,18 @@ class Address:
         if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0 or parts.query:
             raise ValueError(f"{url!r} is not a broker's URL, such as http://127.0.0.1:6632")
         self.url = url.rstrip("/")
-        self.requests: set[asyncio.Timeout] = set()
+        self.is_secure = parts.scheme == "https"
+        self.host = parts.hostname if parts.hostname.isascii() else parts.hostname.encode("idna").decode()
+        self.port = parts.port or (443 if self.is_secure else 80)
+        self.host_header = f"[{self.host}]" if ":" in self.host else self.host
+        if self.port != (443 if self.is_secure else 80):
+            self.host_header += f":{self.port}"
+        self.path_prefix = quote(parts.path.rstrip("/"), safe="/%:@!$&'()*+,;=")
         self.heard_at = 0.0
+        self.probed_at = 0.0
         self.is_down = False
         self.is_frozen = False
-        self.is_watched = False
+        self.is_being_probed = False
 
 
 class Addresses:
@@ -51,32 +57,29 @@ class Addresses:
         if not address.is_down:
             log.warning("%s failed; trying the other addresses: %s", address.url, error)
         address.is_down = True
-        self._all.remove(address)
-        self._all.append(address)
+        # One assignment, because other threads read the list.
+        self._all = [*(other for other in self._all if other is not address), address]
 
-    def watch(self, address: Address) -> None:
-        if len(self._all) > 1 and not address.is_watched:
-            address.is_watched = True
-            runtime().spawn(self._watch(address))
-
-    async def _watch(self, address: Address) -> None:
-        """Ends the requests at an address that is frozen or cut off, whose connections stay open.
+    async def has_frozen(self, address: Address, sent_at: float) -> bool:
+        """Whether a silent request should end, because its address is frozen or cut off while connections stay open.
 
         A long poll is silent too, so silence counts only if a probe gets no response while another address is healthy.
+        One of the waiting requests sends the probes for all.
         """
-        try:
-            while address.requests:
-                since = time.monotonic()
-                await asyncio.sleep(_QUIET_SECONDS)
-                if not address.requests or address.heard_at > since:
-                    continue
-                if await self._probe(address, "/api/v1/raft/liveness") is not None:
-                    continue
-                others = [self._probe(other, "/health") for other in self._all if other is not address]
-                if any(await asyncio.gather(*others)) and address.heard_at < since:
-                    address.is_frozen = True
-                    for request in address.requests:
-                        if not request.expired():
-                            request.reschedule(0)
-        finally:
-            address.is_watched = False
+        since = max(sent_at, address.heard_at, address.probed_at)
+        if not address.is_being_probed and monotonic() - since >= _QUIET_SECONDS:
+            address.is_being_probed = True
+            try:
+                if await self._probe(address, "/api/v1/raft/liveness") is None:
+                    if await self._has_healthy_other(address) and address.heard_at <= since:
+                        address.is_frozen = True
+                    address.probed_at = monotonic()
+            finally:
+                address.is_being_probed = False
+        return address.is_frozen and address.probed_at > sent_at
+
+    async def _has_healthy_other(self, address: Address) -> bool:
+        for other in self.in_order():
+            if other is not address and await self._probe(other, "/health"):
+                return True
+        return False

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from ._client import Client, ClientOptions
+from ._drivers import blocking, run_blocking
 from ._jobs import SEPARATOR, Job, JobAddress, JobRef, escape_account
 from ._message import Hook
-from ._runtime import blocking, wait_for
 from ._task import DEFAULT_RETRIES, PreparedJob, Task, TaskOptions
 from ._values import Duration, whole_seconds
 
@@ -115,7 +115,7 @@ class App:
         return [job.ref for job in jobs]
 
     def enqueue_many(self, jobs: Iterable[PreparedJob[R]]) -> list[JobRef[R]]:
-        return wait_for(self.aenqueue_many(list(jobs)))
+        return run_blocking(self.aenqueue_many(jobs))
 
 
 class Queue:

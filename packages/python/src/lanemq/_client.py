@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import inspect
 import re
+import ssl
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
@@ -14,10 +15,11 @@ from urllib.parse import urlencode
 
 from ._consumer import Consumer
 from ._credentials import TLS, TokenSource
+from ._drivers import blocking
 from ._errors import LaneError
 from ._message import DEFAULT_GROUP, RESULT_ERROR, Handler, Hook, Message
 from ._push import Push, Pushed, push_all
-from ._runtime import blocking, log, wait_for
+from ._runtime import log
 from ._transaction import Transaction, incr_operation, key_operation, put_operation
 from ._transport import Request, Settings, Transport
 from ._values import Duration, check_names, check_options, path, result_seconds, seconds, to_json
@@ -50,7 +52,7 @@ class Entry:
 class ClientOptions(TypedDict, total=False):
     token: TokenSource | None
     """Default: `LANEMQ_TOKEN`, or the file that `LANEMQ_TOKEN_FILE` names."""
-    tls: TLS
+    tls: TLS | ssl.SSLContext
     headers: Mapping[str, str]
     timeout: Duration
     """Limits one request. Default: 30 s."""
@@ -90,6 +92,8 @@ class Client:
         """Calls any route, such as `GET /api/v1/dlq?queue=docs`, and returns its JSON. Percent-encode `path`."""
         if not re.fullmatch(r"/[!-~]*", path):
             raise ValueError(f"a path starts with a slash and is percent-encoded, got {path!r}")
+        if not re.fullmatch("[A-Z]+", method := method.upper()):
+            raise ValueError(f"{method!r} is not an HTTP method")
         encoded = None if body is None else to_json(body)
         return await self._transport.send(Request(method, path, encoded, is_repeatable=method == "GET"))
 
@@ -114,10 +118,6 @@ class Client:
         pushes = list(pushes)
         with self._send_span({push.queue for push in pushes}) as trace_headers:
             return await push_all(self._transport, pushes, trace_headers)
-
-    def push_many(self, pushes: Iterable[Push]) -> list[Pushed]:
-        # The iterable may be a database query, which must run in the caller's thread.
-        return wait_for(self.apush_many(list(pushes)))
 
     def consume(
         self,
@@ -253,6 +253,7 @@ class Client:
 
     request = blocking(arequest)
     push = blocking(apush)
+    push_many = blocking(apush_many)
     status = blocking(astatus)
     cancel = blocking(acancel)
     schedule = blocking(aschedule)

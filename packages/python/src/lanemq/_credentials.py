@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import inspect
 import os
 import re
 import ssl
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
 
+from ._clock import monotonic
+from ._drivers import Limit, driver
 from ._errors import LaneError
 from ._runtime import log
 
@@ -31,21 +31,25 @@ class Token:
             source = os.environ.get("LANEMQ_TOKEN") or (Path(file) if file else None)
         self._read = Path(source).read_text if isinstance(source, os.PathLike) else source
         self.is_renewable = callable(self._read)
-        self._lock = asyncio.Lock()
+        self._one_reader = Limit(1)
         self.held = _checked(source) if isinstance(source, str) else None
         self._accepted: str | None = None
         self._stale_since: float | None = None
 
     async def current(self, timeout: float) -> str | None:
-        if self.held is None and callable(self._read):
-            try:
-                async with asyncio.timeout(timeout), self._lock:
-                    if self.held is None:
-                        token = await asyncio.to_thread(self._read)
-                        self.held = _checked(await token if inspect.isawaitable(token) else token)
-            except Exception as error:
-                raise LaneError(f"the token could not be read: {error!r}", "no_token") from error
-        return self.held
+        held = self.held
+        if held is not None or not callable(self._read):
+            return held
+        try:
+            async with driver().timeout(timeout):
+                release = await driver().acquire(self._one_reader)
+                try:
+                    held = self.held = self.held or await _read_token(self._read)
+                finally:
+                    release()
+        except Exception as error:
+            raise LaneError(f"the token could not be read: {error!r}", "no_token") from error
+        return held
 
     def accepted(self, token: str | None) -> None:
         self._accepted, self._stale_since = token, None
@@ -58,10 +62,20 @@ class Token:
             self.accepted(token)
         if not self.is_renewable or token != self._accepted:
             return error
-        self._stale_since = self._stale_since or time.monotonic()
-        if time.monotonic() - self._stale_since > _STALE_SECONDS_MAX:
+        self._stale_since = self._stale_since or monotonic()
+        if monotonic() - self._stale_since > _STALE_SECONDS_MAX:
             return error
         return LaneError(f"the token was refused, and there is no new one yet: {error}", "no_token")
+
+
+async def _read_token(read: Callable[[], str | Awaitable[str]]) -> str:
+    """An asynchronous function always runs in the same event loop, so that it can keep its connections."""
+
+    async def awaited(token: Awaitable[str]) -> str:
+        return await token
+
+    token = await driver().call(read)
+    return _checked(await driver().on_io_thread(awaited(token)) if inspect.isawaitable(token) else token)
 
 
 def _checked(token: object) -> str:
@@ -109,9 +123,21 @@ class TLSContext:
         ca, cert, key = self._files
         try:
             context = ssl.create_default_context(cafile=ca)
+            if ca:
+                # From Python 3.13 the default refuses a CA without a key usage, which `openssl req -x509` omits.
+                context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             if cert:
                 context.load_cert_chain(cert, key, password="")
         except OSError as error:
             files = ", ".join(str(file) for file in self._files if file)
             raise ValueError(f"the TLS files cannot be used ({files}): {error}") from error
         return context
+
+
+def certificate_advice(context: ssl.SSLContext) -> str:
+    """What to do about a server certificate that this context has refused."""
+    advice = "If a private CA has issued the certificate, name the CA's file in TLS(ca=...) or LANEMQ_CLIENT_CA."
+    if context.verify_flags & ssl.VERIFY_X509_STRICT:
+        advice += " If the CA is trusted but lacks an extension, that helps too, as does an ssl.SSLContext"
+        advice += " without VERIFY_X509_STRICT as the option `tls`."
+    return advice

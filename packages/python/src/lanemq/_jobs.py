@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import json
 import math
@@ -13,9 +12,11 @@ from typing import Any, Generic, TypeVar
 from urllib.parse import unquote
 
 from ._client import Client, Status
+from ._clock import monotonic
+from ._drivers import blocking, driver, run_blocking
 from ._errors import JobFailed, LaneError
 from ._message import Message
-from ._runtime import blocking, log, wait_for
+from ._runtime import log
 from ._values import Duration, seconds
 
 R_co = TypeVar("R_co", covariant=True)
@@ -138,19 +139,19 @@ class JobRef(Generic[R_co]):
                 if not error.retriable:
                     raise
                 log.warning("still waiting for %s: %s", self, error)
-                await asyncio.sleep(error.retry_after or 1)
+                await driver().sleep(error.retry_after or 1)
 
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Waits for the result. Raises JobFailed if there will be none, and TimeoutError after `timeout`."""
         limit = math.inf if timeout is None else seconds(timeout)
-        deadline = time.monotonic() + limit
+        deadline = monotonic() + limit
         # The margin lets the last request end; the limit applies if the broker is unreachable.
-        async with asyncio.timeout(None if timeout is None else limit + 2):
+        async with driver().timeout(limit + 2):
             while True:
-                status = await self._poll_through_outage(max(0, min(_RESULT_POLL_SECONDS, deadline - time.monotonic())))
+                status = await self._poll_through_outage(max(0, min(_RESULT_POLL_SECONDS, deadline - monotonic())))
                 if status.final:
                     break
-                if time.monotonic() >= deadline:
+                if monotonic() >= deadline:
                     raise TimeoutError(f"the job is still {status.state} after {limit:g} s")
         if status.state == "dead":
             raise JobFailed(f"the job was dead-lettered: {status.error}", status)
@@ -183,7 +184,7 @@ class JobRef(Generic[R_co]):
 
     def result(self, timeout: Duration | None = None) -> R_co:
         """The blocking form of `aresult`."""
-        return wait_for(self.aresult(timeout))
+        return run_blocking(self.aresult(timeout))
 
     status = blocking(astatus)
     cancel = blocking(acancel)
@@ -209,4 +210,4 @@ class Updates:
     def __iter__(self) -> Iterator[Status]:
         status = None
         while status is None or not status.final:
-            yield (status := wait_for(self._next(status)))
+            yield (status := run_blocking(self._next(status)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -16,6 +17,22 @@ from ._values import Duration, check_names, timing, to_json, with_field
 _PUSH_ITEMS_MAX = 4096
 _PUSH_BYTES_MAX = 16 * 1024 * 1024
 
+_forks = 0
+
+
+def _count_fork() -> None:
+    global _forks
+    _forks += 1
+
+
+if sys.platform != "win32":
+    os.register_at_fork(before=_count_fork)
+
+
+def _fork_state() -> tuple[int, int]:
+    """Changes in both processes at a fork. uWSGI runs no fork hooks, so there only the child's process ID shows it."""
+    return os.getpid(), _forks
+
 
 def new_key() -> str:
     return os.urandom(12).hex()
@@ -24,7 +41,7 @@ def new_key() -> str:
 class Push:
     """A message to push. `key` deduplicates it within its partition, and `delay` is a duration or a time."""
 
-    _unsent_key: str | None = None  # An instance that release 0.6 has pickled lacks it.
+    _unsent_key: object = None  # An instance that release 0.6 has pickled lacks it.
 
     def __init__(
         self,
@@ -39,8 +56,8 @@ class Push:
         self.queue = queue
         self.partition = partition
         self.key = new_key() if key is None else key
-        # No other message has a generated key, until the application sends this one again.
-        self._unsent_key = self.key if key is None else None
+        # No other message has a generated key, until the application sends this one again or forks.
+        self._unsent_key = (self.key, _fork_state()) if key is None else None
         check_names(queue, partition, self.key)
         self.headers = dict(headers or {})
         self._payload = data.text if isinstance(data, EncodedJson) else to_json(data)
@@ -75,7 +92,7 @@ async def push_all(transport: Transport, pushes: list[Push], trace_headers: Mapp
     items: list[bytes] = []
     is_new: list[bool] = []
     for push in pushes:
-        is_new.append(push._unsent_key == push.key)
+        is_new.append(push._unsent_key is not None and push._unsent_key == (push.key, _fork_state()))
         items.append(push._encode(trace_headers))
     stored: list[Pushed | None] = [None] * len(items)
     try:

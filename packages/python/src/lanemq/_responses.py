@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 import time
 from collections.abc import Mapping
@@ -34,6 +35,7 @@ _ROUTES = (
 )
 
 
+@functools.lru_cache(maxsize=64)
 def _route_of(path: str) -> _Route | None:
     return next((route for route in _ROUTES if route.path.match(path)), None)
 
@@ -45,7 +47,7 @@ def is_shared_status(status: int) -> bool:
 
 def has_broker_header(headers: Mapping[str, str]) -> bool:
     """Every release of LaneMQ puts this header on all API responses."""
-    return headers.get("Cache-Control") == "no-store"
+    return headers.get("cache-control") == "no-store"
 
 
 def is_foreign(path: str, status: int, body: object) -> bool:
@@ -96,14 +98,14 @@ def read(method: str, path: str, status: int, headers: Mapping[str, str], text: 
     if status < 300 and not is_from_proxy:
         return body
     facts = body if isinstance(body, dict) else {}
-    facts["isRecorded"] = "Idempotent-Replayed" in headers
+    facts["isRecorded"] = "idempotent-replayed" in headers
     reason = facts.get("detail") or facts.get("error") or " ".join(text[:500].decode(errors="replace").split())
     if 300 <= status < 400:
-        reason = f"it is redirected to {headers.get('Location')}: use that address"
+        reason = f"it is redirected to {headers.get('location')}: use that address"
     code = facts.get("code") or ("body_too_large" if status == 413 else "http_error")
     message = f"{method} {path.partition('?')[0]} failed with status {status}: {reason}"
     error = LaneError(message, "bad_response" if status < 300 else str(code), status, facts)
-    error.retry_after = retry_after(headers.get("Retry-After", ""), time.time())
+    error.retry_after = retry_after(headers.get("retry-after", ""), time.time())
     error._is_foreign = is_from_proxy
     raise error
 

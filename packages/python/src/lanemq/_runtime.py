@@ -1,13 +1,11 @@
-"""The thread that does all network I/O of a process.
+"""The thread that does the network I/O of a process's workers.
 
-It has an event loop of its own, so that leases are renewed while the application's loop is blocked, and synchronous
-code can use the asynchronous implementation.
+It has an event loop of its own, so that leases are renewed while the application's loop is blocked.
 """
 
 from __future__ import annotations
 
 import asyncio
-import functools
 import logging
 import os
 import sys
@@ -15,25 +13,23 @@ import threading
 from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
-import aiohttp
+from ._clock import EventLoop
 
 log = logging.getLogger("lanemq")
 
 P = ParamSpec("P")
-S = TypeVar("S")
 T = TypeVar("T")
 
 
 class Runtime:
     def __init__(self) -> None:
         self.pid = os.getpid()
-        self.loop = asyncio.new_event_loop()
-        self.loop.set_default_executor(_DaemonThreads())
+        self.loop = EventLoop()
+        self.loop.set_default_executor(DaemonThreads())
         self.mailbox = Mailbox(self.loop)
         self._tasks: set[asyncio.Task[Any]] = set()
-        self._session: aiohttp.ClientSession | None = None
         self._thread = threading.Thread(target=self._run, name="lanemq-io", daemon=True)
         self._thread.start()
 
@@ -45,17 +41,6 @@ class Runtime:
     @property
     def is_current(self) -> bool:
         return threading.get_ident() == self._thread.ident
-
-    @property
-    def session(self) -> aiohttp.ClientSession:
-        if self._session is None:
-            self._session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=0),
-                cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(sock_connect=10),
-                skip_auto_headers=("Accept", "Accept-Encoding"),
-            )
-        return self._session
 
     def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
         if sys.is_finalizing():
@@ -71,7 +56,7 @@ class Runtime:
         return task
 
 
-class _DaemonThreads(ThreadPoolExecutor):
+class DaemonThreads(ThreadPoolExecutor):
     """Resolves host names and reads tokens. The standard pool refuses work once the main thread has ended."""
 
     def submit(self, call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
@@ -137,29 +122,20 @@ async def on_io_thread(work: Coroutine[Any, Any, T]) -> T:
     return await (work if io.is_current else asyncio.wrap_future(io.submit(work)))
 
 
+def refuse_on_io_thread() -> None:
+    if _runtime is not None and _runtime.is_current and _runtime.pid == os.getpid():
+        raise RuntimeError("a blocking LaneMQ call cannot run on LaneMQ's I/O thread")
+
+
 def wait_for(work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine on the I/O thread, and blocks until it ends."""
-    io = runtime()
-    if io.is_current:
-        work.close()
-        raise RuntimeError("a blocking LaneMQ call cannot run on LaneMQ's I/O thread")
-    future = io.submit(work)
+    refuse_on_io_thread()
+    future = runtime().submit(work)
     try:
         return future.result()
     except BaseException:
         future.cancel()
         raise
-
-
-def blocking(method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[S, P], T]:
-    """Makes the synchronous form of an asynchronous method."""
-
-    @functools.wraps(method)
-    def call(self: S, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return wait_for(method(self, *args, **kwargs))
-
-    call.__name__ = method.__name__.removeprefix("a")
-    return call
 
 
 async def until(condition: Callable[[], object], timeout: float) -> None:

@@ -23,7 +23,6 @@ from ._errors import DeadLetter, LaneError
 from ._jobs import OUTBOX_HEADER, SEPARATOR, JobAddress, JobRef, escape_account
 from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
 from ._push import EncodedJson, Push, new_key
-from ._runtime import wait_for
 from ._signature import Signature, parameters_of
 from ._transport import Request
 from ._values import Duration, check_options, path, seconds
@@ -175,7 +174,7 @@ class Enqueuer(Generic[P, R]):
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         job, client = self._build(args, kwargs), self._task.queue.app.client
         if self._database is None:
-            wait_for(client.apush_many([job]))
+            client.push_many([job])
         else:
             with client._send_span({job.queue}) as trace_headers:
                 _outbox.write(self._database, job, trace_headers)

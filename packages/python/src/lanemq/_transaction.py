@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Self
 
+from ._drivers import blocking, driver
 from ._errors import LaneError
 from ._message import RESULT_BYTES_MAX, Ack, Message, within
 from ._push import Push
-from ._runtime import blocking, on_io_thread
 from ._transport import Request
 from ._values import Duration, result_seconds, to_json, whole_seconds
 
@@ -74,9 +74,9 @@ class Transaction:
             if self._pushes:
                 items = b",".join(push._encode(trace_headers) for push in self._pushes)
                 operations.append(b'{"type":"push","items":[%s]}' % items)
-            await on_io_thread(
-                self._send(b'{"operations":[%s],"kv":[%s]}' % (b",".join(operations), b",".join(self._keys)))
-            )
+            send = self._send(b'{"operations":[%s],"kv":[%s]}' % (b",".join(operations), b",".join(self._keys)))
+            # An ack changes the state of the message's worker.
+            await (driver().on_io_thread(send) if self._messages else send)
 
     async def _send(self, body: bytes) -> None:
         is_applied = False

@@ -5,26 +5,27 @@ Every write has an idempotency key, so that the broker applies it once however m
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
+import functools
 import math
 import os
 import random
+import re
 import secrets
+import ssl
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
-import aiohttp
-from yarl import URL
-
 from ._addresses import Address, Addresses
-from ._credentials import TLS, TLSContext, Token, TokenSource
+from ._clock import monotonic
+from ._credentials import TLS, TLSContext, Token, TokenSource, certificate_advice
+from ._drivers import Limit, driver
 from ._errors import LaneError
+from ._http import Deadline, Origin, connect
 from ._responses import fields_of, has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from ._retry import Backoff, Failure, Policy, Step, next_step
-from ._runtime import log, on_io_thread, runtime
+from ._runtime import log
 
 TEST_BROKER = "LANEMQ_TEST_BROKER"
 """Holds `URL TOKEN`. The pytest plugin sets it, and it overrides the settings of every client."""
@@ -39,7 +40,7 @@ _PARKED_SECONDS = 0.5
 class Settings:
     url: str | Sequence[str] | None
     token: TokenSource | None = field(repr=False)
-    tls: TLS
+    tls: TLS | ssl.SSLContext
     headers: Mapping[str, str] = field(repr=False)
     timeout: float
     retry_for: float
@@ -59,6 +60,8 @@ class Request:
     """The body has a handler's errors or results, which a firewall may refuse."""
     is_repeatable: bool = True
     """False: after a lost response, it is retried only if the broker honours idempotency keys."""
+    is_probe: bool = False
+    """It checks an address, so its own silence starts no further check."""
     has_lost_response: bool = False
     """Set by the transport if an attempt had an unknown outcome."""
 
@@ -76,19 +79,15 @@ class Transport:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self._scope: object = None
-        self._connection: _Connection | None = None
+        self._current: tuple[object, _Sender] | None = None
 
     async def send(self, request: Request) -> Any:
         """Returns the parsed body of a 2xx response."""
-        return await on_io_thread(self._send(request))
-
-    async def _send(self, request: Request) -> Any:
         test_broker = os.environ.get(TEST_BROKER)
-        scope = (runtime(), test_broker)
-        if self._connection is None or self._scope != scope:
-            self._connection, self._scope = _Connection(self._settings, test_broker), scope
-        return await self._connection.send(request)
+        scope, current = (os.getpid(), test_broker), self._current
+        if current is None or current[0] != scope:
+            current = self._current = (scope, _Sender(self._settings, test_broker))
+        return await current[1].send(request)
 
 
 @dataclass(slots=True)
@@ -103,10 +102,16 @@ class _Session:
 class _Tries:
     session: _Session | None
     issued_at: float
-    started_at: float = field(default_factory=time.monotonic)
+    started_at: float = field(default_factory=monotonic)
     started_on: float = field(default_factory=time.time)
     is_strict: bool = False
     has_lost_response: bool = False
+    release_turn: Callable[[], None] | None = None
+
+    def end_turn(self) -> None:
+        release, self.release_turn = self.release_turn, None
+        if release is not None:
+            release()
 
     def key(self) -> str | None:
         if self.session is None:
@@ -115,7 +120,9 @@ class _Tries:
         return f"{text};strict" if self.is_strict else text
 
 
-class _Connection:
+class _Sender:
+    """Threads and event loops share it. What it remembers about the broker is a hint, and needs no lock."""
+
     def __init__(self, settings: Settings, test_broker: str | None) -> None:
         url, token = test_broker.split() if test_broker else (settings.url, settings.token)
         if url is None:
@@ -124,8 +131,13 @@ class _Connection:
         self._settings = settings
         self._addresses = Addresses(urls, self._probe)
         self._token = Token(token)
-        self._tls = TLSContext(settings.tls) if any("https:" in each.lower() for each in urls) else None
-        self._calls = asyncio.Semaphore(_CONCURRENT_CALLS_MAX)
+        self._tls: TLSContext | ssl.SSLContext | None = None
+        if any("https:" in each.lower() for each in urls):
+            self._tls = settings.tls if isinstance(settings.tls, ssl.SSLContext) else TLSContext(settings.tls)
+        self._headers = _header_lines(
+            {"Content-Type": "application/json", "User-Agent": "lanemq-python", **settings.headers}
+        )
+        self._calls = Limit(_CONCURRENT_CALLS_MAX)
         self._sessions: list[_Session] = []
         self._clock_offset = 0.0
         self._honours_keys = False
@@ -137,39 +149,46 @@ class _Connection:
         self._warnings: set[str] = set()
 
     async def send(self, request: Request) -> Any:
-        async with contextlib.AsyncExitStack() as turn:
-            await self._take_turn(request, turn)
-            session = None
+        tries = _Tries(None, 0)
+        try:
+            await self._take_turn(request, tries)
             if request.method != "GET" and not request.is_background:
-                session = self._sessions.pop() if self._sessions else _Session()
-                session.sequence += 1
-            tries = _Tries(session, time.time() + self._clock_offset)
-            try:
-                return await self._retry(request, tries, turn)
-            except LaneError as error:
-                # A recorded error is the outcome of every copy.
-                if tries.has_lost_response and not (tries.is_strict and error.body.get("isRecorded")):
-                    error.outcome_unknown = True
-                    if session is not None:
-                        error.add_note("The request may have taken effect.")
-                raise
-            finally:
-                request.has_lost_response = tries.has_lost_response
-                # The next request reuses the session, which makes the broker refuse a late copy of this one.
-                if session is not None:
-                    self._sessions.append(session)
+                tries.session = self._next_session()
+            tries.issued_at = time.time() + self._clock_offset
+            return await self._retry(request, tries)
+        except LaneError as error:
+            # A recorded error is the outcome of every copy.
+            if tries.has_lost_response and not (tries.is_strict and error.body.get("isRecorded")):
+                error.outcome_unknown = True
+                if tries.session is not None:
+                    error.add_note("The request may have taken effect.")
+            raise
+        finally:
+            request.has_lost_response = tries.has_lost_response
+            # The next request reuses the session, which makes the broker refuse a late copy of this one.
+            if tries.session is not None:
+                self._sessions.append(tries.session)
+            tries.end_turn()
 
-    async def _take_turn(self, request: Request, turn: contextlib.AsyncExitStack) -> None:
+    def _next_session(self) -> _Session:
+        try:
+            session = self._sessions.pop()
+        except IndexError:
+            session = _Session()
+        session.sequence += 1
+        return session
+
+    async def _take_turn(self, request: Request, tries: _Tries) -> None:
         if not (request.is_background or request.wait):
-            await turn.enter_async_context(self._calls)
+            tries.release_turn = await driver().acquire(self._calls)
 
-    async def _retry(self, request: Request, tries: _Tries, turn: contextlib.AsyncExitStack) -> Any:
+    async def _retry(self, request: Request, tries: _Tries) -> Any:
         step, candidates = Step(), self._addresses.in_order()
         while True:
             address, token, sent_at = candidates[0], None, math.inf
             try:
                 token = await self._token.current(self._settings.timeout)
-                sent_at = time.monotonic()
+                sent_at = monotonic()
                 if not tries.has_lost_response:
                     if not request.is_repeatable:
                         await self._probe_keys(address, token)
@@ -180,7 +199,7 @@ class _Connection:
                 self._token.accepted(token)
                 return body
             except LaneError as caught:
-                waited = min(request.wait, time.monotonic() - sent_at)
+                waited = min(request.wait, monotonic() - sent_at)
                 was_parked = waited > _PARKED_SECONDS
                 error = self._token.refused(token, caught, was_parked) if caught.status == 401 else caught
                 suspect = None
@@ -193,7 +212,7 @@ class _Connection:
                 others = [each for each in candidates[1:] if not (error.status and each.is_frozen)]
                 failure = Failure(
                     error,
-                    at=time.monotonic(),
+                    at=monotonic(),
                     is_unsafe=error.outcome_unknown and not request.is_repeatable and not tries.is_strict,
                     was_parked=was_parked,
                     refused_token=token if caught.status == 401 and self._token.is_renewable else None,
@@ -216,9 +235,9 @@ class _Connection:
                     if step.rounds + step.throttles == 5:
                         log.warning("%s is being retried: %s", request, error)
                     # Calls that wait for a full account must not hold up those for other accounts.
-                    await turn.aclose()
-                    await asyncio.sleep(step.pause)
-                    await self._take_turn(request, turn)
+                    tries.end_turn()
+                    await driver().sleep(step.pause)
+                    await self._take_turn(request, tries)
                 if step.action in ("next_address", "back_off"):
                     candidates = others if step.action == "next_address" else self._addresses.in_order()
 
@@ -248,27 +267,28 @@ class _Connection:
         tries.issued_at = facts["nowMs"] / 1000
         self._clock_offset = tries.issued_at - time.time()
         # The monotonic clock stands still while the host is suspended.
-        age = max(time.monotonic() - tries.started_at, time.time() - tries.started_on)
+        age = max(monotonic() - tries.started_at, time.time() - tries.started_on)
         return not tries.has_lost_response or age * 1000 < facts["retainedMs"]
 
     async def _probe_keys(self, address: Address, token: str | None) -> None:
         """Older brokers ignore idempotency keys, and a proxy may drop them."""
-        if self._honours_keys or time.monotonic() < self._probe_keys_at:
+        if self._honours_keys or monotonic() < self._probe_keys_at:
             return
         self._foreign_probe_status = None
         try:
             _, headers = await self._send_once(Request("GET", "/api/v1/raft/liveness"), address, token, "probe")
-            self._honours_keys = headers.get("Idempotency-Key") == "honoured"
+            self._honours_keys = headers.get("idempotency-key") == "honoured"
         except LaneError as error:
             error.outcome_unknown = False
             if error.retriable or error.status == 401:
                 raise
             self._foreign_probe_status = error.status if error._is_foreign else None
-        self._probe_keys_at = time.monotonic() + 60
+        self._probe_keys_at = monotonic() + 60
 
     async def _probe(self, address: Address, path: str) -> bool | None:
+        probe = Request("GET", path, timeout=1, is_probe=True)
         try:
-            body, _ = await self._send_once(Request("GET", path, timeout=1), address, self._token.held, None)
+            body, _ = await self._send_once(probe, address, self._token.held, None)
         except LaneError as error:
             return False if error.status else None
         return isinstance(body, dict) and body.get("status") in ("healthy", "partial")
@@ -333,37 +353,49 @@ class _Connection:
     async def _exchange(
         self, request: Request, address: Address, token: str | None, key: str | None
     ) -> tuple[int, Mapping[str, str], bytes]:
-        headers = {"Content-Type": "application/json", **self._settings.headers}
-        if token is not None:
-            headers["Authorization"] = f"Bearer {token}"
-        if key is not None:
-            headers["Idempotency-Key"] = key
-        timeout = asyncio.timeout((request.timeout or self._settings.timeout) + request.wait)
+        tls = self._tls if address.is_secure else None
+        context = tls.current() if isinstance(tls, TLSContext) else tls
+        sent_at, has_frozen, connection = monotonic(), None, None
+        if len(self._addresses) > 1 and not request.is_probe:
+            has_frozen = functools.partial(self._addresses.has_frozen, address, sent_at)
+        deadline = Deadline(sent_at + (request.timeout or self._settings.timeout) + request.wait, has_frozen)
+        encoded = self._encode(request, address, token, key)
         try:
-            async with timeout:
-                address.requests.add(timeout)
-                self._addresses.watch(address)
-                async with runtime().session.request(
-                    request.method,
-                    URL(address.url + request.path.replace("{wait}", str(round(request.wait * 1000))), encoded=True),
-                    data=request.body,
-                    headers=headers,
-                    ssl=self._tls.current() if self._tls else True,
-                    allow_redirects=False,
-                ) as response:
-                    address.heard_at, address.is_frozen = time.monotonic(), False
-                    text = await response.read()
-        except (aiohttp.ClientError, OSError) as cause:
-            error = LaneError(f"no response to {request} from {address.url}: {str(cause) or 'timed out'}", "network")
-            error.outcome_unknown = not isinstance(cause, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
+            connection = await connect(Origin(address.host, address.port, context), deadline)
+            response = await connection.exchange(encoded, deadline)
+        except OSError as cause:
+            reason = str(cause) or "timed out"
+            if context is not None and isinstance(cause, ssl.SSLCertVerificationError):
+                reason += f". {certificate_advice(context)}"
+            error = LaneError(f"no response to {request} from {address.url}: {reason}", "network")
+            error.outcome_unknown = connection is not None
             raise error from cause
-        finally:
-            address.requests.discard(timeout)
-        warning = response.headers.get("LaneMQ-Warning")
+        address.heard_at, address.is_frozen = monotonic(), False
+        warning = response.headers.get("lanemq-warning")
         if warning and warning not in self._warnings and len(self._warnings) < _WARNINGS_MAX:
             self._warnings.add(warning)
             log.warning("broker warning for %s: %s", request, warning)
-        return response.status, response.headers, text
+        return response.status, response.headers, response.body
+
+    def _encode(self, request: Request, address: Address, token: str | None, key: str | None) -> bytes:
+        body = request.body or b""
+        lines = {"host": f"Host: {address.host_header}\r\n", **self._headers}
+        if token is not None:
+            lines["authorization"] = f"Authorization: Bearer {token}\r\n"
+        if key is not None:
+            lines["idempotency-key"] = f"Idempotency-Key: {key}\r\n"
+        if body or request.method not in ("GET", "HEAD"):
+            lines["content-length"] = f"Content-Length: {len(body)}\r\n"
+        target = address.path_prefix + request.path.replace("{wait}", str(round(request.wait * 1000)))
+        return f"{request.method} {target} HTTP/1.1\r\n{''.join(lines.values())}\r\n".encode() + body
+
+
+def _header_lines(headers: Mapping[str, str]) -> dict[str, str]:
+    """By name in lower case, so that a later header replaces an earlier one."""
+    for name, value in headers.items():
+        if not re.fullmatch(r"[\w!#$%&'*+.^`|~-]+", name, re.ASCII) or re.search(r"[\0-\x08\n-\x1f\x7f]", value):
+            raise ValueError(f"the header {name!r} has a character that HTTP does not allow")
+    return {name.lower(): f"{name}: {value}\r\n" for name, value in headers.items()}
 
 
 def is_stored_in_part(error: LaneError) -> bool:
