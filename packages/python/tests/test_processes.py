@@ -51,14 +51,14 @@ def test_a_second_signal_stops_the_worker_and_its_processes_at_once(tasks, own):
     until(lambda: not any(map(is_running, pids)))
 
 
-def test_a_thread_that_ignores_the_end_of_the_grace_time_keeps_its_lease_until_the_exit(tasks, own):
+def test_a_thread_that_ignores_the_end_of_the_grace_time_is_returned_at_the_exit(tasks, own):
     worker = own(Process([sys.executable, PROGRAMS / "processes.py", "0"]))
     job = tasks.ignore_stop.enqueue()
     until(lambda: job.status().progress, worker.output)
     worker.signal(signal.SIGTERM)
     assert worker.wait() == 1
     assert "is still running" in worker.output()
-    assert job.status().state == "leased"
+    assert (job.status().state, job.status().error) == ("retrying", "interrupted: shutdown")
 
 
 def test_a_task_can_terminate_its_forks_and_a_process_has_hooks_and_outlives_its_own_ack(tasks, own):

@@ -374,7 +374,8 @@ def test_keys_are_kept_as_long_as_jobs(lanemq, app):
 
 def test_earlier_deliveries_do_not_shorten_the_wait_for_a_newer_worker(app):
     app.queue("docs").task(name="old")(lambda: None)
-    job = Job("docs", {"data": {"task": "new"}, "deliveryAttempt": 500}, print)
+    place = {"partition": "a", "partitionId": "1", "offset": 0, "transactionId": "a"}
+    job = Job("docs", {"data": {"task": "new"}, "deliveryAttempt": 500} | place, print)
     assert Worker(app)._find_task(job).status == "retry"
 
 

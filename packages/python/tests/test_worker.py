@@ -161,7 +161,8 @@ def test_an_unknown_task_waits_for_a_newer_worker(lanemq, app):
     newer = App()
     new = newer.queue("docs").task(name="new", retries=0)(lambda: "done")
     job = new.enqueue()
-    beside([Worker(app, unknown_task_wait=2)], lambda: until(lambda: job.status().state == "retrying"))
+    old = Worker(app, unknown_task_wait=2)
+    beside([old], lambda: until(lambda: re.search("unknown_jobs_total.* [1-9]", old.metrics())))
     assert beside([Worker(newer)], lambda: job.result(60)) == "done"
     with pytest.raises(JobFailed, match="no worker knows the task 'new'"):
         beside([Worker(app, unknown_task_wait=0.2)], lambda: new.enqueue().result(60))

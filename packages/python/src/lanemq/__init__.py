@@ -5,10 +5,11 @@ from ._client import Client, ClientOptions, Entry, Status
 from ._consumer import Consumer
 from ._credentials import TLS
 from ._errors import DeadLetter, JobFailed, LaneError, RetryLater
+from ._failures import Failure
 from ._jobs import Job, JobRef, Updates
 from ._message import Message
 from ._push import Push, Pushed
-from ._task import Enqueuer, PreparedJob, Task, TaskOptions
+from ._task import Enqueuer, PreparedJob, RunOptions, Task, TaskOptions
 from ._transaction import Transaction
 from ._values import Duration
 from ._worker import Worker
@@ -23,6 +24,7 @@ __all__ = [
     "Duration",
     "Enqueuer",
     "Entry",
+    "Failure",
     "Job",
     "JobFailed",
     "JobRef",
@@ -34,6 +36,7 @@ __all__ = [
     "Pushed",
     "Queue",
     "RetryLater",
+    "RunOptions",
     "Status",
     "Task",
     "TaskOptions",

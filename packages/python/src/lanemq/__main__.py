@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import argparse
+import faulthandler
 import importlib
 import logging
 import os
 import sys
+import threading
+import traceback
+from typing import Any, NoReturn
 
 from ._app import App
-from ._consumer import handling_signals
+from ._consumer import exit_now, handling_signals
 from ._errors import LaneError
+from ._reload import Reloader
 from ._worker import LOG_FORMAT, Worker
 
 
@@ -28,16 +33,17 @@ def _parser() -> argparse.ArgumentParser:
     add("--queues", type=lambda names: names.split(","), metavar="A,B", help="default: every queue that has tasks")
     add("--grace", metavar="TIME", help="how long running jobs may go on after a signal (default 25s)")
     add("--unknown-task-wait", metavar="TIME", help="how long a job waits for a worker that has its task (default 15m)")
-    add("--health-port", type=int, metavar="PORT", help="serve /health on this port")
+    add("--health-port", type=int, metavar="PORT", help="serve /health and /metrics on this port")
     add("--health-host", metavar="ADDRESS", help="default 127.0.0.1")
+    add("--max-tasks-per-child", type=int, metavar="N", help="replace a child process after this many jobs")
+    add("--max-memory-per-child", metavar="SIZE", help="replace a child process that a job leaves above, say, 512MiB")
+    add("--reload", action="store_true", help="for development: restart when a Python file here changes")
     levels = ["debug", "info", "warning", "error"]
     add("--log-level", choices=levels, default="info", help="unless the app configures logging (default info)")
     return parser
 
 
-def _load_worker() -> Worker:
-    parser = _parser()
-    options = vars(parser.parse_args())
+def _load_worker(parser: argparse.ArgumentParser, options: dict[str, Any]) -> Worker:
     module_name, _, name = options.pop("app").partition(":")
     try:
         module = importlib.import_module(module_name)
@@ -55,12 +61,42 @@ def _load_worker() -> Worker:
         parser.error(str(error))
 
 
+def _run_reloading(parser: argparse.ArgumentParser, options: dict[str, Any]) -> NoReturn:
+    reloader, has_changed = Reloader(), threading.Event()
+
+    def stop() -> None:
+        has_changed.set()
+        worker.stop()
+
+    def end(code: int) -> None:
+        if has_changed.is_set() and not worker._signals:
+            reloader.restart()
+        exit_now(code)
+
+    try:
+        worker = _load_worker(parser, {"grace": 1, **options})
+        reloader.on_change(stop)
+        worker._run(end)
+        end(0)
+    except (Exception, SystemExit) as error:
+        faulthandler.cancel_dump_traceback_later()
+        if not isinstance(error, SystemExit):
+            traceback.print_exc()
+    print("the worker waits for a file to change", file=sys.stderr)
+    reloader.wait()
+    reloader.restart()
+
+
 def main() -> None:
+    parser = _parser()
+    options = vars(parser.parse_args())
     # The first process of a container ignores a signal that it has no handler for, and would go on to take jobs.
     with handling_signals(lambda *_: os._exit(0)):
-        worker = _load_worker()
+        if options.pop("reload", False):
+            _run_reloading(parser, options)
+        worker = _load_worker(parser, options)
     try:
-        worker.run()
+        worker._run(exit_now)
     except (LaneError, OSError, ValueError):
         # The worker has logged it.
         sys.exit(1)

@@ -6,13 +6,14 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from ._errors import LaneError
-from ._message import Ack, Message
+from ._message import RESULT_ERROR, Ack, Message
 from ._runtime import log, runtime, until
 from ._transport import Request, Transport
-from ._values import with_field
+from ._values import to_json, with_field
 
 # Below the default body limit of common proxies.
 _REQUEST_BYTES_MAX = 900_000
@@ -21,6 +22,7 @@ _RETRY_SECONDS = 600
 # A request costs as much CPU as several empty jobs, so acks that come in a stream wait a moment for more.
 _BATCH_SMALL = 32
 _LINGER_SECONDS = 0.002
+_SHORT_ERROR_CHARACTERS = 100
 
 
 class _Entry(NamedTuple):
@@ -32,10 +34,14 @@ class _Entry(NamedTuple):
 
 
 class Acks:
-    def __init__(self, transport: Transport, group: str, on_sent: Callable[[], None]) -> None:
+    def __init__(
+        self, transport: Transport, group: str, on_sent: Callable[[], None], on_dead_letter: Callable[[Message], None]
+    ) -> None:
         self._transport = transport
         self._group = group
         self._on_sent = on_sent
+        self._on_dead_letter = on_dead_letter
+        self._request_bytes_max = _REQUEST_BYTES_MAX
         self._entries: deque[_Entry] = deque()
         self._sender: asyncio.Task[None] | None = None
 
@@ -70,13 +76,15 @@ class Acks:
                 size = 0
                 for entry in self._entries:
                     size += len(entry.text) + 1
-                    if size > _REQUEST_BYTES_MAX and batch:
+                    if size > self._request_bytes_max and batch:
                         break
                     batch.append(entry)
                 for entry, row in zip(batch, await self._send(batch), strict=True):
                     self._entries.popleft()
                     _report(entry.message, entry.ack, row)
                     entry.on_response(row["success"])
+                    if row.get("dlq"):
+                        self._on_dead_letter(entry.message)
                 self._on_sent()
                 if 0 < len(self._entries) < _BATCH_SMALL:
                     await asyncio.sleep(_LINGER_SECONDS)
@@ -95,9 +103,27 @@ class Acks:
                     return rows
                 raise LaneError("the response to an ack has the wrong form", "bad_response")
             except LaneError as error:
+                if error.status == 413 and len(batch) > 1:
+                    # The broker or a proxy has a lower limit than the default.
+                    self._request_bytes_max = min(self._request_bytes_max, len(body) // 2)
+                    return await self._send(batch[: len(batch) // 2]) + await self._send(batch[len(batch) // 2 :])
+                if error.status == 413 and len((short := _shortened(batch[0])).text) < len(batch[0].text):
+                    log.error("the result or error of %s was not stored whole: %s", short.message, error)
+                    return await self._send([short])
                 if not error.retriable or time.monotonic() - batch[0].added_at > _RETRY_SECONDS:
                     return [{"success": False, "error": str(error)}] * len(batch)
                 await asyncio.sleep(error.retry_after or 0.25)
+
+
+def _shortened(entry: _Entry) -> _Entry:
+    """Without this ack, the job would run again and again."""
+    error, result = entry.ack.error, entry.ack.result
+    ack = replace(
+        entry.ack,
+        error=error and error[:_SHORT_ERROR_CHARACTERS],
+        result=result and to_json({RESULT_ERROR: "it exceeds the limit on the size of a request"}),
+    )
+    return entry._replace(text=ack.encode(entry.message), ack=ack)
 
 
 def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:

@@ -94,12 +94,16 @@ class App:
     def hook(self, function: Callable[[Job], Iterator[None]]) -> Callable[[Job], Iterator[None]]:
         """Decorates a generator that runs around every job, in the job's own thread or process.
 
-        The job runs at its `yield`, which raises what the job raises.
+        The job runs at its `yield`, which raises what the job raises, or TimeoutError. If the job's process is killed
+        or crashes, the hook runs again in the worker. A hook can raise another exception, but not suppress one.
         """
         if not inspect.isgeneratorfunction(function):
             raise TypeError("a hook must be a plain def with one yield")
         self._hooks.append(contextlib.contextmanager(function))
         return function
+
+    def _before_worker(self, queues: Sequence[str]) -> None:
+        """A worker is about to read the declarations. `queues` are those that it was told to serve."""
 
     def job(self, job_id: str) -> JobRef[Any]:
         """The job with this `id`; its result is plain JSON. Raises ValueError unless the ID names a declared queue."""
@@ -124,7 +128,10 @@ class Queue:
         self.name = name
         self.tasks: dict[str, Task[..., Any]] = {}
         self._options: dict[str, Any] = {}
-        self._crons: dict[str, tuple[str, str]] = {}
+        self._crons: dict[str, tuple[str, str, dict[str, Any]]] = {}
+        """The expression, time zone and arguments, by task."""
+        self._account_priorities: dict[str, int] = {}
+        self._applied_priorities: set[str] = set()
 
     @overload
     def task(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
@@ -143,6 +150,27 @@ class Queue:
             return lambda function: self._add(function, options)
         return self._add(function, options)
 
+    @overload
+    def declare(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
+    @overload
+    def declare(self, function: Callable[Concatenate[Job, P], R], /) -> Task[P, R]: ...
+    @overload
+    def declare(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
+    @overload
+    def declare(self, function: Callable[P, R], /) -> Task[P, R]: ...
+    @overload
+    def declare(self, /, **options: Unpack[TaskOptions]) -> TaskDecorator: ...
+
+    def declare(self, function: Callable[..., Any] | None = None, /, **options: Unpack[TaskOptions]) -> Any:
+        """Declares a task by a function without a body. Only the worker imports the module with its `@task.handler`."""
+
+        def decorate(function: Callable[..., Any]) -> Task[..., Any]:
+            task = self._add(function, options)
+            task._has_handler = False
+            return task
+
+        return decorate if function is None else decorate(function)
+
     def cron(self, expression: str, *, tz: str = "UTC", **options: Unpack[TaskOptions]) -> TaskDecorator:
         """Declares a task without arguments that runs on a schedule, once however many workers declare it."""
 
@@ -151,7 +179,7 @@ class Queue:
             task = self._add(
                 function, {"lane": f"cron{SEPARATOR}{options.get('name') or function.__name__}", **options}
             )
-            self._crons[task.name] = (expression, tz)
+            self._crons[task.name] = (expression, tz, {})
             return task
 
         return decorate
@@ -184,8 +212,8 @@ class Queue:
     def _forget_seconds(self) -> int:
         return int(self._options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
 
-    async def _apply_options(self) -> int:
-        """Applies the declared options, and defaults where the broker has none. Returns how long results are kept."""
+    async def _apply_options(self) -> dict[str, Any]:
+        """Applies the declared options, and defaults where the broker has none. Returns the options that are set."""
         client = self.app.client
         response = await client.aconfigure(self.name, **self._options)
         defaults: dict[str, int] = {}
@@ -204,10 +232,15 @@ class Queue:
             defaults["dedupWindowSeconds"] = forget
         if defaults:
             response = await client.aconfigure(self.name, **defaults)
-        return int(response["options"].get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
+        return {name: value for name, value in response["options"].items() if name in response["setOptions"]}
+
+    async def _apply_priorities(self) -> None:
+        for account, priority in list(self._account_priorities.items()):
+            await self.aconfigure_account(account, priority=priority)
+            self._applied_priorities.add(account)
 
     async def _apply_crons(self) -> None:
-        for name, (expression, tz) in self._crons.items():
-            job = self.tasks[name].prepare()
-            data = {"task": name, "args": {}}
+        for name, (expression, tz, args) in self._crons.items():
+            job = self.tasks[name].prepare(**args)
+            data = {"task": name, "args": args}
             await self.app.client.aschedule(self.name, name, data, cron=expression, tz=tz, partition=job.partition)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import functools
 import importlib
 import json
 import logging
 import os
+import resource
 import signal
 import socket
 import sys
@@ -18,7 +20,7 @@ from typing import Any
 
 from ._consumer import flush_output, handling_signals
 from ._jobs import Job
-from ._message import Ack
+from ._message import Ack, Handler
 from ._processes import handler_in
 from ._worker import LOG_FORMAT, Worker
 
@@ -48,6 +50,25 @@ def _load(name: str | None, file: str) -> ModuleType:
     return module
 
 
+def _find_handler(place: dict[str, Any]) -> Handler:
+    if place["django"] and not importlib.import_module("django.apps").apps.ready:
+        importlib.import_module("django").setup()
+    for module in place["hooks"]:
+        _load(*module)
+    if "djangoTask" in place:
+        handler: Handler = importlib.import_module("lanemq.django")._find_handler(*place["djangoTask"])
+        return handler
+    return handler_in(_load(*place["module"]), place["function"])
+
+
+def _resident_bytes() -> int:
+    try:
+        return int(Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize()
+    except OSError:
+        # Other systems report only the peak, and macOS alone reports it in bytes.
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
+
+
 def main(settings: dict[str, int]) -> None:
     Worker._is_in_child = True
     # A service manager signals every process, but only the worker knows when the grace time ends.
@@ -73,20 +94,21 @@ def _serve(connection: socket.socket, log_level: int) -> None:
         def _after_own_ack(self, is_applied: bool) -> None:
             send("after_own_ack", is_applied)
 
+    # One event loop serves all jobs, because clients that they share, such as connection pools, are bound to it.
+    runner = asyncio.Runner()
     for line in lines:
         request = json.loads(line)
-        place = request["task"]
         try:
-            for module in place["hooks"]:
-                _load(*module)
-            handler = handler_in(_load(*place["module"]), place["function"])
+            handler = _find_handler(request["task"])
         except BaseException as error:
-            ack = Ack.of(error)
-        else:
-            logging.basicConfig(level=log_level, format=LOG_FORMAT)
-            send("began")
-            ack = handler.run(
-                ChildJob(request["queue"], request["message"], lambda _, value: send("progress", value.decode()))
-            )
+            send("not_loaded", Ack.of(error).error)
+            continue
+        logging.basicConfig(level=log_level, format=LOG_FORMAT)
+        send("began")
+        job = ChildJob(request["queue"], request["message"], lambda _, value: send("progress", value.decode()))
+        ack = handler.run(job, runner)
         flush_output()
-        send("ack", ack.status, ack.error and ack.error[:4096], ack.delay, ack.result and ack.result.decode())
+        error_text = ack.error and ack.error[:4096]
+        fields = {"status": ack.status, "error": error_text, "delay": ack.delay, "is_retriable": ack.is_retriable}
+        send("ack", fields, ack.result and ack.result.decode(), _resident_bytes())
+    runner.close()

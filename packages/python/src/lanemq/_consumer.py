@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import faulthandler
+import functools
 import math
 import os
 import signal
+import socket
 import sys
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Self
@@ -23,6 +27,11 @@ from ._values import Duration, seconds
 _STOP_CHECK_SECONDS = 0.05
 # Time for interrupted handlers to clean up, and then for the last acks.
 _CLEANUP_SECONDS = 2.0
+# The manual promises that the process ends within ten seconds of the grace time.
+_EXIT_SECONDS_MAX = 9.5
+# A job that cannot be stopped is returned just before the process exits. Its delay outlasts the wait for that ack.
+_ABANDON_SECONDS = 1.0
+_ABANDON_DELAY = 3.0
 
 
 class Consumer(Scheduler):
@@ -42,10 +51,25 @@ class Consumer(Scheduler):
         super().__init__(transport, queues, route, group, concurrency, result_ttl)
         self._grace = seconds(grace)
         self._ended: Future[None] | None = None
+        self._exit: Callable[[int], object] | None = None
+        """Ends the process, if the consumer is its main program."""
+        self._signals: Counter[str] = Counter()
 
     def run(self) -> None:
         """Runs until SIGTERM or SIGINT. Exits the process at a second signal, or if a handler cannot be stopped."""
-        with asyncio.Runner() as runner, handling_signals(self._on_signal):
+        try:
+            self._run(exit_now)
+        finally:
+            faulthandler.cancel_dump_traceback_later()
+
+    def _run(self, exit_process: Callable[[int], object]) -> None:
+        """Once the consumer has stopped, a watchdog limits the time until the process ends."""
+        self._exit = exit_process
+        with (
+            handling_signals(lambda number, _: self._on_signal("handler", number)),
+            _reading_signals(functools.partial(self._on_signal, "thread")),
+            asyncio.Runner() as runner,
+        ):
             loop = runner.get_loop()
             main = loop.create_task(self._run_as_main())
             while not main.done():
@@ -86,16 +110,34 @@ class Consumer(Scheduler):
         await asyncio.wrap_future(self._ended)
 
     async def _run_as_main(self) -> None:
-        # The I/O thread exits, because the handler that does not stop may be blocking this loop.
-        self._start().add_done_callback(lambda _: _exit(1) if self._running else None)
+        self._start()
         await self._wait()
         if self._error is not None:
             raise self._error
 
-    def _on_signal(self, number: int, _: object) -> None:
-        if self._is_stopping:
-            os._exit(128 + number)
+    def _on_signal(self, source: str, number: int) -> None:
+        """Each signal can arrive from both sources."""
+        self._signals[source] += 1
         self.stop()
+        if self._signals[source] == 2 and self._ended is not None:
+            self._io.submit(self._abandon(128 + number))
+        elif self._signals[source] >= 2:
+            os._exit(128 + number)
+
+    async def _abandon(self, exit_code: int) -> None:
+        """Returns the running jobs and exits, from the I/O thread: a handler may be blocking the main thread."""
+        assert self._exit is not None
+        try:
+            self._release_waiting(math.inf)
+            for lane in list(self._running.values()):
+                if (message := lane.message) is not None:
+                    ack = Ack(
+                        "retry", "interrupted: shutdown", _ABANDON_DELAY, is_unhandled=self._is_uncounted(message)
+                    )
+                    self._acks.add(message, ack, lambda _: None)
+            await until(lambda: not self._acks, _ABANDON_SECONDS)
+        finally:
+            self._exit(exit_code)
 
     async def _serve(self, ended: Future[None]) -> None:
         preparing = self._io.spawn(self._become_ready())
@@ -104,7 +146,13 @@ class Consumer(Scheduler):
             while not self._is_stopping:
                 await asyncio.sleep(_STOP_CHECK_SECONDS)
             preparing.cancel()
+            if self._exit is not None:
+                # It needs no GIL, and also ends the wait for threads and `atexit` handlers that tasks have left behind.
+                with contextlib.suppress(OSError, ValueError, OverflowError, RuntimeError):
+                    faulthandler.dump_traceback_later(self._grace + _EXIT_SECONDS_MAX, file=2, exit=True)
             await self._shut_down()
+            if self._exit is not None and self._running:
+                await self._abandon(1)
         finally:
             ended.set_result(None)
         # In an application that lives on, a thread that has not stopped keeps its lane.
@@ -164,12 +212,42 @@ def handling_signals(handle: Callable[[int, object], None]) -> Iterator[None]:
         restore()
 
 
+@contextlib.contextmanager
+def _reading_signals(handle: Callable[[int], None]) -> Iterator[None]:
+    """Reports SIGTERM and SIGINT in a thread. Python runs no signal handler while its main thread is in native code."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    reader, writer = socket.socketpair()
+    writer.setblocking(False)
+    previous = [signal.set_wakeup_fd(writer.fileno())]
+
+    def read() -> None:
+        with reader:
+            while number := reader.recv(1):
+                if number[0] in (signal.SIGTERM, signal.SIGINT):
+                    handle(number[0])
+
+    def restore() -> None:
+        if previous:
+            signal.set_wakeup_fd(previous.pop())
+            writer.close()
+
+    if sys.platform != "win32":
+        os.register_at_fork(after_in_child=restore)
+    threading.Thread(target=read, name="lanemq-signals", daemon=True).start()
+    try:
+        yield
+    finally:
+        restore()
+
+
 def flush_output() -> None:
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(Exception):
             stream.flush()
 
 
-def _exit(code: int) -> None:
+def exit_now(code: int) -> None:
     flush_output()
     os._exit(code)

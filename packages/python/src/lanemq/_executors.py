@@ -12,8 +12,9 @@ import traceback
 from collections.abc import Callable
 from typing import Protocol, TypeAlias
 
-from ._message import Ack, Handler, Message
+from ._message import THREAD_POLL_SECONDS, Ack, Handler, Message
 from ._runtime import Mailbox, log, runtime
+from ._threads import track_thread_calls
 
 OnDone: TypeAlias = Callable[[Message, Ack], None]
 
@@ -35,6 +36,7 @@ class LoopExecutor:
 
     def __init__(self, on_done: OnDone) -> None:
         self._loop = asyncio.get_running_loop()
+        track_thread_calls(self._loop)
         self._thread_id = threading.get_ident()
         self._context = contextvars.copy_context()
         self._inbox = Mailbox(self._loop)
@@ -62,7 +64,16 @@ class LoopExecutor:
         del self._tasks[message]
         # `arun` catches everything, so a cancelled task has not begun.
         ack = Ack("retry", is_unhandled=True) if task.cancelled() else task.result()
-        self._outbox.post(self._on_done, message, ack)
+        if message._has_busy_threads(ack):
+            log.warning("%s has ended, and keeps its lane until its calls in other threads have too", message)
+            runtime().submit(self._report_after_threads(message, ack))
+        else:
+            self._outbox.post(self._on_done, message, ack)
+
+    async def _report_after_threads(self, message: Message, ack: Ack) -> None:
+        while message._has_busy_threads(ack):
+            await asyncio.sleep(THREAD_POLL_SECONDS)
+        self._on_done(message, ack)
 
     def _cancel(self, message: Message) -> None:
         if message in self._tasks and self._tasks[message].cancel(message._stop_reason):

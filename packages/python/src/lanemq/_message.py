@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import functools
 import time
 import traceback
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -10,8 +12,10 @@ from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
+from . import _orm
 from ._errors import DeadLetter, RetryLater
 from ._runtime import log
+from ._threads import ThreadCalls, current_calls, track_thread_calls
 from ._values import to_json, with_field
 
 if TYPE_CHECKING:
@@ -24,6 +28,7 @@ DEFAULT_GROUP = "__QUEUE_MODE__"
 RESULT_ERROR = "lanemq-result-error"
 """The only key of the result that stands for an unusable one, which would otherwise look like None."""
 RESULT_BYTES_MAX = 64 * 1024
+THREAD_POLL_SECONDS = 0.02
 _PROGRESS_BYTES_MAX = 8 * 1024
 _ERROR_BYTES_MAX = 4096
 _DELAY_SECONDS_MAX = 366 * 86_400
@@ -33,7 +38,9 @@ class Message:
     """A message under a lease."""
 
     _stop_reason: StopReason | None = None
+    _stopped_at: float | None = None
     _has_seen_stop = False
+    _thread_calls: ThreadCalls | None = None
     _began_at: float | None = None
     _acks: Acks | None = None
     _is_in_transaction = False
@@ -90,6 +97,10 @@ class Message:
         self._is_acked_by_handler |= is_applied
         self._is_in_transaction = self._is_acked_by_handler
 
+    def _has_busy_threads(self, ack: Ack) -> bool:
+        """The handler has ended with `ack`, but a call that it handed to a thread goes on."""
+        return self._thread_calls is not None and self._thread_calls.is_busy(has_succeeded=ack.status == "completed")
+
     def __repr__(self) -> str:
         return f"message {self.key!r} in partition {self.partition!r} of queue {self.queue!r}"
 
@@ -109,12 +120,16 @@ class Ack:
     is_unhandled: bool = False
     """No handler has seen the message, so the delivery does not count."""
     exception: BaseException | None = None
+    is_retriable: bool = True
+    """False: the task's `retry_on` does not name the exception."""
+    is_interrupted: bool = False
+    """A cancellation, a lost lease or the worker's stop has ended the run."""
 
     @staticmethod
     def of(error: BaseException) -> Ack:
         """Never raises, or the job would keep its slot and its lane forever."""
         try:
-            causes = _leaves(error)
+            causes = leaves(error)
             delays = [each.delay for each in causes if isinstance(each, RetryLater)]
             if len(delays) == len(causes):
                 return Ack("retry", str(causes[0]), max(delays))
@@ -144,10 +159,10 @@ class Ack:
         return with_field(item, "result", self.result)
 
 
-def _leaves(error: BaseException) -> list[BaseException]:
+def leaves(error: BaseException) -> list[BaseException]:
     """A `TaskGroup` wraps what its tasks raise."""
     if isinstance(error, BaseExceptionGroup):
-        return [leaf for each in error.exceptions for leaf in _leaves(each)]
+        return [leaf for each in error.exceptions for leaf in leaves(each)]
     return [error]
 
 
@@ -172,6 +187,8 @@ class Handler:
     """What a consumer runs for a message. `run` and `arun` turn every outcome into an ack."""
 
     timeout: float | None = None
+    django_task: tuple[str, ...] | None = None
+    """The arguments of `lanemq.django._find_handler`, by which a child process finds a task of Django's."""
 
     def __init__(self, function: Callable[..., Any], name: str, run_in: RunIn, hooks: Sequence[Hook]) -> None:
         self.function = function
@@ -189,33 +206,76 @@ class Handler:
         """Applies a retry policy other than the queue's."""
         return ack
 
-    def run(self, message: Message) -> Ack:
-        message._began_at, value = time.monotonic(), None
+    def is_retriable(self, error: BaseException) -> bool:
+        return True
+
+    def run(self, message: Message, runner: asyncio.Runner | None = None) -> Ack:
+        """A coroutine runs in the event loop of `runner`, or else in a new one."""
+        message._began_at = time.monotonic()
         try:
-            with self._hooks_around(message):
-                value = self.call(message)
-                if asyncio.iscoroutine(value):
-                    value = asyncio.run(_until_cancelled(value, message))
+            with _orm.thread_scope()(), self._hooks_around(message):
+                try:
+                    value = self.call(message)
+                    if asyncio.iscoroutine(value):
+                        value = _run_coroutine(value, message, runner)
+                except BaseException as error:
+                    self._check_timeout(message, error)
+                    raise
+                self._check_timeout(message, None)
         except BaseException as error:
-            return Ack.of(error)
-        return self._completed(message, value)
+            ack = self._failed(error)
+        else:
+            ack = self._completed(message, value)
+        while message._has_busy_threads(ack):
+            time.sleep(THREAD_POLL_SECONDS)
+        return ack
 
     async def arun(self, message: Message) -> Ack:
-        message._began_at, value = time.monotonic(), None
+        message._began_at = time.monotonic()
         try:
             with self._hooks_around(message):
-                value = await self.call(message)
+                try:
+                    value = await _tracked(self.call(message), message)
+                except BaseException as error:
+                    self._check_timeout(message, error)
+                    raise
+                self._check_timeout(message, None)
         except BaseException as error:
-            return Ack.of(error)
+            return self._failed(error)
         return self._completed(message, value)
+
+    def fail(self, message: Message, error: Exception) -> Ack:
+        """Shows the hooks a failure that has ended the job's process, and with it their own run."""
+        try:
+            with _orm.thread_scope()(), self._hooks_around(message):
+                raise error
+        except BaseException as raised:
+            if raised is not error or isinstance(error, DeadLetter):
+                return self._failed(raised)
+        # A traceback would show only the worker.
+        return Ack("failed", f"{type(error).__name__}: {error}", is_retriable=self.is_retriable(error))
+
+    def timeout_error(self) -> TimeoutError:
+        return TimeoutError(f"the job ran for more than {self.timeout:g} s")
+
+    def _check_timeout(self, message: Message, cause: BaseException | None) -> None:
+        if message._stop_reason == "timeout":
+            raise self.timeout_error() from cause
 
     def _hooks_around(self, message: Message) -> AbstractContextManager[object, bool | None]:
         if not self.hooks:
             return _NO_HOOKS
         with ExitStack() as stack:
             for hook in self.hooks:
-                stack.enter_context(hook(message))
+                manager = hook(message)
+                manager.__enter__()
+                stack.push(functools.partial(_exit_without_suppressing, manager))
             return stack.pop_all()
+
+    def _failed(self, error: BaseException) -> Ack:
+        ack = Ack.of(error)
+        ack.is_retriable = ack.status != "failed" or self.is_retriable(error)
+        return ack
 
     def _completed(self, message: Message, value: Any) -> Ack:
         """The work is done, so an unusable result must not make it run again."""
@@ -227,9 +287,35 @@ class Handler:
         return Ack("completed", result=result)
 
 
+def _exit_without_suppressing(manager: AbstractContextManager[object], *exception: Any) -> None:
+    """A hook that reports an error and forgets to raise it again must not complete the job."""
+    manager.__exit__(*exception)
+
+
+async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:
+    message._thread_calls = ThreadCalls()
+    current_calls.set(message._thread_calls)
+    with _orm.coroutine_scope():
+        return await work
+
+
+def _run_coroutine(work: Coroutine[Any, Any, Any], message: Message, runner: asyncio.Runner | None) -> Any:
+    with asyncio.Runner() if runner is None else nullcontext(runner) as runner:
+        loop = runner.get_loop()
+        track_thread_calls(loop)
+        main = loop.create_task(_until_cancelled(_tracked(work, message), message))
+        while not main.done():
+            # These two leave the loop from any task. If that was the job's own, `main` raises it too.
+            with contextlib.suppress(SystemExit, KeyboardInterrupt):
+                loop.run_until_complete(asyncio.wait([main]))
+        return main.result()
+
+
 async def _until_cancelled(work: Coroutine[Any, Any, Any], message: Message) -> Any:
     """Cancels a coroutine that runs in a thread, as it does behind a synchronous decorator."""
     task = asyncio.create_task(work)
+    # Once it has begun, it can handle the cancellation.
+    await asyncio.sleep(0)
     while not task.done():
         if message.cancelled:
             task.cancel(message._stop_reason)

@@ -18,11 +18,15 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from . import _orm
+from ._errors import DeadLetter
 from ._executors import OnDone
 from ._message import Ack, Handler, Message
-from ._runtime import runtime
+from ._runtime import log, runtime
 
 _LINE_BYTES_MAX = 1024 * 1024
+# Time for a child's `atexit` handlers, which may flush logs or error reports.
+_EXIT_SECONDS = 2.0
 
 
 def _module_of(function: Callable[..., Any]) -> tuple[str | None, str | None] | None:
@@ -40,11 +44,16 @@ def handler_in(module: object, qualified_name: str) -> Handler:
 def import_path(handler: Handler) -> dict[str, Any]:
     """How a child finds a task, and the hooks around it."""
     function = handler.function
+    around = {
+        "hooks": list(filter(None, map(_module_of, handler.hooks))),
+        "django": _orm.is_in_use() and "DJANGO_SETTINGS_MODULE" in os.environ,
+    }
+    if handler.django_task is not None:
+        return {"djangoTask": handler.django_task, **around}
     with contextlib.suppress(AttributeError, KeyError):
         module = _module_of(function)
         if module and handler_in(sys.modules[function.__module__], function.__qualname__) is handler:
-            hooks = list(filter(None, map(_module_of, handler.hooks)))
-            return {"module": module, "function": function.__qualname__, "hooks": hooks}
+            return {"module": module, "function": function.__qualname__, **around}
     raise TypeError(
         f"task {handler.name!r} runs in a process, so it must be a decorated function at the top of a module, "
         "whose name nothing else has"
@@ -63,6 +72,10 @@ class _Child:
         self.reader = reader
         self.writer = writer
         self._lifeline = lifeline
+        self.jobs = 0
+        """How many it has begun."""
+        self.memory = 0
+        """Its resident size after the last job, in bytes."""
         self.ended = runtime().spawn(self._reap())
 
     @staticmethod
@@ -96,6 +109,12 @@ class _Child:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(self.process.pid, signal.SIGKILL)
 
+    async def retire(self) -> None:
+        """A child exits at the end of its input."""
+        self.writer.close()
+        await asyncio.wait([self.ended], timeout=_EXIT_SECONDS)
+        self.kill()
+
     async def _reap(self) -> int:
         code = await self.process.wait()
         self.kill()
@@ -105,8 +124,13 @@ class _Child:
 
 
 class ProcessExecutor:
-    def __init__(self, on_done: OnDone) -> None:
+    """A child is replaced after `max_tasks` jobs, or if a job leaves it above `max_memory`. `exits` counts why."""
+
+    def __init__(self, on_done: OnDone, max_tasks: float, max_memory: float, exits: dict[str, int]) -> None:
         self._on_done = on_done
+        self._max_tasks = max_tasks
+        self._max_memory = max_memory
+        self._exits = exits
         self._idle: list[_Child] = []
         self._busy: dict[Message, _Child] = {}
 
@@ -121,37 +145,68 @@ class ProcessExecutor:
         for child in self._idle:
             child.kill()
 
+    async def retire_idle(self) -> None:
+        await asyncio.gather(*(child.retire() for child in self._idle))
+
     async def _run(self, handler: Handler, message: Message) -> None:
         try:
-            self._idle = [child for child in self._idle if not child.ended.done()]
-            child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
-            ack = await self._converse(child, handler, message) if message._stop_reason is None else None
-            if ack is None or message._stop_reason is not None:
-                child.kill()
-                code = await child.ended
-                how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
-                ack = ack or Ack("failed", f"ChildProcessError: the task's process {how}")
-            else:
-                self._idle.append(child)
+            outcome = await self._run_in_child(handler, message)
         except Exception as error:
             self.interrupt(message)
-            ack = Ack.of(error)
+            outcome = error
         self._busy.pop(message, None)
-        self._on_done(message, ack)
+        if isinstance(outcome, Exception):
+            try:
+                outcome = await asyncio.to_thread(handler.fail, message, outcome)
+            except RuntimeError as error:
+                outcome = Ack.of(error)
+        self._on_done(message, outcome)
 
-    async def _converse(self, child: _Child, handler: Handler, message: Message) -> Ack | None:
+    async def _run_in_child(self, handler: Handler, message: Message) -> Ack | Exception:
+        """An exception is a failure that the hooks in the child have not seen."""
+        self._idle = [child for child in self._idle if not child.ended.done()]
+        child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
+        outcome = await self._converse(child, handler, message) if message._stop_reason is None else None
+        if outcome is not None and message._stop_reason is None:
+            self._reuse_or_retire(child)
+            return outcome
+        child.kill()
+        code = await child.ended
+        self._exits["crashed" if message._stop_reason is None else "killed"] += 1
+        if outcome is not None:
+            return outcome
+        if message._stop_reason == "timeout":
+            return handler.timeout_error()
+        if message._stop_reason is not None:
+            return Ack("retry", is_unhandled=message._began_at is None)
+        if message._began_at is None and child.jobs > 0:
+            # It died while it was idle, which is not this job's failure.
+            return await self._run_in_child(handler, message)
+        how = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
+        return ChildProcessError(f"the task's process {how}")
+
+    def _reuse_or_retire(self, child: _Child) -> None:
+        if child.memory <= self._max_memory and child.jobs < self._max_tasks:
+            self._idle.append(child)
+            return
+        self._exits["max_memory" if child.memory > self._max_memory else "max_tasks"] += 1
+        log.info("replacing process %d after %d jobs, at %d MiB", child.process.pid, child.jobs, child.memory >> 20)
+        runtime().spawn(child.retire())
+
+    async def _converse(self, child: _Child, handler: Handler, message: Message) -> Ack | Exception | None:
         """None: the child has ended."""
         request = {"task": import_path(handler), "queue": message.queue, "message": message._wire}
         try:
             line = json.dumps(request).encode()
         except (TypeError, RecursionError):
-            return Ack("dlq", "invalid arguments: they are nested too deeply, or hold too long a number")
+            return DeadLetter("invalid arguments: they are nested too deeply, or hold too long a number")
         child.writer.write(line + b"\n")
         with contextlib.suppress(ConnectionError):
             while (line := await child.reader.readline()).endswith(b"\n"):
                 match json.loads(line):
                     case ["began"]:
                         message._began_at = time.monotonic()
+                        child.jobs += 1
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
                     case ["before_own_ack"]:
@@ -159,8 +214,11 @@ class ProcessExecutor:
                         child.writer.write(b"\n")
                     case ["after_own_ack", is_applied]:
                         message._after_own_ack(is_applied)
-                    case ["ack", status, error, delay, result]:
-                        return Ack(status, error, delay, result and result.encode())
+                    case ["not_loaded", error]:
+                        return ImportError(f"the task's process could not load it: {error}")
+                    case ["ack", fields, result, memory]:
+                        child.memory = memory
+                        return Ack(**fields, result=result and result.encode())
         # The exit code is lost if the child is killed while it exits.
         await asyncio.wait([child.ended], timeout=1)
         return None

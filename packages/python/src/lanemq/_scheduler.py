@@ -12,6 +12,7 @@ import socket
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from ._acks import Acks
@@ -25,6 +26,8 @@ from ._transport import Transport
 _TICK_SECONDS = 0.1
 # A message that has waited this long for its slot goes back to the broker, for another worker.
 _WAIT_SECONDS_MAX = 0.25
+# Such a message may have failed for a reason of its own, and the next worker may be stopping too.
+_FAILED_IN_STOP_DELAY = 1.0
 
 # A process runs one message at a time that may crash it, or the others would be dead-lettered with it.
 _suspect: Lease | None = None
@@ -52,7 +55,9 @@ class Scheduler:
         """Gives the handler of a message, or the ack of one that cannot run."""
         self._slots = concurrency
         self._result_ttls = dict.fromkeys(queues, result_ttl)
-        self._acks = Acks(transport, group, self._schedule)
+        self._limited_deliveries: set[str] = set()
+        """The queues that are known to have `maxDeliveries`."""
+        self._acks = Acks(transport, group, self._schedule, self._dead_lettered)
         self._fetcher = Fetcher(
             transport,
             queues,
@@ -199,7 +204,7 @@ class Scheduler:
         # A handler's own ack ends the lease, which is no loss.
         if message is None or message._stop_reason or (reason == "lease_lost" and message._is_in_transaction):
             return
-        message._stop_reason = reason
+        message._stop_reason, message._stopped_at = reason, time.monotonic()
         log.log(logging.INFO if reason == "cancelled" else logging.WARNING, "interrupting %s: %s", message, reason)
         with contextlib.suppress(RuntimeError):
             self._executors[lane.handler.run_in].interrupt(message)
@@ -224,12 +229,12 @@ class Scheduler:
         if self._is_stopping and isinstance(ack.exception, asyncio.CancelledError):
             # An event loop that ends cancels all its tasks.
             reason = reason or "shutdown"
-        if reason == "timeout":
-            _, gap, traceback = (ack.error or "").partition("\n\n")
-            ack = Ack("failed", f"TimeoutError: the job ran for more than {lane.handler.timeout:g} s{gap}{traceback}")
-        elif reason is not None and (ack.status != "completed" or message._has_seen_stop):
-            # A handler that returns without having noticed the interruption has done all its work.
-            ack = Ack("retry", f"interrupted: {reason}", is_unhandled=ack.is_unhandled)
+        # A handler that returns without having noticed the interruption has done all its work.
+        is_done = ack.status == "completed" and not message._has_seen_stop
+        # The handler itself turns a timeout into a failure, so that its hooks see it.
+        if reason not in (None, "timeout") and not is_done:
+            is_unhandled = ack.is_unhandled or self._is_uncounted(message)
+            ack = Ack("retry", f"interrupted: {reason}", is_unhandled=is_unhandled, is_interrupted=True)
         if lane.reporter is None and ack.status != "failed":
             self._finish(lane, message, ack)
         else:
@@ -240,9 +245,20 @@ class Scheduler:
             if lane.reporter is not None:
                 await lane.reporter.close()
             if ack.status == "failed":
-                ack = await lane.handler.on_failure(message, ack)
+                decided = ack if self._is_stopping else await lane.handler.on_failure(message, ack)
+                ack = self._without_retry(message, ack) if self._is_stopping else decided
         finally:
             self._finish(lane, message, ack)
+
+    def _without_retry(self, message: Message, ack: Ack) -> Ack:
+        """The stop may be the cause: a service manager also signals a job's programs, and applications close pools."""
+        log.warning("%s failed while the worker was stopping, which uses no retry: %s", message, ack.error)
+        is_unhandled = self._is_uncounted(message)
+        return replace(ack, status="retry", delay=_FAILED_IN_STOP_DELAY, is_unhandled=is_unhandled, is_interrupted=True)
+
+    def _is_uncounted(self, message: Message) -> bool:
+        """A stop must not use up `maxDeliveries`. In other queues, `attempt` shows that the job has run before."""
+        return self._is_stopping and message.queue in self._limited_deliveries
 
     def _finish(self, lane: Lane, message: Message, ack: Ack) -> None:
         now = time.monotonic()
@@ -259,6 +275,7 @@ class Scheduler:
                 log.error("%s failed after its own ack: %s", message, ack.error)
             # The broker ignores the repetition, and its response closes the lease here.
             ack = Ack("completed")
+        self._observe(lane.handler, message, ack, took)
         if ack.status == "completed":
             self._ack(lane, message, ack)
             self._run_next(lane, now)
@@ -291,3 +308,11 @@ class Scheduler:
             del lane.lease.lanes[lane.partition_id]
             if not lane.lease.lanes:
                 self._leases.discard(lane.lease)
+
+    # What a task worker overrides
+
+    def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
+        """A run has ended."""
+
+    def _dead_lettered(self, message: Message) -> None:
+        """The broker has confirmed that an ack dead-lettered the message."""

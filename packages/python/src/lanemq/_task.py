@@ -10,19 +10,33 @@ import random
 import re
 import string
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Generic,
+    Literal,
+    ParamSpec,
+    Self,
+    TypeAlias,
+    TypedDict,
+    TypeVar,
+    Unpack,
+    overload,
+)
 
 from pydantic import PydanticUserError
 
 from . import _outbox
-from ._errors import DeadLetter, LaneError
+from ._errors import DeadLetter, LaneError, RetryLater
+from ._failures import Failure
 from ._jobs import OUTBOX_HEADER, SEPARATOR, JobAddress, JobRef, escape_account
-from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
+from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn, leaves
 from ._push import EncodedJson, Push, new_key
+from ._runtime import log
 from ._signature import Signature, parameters_of
 from ._transport import Request
 from ._values import Duration, check_options, path, seconds
@@ -32,19 +46,17 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+FailureHandler = TypeVar("FailureHandler", bound=Callable[[Failure], object])
+RetryOn: TypeAlias = type[BaseException] | Sequence[type[BaseException]] | Callable[[BaseException], bool]
 
 DEFAULT_RETRIES = 20
 # A longer key is hashed for the name of a partition, which is limited.
 _KEY_IN_PARTITION_MAX = 64
 
 
-class TaskOptions(TypedDict, total=False):
-    name: str
-    """Identifies the task in its queue. Default: the function's name."""
-    account: str
-    """A format string over the arguments, such as `{customer}`. Accounts share the workers fairly."""
-    lane: str
-    """Likewise. The jobs of one account and lane run one at a time, in order, whatever their task."""
+class RunOptions(TypedDict, total=False):
+    """The options of a task that only a worker uses."""
+
     retries: int
     """Default: 20, which takes about a quarter of an hour."""
     backoff: Duration
@@ -55,6 +67,17 @@ class TaskOptions(TypedDict, total=False):
     """Default: none."""
     run_in: Literal["thread", "process"]
     """Default: the event loop for `async def`, and otherwise a thread."""
+    retry_on: RetryOn
+    """The exceptions that are retried, or a function that decides. Others dead-letter the job. Default: all."""
+
+
+class TaskOptions(RunOptions, total=False):
+    name: str
+    """Identifies the task in its queue. Default: the function's name."""
+    account: str
+    """A format string over the arguments, such as `{customer}`. Accounts share the workers fairly."""
+    lane: str
+    """Likewise. The jobs of one account and lane run one at a time, in order, whatever their task."""
 
 
 @functools.cache
@@ -86,7 +109,10 @@ class Task(Generic[P, R]):
         self.queue = queue
         self.function = function
         self.name = options.get("name") or function.__name__
-        self._handler = TaskHandler(self, options)
+        self._options = options
+        self._handler = TaskHandler(self, function, options)
+        self._has_handler = True
+        self._on_failure: Callable[[Failure], object] | None = None
         self._templates = {"account": options.get("account"), "lane": options.get("lane")}
         parameters = parameters_of(function)
         for each in parameters.values():
@@ -94,8 +120,30 @@ class Task(Generic[P, R]):
                 raise TypeError(f"task {self.name!r}: arguments are sent by name, so it cannot have {each}")
         if unknown := set().union(*map(template_fields, self._templates.values())) - set(parameters):
             raise ValueError(f"task {self.name!r} has no argument {min(unknown)!r} for its account or lane")
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError(f"task {self.name!r} cannot be a generator")
+
+    @overload
+    def handler(self, function: Callable[..., R | Awaitable[R]], /) -> Self: ...
+    @overload
+    def handler(self, /, **options: Unpack[RunOptions]) -> Callable[[Callable[..., R | Awaitable[R]]], Self]: ...
+
+    def handler(self, function: Callable[..., Any] | None = None, /, **options: Unpack[RunOptions]) -> Any:
+        """Gives a task from `@queue.declare` its function, which may take the `Job` first. Returns the task."""
+        check_options(options, RunOptions.__annotations__)
+        if function is None:
+            return lambda function: self.handler(function, **options)  # type: ignore[call-overload]
+        if self._has_handler:
+            raise ValueError(f"task {self.name!r} already has a handler")
+        self._handler = TaskHandler(self, function, {**self._options, **options})
+        self._has_handler = True
+        return self
+
+    def on_failure(self, function: FailureHandler, /) -> FailureHandler:
+        """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
+        if self._on_failure is not None:
+            raise ValueError(f"task {self.name!r} already has an on_failure handler")
+        check_failure_handler(function)
+        self._on_failure = function
+        return function
 
     @functools.cached_property
     def _signature(self) -> Signature:
@@ -105,13 +153,16 @@ class Task(Generic[P, R]):
         """Finds at the start of a worker what would otherwise fail every job."""
         try:
             self._signature.check()
+            self._handler.check()
             if is_cron:
                 self._signature.bind((), {})
         except (NameError, TypeError, PydanticUserError) as error:
             raise TypeError(f"task {self.name!r} cannot run: {error}") from error
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        return self.function(*args, **kwargs)
+        if not self._has_handler:
+            raise TypeError(f"task {self.name!r} is only declared here: enqueue it, or import its handler")
+        return self._handler.function(*args, **kwargs)
 
     def __repr__(self) -> str:
         return f"<Task {self.name!r} of queue {self.queue.name!r}>"
@@ -219,19 +270,64 @@ class Enqueuer(Generic[P, R]):
         return job
 
 
+def check_failure_handler(function: Callable[..., Any]) -> None:
+    try:
+        inspect.Signature(list(parameters_of(function).values())).bind(None)
+    except TypeError:
+        raise TypeError("an on_failure handler must take one argument, the Failure") from None
+
+
+def _retry_test(retry_on: RetryOn) -> Callable[[BaseException], bool]:
+    if callable(retry_on) and not isinstance(retry_on, type):
+        return retry_on
+    kinds = tuple(retry_on) if isinstance(retry_on, tuple | list | set | frozenset) else (retry_on,)
+    if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in kinds):
+        raise TypeError(f"retry_on takes exception classes or a function, got {retry_on!r}")
+    return lambda error: isinstance(error, kinds)
+
+
 class TaskHandler(Handler):
-    def __init__(self, task: Task[..., Any], options: TaskOptions) -> None:
+    def __init__(self, task: Task[..., Any], function: Callable[..., Any], options: TaskOptions) -> None:
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"task {task.name!r} cannot be a generator")
         if options.get("run_in", "thread") not in ("thread", "process"):
             raise ValueError(f"run_in must be 'thread' or 'process', got {options['run_in']!r}")
-        default: RunIn = "loop" if inspect.iscoroutinefunction(task.function) else "thread"
-        super().__init__(task.function, task.name, options.get("run_in", default), task.queue.app._hooks)
+        default: RunIn = "loop" if inspect.iscoroutinefunction(function) else "thread"
+        super().__init__(function, task.name, options.get("run_in", default), task.queue.app._hooks)
         self.task = task
         self.timeout = seconds(options["timeout"]) if "timeout" in options else None
         self.retries = options.get("retries", DEFAULT_RETRIES)
+        self._retry_on = _retry_test(options.get("retry_on", BaseException))
         self._backoff = seconds(options.get("backoff", 1))
         self._max_backoff = seconds(options.get("max_backoff", max(60, self._backoff)))
         if not isinstance(self.retries, int) or self.retries < 0 or self.timeout == 0:
             raise ValueError(f"task {task.name!r}: retries must be a whole number from 0, and a timeout above 0")
+
+    @functools.cached_property
+    def _argument_names(self) -> list[str]:
+        return list(parameters_of(self.task.function))[self.task._signature.takes_job :]
+
+    @functools.cached_property
+    def _takes_job(self) -> bool:
+        """The annotations of a separate handler are not evaluated: the declaration has the types."""
+        first = next(iter(parameters_of(self.function).values()), None)
+        is_positional = first is not None and first.kind in (first.POSITIONAL_ONLY, first.POSITIONAL_OR_KEYWORD)
+        return first is not None and is_positional and first.name not in self._argument_names
+
+    def check(self) -> None:
+        """Raises TypeError if the function does not take the arguments that the task declares."""
+        signature = inspect.Signature(list(parameters_of(self.function).values()))
+        signature.bind(*[None] * self._takes_job, **dict.fromkeys(self._argument_names))
+
+    def is_retriable(self, error: BaseException) -> bool:
+        try:
+            if self._retry_on(error):
+                return True
+            is_group = isinstance(error, BaseExceptionGroup)
+            return is_group and all(isinstance(each, RetryLater) or self._retry_on(each) for each in leaves(error))
+        except BaseException:
+            log.exception("retry_on of task %r failed, so the job is retried", self.name)
+            return True
 
     def call(self, message: Message) -> Any:
         signature = self.task._signature
@@ -239,13 +335,16 @@ class TaskHandler(Handler):
             named = signature.decode_arguments(message.data.get("args", {}))
         except ValueError as error:
             raise DeadLetter(f"invalid arguments: {error}") from None
-        return self.function(message, **named) if signature.takes_job else self.function(**named)
+        if self.function is not self.task.function:
+            # The declaration has the defaults, as it has the types.
+            named = signature.defaults | named
+        return self.function(message, **named) if self._takes_job else self.function(**named)
 
     def encode_result(self, value: Any) -> bytes:
         return self.task._signature.encode_result(value)
 
     async def on_failure(self, message: Message, ack: Ack) -> Ack:
-        failures = await self._earlier_failures(message)
+        failures = await self._earlier_failures(message) if ack.is_retriable else self.retries
         if failures >= self.retries:
             return replace(ack, status="dlq")
         delay = min(self._max_backoff, self._backoff * 2 ** min(failures, 64))

@@ -3,19 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-import random
+import contextlib
+import math
+import re
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from ._app import App, Queue
+from ._app import FORGET_SECONDS_DEFAULT, App, Queue
 from ._consumer import Consumer
 from ._errors import LaneError
 from ._executors import Executor
+from ._failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from ._jobs import Job
 from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
+from ._metrics import CONTENT_TYPE, Metrics, TaskKey
 from ._processes import ProcessExecutor, import_path
 from ._runtime import log
+from ._task import Task
+from ._unknown import UnknownJobs
 from ._values import Duration, seconds
 
 if TYPE_CHECKING:
@@ -24,7 +31,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
-_UNKNOWN_TASK_DELAY_MAX = 5.0
+_OUTCOMES = {"completed": "succeeded", "failed": "failed", "dlq": "dead", "retry": "retry_later"}
+_SIZE_UNITS = {"": 1, "b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
+_HUNG_SECONDS = 5.0
 _UNHEALTHY_BLOCK_SECONDS = 30.0
 
 
@@ -32,7 +41,8 @@ class Worker(Consumer):
     """Runs the tasks of an app, in all its queues or in those named.
 
     `concurrency` is the number of jobs at a time, and `grace` how long they may go on after a stop. A job whose task is
-    unknown waits for a newer worker for `unknown_task_wait`. With `health_port`, it serves `/health`.
+    unknown waits for a newer worker for `unknown_task_wait`. With `health_port`, it serves `/health` and
+    `/metrics`. A child process is replaced after `max_tasks_per_child` jobs, or above `max_memory_per_child`.
     """
 
     _message_type = Job
@@ -48,48 +58,85 @@ class Worker(Consumer):
         unknown_task_wait: Duration = "15m",
         health_port: int | None = None,
         health_host: str = "127.0.0.1",
+        max_tasks_per_child: int | None = None,
+        max_memory_per_child: int | str | None = None,
     ) -> None:
-        served = [name for name, queue in app.queues.items() if queue.tasks]
-        names = served if queues is None else [queues] if isinstance(queues, str) else list(dict.fromkeys(queues))
+        wanted = None if queues is None else [queues] if isinstance(queues, str) else list(dict.fromkeys(queues))
+        app._before_worker(wanted or ())
+        served = [name for name, queue in app.queues.items() if _handled_tasks(queue)]
+        names = served if wanted is None else wanted
         if not names:
-            raise ValueError("the app has no tasks: import the modules that declare them")
+            raise ValueError("the app has no tasks: import the modules that define them, or their handlers")
         if unknown := set(names) - set(served):
             raise ValueError(f"the app has no tasks in a queue {min(unknown)!r}, only in: {', '.join(served)}")
-        super().__init__(
-            app.client._transport, names, self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace
-        )
+        if max_tasks_per_child is not None and (not isinstance(max_tasks_per_child, int) or max_tasks_per_child < 1):
+            raise ValueError(f"max_tasks_per_child must be a whole number of at least 1, got {max_tasks_per_child!r}")
         self._queues = {name: app.queues[name] for name in names}
-        self._unknown_task_wait = seconds(unknown_task_wait)
-        self._unknown_since: dict[str, float] = {}
+        self._sweepers: dict[str, Sweeper] = {}
+        self._failure_queues: set[str] = set()
+        for name in names:
+            self._add_failure_queue(app.queues[name])
+        transport = app.client._transport
+        super().__init__(
+            transport, list(self._queues), self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace
+        )
+        self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
         self._health_server: web.BaseRunner | None = None
+        self._sweeps: list[asyncio.Task[None]] = []
+        tasks = [task for queue in self._queues.values() for task in _handled_tasks(queue)]
+        self._metrics = Metrics((task.queue.name, task.name) for task in tasks)
+        self._processes = ProcessExecutor(
+            self._handler_ended,
+            max_tasks_per_child or math.inf,
+            math.inf if max_memory_per_child is None else _memory_bytes(max_memory_per_child),
+            self._metrics.process_exits,
+        )
         for queue in self._queues.values():
             self._result_ttls[queue.name] = queue._forget_seconds
-            for task in queue.tasks.values():
-                task._check(is_cron=task.name in queue._crons)
-                if task._handler.run_in == "process":
-                    import_path(task._handler)
+            if queue._options.get("maxDeliveries"):
+                self._limited_deliveries.add(queue.name)
+        for task in tasks:
+            # The arguments of a Django task's schedule are not the user's.
+            task._check(is_cron=task.name in task.queue._crons and not task.queue._crons[task.name][2])
+            if task._handler.run_in == "process":
+                import_path(task._handler)
+
+    def _add_failure_queue(self, queue: Queue) -> None:
+        handlers = {task: task._on_failure for task in queue.tasks.values() if task._on_failure is not None}
+        if not handlers:
+            return
+        failures = Queue(queue.app, queue.name + QUEUE_SUFFIX)
+        for task, handler in handlers.items():
+            failures.task(name=task.name + TASK_SUFFIX)(failure_task(task, handler))
+        self._queues[failures.name] = failures
+        self._failure_queues.add(failures.name)
+        self._sweepers[queue.name] = Sweeper(queue, [task.name for task in handlers])
 
     def _create_executors(self) -> dict[RunIn, Executor]:
-        return {**super()._create_executors(), "process": ProcessExecutor(self._handler_ended)}
+        return {**super()._create_executors(), "process": self._processes}
 
     def _find_task(self, message: Message) -> Handler | Ack:
         assert isinstance(message, Job)
         name = message.task
         if name is None:
             return Ack("dlq", 'not a job: the payload must be {"task": NAME, "args": {...}}')
-        if task := self._queues[message.queue].tasks.get(name):
+        task = self._queues[message.queue].tasks.get(name)
+        if task is not None and task._has_handler:
             return task._handler
-        # Deliveries measure the wait. The job's age would also count its delay and its time in the backlog.
-        delay = min(_UNKNOWN_TASK_DELAY_MAX, self._unknown_task_wait / 4)
-        # They include those to workers that know the task, so this worker must also have missed it for that long.
-        now = time.monotonic()
-        missed_for = now - self._unknown_since.setdefault(name, now)
-        if min((message.attempt - 1) * delay, missed_for) >= self._unknown_task_wait:
-            return Ack("dlq", f"no worker knows the task {name!r}")
-        if message.attempt == 1:
-            log.warning("%s is unknown here, and waits for another worker", message)
-        return Ack("retry", f"a worker does not know the task {name!r}", delay * random.uniform(0.9, 1.1))
+        self._metrics.unknown_jobs[message.queue] += 1
+        # An on_failure handler runs at least once, however long its workers are away.
+        may_dead_letter = message.queue not in self._failure_queues
+        return self._unknown_jobs.decide(message, time.monotonic(), may_dead_letter=may_dead_letter)
+
+    def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
+        outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.status]
+        has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
+        self._metrics.observe((message.queue, handler.name), outcome, seconds, has_timed_out=has_timed_out)
+
+    def _dead_lettered(self, message: Message) -> None:
+        if message.queue in self._sweepers:
+            self._sweepers[message.queue].wake()
 
     async def _prepare(self) -> None:
         if self._is_in_child:
@@ -97,13 +144,31 @@ class Worker(Consumer):
         await self._serve_health()
         for queue in self._queues.values():
             await self._declare(queue)
-        tasks = "; ".join(f"{name}: {', '.join(queue.tasks)}" for name, queue in self._queues.items())
+        self._start_sweeps()
+        tasks = "; ".join(
+            f"{name}: {', '.join(task.name for task in _handled_tasks(queue))}" for name, queue in self._queues.items()
+        )
         log.info("the worker is ready, with %d slots for %s", self._slots, tasks)
 
+    def _start_sweeps(self) -> None:
+        self._sweeps = [self._io.spawn(sweeper.run()) for sweeper in self._sweepers.values()]
+
     async def _declare(self, queue: Queue) -> None:
-        if result_ttl := await self._apply(f"the options of queue {queue.name!r}", queue._apply_options):
-            self._result_ttls[queue.name] = result_ttl
+        await self._declare_options(queue)
         await self._apply(f"the cron jobs of queue {queue.name!r}", queue._apply_crons)
+
+    async def _declare_options(self, queue: Queue) -> None:
+        options = await self._apply(f"the options of queue {queue.name!r}", queue._apply_options)
+        if options is None:
+            return
+        await self._apply(f"the priorities of queue {queue.name!r}", queue._apply_priorities)
+        self._result_ttls[queue.name] = int(options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
+        if options.get("maxDeliveries"):
+            self._limited_deliveries.add(queue.name)
+        has_dlq = options.get("deadLetterQueue", True) or options.get("dlqAfterMaxRetries", True)
+        expires = options.get("ttl") or options.get("maxWaitTimeSeconds") or options.get("retentionSeconds")
+        if queue.name in self._sweepers and (expires or not has_dlq):
+            log.warning("queue %r can drop a job without a dead letter, and on_failure does not run then", queue.name)
 
     async def _apply(self, what: str, apply: Callable[[], Awaitable[T]]) -> T | None:
         while True:
@@ -119,9 +184,26 @@ class Worker(Consumer):
                 await asyncio.sleep(1)
 
     async def _shut_down(self) -> None:
+        for sweep in self._sweeps:
+            sweep.cancel()
         await super()._shut_down()
-        if self._health_server is not None:
-            await self._health_server.cleanup()
+        closing = [self._processes.retire_idle(), *([self._health_server.cleanup()] if self._health_server else [])]
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(asyncio.gather(*closing), 1.5)
+
+    def _count_running(self, *, only_hung: bool = False) -> Counter[TaskKey]:
+        counts: Counter[TaskKey] = Counter()
+        stopped_before = time.monotonic() - _HUNG_SECONDS
+        for lane in list(self._running.values()):
+            message = lane.message
+            if message is not None and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
+                counts[message.queue, lane.handler.name] += 1
+        return counts
+
+    def metrics(self) -> str:
+        """What `/metrics` serves, in Prometheus's text format."""
+        hung = self._count_running(only_hung=True)
+        return self._metrics.render(self._count_running(), hung, self._slots, self.problem is None)
 
     @property
     def problem(self) -> str | None:
@@ -134,6 +216,8 @@ class Worker(Consumer):
             return "the broker is unavailable"
         if self._loop_executor.blocked_for(time.monotonic()) > _UNHEALTHY_BLOCK_SECONDS:
             return "its event loop is blocked"
+        if self._count_running(only_hung=True).total() >= self._slots:
+            return "all its slots are held by hung jobs"
         return None
 
     async def _serve_health(self) -> None:
@@ -143,6 +227,8 @@ class Worker(Consumer):
         from aiohttp import web
 
         async def respond(request: web.BaseRequest) -> web.Response:
+            if request.path == "/metrics":
+                return web.Response(body=self.metrics().encode(), headers={"Content-Type": CONTENT_TYPE})
             if request.path != "/health":
                 return web.Response(status=404)
             problem = self.problem
@@ -153,3 +239,16 @@ class Worker(Consumer):
         await self._health_server.setup()
         await web.TCPSite(self._health_server, host, port).start()
         log.info("serving http://%s:%d/health", host, self._health_server.addresses[0][1])
+
+
+def _handled_tasks(queue: Queue) -> list[Task[..., Any]]:
+    return [task for task in queue.tasks.values() if task._has_handler]
+
+
+def _memory_bytes(size: int | str) -> float:
+    parts = re.fullmatch(r"(\d+(?:\.\d+)?)\s*([a-z]*)", str(size).lower())
+    value = float(parts[1]) * _SIZE_UNITS.get(parts[2], 0) if parts else 0
+    # A small number is probably in KiB, as in Celery, and would replace the process after every job.
+    if value < 2**20:
+        raise ValueError(f"max_memory_per_child must be at least 1 MiB, in bytes or as in '512MiB', got {size!r}")
+    return value

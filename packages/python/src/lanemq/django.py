@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import bisect
 import contextlib
 import hashlib
 import importlib
 import inspect
+import json
 import os
 import re
 import socket
+import sys
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 import django
+from asgiref.sync import sync_to_async
 from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
-from django.db import close_old_connections
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, TaskContext, TaskResult, TaskResultStatus, task_backends
 from django.tasks import base as tasks
 from django.tasks.backends.base import BaseTaskBackend
@@ -27,29 +31,54 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import autodiscover_modules
 from pydantic import AfterValidator
 
-from ._app import App
+from ._app import App, Queue
 from ._client import ClientOptions
-from ._errors import RetryLater
+from ._errors import LaneError, RetryLater
+from ._failures import Failure
 from ._jobs import SEPARATOR, Job, JobAddress, escape_account
-from ._message import Ack
-from ._task import Task, TaskOptions, format_template, template_fields
-from ._values import Duration, check_options, path
+from ._message import RESULT_BYTES_MAX, Ack, Handler, within
+from ._runtime import log, wait_for
+from ._signature import parameters_of
+from ._task import (
+    FailureHandler,
+    RetryOn,
+    RunOptions,
+    Task,
+    TaskOptions,
+    check_failure_handler,
+    format_template,
+    template_fields,
+)
+from ._transport import Request
+from ._values import Duration, check_options, path, to_json
 
 __all__ = ["Backend", "Context", "DjangoTask", "worker_app"]
 
-_OPTIONS = ["database", "imports", "queue_options", "retries", "url", *ClientOptions.__annotations__]
+_OPTIONS = ["database", "imports", "queue_options", "url", *RunOptions.__annotations__, *ClientOptions.__annotations__]
+_PRIORITY_ACCOUNT = "lanemq-priority"
+# Django's priorities reach 100, and those of accounts 10. These are the highest of Django's for each level.
+_PRIORITY_LEVELS = (0, 1, 2, 3, 4, 5, 10, 25, 50, 75, 100)
+_RUNS_NAMESPACE = "lanemq-django-runs"
 _STATUSES = {
     "leased": TaskResultStatus.RUNNING,
     "completed": TaskResultStatus.SUCCESSFUL,
     "dead": TaskResultStatus.FAILED,
     "cancelled": TaskResultStatus.FAILED,
 }
-_ReturnValue = Annotated[Any, AfterValidator(normalize_json)]
+
+
+def _plain_json(value: Any) -> Any:
+    """Django allows subclasses of `str`, and keys that are numbers."""
+    return json.loads(json.dumps(normalize_json(value), allow_nan=False))
+
+
+_ReturnValue = Annotated[Any, AfterValidator(_plain_json)]
 
 # Django creates a backend for each thread, and again when a test overrides the settings.
-_apps: dict[tuple[str, str], App] = {}
+_apps: dict[tuple[str, str], _DjangoApp] = {}
 # By module path. A worker runs only these, and never imports what a message names.
 _declared: dict[str, tasks.Task[Any, Any]] = {}
+_failure_handlers: dict[str, Callable[[Failure], object]] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +91,16 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
     backoff: Duration | None = None
     max_backoff: Duration | None = None
     timeout: Duration | None = None
+    run_in: Literal["thread", "process"] | None = None
+    retry_on: RetryOn | None = None
+    cron: str | None = None
+    tz: str = "UTC"
+
+    def on_failure(self, function: FailureHandler, /) -> FailureHandler:
+        """Decorates a function that runs at least once for each job of this task that is dead-lettered."""
+        check_failure_handler(function)
+        _failure_handlers[self.module_path] = function
+        return function
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +110,13 @@ class Context(TaskContext):  # type: ignore[type-arg, misc]
     job: Job
 
 
+class _DjangoApp(App):
+    backend: Backend
+
+    def _before_worker(self, queues: Sequence[str]) -> None:
+        self.backend._complete_declarations(queues)
+
+
 class Backend(BaseTaskBackend):
     """With the option `database`, an alias, tasks are enqueued through the outbox, in the caller's transaction."""
 
@@ -78,7 +124,9 @@ class Backend(BaseTaskBackend):
     supports_defer = True
     supports_async_task = True
     supports_get_result = True
+    supports_priority = True
     _has_imported_tasks = False
+    _other_tasks: Sequence[tasks.Task[Any, Any]] = ()
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
@@ -87,7 +135,8 @@ class Backend(BaseTaskBackend):
         except TypeError as error:
             raise ImproperlyConfigured(f"TASKS[{alias!r}]: {error}") from None
         client: Any = {name: value for name, value in self.options.items() if name in ClientOptions.__annotations__}
-        self.app = _apps.setdefault((alias, repr(params)), App(self.options.get("url"), **client))
+        self.app = _apps.setdefault((alias, repr(params)), _DjangoApp(self.options.get("url"), **client))
+        self.app.backend = self
         for task in list(_declared.values()):
             if task.backend == alias:
                 self._register(task)
@@ -95,34 +144,91 @@ class Backend(BaseTaskBackend):
     def validate_task(self, task: tasks.Task[Any, Any]) -> None:
         super().validate_task(task)
         used = template_fields(getattr(task, "account", None)) | template_fields(getattr(task, "lane", None))
-        if unknown := used - set(inspect.signature(task.func).parameters) if used else None:
+        if unknown := used - set(parameters_of(task.func)) if used else None:
             raise InvalidTask(f"{task.module_path} has no argument {min(unknown)!r} for its account or lane.")
+        if getattr(task, "cron", None) is not None:
+            try:
+                _bind(task, [], {})
+            except TypeError:
+                raise InvalidTask(f"{task.module_path} has a cron schedule, so it cannot need arguments.") from None
         _declared.setdefault(task.module_path, task)
         self._register(task)
 
-    def _register(self, task: tasks.Task[Any, Any]) -> None:
+    def _queue(self, name: str) -> Queue:
+        return self.app.queue(name, **self.options.get("queue_options", {}).get(name, {}))
+
+    def _register(self, task: tasks.Task[Any, Any], queues: Sequence[str] = ()) -> None:
         """In every queue, because `using(queue_name=...)` can move a task to another."""
-        options: TaskOptions = {"name": task.module_path, "retries": self.options.get("retries", 0)}
-        for option in ("retries", "backoff", "max_backoff", "timeout"):
-            if getattr(task, option, None) is not None:
-                options[option] = getattr(task, option)
-
-        def run(job: Job, args: list[Any], kwargs: dict[str, Any]) -> _ReturnValue:
-            return self._run(task, job, args, kwargs)
-
-        for name in self.queues or {task.queue_name}:
-            queue = self.app.queue(name, **self.options.get("queue_options", {}).get(name, {}))
+        for name in self.queues or {task.queue_name, *queues}:
+            queue = self._queue(name)
             if task.module_path not in queue.tasks:
-                queue.tasks[task.module_path] = Task(queue, run, **options)
+                queue.tasks[task.module_path] = self._wrap(queue, task)
             if getattr(task, "account", None) is not None:
                 self.app.queue(name, options={"accountSeparator": SEPARATOR})
+        if level := _priority_level(task):
+            self._queue(task.queue_name)._account_priorities[_priority_account(level)] = level
+        declared = _declared[task.module_path]
+        if (cron := getattr(declared, "cron", None)) is not None and declared.backend == self.alias:
+            args: dict[str, Any] = {"args": [], "kwargs": {}}
+            schedule = (cron, getattr(declared, "tz", "UTC"), args)
+            self._queue(declared.queue_name)._crons[task.module_path] = schedule
+
+    def _wrap(self, queue: Queue, task: tasks.Task[Any, Any]) -> Task[..., Any]:
+        given: Any = {name: self.options[name] for name in RunOptions.__annotations__ if name in self.options}
+        given |= {
+            name: value for name in RunOptions.__annotations__ if (value := getattr(task, name, None)) is not None
+        }
+        options: TaskOptions = {"name": task.module_path, "retries": 0}
+        options.update(given)
+        if getattr(task, "cron", None) is not None:
+            options["lane"] = f"cron{SEPARATOR}{task.module_path}"
+
+        def run(job: Job, args: list[Any], kwargs: dict[str, Any]) -> _ReturnValue:
+            run = _Run(self, task, job, args, kwargs)
+            run.start()
+            try:
+                value = task.call(*run.context, *args, **kwargs)
+            except BaseException as error:
+                run.fail(error)
+                raise
+            run.succeed(value)
+            return value
+
+        async def arun(job: Job, args: list[Any], kwargs: dict[str, Any]) -> _ReturnValue:
+            run = _Run(self, task, job, args, kwargs)
+            await sync_to_async(run.start)()
+            try:
+                value = await task.acall(*run.context, *args, **kwargs)
+            except BaseException as error:
+                await sync_to_async(run.fail)(error)
+                raise
+            await sync_to_async(run.succeed)(value)
+            return value
+
+        ours: Task[..., Any] = Task(queue, arun if inspect.iscoroutinefunction(task.func) else run, **options)
+        ours._handler.django_task = (self.alias, queue.name, task.func.__module__, task.module_path)
+        return ours
+
+    def _complete_declarations(self, queues: Sequence[str]) -> None:
+        """Adds what a worker needs and no `@task` tells this backend: moves by `using(...)`, and failure handlers."""
+        self._import_tasks()
+        names = [*queues, *self.options.get("queue_options", {}), *self.app.queues]
+        for task in list(_declared.values()):
+            if task.backend == self.alias or any(task.module_path in each.tasks for each in self.app.queues.values()):
+                self._register(task, names)
+        for task in self._other_tasks:
+            self._register(task, names)
+        for queue in self.app.queues.values():
+            for name in queue.tasks.keys() & _failure_handlers.keys():
+                queue.tasks[name]._on_failure = _with_django_failure(_declared[name], _failure_handlers[name])
 
     def enqueue(self, task: tasks.Task[Any, Any], args: Any, kwargs: Any) -> TaskResult[Any, Any]:
         self.validate_task(task)
-        args, kwargs = normalize_json(args), normalize_json(kwargs)
-        bound = inspect.signature(task.func).bind(*[None] * task.takes_context, *args, **kwargs)
-        bound.apply_defaults()
-        account, lane = (format_template(getattr(task, name, None), bound.arguments) for name in ("account", "lane"))
+        args, kwargs = _plain_json(args), _plain_json(kwargs)
+        named = _bind(task, args, kwargs)
+        account, lane = (format_template(getattr(task, name, None), named) for name in ("account", "lane"))
+        if level := _priority_level(task):
+            account = _priority_account(level)
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()
         ours = self.app.queues[task.queue_name].tasks[task.module_path]
@@ -152,38 +258,26 @@ class Backend(BaseTaskBackend):
             task, address, state, given["args"], given["kwargs"], record and _time(record["createdAt"])
         )
         result.worker_ids.extend(["unknown"] * max(status.attempts, status.state == "completed"))
+        if status.state not in ("pending", "delayed") and (run := self._last_run(address)):
+            started_at, finished_at = _time(run["started_at"]), _time(run["finished_at"])
+            result = replace(
+                result,
+                started_at=started_at,
+                last_attempted_at=started_at,
+                finished_at=finished_at if result.is_finished else None,
+                worker_ids=["unknown"] * (run["attempt"] - 1) + [run["worker"], *result.worker_ids[run["attempt"] :]],
+            )
         if status.state == "cancelled":
             result.errors.append(tasks.TaskError(exception_class_path="asyncio.CancelledError", traceback=""))
         elif status.result_error:
-            result.errors.append(_task_error(f"ValueError: the result was not stored: {status.result_error}"))
+            result.errors.append(_result_error(status.result_error))
         elif status.error is not None and state != TaskResultStatus.SUCCESSFUL:
             result.errors.append(_task_error(status.error))
         object.__setattr__(result, "_return_value", status.result)
         return result
 
-    def _run(self, task: tasks.Task[Any, Any], job: Job, args: list[Any], kwargs: dict[str, Any]) -> Any:
-        task = task.using(queue_name=job.queue, backend=self.alias)
-        result = self._result(task, job._address, TaskResultStatus.RUNNING, args, kwargs, _time(job._wire["createdAt"]))
-        result = replace(result, started_at=timezone.now(), last_attempted_at=timezone.now())
-        result.worker_ids.extend(["unknown"] * (job.attempt - 1) + [f"{socket.gethostname()}:{os.getpid()}"])
-        with contextlib.ExitStack() as stack:
-            close_old_connections()
-            stack.callback(close_old_connections)
-            task_started.send(type(self), task_result=result)
-            try:
-                context = [Context(task_result=result, job=job)] if task.takes_context else []
-                value = task.call(*context, *args, **kwargs)
-            except RetryLater:
-                raise
-            except BaseException as error:
-                result = replace(result, status=TaskResultStatus.FAILED, finished_at=timezone.now())
-                result.errors.append(_task_error(str(Ack.of(error).error)))
-                task_finished.send_robust(type(self), task_result=result)
-                raise
-            result = replace(result, status=TaskResultStatus.SUCCESSFUL, finished_at=timezone.now())
-            object.__setattr__(result, "_return_value", value)
-            task_finished.send_robust(type(self), task_result=result)
-            return value
+    def _last_run(self, address: JobAddress) -> Any:
+        return self.app.client.request("POST", "/api/v1/kv", _run_operation("get", address))["results"][0].get("value")
 
     def _result(
         self,
@@ -194,11 +288,9 @@ class Backend(BaseTaskBackend):
         kwargs: dict[str, Any],
         enqueued_at: datetime | None,
     ) -> TaskResult[Any, Any]:
-        # Django promises IDs of under 64 characters, so the ID omits what can be derived.
-        partition = "" if address.partition == _own_partition(address.key) else address.partition
         return TaskResult(
             task=task,
-            id=f"{_digest(address.queue, task.module_path)}{address.key}{address.outbox_until:08x}{partition}",
+            id=_result_id(task, address),
             status=status,
             enqueued_at=enqueued_at,
             started_at=None,
@@ -212,21 +304,163 @@ class Backend(BaseTaskBackend):
         )
 
     def _import_tasks(self) -> None:
-        if not self._has_imported_tasks:
-            autodiscover_modules("tasks")
-            for module in self.options.get("imports", ()):
-                importlib.import_module(module)
-            self._has_imported_tasks = True
+        if self._has_imported_tasks:
+            return
+        autodiscover_modules("tasks")
+        modules = [sys.modules.get(f"{config.name}.tasks") for config in apps.get_app_configs()]
+        modules += map(importlib.import_module, self.options.get("imports", ()))
+        values = [value for module in filter(None, modules) for value in vars(module).values()]
+        # `using(backend=...)` can move a task of any backend here. `isinstance` would evaluate lazy objects.
+        self._other_tasks = [
+            each for each in values if issubclass(type(each), tasks.Task) and each.backend != self.alias
+        ]
+        for task in self._other_tasks:
+            _declared.setdefault(task.module_path, task)
+        self._has_imported_tasks = True
 
     def _parse_id(self, result_id: str) -> tuple[tasks.Task[Any, Any], JobAddress]:
-        if parts := re.fullmatch(r"([0-9a-f]{8})([0-9a-f]{24})([0-9a-f]{8})(.*)", str(result_id), re.DOTALL):
-            digest, key, until, partition = parts.groups()
-            for queue in list(self.app.queues.values()):
-                for name in list(queue.tasks):
-                    if name in _declared and _digest(queue.name, name) == digest:
-                        task = _declared[name].using(queue_name=queue.name, backend=self.alias)
-                        return task, JobAddress(queue.name, partition or _own_partition(key), key, int(until, 16))
+        digest, rest = str(result_id)[:8], str(result_id)[8:]
+        for queue in self.queues or {*self.app.queues, *self.options.get("queue_options", {})}:
+            for name, task in list(_declared.items()):
+                if _digest(queue, name) == digest and (address := _address_in(queue, rest)):
+                    return task.using(queue_name=queue, backend=self.alias), address
         raise TaskResultDoesNotExist(result_id)
+
+
+class _Run:
+    """Sends Django's signals for one run, and stores its times. Its methods block."""
+
+    def __init__(
+        self, backend: Backend, task: tasks.Task[Any, Any], job: Job, args: list[Any], kwargs: dict[str, Any]
+    ) -> None:
+        self._backend = backend
+        self._job = job
+        task = task.using(queue_name=job.queue, backend=backend.alias)
+        enqueued_at, now = _time(job._wire["createdAt"]), timezone.now()
+        result = backend._result(task, job._address, TaskResultStatus.RUNNING, args, kwargs, enqueued_at)
+        self._result = replace(result, started_at=now, last_attempted_at=now)
+        self._started_at = now
+        result.worker_ids.extend(["unknown"] * (job.attempt - 1) + [f"{socket.gethostname()}:{os.getpid()}"])
+        self.context = [Context(task_result=self._result, job=job)] if task.takes_context else []
+
+    def start(self) -> None:
+        self._apply_new_priority()
+        task_started.send(type(self._backend), task_result=self._result)
+
+    def _apply_new_priority(self) -> None:
+        """Only its first job tells a worker of a priority that `using(priority=...)` has set."""
+        queue, account = self._backend._queue(self._job.queue), self._job.account or ""
+        level = re.fullmatch(f"{_PRIORITY_ACCOUNT}([+-](?:[1-9]|10))", account)
+        if level and account not in queue._applied_priorities:
+            queue._applied_priorities.add(account)
+            with _logging_errors(f"the priority of {self._job} was not applied"):
+                queue.configure_account(account, priority=int(level[1]))
+
+    def succeed(self, value: Any) -> None:
+        try:
+            value = _plain_json(value)
+            within(to_json(value), RESULT_BYTES_MAX)
+        except Exception as error:
+            # The work is done, so the job still completes, with this error in place of its result.
+            self.fail(error)
+        else:
+            self._finish(TaskResultStatus.SUCCESSFUL, value)
+
+    def fail(self, error: BaseException) -> None:
+        if not isinstance(error, RetryLater):
+            self._result.errors.append(_task_error(str(Ack.of(error).error)))
+            self._finish(TaskResultStatus.FAILED, None)
+
+    def _finish(self, status: TaskResultStatus, value: Any) -> None:
+        job, now = self._job, timezone.now()
+        result = replace(self._result, status=status, finished_at=now)
+        object.__setattr__(result, "_return_value", value)
+        run = {
+            "started_at": self._started_at.astimezone().isoformat(),
+            "finished_at": now.astimezone().isoformat(),
+            "worker": result.worker_ids[-1],
+            "attempt": job.attempt,
+        }
+        body = to_json(_run_operation("put", job._address, value=run, ttlSeconds=job._wire["resultTtlSeconds"]))
+        # One try, so that an outage does not hold the job's slot.
+        request = Request("POST", "/api/v1/kv", body, timeout=2, is_background=True)
+        with _logging_errors(f"the times of {job} were not stored"):
+            wait_for(self._backend.app.client._transport.send(request))
+        task_finished.send_robust(type(self._backend), task_result=result)
+
+
+@contextlib.contextmanager
+def _logging_errors(text: str) -> Iterator[None]:
+    try:
+        yield
+    except LaneError as error:
+        log.warning("%s: %s", text, error)
+
+
+def _run_operation(op: str, address: JobAddress, **fields: object) -> dict[str, Any]:
+    """A key of the job's partition needs no further grant, and is deleted with the partition."""
+    namespace = {"name": _RUNS_NAMESPACE, "queue": address.queue, "partition": address.partition}
+    key = hashlib.sha256(address.key.encode()).hexdigest()[:24]
+    return {"operations": [{"op": op, "ns": namespace, "key": key, **fields}]}
+
+
+def _bind(task: tasks.Task[Any, Any], args: Sequence[Any], kwargs: dict[str, Any]) -> dict[str, Any]:
+    signature = inspect.Signature(list(parameters_of(task.func).values()))
+    bound = signature.bind(*[None] * task.takes_context, *args, **kwargs)
+    bound.apply_defaults()
+    return dict(list(bound.arguments.items())[task.takes_context :])
+
+
+def _with_django_failure(task: tasks.Task[Any, Any], handler: Callable[[Failure], Any]) -> Callable[[Failure], object]:
+    """The handler gets the ID of Django's result, and the arguments of Django's task."""
+
+    def convert(failure: Failure) -> Failure:
+        named = failure.args
+        with contextlib.suppress(TypeError, KeyError):
+            named = _bind(task, named["args"], named["kwargs"])
+        return replace(failure, id=_result_id(task, JobAddress.decode(failure.id)), args=named)
+
+    async def in_loop(failure: Failure) -> None:
+        await handler(convert(failure))
+
+    return in_loop if inspect.iscoroutinefunction(handler) else lambda failure: handler(convert(failure))
+
+
+def _priority_level(task: tasks.Task[Any, Any]) -> int:
+    """Priorities are those of accounts, so a job that has an account, or keeps a lane's order, has none."""
+    if any(getattr(task, name, None) is not None for name in ("account", "lane", "cron")):
+        return 0
+    level = bisect.bisect_left(_PRIORITY_LEVELS, abs(task.priority))
+    return level if task.priority > 0 else -level
+
+
+def _priority_account(level: int) -> str:
+    return f"{_PRIORITY_ACCOUNT}{level:+}"
+
+
+def _result_id(task: tasks.Task[Any, Any], address: JobAddress) -> str:
+    """Django promises IDs of under 64 characters, so the ID omits what can be derived."""
+    digest = _digest(address.queue, task.module_path)
+    if not re.fullmatch("[0-9a-f]{24}", address.key):
+        # The key of a cron job, or of one from SQL.
+        return f"{digest}.{address.encode()}"
+    partition = "" if address.partition == _own_partition(address.key) else address.partition
+    if level := re.fullmatch(f"{_PRIORITY_ACCOUNT}([+-][0-9]+){SEPARATOR}{address.key}", partition):
+        partition = str(int(level[1]))
+    return f"{digest}{address.key}{address.outbox_until:08x}{partition}"
+
+
+def _address_in(queue: str, text: str) -> JobAddress | None:
+    """`text` is a result's ID without the digest."""
+    if parts := re.fullmatch(r"([0-9a-f]{24})([0-9a-f]{8})(.*)", text, re.DOTALL):
+        key, until, partition = parts.groups()
+        if re.fullmatch("-?[0-9]{1,2}", partition):
+            partition = f"{_priority_account(int(partition))}{SEPARATOR}{key}"
+        return JobAddress(queue, partition or _own_partition(key), key, int(until, 16))
+    with contextlib.suppress(ValueError):
+        if text.startswith(".") and (address := JobAddress.decode(text[1:])).queue == queue:
+            return address
+    return None
 
 
 def _digest(queue: str, task: str) -> str:
@@ -247,6 +481,20 @@ def _task_error(text: str) -> tasks.TaskError:
     named = re.match(r"([\w.]+): ", text)
     name = named[1] if named else "RuntimeError"
     return tasks.TaskError(exception_class_path=name if "." in name else f"builtins.{name}", traceback=text)
+
+
+def _result_error(text: str) -> tasks.TaskError:
+    name = "TypeError" if text.startswith("TypeError(") else "ValueError"
+    return _task_error(f"{name}: the result was not stored: {text}")
+
+
+def _find_handler(alias: str, queue: str, module: str, name: str) -> Handler:
+    """For a child process. The worker names only the tasks that it knows."""
+    importlib.import_module(module)
+    app = worker_app(alias)
+    if queue not in app.queues or name not in app.queues[queue].tasks:
+        app._before_worker([queue])
+    return app.queues[queue].tasks[name]._handler
 
 
 def worker_app(alias: str = DEFAULT_TASK_BACKEND_ALIAS) -> App:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import contextvars
 import functools
 import hmac
 import importlib
@@ -24,10 +25,13 @@ from urllib.parse import urlencode
 
 import pytest
 
+from . import _outbox
 from ._app import App, Queue
 from ._client import Client
+from ._django_tests import SharedConnections, write_to_outbox
+from ._executors import Executor
 from ._leases import Lane
-from ._message import DEFAULT_GROUP, Ack, Message
+from ._message import DEFAULT_GROUP, Ack, Message, RunIn
 from ._runtime import on_io_thread
 from ._transport import TEST_BROKER
 from ._values import Duration, path, seconds
@@ -100,18 +104,34 @@ class Drained:
 
 
 class _DrainingWorker(Worker):
-    def __init__(self, app: App, concurrency: int) -> None:
-        super().__init__(app, concurrency=concurrency, grace=0, unknown_task_wait=0)
+    def __init__(self, app: App, concurrency: int, *, shares_connections: bool) -> None:
+        super().__init__(app, concurrency=1 if shares_connections else concurrency, grace=0, unknown_task_wait=0)
         self._fetcher.long_poll_seconds = 0.02
+        self._shares_connections = shares_connections
+        self._runs = 0
         self.counts: Counter[str] = Counter()
         self.errors: list[str] = []
 
+    def _create_executors(self) -> dict[RunIn, Executor]:
+        """A child process could not see the data of a test's transaction."""
+        executors = super()._create_executors()
+        return executors | {"process": executors["thread"]} if self._shares_connections else executors
+
     async def _declare(self, queue: Queue) -> None:
         """Leaves out cron jobs, which would make a test depend on the time of day."""
-        self._result_ttls[queue.name] = await queue._apply_options()
+        await self._declare_options(queue)
+
+    def _start_sweeps(self) -> None:
+        """`drain` sweeps when the queues are empty."""
+
+    async def sweep(self) -> None:
+        for sweeper in self._sweepers.values():
+            await sweeper.sweep()
 
     def _ack(self, lane: Lane, message: Message, ack: Ack) -> None:
-        if not ack.is_unhandled:
+        is_handler = message.queue in self._failure_queues
+        self._runs += not ack.is_unhandled
+        if not ack.is_unhandled and (ack.status == "dlq" or not is_handler):
             self.counts[ack.status] += 1
         if ack.status == "dlq":
             self.errors.append(str(ack.error))
@@ -119,7 +139,7 @@ class _DrainingWorker(Worker):
 
     async def activity(self) -> int | None:
         """A number that changes with each job; None while there is work."""
-        return self.counts.total() if self._is_ready and not self._leases else None
+        return self._runs if self._is_ready and not self._leases else None
 
 
 class LaneMQ:
@@ -138,16 +158,28 @@ class LaneMQ:
 
         Jobs that were enqueued with a delay run only with `delayed`. Raises TimeoutError after `timeout`.
         """
+        # Inside an event loop, Django would give this thread other connections.
+        shared = SharedConnections()
         # Unlike `asyncio.run`, this does not unset the thread's event loop, which pytest-asyncio may share among tests.
-        with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
-            return runner.run(self.adrain(app, delayed=delayed, concurrency=concurrency, timeout=timeout))
+        with shared.lent(), asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+            work = self._drain(app, delayed, concurrency, timeout, shared)
+            return runner.run(work, context=contextvars.copy_context())
 
     async def adrain(self, app: App, *, delayed: bool = False, concurrency: int = 1, timeout: Duration = 30) -> Drained:
         """Like `drain`, but runs coroutine tasks in the test's own event loop."""
+        return await self._drain(app, delayed, concurrency, timeout, None)
+
+    async def _drain(
+        self, app: App, delayed: bool, concurrency: int, timeout: Duration, shared: SharedConnections | None
+    ) -> Drained:
         deadline = time.monotonic() + seconds(timeout)
-        async with _DrainingWorker(app, concurrency) as worker:
+        async with _DrainingWorker(app, concurrency, shares_connections=bool(shared and shared.connections)) as worker:
             while not worker._is_stopping:
                 before = await on_io_thread(worker.activity())
+                if before is not None:
+                    if shared is not None:
+                        shared.relay()
+                    await on_io_thread(worker.sweep())
                 is_idle = before is not None and await self._is_empty(list(worker._queues), delayed)
                 if is_idle and before == await on_io_thread(worker.activity()):
                     break
@@ -223,6 +255,14 @@ def _lanemq_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[_Broker
             time.sleep(0.02)
         yield _Broker(found[1], secret, directory)
     shutil.rmtree(directory / "data", ignore_errors=True)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _lanemq_django_outbox() -> Iterator[None]:
+    """Also without the `lanemq` fixture, a Django test can run code that enqueues through the outbox."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(_outbox, "write", functools.partial(write_to_outbox, _outbox.write))
+        yield
 
 
 @pytest.fixture

@@ -1,0 +1,73 @@
+"""Tasks for the tests of hooks and replacement in child processes. Hooks append to the file that EVENTS names."""
+
+import asyncio
+import atexit
+import os
+import sys
+import time
+
+from lanemq import App, RetryLater
+
+app = App()
+queue = app.queue("children")
+kept = []
+
+
+def record(text: str) -> None:
+    with open(os.environ["EVENTS"], "a") as file:
+        print(text, file=file)
+
+
+@app.hook
+def swallow(job):
+    try:
+        yield
+    except ChildProcessError as error:
+        record(f"{job.task} {error!r}")
+        if job.task == "crash_once":
+            raise RetryLater(0) from error
+    except Exception as error:
+        record(f"{job.task} {error!r}")
+
+
+@queue.task(run_in="process", lane="a")
+def grow(mebibytes: int) -> int:
+    if not kept:
+        atexit.register(record, f"exit {os.getpid()}")
+    kept.append(b"x" * (mebibytes << 20))
+    return os.getpid()
+
+
+@queue.task(run_in="process", lane="a", retries=0)
+async def use_shared_connection(exits: bool = False) -> int:
+    """Like a client's pool, the server and the connection are bound to the loop that created them."""
+
+    async def echo(reader, writer):
+        while line := await reader.readline():
+            writer.write(line)
+
+    if exits:
+        sys.exit(3)
+    if not kept:
+        server = await asyncio.start_server(echo, "127.0.0.1")
+        kept.extend([server, *await asyncio.open_connection(*server.sockets[0].getsockname())])
+    _, reader, writer = kept
+    writer.write(b"ping\n")
+    assert await reader.readline() == b"ping\n"
+    return os.getpid()
+
+
+@queue.task(run_in="process", lane="a", retries=1, retry_on=KeyError, timeout=0.5)
+def fail(how: str) -> None:
+    if how == "hang":
+        time.sleep(600)
+    if how == "crash":
+        os._exit(7)
+    raise KeyError(how) if how == "key" else ValueError(how)
+
+
+@queue.task(run_in="process", retries=0)
+def crash_once(marker: str) -> None:
+    if not os.path.exists(marker):
+        os.mkdir(marker)
+        os._exit(7)

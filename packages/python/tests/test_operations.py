@@ -1,0 +1,343 @@
+"""What a worker needs to run for months: lanes without overlap, replacement, metrics, stopping and deploys."""
+
+import asyncio
+import importlib
+import json
+import os
+import signal
+import sys
+import threading
+import time
+import urllib.error
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date
+
+import anyio.to_thread
+import pytest
+from asgiref.sync import sync_to_async
+from prometheus_client.parser import text_string_to_metric_families
+from servers import PROGRAMS, Broker, Process, beside, free_port, is_running, until
+
+from lanemq import App, Job, JobFailed, RetryLater, Worker, _worker
+from lanemq._unknown import UnknownJobs
+
+
+def metric(text, name, **labels):
+    samples = [sample for family in text_string_to_metric_families(text) for sample in family.samples]
+    [value] = [each.value for each in samples if each.name == f"lanemq_worker_{name}" and each.labels == labels]
+    return value
+
+
+@pytest.fixture
+def program(lanemq, monkeypatch, tmp_path):
+    monkeypatch.syspath_prepend(PROGRAMS)
+    monkeypatch.setenv("EVENTS", str(tmp_path / "events"))
+    (tmp_path / "events").touch()
+    return importlib.import_module
+
+
+# Lanes
+
+
+async def in_own_pool(call):
+    pool = ThreadPoolExecutor(1)
+    try:
+        await asyncio.get_running_loop().run_in_executor(pool, call)
+    finally:
+        pool.shutdown(wait=False)
+
+
+async def behind_own_timeout(call):
+    await asyncio.wait([task := asyncio.create_task(asyncio.to_thread(call))], timeout=0.02)
+    task.cancel()
+    await asyncio.wait([task])
+
+
+async def beside_a_failure(call):
+    await asyncio.gather(asyncio.to_thread(call), asyncio.to_thread(lambda: 1 / 0))
+
+
+HAND_OFFS = {
+    "to_thread": asyncio.to_thread,
+    "own pool": in_own_pool,
+    "sync_to_async": lambda call: sync_to_async(call, thread_sensitive=False)(),
+    "anyio": anyio.to_thread.run_sync,
+    "own timeout": behind_own_timeout,
+    "gather": beside_a_failure,
+}
+
+
+@pytest.mark.parametrize("options", [{}, {"run_in": "thread"}], ids=["loop", "thread"])
+def test_a_lane_waits_for_the_threads_of_a_coroutine(lanemq, app, options):
+    writes = {name: [] for name in HAND_OFFS}
+
+    @app.queue("docs").task(lane="{how}", timeout=0.2, retries=0, **options)
+    async def write(how: str, n: int):
+        def slow():
+            time.sleep(0.7)
+            writes[how].append(n)
+
+        await HAND_OFFS[how](slow) if n == 1 else writes[how].append(n)
+
+    app.enqueue_many(write.prepare(how, n) for n in (1, 2) for how in HAND_OFFS)
+    lanemq.drain(app, concurrency=10)
+    assert writes == {name: [1, 2] for name in HAND_OFFS}
+
+
+def test_a_thread_that_is_meant_to_outlive_a_successful_job_does_not_hold_it(lanemq, app):
+    release = threading.Event()
+
+    @app.queue("docs").task
+    async def start_listener():
+        asyncio.get_running_loop().run_in_executor(None, release.wait)
+
+    def test():
+        try:
+            start_listener.enqueue().result(60)
+        finally:
+            release.set()
+
+    beside([Worker(app)], test)
+
+
+# Child processes
+
+
+def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(program, tmp_path):
+    tasks = program("children")
+    jobs = [tasks.grow.enqueue(mebibytes) for mebibytes in (0, 0, 0, 200, 0)]
+    worker = Worker(tasks.app, max_tasks_per_child=3, max_memory_per_child="190MiB")
+    a, b, c, d, e = beside([worker], lambda: [job.result(60) for job in jobs])
+    assert a == b == c and len({c, d, e}) == 3
+    until(lambda: not any(map(is_running, (c, d, e))))
+    assert f"exit {a}" in (tmp_path / "events").read_text()
+    assert [metric(worker.metrics(), "process_exits_total", reason=why) for why in ("max_tasks", "max_memory")] == [
+        1,
+        1,
+    ]
+    for bad in [{"max_tasks_per_child": 0}, {"max_memory_per_child": 200_000}, {"max_memory_per_child": "5 bananas"}]:
+        with pytest.raises(ValueError, match="per_child"):
+            Worker(tasks.app, **bad)
+
+
+def test_a_child_keeps_one_event_loop(lanemq, program):
+    tasks = program("children")
+    first, _, last = (tasks.use_shared_connection.enqueue(exits) for exits in (False, True, False))
+    assert lanemq.drain(tasks.app).dead == 1
+    assert first.result() == last.result()
+
+
+def test_hooks_and_retry_on_see_every_failure_of_a_process(lanemq, program, tmp_path):
+    tasks = program("children")
+    for how in ("key", "value", "hang", "crash"):
+        tasks.fail.enqueue(how)
+    drained = lanemq.drain(tasks.app)
+    assert (drained.completed, drained.retried, drained.dead) == (0, 1, 4)
+    assert (tmp_path / "events").read_text().splitlines() == [
+        *["fail KeyError('key')"] * 2,
+        "fail ValueError('value')",
+        "fail TimeoutError('the job ran for more than 0.5 s')",
+        'fail ChildProcessError("the task\'s process exited with code 7")',
+    ]
+    tasks.crash_once.enqueue(str(tmp_path / "marker"))
+    assert lanemq.drain(tasks.app).completed == 1
+
+
+# Metrics and health
+
+
+def test_metrics_count_each_outcome_and_health_fails_when_hung_threads_fill_the_slots(lanemq, app, monkeypatch):
+    monkeypatch.setattr(_worker, "_HUNG_SECONDS", 0.05)
+    release, port, odd = threading.Event(), free_port(), 'a"b\\c\nd'
+    hang = app.queue("docs").task(name="hang", timeout=0.05, retries=0)(lambda: release.wait())
+
+    @app.queue("docs").task(name=odd, retries=1, backoff=0)
+    def work(job: Job, fails: bool):
+        if fails:
+            raise RetryLater(0) if job.attempt == 1 else KeyError
+
+    def get(path):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            response = opener.open(f"http://127.0.0.1:{port}{path}")
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.status, response.read().decode()
+
+    def test():
+        work.enqueue(False).result(60)
+        with pytest.raises(JobFailed):
+            work.enqueue(True).result(60)
+        text, labels = get("/metrics")[1], {"queue": "docs", "task": odd}
+        outcomes = ("succeeded", "retry_later", "failed", "dead", "interrupted")
+        assert [metric(text, "jobs_total", **labels, outcome=each) for each in outcomes] == [1, 1, 1, 1, 0]
+        assert metric(text, "job_duration_seconds_bucket", **labels, le="+Inf") == 4
+        labels["task"] = "hang"
+        try:
+            hang.enqueue()
+            until(lambda: metric(get("/metrics")[1], "jobs_hung", **labels) == 1)
+            assert get("/health")[0] == 200
+            hang.enqueue()
+            until(lambda: get("/health")[0] == 503)
+            assert json.loads(get("/health")[1])["problem"] == "all its slots are held by hung jobs"
+            text = get("/metrics")[1]
+            assert (metric(text, "jobs_running", **labels), metric(text, "slots"), metric(text, "healthy")) == (2, 2, 0)
+        finally:
+            release.set()
+        until(lambda: metric(get("/metrics")[1], "job_timeouts_total", **labels) == 2)
+        assert get("/health")[0] == 200
+
+    beside([Worker(app, concurrency=2, health_port=port)], test)
+
+
+# Stopping
+
+
+def start_worker(own, app, *flags, cwd=PROGRAMS):
+    return own(Process([sys.executable, "-m", "lanemq", "worker", app, *flags], cwd=cwd))
+
+
+def test_a_stop_dead_letters_no_job_that_has_one_delivery_and_no_retry(program, own):
+    """A service manager signals the programs of a job too. The signal finds the main thread in native code."""
+    tasks = program("stopping")
+    worker = start_worker(own, "stopping", "--grace", "1")
+    jobs = []
+    for task in (tasks.run_program, tasks.wait, tasks.block_in_native_code):
+        jobs.append(task.enqueue())
+        until(lambda: jobs[-1].status().progress, worker.output)
+    worker.signal(signal.SIGTERM)
+    worker.wait_for("stopping;")
+    os.kill(jobs[0].status().progress, signal.SIGTERM)
+    assert worker.wait() == 1
+    assert [(job.status().final, job.status().attempts) for job in jobs] == [(False, 0)] * 3
+
+
+def test_a_second_signal_returns_the_running_jobs(program, own):
+    job = program("stopping").wait.enqueue()
+    worker = start_worker(own, "stopping", "--grace", "10m")
+    until(lambda: job.status().progress, worker.output)
+    worker.signal(signal.SIGTERM)
+    worker.wait_for("stopping;")
+    worker.signal(signal.SIGTERM)
+    assert worker.wait() == 128 + signal.SIGTERM
+    assert job.status().state in ("pending", "retrying")
+
+
+def test_a_thread_that_a_task_left_behind_does_not_keep_the_process(program, own):
+    code = "import lanemq._consumer as c, lanemq.__main__ as m; c._EXIT_SECONDS_MAX = 1; m.main()"
+    worker = own(Process([sys.executable, "-c", code, "worker", "stopping", "--grace", "0"], cwd=PROGRAMS))
+    program("stopping").leave_a_thread.enqueue().result(60)
+    worker.signal(signal.SIGTERM)
+    assert worker.wait() == 1
+
+
+def test_acks_fit_a_broker_with_a_low_limit_on_requests(tmp_path, own):
+    app = App(own(Broker(tmp_path / "data", "--max-body-bytes", "1KiB")).url)
+    failures = []
+
+    @app.queue("docs").task(retries=0)
+    async def give(size: int) -> str:
+        await asyncio.sleep(0.05)
+        if size == 0:
+            raise ValueError("x" * 3000)
+        return "x" * size
+
+    give.on_failure(failures.append)
+    *small, large = [give.enqueue(size) for size in [500] * 10 + [5000]]
+    failing = [give.enqueue(0) for _ in range(8)]
+
+    def test():
+        assert [len(job.result(60)) for job in small] == [500] * 10
+        with pytest.raises(JobFailed, match="size of a request"):
+            large.result(60)
+        until(lambda: len(failures) == len(failing))
+        assert all(each.error.startswith("ValueError: xxx") for each in failures)
+
+    beside([Worker(app, concurrency=20)], test)
+
+
+# Deploys
+
+
+def test_old_workers_leave_alone_a_job_that_a_canary_keeps_deferring():
+    def deliver(attempt, now):
+        wire = {"data": {"task": "new"}, "partition": "a", "partitionId": "1", "offset": 0, "transactionId": "a"}
+        return unknown.decide(Job("docs", wire | {"deliveryAttempt": attempt}, print), now, may_dead_letter=True)
+
+    # For a day, the canary gets every tenth delivery.
+    unknown = UnknownJobs(900)
+    acks = [deliver(1 + n // 10, 5 * n) for n in range(17_280)]
+    assert {(ack.status, ack.is_unhandled) for ack in acks} == {("retry", True)}
+    # A pause of the queue is no wait. Once the canary has gone, the job is dead-lettered after 15 minutes.
+    assert [deliver(5000, at).status for at in (90_000, 92_000)] == ["retry", "retry"]
+    assert [deliver(5001, 93_000 + 5 * n).status for n in range(181)] == ["retry"] * 180 + ["dlq"]
+
+
+def test_only_workers_that_know_a_task_use_its_deliveries(lanemq, app):
+    app.queue("docs", options={"maxDeliveries": 3}).task(name="old")(lambda: None)
+    canary = App()
+
+    @canary.queue("docs").task
+    def new(job: Job) -> int:
+        if job.attempt < 3:
+            raise RetryLater(0)
+        return job.attempt
+
+    job, old = new.enqueue(), Worker(app)
+    old._unknown_jobs._delay = 0.01
+    beside([old], lambda: until(lambda: metric(old.metrics(), "unknown_jobs_total", queue="docs") > 5))
+    assert beside([Worker(canary)], lambda: job.result(60)) == 3
+
+
+def test_reload_follows_edits_and_outlasts_a_syntax_error(lanemq, app, own, tmp_path):
+    def edit(result):
+        source = "import lanemq\napp = lanemq.App()\napp.queue('docs').task(name='version')(lambda: %s)\n"
+        (tmp_path / "edited.py").write_text(source % result)
+
+    version = app.queue("docs").task(name="version")(lambda: None)
+    edit("1")
+    worker = start_worker(own, "edited", "--reload", cwd=tmp_path)
+    assert version.enqueue().result(60) == 1
+    edit("((")
+    worker.wait_for("(?s)SyntaxError.*waits for a file")
+    edit("222")
+    assert version.enqueue().result(60) == 222
+    worker.signal(signal.SIGINT)
+    assert worker.wait() == 0
+
+
+# Declarations without handlers
+
+
+def test_a_declared_task_runs_only_where_it_has_a_handler(lanemq):
+    def declare(app):
+        @app.queue("docs").declare(account="{customer}", retries=5)
+        def extract(customer: str, day: date, pages: int = 3) -> date: ...
+
+        return extract
+
+    web, worker = App(), App()
+    job = declare(web).enqueue("acme", date(2030, 1, 2))
+    with pytest.raises(ValueError, match="no tasks"):
+        Worker(web)
+    with pytest.raises(TypeError, match="only declared"):
+        web.queues["docs"].tasks["extract"]("acme", date.today())
+    extract = declare(worker)
+
+    @extract.handler(retry_on=ConnectionError)
+    async def run(job, customer, day, pages):
+        if job.attempt == 1:
+            raise ConnectionError
+        return day.replace(day=pages) if job.account == customer else None
+
+    assert lanemq.drain(worker).retried == 1
+    assert job.result() == date(2030, 1, 3)
+    with pytest.raises(ValueError, match="already has a handler"):
+        extract.handler(lambda customer, day, pages: day)
+    with pytest.raises(TypeError, match="unknown option 'lane'"):
+        extract.handler(lane="{day}")
+    declare(mismatched := App()).handler(lambda customer, day: day)
+    with pytest.raises(TypeError, match=r"cannot run.*pages"):
+        Worker(mismatched)
