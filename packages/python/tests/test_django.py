@@ -1,10 +1,16 @@
+import asyncio
 import contextlib
+import subprocess
 import sys
 from datetime import timedelta
 
 import django
+import psycopg
 import pytest
-from servers import PROGRAMS, Process, until
+from asgiref.sync import sync_to_async
+from servers import PROGRAMS, Process, beside, until
+
+from lanemq import Worker
 
 needs_tasks = pytest.mark.skipif(django.VERSION < (6, 1), reason="Django 6.1 needs Python 3.12")
 
@@ -108,3 +114,69 @@ def test_return_values_follow_the_rules_of_django(shop, lanemq):
     unusable.refresh()
     assert unusable.status == "FAILED"
     assert "Unsupported type" in unusable.errors[0].traceback
+
+
+@needs_tasks
+@pytest.mark.parametrize("engine", ["postgresql", "sqlite"])
+def test_ordinary_tests_of_pytest_django_work_with_the_outbox(engine, _postgres, own, monkeypatch):
+    monkeypatch.delenv("DATABASE_URL", raising=False)
+    env = {"DJANGO_SETTINGS_MODULE": "library.settings"} | ({"DATABASE_URL": _postgres} if engine != "sqlite" else {})
+    command = [sys.executable, "-m", "pytest", "-o", "addopts=", "-p", "no:cacheprovider", "library/checks.py"]
+    tests = own(Process(command + ["-k", "data_of_the_test or failed_query"] * (engine == "sqlite"), env, cwd=PROGRAMS))
+    assert tests.wait(300) == 0, tests.output()
+
+
+@needs_tasks
+def test_tasks_have_hard_time_limits_and_cron(lanemq, own):
+    program = """if True:
+        import sys, threading, time, lanemq, lanemq.django
+        app = lanemq.django.worker_app("direct")
+        from library import tasks
+
+        def follow(result):
+            while result.refresh() or not result.is_finished:
+                time.sleep(0.05)
+            print(result.status, [error.exception_class_path for error in result.errors], flush=True)
+
+        def follow_both():
+            follow(tasks.hang.enqueue())
+            follow(tasks.tick.get_result(input()))
+
+        threading.Thread(target=follow_both, daemon=True).start()
+        lanemq.Worker(app, concurrency=2).run()
+    """
+    env = {"DJANGO_SETTINGS_MODULE": "library.settings"}
+    worker = own(Process([sys.executable, "-c", program], env, cwd=PROGRAMS, stdin=subprocess.PIPE))
+    worker.wait_for(r"FAILED \['builtins.TimeoutError'\]")
+    result_id, pid = worker.wait_for(r"tick (\S+) (\d+)\n").groups()
+    assert int(pid) != worker._process.pid
+    with worker._process.stdin as stdin:
+        stdin.write(f"{result_id}\n".encode())
+    worker.wait_for(r"SUCCESSFUL \[\]")
+
+
+def test_every_kind_of_task_outlasts_the_loss_of_its_database_connection(shop, lanemq, app, database):
+    from django.db import connection
+
+    def connect() -> int:
+        with connection.cursor() as cursor:
+            cursor.execute("select pg_backend_pid()")
+            return cursor.fetchone()[0]
+
+    queue = app.queue("orders")
+
+    @queue.task(retries=0)
+    async def with_sync_to_async() -> int:
+        return await sync_to_async(connect)()
+
+    @queue.task(retries=0)
+    async def with_to_thread() -> int:
+        return await asyncio.to_thread(connect)
+
+    def test():
+        with psycopg.connect(database, autocommit=True) as admin:
+            for task in [queue.tasks["connect"], with_sync_to_async, with_to_thread] * 2:
+                admin.execute("select pg_terminate_backend(%s, 10000)", [task.enqueue().result(60)])
+
+    queue.task(retries=0)(connect)
+    beside([Worker(app, concurrency=1)], test)

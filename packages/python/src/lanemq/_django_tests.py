@@ -72,14 +72,17 @@ class SharedConnections:
 
     def __init__(self) -> None:
         self.connections: list[Any] = []
+        self._users: list[None] = []
         if _orm.is_in_use():
             from django.db import connections
 
             self.connections = list(filter(_is_in_test_transaction, connections.all(initialized_only=True)))
 
     def relay(self) -> None:
-        for connection in self.connections:
-            for _, callback, *_ in list(connection.run_on_commit):
+        callbacks = [callback for each in self.connections for _, callback, *_ in list(each.run_on_commit)]
+        # A job that is running may still roll its own back.
+        if not self._users:
+            for callback in callbacks:
                 if isinstance(callback, _Relay):
                     callback()
 
@@ -99,6 +102,8 @@ class SharedConnections:
         from django.db import connections
 
         with contextlib.ExitStack() as stack:
+            self._users.append(None)
+            stack.callback(self._users.pop)
             for connection in self.connections:
                 connections[connection.alias] = connection
                 stack.callback(_end_savepoint, connection, connection.savepoint())

@@ -160,6 +160,7 @@ class LaneMQ:
         """
         # Inside an event loop, Django would give this thread other connections.
         shared = SharedConnections()
+        shared.relay()
         # Unlike `asyncio.run`, this does not unset the thread's event loop, which pytest-asyncio may share among tests.
         with shared.lent(), asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
             work = self._drain(app, delayed, concurrency, timeout, shared)

@@ -1,0 +1,96 @@
+"""Tests as a user of pytest-django writes them, without the outbox's schema or a relay. `test_django.py` runs them.
+
+Those of the backend have the assertions of Django's tests for its immediate and dummy backends.
+"""
+
+import contextlib
+import pickle
+
+import pytest
+from django.db import transaction
+from django.tasks import TaskResultStatus, task_backends
+from django.tasks.signals import task_finished
+from django.utils.safestring import SafeString
+
+from lanemq import Worker
+from lanemq.django import worker_app
+
+from . import tasks
+from .models import Book
+
+pytestmark = pytest.mark.django_db
+
+
+def finished(lanemq, result):
+    lanemq.drain(worker_app(result.backend))
+    result.refresh()
+    assert result.is_finished
+    assert result.enqueued_at <= result.started_at == result.last_attempted_at <= result.finished_at
+    assert (result.attempts, "unknown" in result.worker_ids) == (1, False)
+    return result
+
+
+def test_tasks_see_the_data_of_the_test_and_a_rollback_drops_its_jobs(lanemq, django_capture_on_commit_callbacks):
+    Book.objects.create(title="Emma")
+    with django_capture_on_commit_callbacks(execute=True):
+        tasks.copy.enqueue("Emma")
+    with contextlib.suppress(KeyError), transaction.atomic():
+        tasks.copy.enqueue("rolled back")
+        raise KeyError
+    assert lanemq.drain(worker_app(), concurrency=5).completed == 2
+    results = [tasks.count.enqueue(), tasks.count_in_process.enqueue()]
+    assert results[0].task.get_result(results[0].id).status == TaskResultStatus.READY
+    assert lanemq.drain(worker_app()).completed == 2
+    assert [result.task.get_result(result.id).return_value for result in results] == [2, 2]
+
+
+def test_a_failed_query_leaves_the_test_usable_and_reaches_on_failure(lanemq):
+    tasks.break_transaction.enqueue("Emma")
+    drained = lanemq.drain(worker_app())
+    assert (drained.retried, drained.dead) == (0, 1)
+    assert Book.objects.get().title == "{'title': 'Emma', 'edition': 1} failed: FAILED"
+
+
+def test_enqueueing_needs_no_fixture():
+    assert tasks.count.enqueue().status == TaskResultStatus.READY
+
+
+@pytest.mark.parametrize("task", [tasks.note, tasks.anote])
+def test_a_result_has_what_the_immediate_backend_gives(lanemq, task):
+    result = finished(lanemq, task.enqueue(1, (2, b"3"), text=SafeString("a"), numbered={4: 5}))
+    assert (result.task, result.args) == (task, [1, [2, "3"]])
+    assert result.return_value == result.kwargs == {"text": "a", "numbered": {"4": 5}}
+    assert pickle.loads(pickle.dumps(result)) == result
+
+
+@pytest.mark.parametrize(("how", "kind"), [("value", ValueError), ("exit", SystemExit), ("result", TypeError)])
+def test_a_failure_has_its_class_and_its_signal(lanemq, how, kind):
+    signalled = []
+
+    def receive(task_result, **_):
+        signalled.append((task_result.status, task_result.errors[0].exception_class))
+
+    task_finished.connect(receive)
+    result = finished(lanemq, tasks.fail.enqueue(how))
+    task_finished.disconnect(receive)
+    assert signalled == [(result.status, result.errors[0].exception_class)] == [(TaskResultStatus.FAILED, kind)]
+
+
+def test_priorities_order_the_jobs(lanemq):
+    priorities = [0, -100, 3, 100, -1, 2, 20]
+    results = [tasks.note.using(priority=each).enqueue(each) for each in priorities]
+    tasks.ran.clear()
+    lanemq.drain(worker_app())
+    assert [each for (each,) in tasks.ran] == sorted(priorities, reverse=True)
+    assert all(len(each.id) < 64 and tasks.note.get_result(each.id).is_finished for each in results)
+
+
+def test_a_task_can_move_to_another_backend_and_queue(lanemq):
+    result = finished(lanemq, tasks.own_id.using(backend="default", queue_name="any", priority=7).enqueue())
+    assert result.return_value == result.id
+    assert 'queue="unheard of"' in Worker(task_backends["default"].app, queues=["unheard of"]).metrics()
+
+
+def test_a_timeout_cancels_a_coroutine(lanemq):
+    result = tasks.ahang.enqueue()
+    assert finished(lanemq, result).errors[0].exception_class is TimeoutError

@@ -1,0 +1,75 @@
+import asyncio
+import os
+import time
+
+from django.db import connection
+from django.tasks import task
+
+from .models import Book
+
+ran = []
+
+
+@task
+def copy(title):
+    Book.objects.create(title=f"{Book.objects.get(title=title).title} 2")
+    count.enqueue()
+
+
+@task
+async def count():
+    return await Book.objects.acount()
+
+
+@task(run_in="process")
+def count_in_process():
+    return Book.objects.count()
+
+
+@task(retries=3, retry_on=ConnectionError)
+def break_transaction(title, edition=1):
+    with connection.cursor() as cursor:
+        cursor.execute("select * from missing")
+
+
+@break_transaction.on_failure
+def mark_failed(failure):
+    Book.objects.create(title=f"{failure.args} failed: {break_transaction.get_result(failure.id).status}")
+
+
+@task
+def note(*args, **kwargs):
+    ran.append(args)
+    return kwargs
+
+
+@task
+async def anote(*args, **kwargs):
+    return kwargs
+
+
+@task
+def fail(how):
+    if how == "result":
+        return lambda: None
+    raise {"exit": SystemExit, "value": ValueError}[how]("it has failed")
+
+
+@task(backend="immediate", takes_context=True)
+def own_id(context):
+    return context.task_result.id
+
+
+@task(backend="direct", run_in="process", timeout=0.3)
+def hang():
+    time.sleep(600)
+
+
+@task(backend="direct", timeout=0.05)
+async def ahang():
+    await asyncio.sleep(600)
+
+
+@task(backend="direct", run_in="process", takes_context=True, queue_name="scheduled", cron="* * * * * *")
+def tick(context):
+    print("tick", context.task_result.id, os.getpid(), flush=True)
