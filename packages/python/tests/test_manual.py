@@ -1,11 +1,14 @@
 """The programs of the guide, and the example."""
 
+import gzip
+import http.server
 import json
 import re
 import sys
+import threading
 import urllib.request
 
-from servers import ROOT, Process
+from servers import ROOT, Process, until
 
 GUIDE = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python.md").read_text(), re.DOTALL)
 
@@ -18,6 +21,40 @@ def test_the_first_task_and_its_test(lanemq, own, tmp_path):
         program = own(Process([sys.executable, *arguments], cwd=tmp_path))
         assert program.wait() == 0, program.output()
         assert expected in program.output()
+
+
+def test_the_sentry_recipe_reports_each_failure_once(lanemq, own, tmp_path):
+    events = []
+
+    class Sentry(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = self.rfile.read(int(self.headers["Content-Length"]))
+            text = gzip.decompress(body) if self.headers["Content-Encoding"] == "gzip" else body
+            for event in map(json.loads, text.splitlines()):
+                if "level" in event:
+                    events.append((event["tags"]["task"], event["exception"]["values"][-1]["type"]))
+            self.send_response(200)
+            self.end_headers()
+
+    [recipe] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python-workers.md").read_text(), re.DOTALL)
+    (tmp_path / "worker.py").write_text(recipe)
+    (tmp_path / "tasks.py").write_text((ROOT / "packages/python/tests/programs/reported.py").read_text())
+    for name in ("defer", "hang", "raise_in_process", "crash"):
+        lanemq.client.push("docs", {"task": name}, partition="_:a")
+    with http.server.HTTPServer(("127.0.0.1", 0), Sentry) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        env = {"SENTRY_DSN": f"http://key@127.0.0.1:{server.server_port}/1", "no_proxy": "127.0.0.1"}
+        command = [sys.executable, "-m", "lanemq", "worker", "worker:app", "--max-tasks-per-child", 1]
+        worker = own(Process(command, env, cwd=tmp_path))
+        try:
+            until(lambda: len(events) >= 3, worker.output)
+        finally:
+            server.shutdown()
+    assert sorted(events) == [
+        ("crash", "ChildProcessError"),
+        ("hang", "TimeoutError"),
+        ("raise_in_process", "KeyError"),
+    ]
 
 
 def test_the_fastapi_example(lanemq, database, own):

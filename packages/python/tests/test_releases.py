@@ -7,9 +7,9 @@ import sys
 
 import pytest
 from releases import FIXTURES, HAS_DJANGO_TASKS, RELEASES, run_frozen_jobs, stored_messages, surface
-from servers import ROOT, WorkerProgram, until
+from servers import ROOT, WorkerProgram, beside, until
 
-from lanemq import Push
+from lanemq import App, Push, Worker
 
 
 def frozen_lines(file):
@@ -57,6 +57,21 @@ def start_released_worker(tmp_path, own):
     find = "import importlib.util; print(importlib.util.find_spec('lanemq').origin)"
     assert subprocess.check_output([sys.executable, "-c", find], env=env, text=True).startswith(str(tmp_path))
     return lambda **options: own(WorkerProgram("python", env=env, programs=tmp_path / "tests/programs", **options))
+
+
+def test_a_job_that_a_worker_of_the_latest_release_dead_letters_reaches_on_failure(lanemq, start_released_worker):
+    app, failures = App(), []
+
+    @app.queue("jobs").declare
+    def fail(n: int) -> None: ...
+
+    fail.on_failure(failures.append)
+    app.queue("jobs").task(name="other")(lambda: None)
+    start_released_worker()
+    job = fail.enqueue(5)
+    until(lambda: job.status().state == "dead")
+    beside([Worker(app)], lambda: until(lambda: failures))
+    assert [(each.id, each.args) for each in failures] == [(job.id, {"n": 5})]
 
 
 def test_a_worker_of_the_latest_release_shares_a_queue_and_hands_over(lanemq, start_released_worker, own, tmp_path):
