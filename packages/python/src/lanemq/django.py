@@ -358,16 +358,22 @@ class _Run:
 
     def succeed(self, value: Any) -> None:
         try:
+            if self._job._stop_reason == "timeout":
+                raise TimeoutError
             value = _plain_json(value)
             within(to_json(value), RESULT_BYTES_MAX)
         except Exception as error:
-            # The work is done, so the job still completes, with this error in place of its result.
+            # After an unusable result the job still completes, with this error in place of the result.
             self.fail(error)
         else:
             self._finish(TaskResultStatus.SUCCESSFUL, value)
 
     def fail(self, error: BaseException) -> None:
-        if not isinstance(error, RetryLater):
+        reason = self._job._stop_reason
+        if reason == "timeout":
+            error = TimeoutError("the task has exceeded its timeout")
+        # A task that was deferred, or interrupted by its worker, has not finished.
+        if not isinstance(error, RetryLater) and reason not in ("shutdown", "lease_lost"):
             self._result.errors.append(_task_error(str(Ack.of(error).error)))
             self._finish(TaskResultStatus.FAILED, None)
 
