@@ -19,9 +19,9 @@ const alsoExpected: readonly Correction[] = [
   { reason: 'They describe the cluster', request: /^GET \S*\/(raft\/|health|metrics)/, accepts: /^\/body/ },
   { reason: 'A member leads only some shards', request: /./, accepts: /^\/headers\/lanemq-leads: was "0,1,2", now "/ },
   {
-    reason: 'Until a member learns that a change of placement has ended, it forwards requests without a hint',
+    reason: 'Until a member learns that a change of placement has ended, it gives no hint, or that of the home shard',
     request: /./,
-    accepts: /^\/headers\/lanemq-shards: was "[^"]*", now absent/,
+    accepts: /^\/headers\/lanemq-shards: was "[^"]*", now (absent|"0")/,
   },
   {
     reason: 'A follower adds an idempotency key to the writes that it forwards',
@@ -31,8 +31,17 @@ const alsoExpected: readonly Correction[] = [
   { reason: 'They change the cluster', request: /^(POST|DELETE) \S*\/raft\// },
 ];
 
-/** Calls of recovery, membership changes and background work, which the scenario does not reliably cause. */
-const unreached = ['handOver', 'inventory', 'knownTenants', 'noteRefused', 'remove', 'shareLimits'];
+/** Calls that the release lacks, and those of recovery, membership changes and background work, which the scenario does not reliably cause. */
+const unreached = [
+  'appendLogs',
+  'statuses',
+  'handOver',
+  'inventory',
+  'knownTenants',
+  'noteRefused',
+  'remove',
+  'shareLimits',
+];
 
 for (const [name, mains, declare] of [
   ['the release', [releaseMain, brokerMain], test],

@@ -77,6 +77,9 @@ const namedWays = (mine) => ({
   'POST /api/v1/fetch/offsets': [
     { entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', timestamp: 0 })) },
   ],
+  'POST /api/v1/messages/status': [
+    { entries: ['mine', 'orders'].map((queue) => ({ queue, partition: 'customer', id: 'leased' })) },
+  ],
   'POST /api/v1/partitions/changed': [{ entries: [{ queue: 'mine' }, { queue: 'orders' }] }],
   'POST /api/v1/dlq/redrive': [{ queue: 'mine', destination: { queue: ' orders' } }],
   'POST /api/v1/dlq/*/replay': [{ queue: 'orders' }],

@@ -198,6 +198,19 @@ const reads: Readonly<Record<string, readonly Request[]>> = {
   'POST /api/v1/fetch/offsets': [
     () => ({ path: '', json: { entries: [...entries, first].map((entry) => ({ ...entry, timestamp: 0 })) } }),
   ],
+  'POST /api/v1/messages/status': [
+    () => ({
+      path: '',
+      json: {
+        entries: [0, 1, 3, 5, 7, 99].map((n) => ({
+          queue: 'orders',
+          partition: `lane-${n}`,
+          id: `lane-${n}-a`,
+          group: 'billing',
+        })),
+      },
+    }),
+  ],
   'POST /api/v1/partitions/changed': [
     () => ({ path: '', json: { entries: [{ queue: 'orders' }, { queue: 'first' }, { queue: 'none' }] } }),
     () => ({ path: '', json: { entries: [{ queue: 'orders', limit: 4 }] } }),
@@ -309,7 +322,7 @@ const changes: Readonly<Record<string, readonly Request[]>> = {
 
 /** Routes that are about the work of producers and consumers, which other tests compare, or that are not about queues with partitions. */
 const elsewhere =
-  /\/(accounts|push|pop|ack|lease|transaction|ephemeral|kv|locks|timers|raft|metrics|health|openapi\.json|whoami|auth|tokens|tenants|quotas?|kv-timers|maintenance|events|graph|streams|system-metrics)(\/|$)|^(POST|DELETE) \/api\/v1\/(due\/\*$|due\/\*\/\*$|due\/queues|dlq\/\*\/replay|traces$|stats|resources\/tenant)|\/queue\/v1\//;
+  /\/(accounts|push|pop|ack|lease|log|transaction|ephemeral|kv|locks|timers|raft|metrics|health|openapi\.json|whoami|auth|tokens|tenants|quotas?|kv-timers|maintenance|events|graph|streams|system-metrics)(\/|$)|^(POST|DELETE) \/api\/v1\/(due\/\*$|due\/\*\/\*$|due\/queues|dlq\/\*\/replay|traces$|stats|resources\/tenant)|\/queue\/v1\//;
 
 /** Fields that differ although the queue is the same: ids, cursors, durations, and figures of the process or of whole logs. */
 const ownFields =

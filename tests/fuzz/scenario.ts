@@ -26,6 +26,8 @@ export function bodyOf({ body }: Step, variables: Variables): Buffer | undefined
   return typeof body === 'function' ? body(variables) : Buffer.from(fill(JSON.stringify(body), variables));
 }
 
+const unreleased = { isUnreleased: true };
+
 /** A target without a leading slash is below /api/v1. */
 function step(line: string, body?: Step['body'], rest: Partial<Step> = {}): Step {
   return { line: line.replace(/ (?!\/)/, ' /api/v1/'), body, ...rest };
@@ -146,6 +148,32 @@ const messages = [
     progress: { percent: 5 },
     ttlSeconds: 60,
   }),
+  step(
+    'POST log',
+    {
+      appends: [
+        {
+          leaseId: '$lease',
+          partitionId: '$pid',
+          offset: '#offset',
+          entries: [{ name: 'step', kind: 'checkpoint', value: { n: 1 } }],
+        },
+      ],
+    },
+    unreleased,
+  ),
+  step(
+    `POST ${queue}/partitions/p/messages/$id/log?group=r`,
+    { entries: [{ name: 'approved', value: true }] },
+    unreleased,
+  ),
+  step(
+    `GET ${queue}/partitions/p/messages/$id/log?group=r&from=1&kind=checkpoint,event&waitMs=1`,
+    undefined,
+    unreleased,
+  ),
+  step(`GET ${queue}/partitions/p/messages/$id/log/events?group=r&kind=output`, undefined, unreleased),
+  step('POST messages/status', { entries: [{ queue: '$queue', partition: 'p', id: '$id', group: 'r' }] }, unreleased),
   step('POST ack', { ...ack, consumerGroup: 'r', result: { url: 'é' }, resultTtlSeconds: 60 }),
   ...lease,
   step(`GET ${queue}/partitions/p/messages/$id/status?group=$group&progressAfter=0`),

@@ -35,4 +35,9 @@ export const corrections: readonly Correction[] = [
     request: /^GET \/api\/v1\/(resources|status)\/queues\//,
     accepts: /^\/body\/partitionsTotal: /,
   },
+  {
+    reason: 'A final status has an outcome',
+    request: /^GET \S+\/messages\/\S+\/status/,
+    accepts: /^\/body\/outcome: was absent/,
+  },
 ];

@@ -156,6 +156,7 @@ export const featureTable: Readonly<Record<string, readonly string[]>> = {
   groups: [],
   kv: [],
   locks: [],
+  logs: ['browse', 'partitions'],
   partitions: ['browse'],
   queues: [],
   streams: [],

@@ -19,6 +19,13 @@ export interface AckItem {
   readonly unhandled?: true;
   /** With `failed` or `retry`: milliseconds until the group's next delivery from this partition. Replaces the retry delay. */
   readonly delayMs?: number;
+  /**
+   * With `retry`: suspends the message for `delayMs`, or until its log has `untilEvents` events, whichever comes first.
+   * Its retries and deliveries then count from the start again.
+   */
+  readonly suspend?: true;
+  /** With `suspend`: a number of entries from outside, counting those that the log has already. */
+  readonly untilEvents?: number;
   /** With `completed`: JSON of at most 64 KiB, stored with the ack and shown in the message's status. Null means none. */
   readonly result?: unknown;
   /** How long `result` is kept. Default 3600. */

@@ -143,6 +143,11 @@ export const errorTable = {
     retriable: false,
     meaning: 'The object exists already, or its state does not allow the request.',
   },
+  log_full: {
+    status: 409,
+    retriable: false,
+    meaning: 'The log of the message has reached its limit of entries or bytes.',
+  },
   request_expired: {
     status: 409,
     retriable: false,

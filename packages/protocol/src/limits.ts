@@ -129,6 +129,21 @@ export const limits = {
   progressBytesMax: 8 * 1024,
   /** Default lifetime of both. The longest is `kvTtlSecondsMax`. */
   resultTtlSecondsDefault: 3600,
+  /** A response with many statuses ends after this many bytes of results and progress. */
+  statusesBytesMax: 8 * 1024 * 1024,
+  /** JSON bytes of the value of a log entry, and bytes of its name. */
+  logValueBytesMax: 1024 * 1024,
+  logNameBytesMax: 255,
+  /** Entries of a message's log, and their bytes. */
+  logEntriesMax: 100_000,
+  logBytesMax: 64 * 1024 * 1024,
+  /** Failures that the broker adds to a log. They may exceed its limits. */
+  logFailuresMax: 1000,
+  /** Entries of one request that appends, and the bytes of its body. */
+  logAppendEntriesMax: 10_000,
+  logAppendBytesMax: 16 * 1024 * 1024,
+  /** A page of a log ends after this many bytes. */
+  logPageBytes: 1024 * 1024,
   /** Entries of a queue's `retrySchedule`. */
   retryScheduleLengthMax: 100,
   duePageDefault: 100,

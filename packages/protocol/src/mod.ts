@@ -187,6 +187,19 @@ export type {
   LockResult,
   LockResults,
 } from './locks.ts';
+export {
+  type Appended,
+  type AppendRefused,
+  type AppendResults,
+  type AppendsBody,
+  type EventsBody,
+  type LeasedAppend,
+  type LogEntry,
+  type LogEntryKind,
+  type LogPage,
+  logEntryKinds,
+  type NewLogEntry,
+} from './logs.ts';
 export type {
   ConsumptionMode,
   MessageDetail,
@@ -217,11 +230,15 @@ export { parseBoolean, parseDuration, parseSize } from './parse-values.ts';
 export {
   type DeliveryStatus,
   type MessageCancellation,
+  type MessageOutcome,
   type MessageState,
+  messageOutcomes,
   messageStates,
   type PartitionDeletion,
   type PartitionRate,
   type PartitionRateBody,
+  type Statuses,
+  type StatusesBody,
 } from './partitions.ts';
 export type { Delivery, WireMessage } from './pop.ts';
 export type { MessageHeaders, NewMessage, PushBody, PushResult } from './push.ts';
@@ -381,6 +398,7 @@ export type {
   NoWorkerReason,
   PauseReason,
   RetryingReason,
+  SuspendedReason,
   ThrottledReason,
   Verdict,
   WaitReason,

@@ -61,10 +61,10 @@ export interface MessageCancellation {
  * The state of a message in one group.
  *
  * - `pending`: waiting for a worker, for earlier messages, or for a pause or rate limit to end.
- * - `delayed`: not due yet.
+ * - `delayed`: not due yet, or suspended.
  * - `leased`: a worker holds it.
  * - `retrying`: it was delivered before, and will be delivered again.
- * - `completed`: the group is past it, and has no dead letter for it. It may also have been skipped or dropped.
+ * - `completed`: the group is past it, and has no dead letter for it. `outcome` tells whether it succeeded.
  * - `dead`: it is in the dead-letter queue.
  * - `cancelled`: it was cancelled.
  * - `unknown`: the partition has no such message, retention removed it, or it does not match the group's filter.
@@ -82,6 +82,35 @@ export const messageStates = [
   'unknown',
 ] as const;
 
+/**
+ * How a message has ended in one group.
+ *
+ * - `succeeded`: a worker acked it as completed, or it was delivered with `autoAck`.
+ * - `failed`: it is in the dead-letter queue.
+ * - `cancelled`: it was cancelled.
+ * - `expired`: its `ttl` or retention ended before a worker completed it.
+ * - `conflated`: the group got a newer message instead.
+ * - `skipped`: a seek moved the group past it, or the group started later.
+ * - `dropped`: it failed, and the queue keeps no dead letters.
+ * - `purged`: it failed, and its dead letter was deleted.
+ * - `replayed`: it failed, and its dead letter was pushed again as a new message.
+ * - `unknown`: the broker does not know the message, or no longer knows how it ended.
+ */
+export type MessageOutcome = (typeof messageOutcomes)[number];
+
+export const messageOutcomes = [
+  'succeeded',
+  'failed',
+  'cancelled',
+  'expired',
+  'conflated',
+  'skipped',
+  'dropped',
+  'purged',
+  'replayed',
+  'unknown',
+] as const;
+
 /** What has happened to a message in one group. */
 export interface DeliveryStatus {
   readonly queue: string;
@@ -91,18 +120,45 @@ export interface DeliveryStatus {
   readonly state: MessageState;
   /** True for `completed`, `dead`, `cancelled` and `unknown`. A wait that times out returns false, also with `waitIfUnknown`. */
   readonly final: boolean;
+  /** Present if `final`, once every member of the cluster runs 0.7 or later. */
+  readonly outcome?: MessageOutcome;
   /** Offset in the partition; null for `unknown`, and if only the result is left. */
   readonly offset: number | null;
   /** Deliveries so far, or the failures of a dead letter; null if not known, as after completion. */
   readonly attempts: number | null;
-  /** The error of the last failure. Unless the state is `dead`, a restart or failover forgets it. */
+  /** The error of the last failure. Unless the state is `dead`, it is cut to 200 characters. */
   readonly lastError: string | null;
   /** ISO time before which the message is not delivered; null if no such time is known. */
   readonly nextDeliveryAt: string | null;
+  /** Present while the message is suspended: until `nextDeliveryAt`, or until its log has `untilEvents` events. */
+  readonly suspension?: { readonly untilEvents: number | null };
+  /** Present if the message has a log: the number of its entries, and of those from outside. */
+  readonly log?: { readonly length: number; readonly events: number };
   /** What the worker reported last; absent if it has reported nothing, or that has expired. */
   readonly progress?: unknown;
   /** With `progress`: rises with each report. Send it as `progressAfter` to wait for the next. */
   readonly progressVersion?: number;
   /** With `completed`: the result of the ack; absent if it had none, or that has expired. */
   readonly result?: unknown;
+}
+
+/** Asks for the statuses of many messages. */
+export interface StatusesBody {
+  /** At most 1,024. */
+  readonly entries: readonly {
+    /** Name of the queue. */
+    readonly queue: string;
+    /** Name of the partition. */
+    readonly partition: string;
+    /** A transactionId or a message ID. */
+    readonly id: string;
+    /** Default: the default group. */
+    readonly group?: string | null;
+  }[];
+}
+
+/** The statuses of many messages. */
+export interface Statuses {
+  /** In the order of the entries. The list ends early after 8 MiB of results: ask again for the rest. */
+  readonly statuses: readonly DeliveryStatus[];
 }

@@ -33,6 +33,8 @@ export interface WireMessage {
   readonly offset: number;
   /** True when the message was a dead letter and was replayed; otherwise absent. */
   readonly redriven?: true;
+  /** True when entries were appended to the message's log; otherwise absent. */
+  readonly hasLog?: true;
 }
 
 /** Response to a pop. `partition` and `partitionId` are those of the first message, or empty if there is none. */

@@ -106,6 +106,17 @@ export interface DeferredReason extends ReasonFacts {
   readonly lastError: string | null;
 }
 
+/** An ack has suspended the next message until `until`, or until its log has enough events. */
+export interface SuspendedReason extends ReasonFacts {
+  readonly kind: 'suspended';
+  /** The message that waits. */
+  readonly offset: number;
+  /** Entries from outside that its log has. */
+  readonly events: number;
+  /** The number that ends the wait; null: only time does. */
+  readonly untilEvents: number | null;
+}
+
 /** The partition has reached its rate limit until `until`. */
 export interface ThrottledReason extends ReasonFacts {
   readonly kind: 'throttled';
@@ -141,6 +152,7 @@ export type WaitReason =
   | BucketReason
   | LimitReason
   | DeferredReason
+  | SuspendedReason
   | ThrottledReason
   | NoWorkerReason
   | InLineReason;

@@ -1,7 +1,7 @@
 import type * as P from '@lanemq/protocol';
 import type * as Q from '../parameters.ts';
 
-interface EventStream {
+export interface EventStream {
   header: { 'Last-Event-ID'?: string };
   200: 'text/event-stream';
 }

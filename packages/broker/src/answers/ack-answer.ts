@@ -12,13 +12,15 @@ const noopIs = asciiBytes(',"noop":');
 const no = asciiBytes('false');
 const yes = asciiBytes('true');
 
-/** By `ackError`. The Queen MQ API defines the strings. */
-const errorTexts: (string | null)[] = [];
+/** By `ackError`. The Queen MQ API defines all but the last. */
+export const errorTexts: (string | null)[] = [];
 errorTexts[ackError.none] = null;
 errorTexts[ackError.notAPartitionId] = 'partitionId is not a partition id';
 errorTexts[ackError.noPartition] = 'no partition';
 errorTexts[ackError.lease] = 'invalid or expired lease';
 errorTexts[ackError.stale] = 'transaction is unresolvable, already committed, or acknowledgment is stale';
+errorTexts[ackError.unsuspendable] =
+  'only the first unacked message of a lease can be suspended, and not in a group with conflation';
 const verdicts = errorTexts.map((error) => asciiBytes(`,"success":${error === null},"error":${JSON.stringify(error)}`));
 
 const openBracket = 91;

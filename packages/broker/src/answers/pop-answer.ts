@@ -50,6 +50,7 @@ const deliveryAttemptIs = asciiBytes(',"deliveryAttempt":');
 const offsetIs = asciiBytes(',"offset":');
 const redrivenOn = asciiBytes(',"redriven":true');
 
+const hasLogOn = asciiBytes(',"hasLog":true');
 const comma = 44;
 const quote = 34;
 const closeBrace = 125;
@@ -155,10 +156,10 @@ export class PopAnswerWriter {
     tail.copy(this.#answerTail.bytes, 0, this.#answerTail.length);
     tail.integer(run.attempt);
     tail.raw(offsetIs);
-    for (const piece of run.pieces) this.#piece(piece, run.isRedriven, firstMessageAt);
+    for (const piece of run.pieces) this.#piece(piece, run, firstMessageAt);
   }
 
-  #piece(piece: DeliveredPiece, isRedriven: boolean, firstMessageAt: number): void {
+  #piece(piece: DeliveredPiece, { isRedriven, withLogs }: DeliveredRun, firstMessageAt: number): void {
     const writer = this.#writer;
     const reader = this.#reader.open(piece.bytes, piece.view, piece.at);
     const runTail = this.#runTail;
@@ -203,6 +204,7 @@ export class PopAnswerWriter {
       writer.copy(runTail.bytes, 0, runTail.length);
       writer.integer(reader.firstOffset + i);
       if (isRedriven) writer.raw(redrivenOn);
+      if (withLogs?.has(reader.firstOffset + i)) writer.raw(hasLogOn);
       writer.byte(closeBrace);
     }
   }

@@ -12,7 +12,7 @@ import {
   type RolledBack,
   transactionIdIndex,
 } from '../core/mod.ts';
-import { firstResultError, writeResultError } from './ack-answer.ts';
+import { errorTexts, firstResultError, writeResultError } from './ack-answer.ts';
 import type { Times } from './iso-time.ts';
 import { kvLostText, kvResultText } from './kv-json.ts';
 import { writePushedId } from './push-answer.ts';
@@ -154,13 +154,6 @@ function writeMessageResults(
   }
 }
 
-const ackErrors: Readonly<Record<number, string>> = {
-  [ackError.notAPartitionId]: 'partitionId is not a partition id',
-  [ackError.noPartition]: 'no partition',
-  [ackError.lease]: 'invalid or expired lease',
-  [ackError.stale]: 'transaction is unresolvable, already committed, or acknowledgment is stale',
-};
-
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const nothingDone = 'the transaction rolled back';
 
@@ -203,7 +196,7 @@ function rejectedJson(
       const { bytes, ends } = request.acks[outcome.call].items;
       const id = decoder.decode(bytes.subarray(ends[item], ends[item + 1]));
       const reason = outcome.error === ackError.notAPartitionId ? 'bad_request' : 'rejected_ack';
-      const error = `QTXN the acknowledgment of ${id} was rejected: ${ackErrors[outcome.error]}; ${nothingDone}`;
+      const error = `QTXN the acknowledgment of ${id} was rejected: ${errorTexts[outcome.error]}; ${nothingDone}`;
       return refusedTransactionJson(identity, stampUs, reason, error, indexOf(order, outcome.call, item));
     }
     case 'queue_not_found': {

@@ -177,6 +177,24 @@ export const entries: BodyRule = {
       : first(body.entries, ({ queue, partition }) => grants.missing('read', queue, partition ?? undefined)),
 };
 
+/** A browser that follows a job's output must not see its checkpoints. */
+export const readLog: GrantRule = {
+  action: 'read',
+  text: '`read` with `kind=output`; otherwise `consume` or `manage`',
+  url(visit, grants) {
+    const [queue, partition] = visit.names;
+    if (parameterOf(visit, 'kind') === 'output') return grants.missing('read', queue, partition);
+    return grants.allows('manage', queue, partition) ? null : grants.missing('consume', queue, partition);
+  },
+};
+
+export const appendedEvents: GrantRule = {
+  action: 'push',
+  text: '`push` or `consume`',
+  url: ({ names: [queue, partition] }, grants) =>
+    grants.allows('consume', queue, partition) ? null : grants.missing('push', queue, partition),
+};
+
 export const changedQueues: BodyRule = {
   ...entries,
   body: (queues: readonly Place[], grants) => first(queues, ({ queue }) => grants.missing('read', queue)),

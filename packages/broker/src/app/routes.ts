@@ -100,10 +100,13 @@ import {
   watchKeys,
 } from '../features/kv/http.ts';
 import { runLockOperations, showLocks } from '../features/locks/http.ts';
+import { appendEvents, appendLeased, showLog } from '../features/logs/http.ts';
+import { followLog } from '../features/logs/http-follow.ts';
 import {
   cancelMessage,
   deletePartition,
   messageStatus,
+  messageStatuses,
   reportProgress,
   setPartitionRate,
 } from '../features/partitions/http.ts';
@@ -175,6 +178,7 @@ const edges = `${tables}/*/edges`;
 const edgeQueues = '/queue/v1/namespaces/*/queues';
 const queues = '/api/v1/resources/queues';
 const account = `${queues}/*/accounts/*`;
+const message = `${queues}/*/partitions/*/messages/*`;
 const groups = '/api/v1/consumer-groups';
 const ephemeral = '/api/v1/ephemeral';
 const delayedTargets = {
@@ -228,6 +232,14 @@ export const routes: readonly Route[] = [
     traffic(single(route('DELETE', `${queues}/*/partitions/*/messages/*`, 'read-write', 'partition', cancelMessage))),
   ),
   inPath('read', route('GET', `${queues}/*/partitions/*/messages/*/status`, 'read-only', 'partition', messageStatus)),
+  inBody(rules.entries, bodyRoute('POST', '/api/v1/messages/status', 'read-only', 'body', messageStatuses)),
+  guarded(rules.readLog, route('GET', `${message}/log`, 'read-only', 'partition', showLog)),
+  guarded(rules.readLog, endless(route('GET', `${message}/log/events`, 'read-only', 'partition', followLog))),
+  guarded(
+    rules.appendedEvents,
+    traffic(additive(bodyRoute('POST', `${message}/log`, 'write-only', 'partition', appendEvents))),
+  ),
+  byId('consume', traffic(additive(bodyRoute('POST', '/api/v1/log', 'read-write', 'body', appendLeased)))),
   inPath('read', route('GET', `${queues}/*/partitions/*/peek`, 'read-only', 'partition', peekPartition)),
   inPath('read', endless(route('GET', `${queues}/*/partitions/*/events`, 'read-only', 'partition', followLane))),
   inPath(

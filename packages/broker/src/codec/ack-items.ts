@@ -21,6 +21,7 @@ import {
   parseId,
   partitionIdIndex,
   type SentResult,
+  untilTimeOnly,
 } from '../core/mod.ts';
 import type { Hasher } from './hasher.ts';
 import { ascii, JsonError, JsonScanner } from './json-scanner.ts';
@@ -57,6 +58,8 @@ export const ackFields = [
   'error',
   'unhandled',
   'delayMs',
+  'suspend',
+  'untilEvents',
   'result',
   'resultTtlSeconds',
   'consumerGroup',
@@ -72,14 +75,17 @@ const property = {
   error: 4,
   unhandled: 5,
   delayMs: 6,
-  result: 7,
-  resultTtlSeconds: 8,
-  consumerGroup: 9,
-  acknowledgments: 10,
-  answer: 11,
+  suspend: 7,
+  untilEvents: 8,
+  result: 9,
+  resultTtlSeconds: 10,
+  consumerGroup: 11,
+  acknowledgments: 12,
+  answer: 13,
 } as const;
 
 const delayName = asciiBytes('delayMs');
+const eventsName = asciiBytes('untilEvents');
 const resultName = asciiBytes('result');
 const countsWord = asciiBytes('"counts"');
 
@@ -112,6 +118,10 @@ interface OpenItem {
   isUnhandled: boolean;
   /** −1 = none. */
   delayMs: number;
+  /** Position of `suspend` if it is true; −1 = it is not. */
+  suspendAt: number;
+  /** −1 = none. */
+  untilEvents: number;
   /** −1 = none. */
   resultStart: number;
   resultEnd: number;
@@ -129,6 +139,8 @@ function openItem(): OpenItem {
     errorEnd: 0,
     isUnhandled: false,
     delayMs: -1,
+    suspendAt: -1,
+    untilEvents: -1,
     resultStart: -1,
     resultEnd: 0,
     resultTtlSeconds: limits.resultTtlSecondsDefault,
@@ -145,6 +157,8 @@ function clearItem(item: OpenItem): void {
   item.errorEnd = 0;
   item.isUnhandled = false;
   item.delayMs = -1;
+  item.suspendAt = -1;
+  item.untilEvents = -1;
   item.resultStart = -1;
   item.resultTtlSeconds = limits.resultTtlSecondsDefault;
 }
@@ -176,6 +190,8 @@ export class AckScan {
   private errors: (string | null)[] = [];
   /** Null until an item has a delay. */
   private delaysMs: number[] | null = null;
+  /** Null until an item suspends. */
+  private suspensions: number[] | null = null;
   /** Null until an item has a result. */
   private results: (SentResult | null)[] | null = null;
 
@@ -253,6 +269,7 @@ export class AckScan {
       const isObject = at < end && bytes[at] === ascii.braceOpen;
       scanner.finish(isObject ? this.object(at, this.outer, 1) : scanner.value(at, 0));
       if (!isObject) return { ok: false, message: 'bad ack body: it is not an object' };
+      if (this.count === 0) this.close(this.outer);
     } catch (error) {
       if (!(error instanceof JsonError || error instanceof TooManyItems)) throw error;
       return { ok: false, message: `bad ack body: ${error.message}` };
@@ -263,7 +280,6 @@ export class AckScan {
     }
     const isNamed = this.groupStart >= 0 && this.groupEnd > this.groupStart;
     const group = isNamed ? this.groupText() : defaultGroup;
-    if (this.count === 0) this.close(this.outer);
     return { ok: true, group, wantsCounts: this.wantsCounts, ...this.take() };
   }
 
@@ -279,6 +295,7 @@ export class AckScan {
       statuses: this.statuses.slice(0, count),
       errors: this.errors,
       ...(this.delaysMs !== null && { delaysMs: this.delaysMs }),
+      ...(this.suspensions !== null && { suspensions: this.suspensions }),
       ...(this.results !== null && { results: this.results }),
       offsets: null,
     };
@@ -307,6 +324,12 @@ export class AckScan {
         p = scanner.value(p, depth);
         item.delayMs = readDelay(scanner.bytes, valueAt, p);
         if (depth === 1 && item.delayMs >= 0) [ownStart, ownEnd] = [nameAt, names.after - 1];
+      } else if (name === property.suspend || name === property.untilEvents) {
+        const valueAt = p;
+        p = scanner.value(p, depth);
+        if (name === property.untilEvents) item.untilEvents = readEvents(scanner.bytes, valueAt, p);
+        else if (scanner.bytes[valueAt] === ascii.lowerT) item.suspendAt = valueAt;
+        if (depth === 1 && scanner.bytes[valueAt] !== ascii.lowerN) [ownStart, ownEnd] = [nameAt, names.after - 1];
       } else if (name === property.result || name === property.resultTtlSeconds) {
         const valueAt = p;
         p = scanner.value(p, depth);
@@ -412,6 +435,7 @@ export class AckScan {
     this.leaseStamps[i] = item.leaseStamp;
     this.statuses[i] = item.isUnhandled && item.status === ackStatus.retry ? ackStatus.unhandled : item.status;
     this.errors.push(this.errorText(item.errorStart, item.errorEnd));
+    this.closeSuspension(item, i);
     const defers = item.delayMs >= 0 && (item.status === ackStatus.failed || item.status === ackStatus.retry);
     if (defers) this.delaysMs ??= new Array<number>(i).fill(-1);
     else if (item.delayMs >= 0) this.unread.note(delayName, 0, delayName.length);
@@ -420,6 +444,19 @@ export class AckScan {
     if (hasResult) this.results ??= new Array<SentResult | null>(i).fill(null);
     else if (item.resultStart >= 0) this.unread.note(resultName, 0, resultName.length);
     this.results?.push(hasResult ? this.resultOf(item) : null);
+  }
+
+  private closeSuspension(item: OpenItem, index: number): void {
+    const { suspendAt, untilEvents, status } = item;
+    if (suspendAt >= 0) {
+      if (status !== ackStatus.retry || item.isUnhandled)
+        throw new JsonError('value', suspendAt, '"suspend" needs the status retry, without "unhandled"');
+      if (item.delayMs < 0 && untilEvents < 0)
+        throw new JsonError('value', suspendAt, '"suspend" needs "delayMs" or "untilEvents"');
+      if (item.delayMs < 0) item.delayMs = limits.dueDelayMsMax;
+      this.suspensions ??= new Array<number>(index).fill(-1);
+    } else if (untilEvents >= 0) this.unread.note(eventsName, 0, eventsName.length);
+    this.suspensions?.push(suspendAt < 0 ? -1 : untilEvents < 0 ? untilTimeOnly : untilEvents);
   }
 
   private resultOf({ resultStart, resultEnd, resultTtlSeconds }: OpenItem): SentResult {
@@ -499,6 +536,7 @@ export class AckScan {
     this.errors = [];
     this.delaysMs = null;
     this.results = null;
+    this.suspensions = null;
   }
 
   private allocate(size: number): void {
@@ -521,6 +559,14 @@ function readDelay(bytes: Uint8Array, from: number, to: number): number {
   const delayMs = Math.ceil(Number(textOf(bytes, from, to)));
   if (delayMs >= 0 && delayMs <= limits.dueDelayMsMax) return Math.abs(delayMs);
   throw new JsonError('value', from, `"delayMs" must be a number from 0 to ${limits.dueDelayMsMax}`);
+}
+
+/** −1 for null. */
+function readEvents(bytes: Uint8Array, from: number, to: number): number {
+  if (bytes[from] === ascii.lowerN) return -1;
+  const events = Number(textOf(bytes, from, to));
+  if (Number.isInteger(events) && events >= 0 && events <= limits.logEntriesMax) return Math.abs(events);
+  throw new JsonError('value', from, `"untilEvents" must be a whole number from 0 to ${limits.logEntriesMax}`);
 }
 
 function readTtl(bytes: Uint8Array, from: number, to: number): number {

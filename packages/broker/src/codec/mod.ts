@@ -19,7 +19,7 @@ export {
 } from './format.ts';
 export { createHasher, type Hasher } from './hasher.ts';
 export { fieldAt, findField, type PathStep, pathStep } from './json-field.ts';
-export { checkJson, JsonError, JsonScanner } from './json-scanner.ts';
+export { ascii, checkJson, JsonError, JsonScanner } from './json-scanner.ts';
 export { findDoubledKey, sameBytes } from './json-text.ts';
 export { asciiBytes, ByteWriter, keptBytesMax } from './json-writer.ts';
 export {
@@ -35,6 +35,7 @@ export { linkBytesMax, lostPayload, ResolvedBlock } from './link-block.ts';
 export { blankLinks, isBlankLink } from './link-erasure.ts';
 export type { SentLink } from './link-operation.ts';
 export { lockFields, type ScannedLocks, scanLocksBody } from './lock-operations.ts';
+export { logEntryHeaderBytes, readLogEntries } from './log-record.ts';
 export { isBinaryPush, scanBinaryPush, soleGroupOf, unpackedPushBytes, wantsPushCounts } from './push-binary.ts';
 export { hashPushItems, pushFields, type ScannedPush, scanPushBody } from './push-items.ts';
 export { blockCount, isWholeBlock, readRecord, readRecords, recordNames, recordWriters } from './record-bytes.ts';

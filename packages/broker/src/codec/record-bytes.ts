@@ -4,6 +4,7 @@
  * are not JSON, see also format.ts and docs/internals/formats.md. An unknown type or version stops the process with a clear
  * error: the effect of such a record cannot be guessed.
  */
+
 import {
   CursorRecord,
   type EdgeRecordHandlers,
@@ -29,6 +30,7 @@ import type { Hasher } from './hasher.ts';
 import { sameBytes } from './json-text.ts';
 import { readKvWritten, writeKvWritten } from './kv-record.ts';
 import { someAreLinks, writeLinkBlock } from './link-block.ts';
+import { readLogRun, writeLogRun } from './log-record.ts';
 import { type ReadRecord, type RecordOutput, recordCodec, recordVersion, writeHeader } from './record-layout.ts';
 import { callerRequestVersion, readRequest, writeRequest } from './request-record.ts';
 import { readTimer, writeTimer } from './timer-record.ts';
@@ -134,7 +136,8 @@ function writeCursor({ space }: RecordOutput, record: CursorRecord): void {
     writeU64(view, p + 16, record.expiresAtUs);
     p += 24;
   }
-  if (record.retryCount !== 0 || record.attemptCount !== 0) {
+  // A suspension has no attempts, but names its message.
+  if (record.retryCount !== 0 || record.attemptCount !== 0 || (record.heldUntilUs !== 0 && record.attemptOffset >= 0)) {
     flags |= cursorFlag.attempt;
     view.setUint32(p, record.retryCount, true);
     view.setUint32(p + 4, record.attemptCount, true);
@@ -465,6 +468,7 @@ const { writers, readers } = recordCodec<typeof recordType, Omit<Journal, 'edges
   },
   logStart: { write: writeLogStart, read: (_, view, at, _length, to) => to.logStart?.(readLogStart(view, at)) },
   timerScheduled: { write: writeTimer, read: readTimer },
+  logRun: { write: writeLogRun, read: readLogRun },
 });
 
 /** A writer for each method of the journal, with the method's arguments. */

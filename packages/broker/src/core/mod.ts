@@ -339,6 +339,12 @@ export {
   writeId,
   writeIdBytes,
 } from './ids.ts';
+export { markEnd, nextEndMarkUs } from './jobs/forgetting.ts';
+export type { GroupMessage, LogEntry, NewLogRun } from './jobs/job-records.ts';
+export { recordsJobs } from './jobs/job-state.ts';
+export { logRowBytes, type Run as LogRun, runRowBytes } from './jobs/log-table.ts';
+export { discardLetter, outcomeOf } from './jobs/outcomes.ts';
+export { resumeIfReady, suspensionOf, untilTimeOnly } from './jobs/suspension.ts';
 export type { JsonKind } from './json-kinds.ts';
 export type { Loss, PartitionSelection, StoredValue } from './kinds/state-kind.ts';
 export { dutiesOf, kindUseOf } from './kinds/state-kinds.ts';

@@ -2,10 +2,22 @@
  * Records of the log. Every change of state is a record, and only the record's handler makes the change.
  * Rare records are plain objects, stored as JSON; kinds written with every message have a binary layout.
  */
+
 import type { AccountSettings, EphemeralOptions, QueueOptionName, QueueOptions, TenantQuota } from '@lanemq/protocol';
 import type { PushItems } from './decisions/commands.ts';
 import type { EdgeJournal, EdgeRecordHandlers } from './edges/edge-records.ts';
 import type { BrokerIdentity } from './ids.ts';
+import type {
+  EndMarkRecord,
+  GroupRange,
+  LastErrorRecord,
+  LogAwaitedRecord,
+  NewLogRun,
+  OutcomeRecord,
+  RedriveEndedRecord,
+  RedrivesForgottenRecord,
+  StoredLogRun,
+} from './jobs/job-records.ts';
 import { type JsonMethods, json } from './json-kinds.ts';
 import type { BackfillRecord, HoldRecord, PinRecord, RouteRecord } from './links/link-records.ts';
 import type { RequestRecord, RequestsEvictedRecord, RequestsExpiredRecord } from './state/request-table.ts';
@@ -474,6 +486,14 @@ export const recordType = {
   request: 90,
   requestsExpired: json<RequestsExpiredRecord>(91),
   requestsEvicted: json<RequestsEvictedRecord>(92),
+  logRun: 100,
+  logAwaited: json<LogAwaitedRecord>(101),
+  logsDropped: json<GroupRange>(102),
+  outcome: json<OutcomeRecord>(103),
+  lastError: json<LastErrorRecord>(104),
+  endMark: json<EndMarkRecord>(105),
+  redriveEnded: json<RedriveEndedRecord>(106),
+  redrivesForgotten: json<RedrivesForgottenRecord>(107),
 } as const;
 
 /** Methods that writers and receivers of records have alike. `bytes[nameStart, nameEnd)` is the name of a partition. */
@@ -518,6 +538,7 @@ export interface RecordHandlers extends RecordMethods {
    */
   dueRecord(pid: number, offset: number, dueUs: number, stampUs: number, isDate: boolean): void;
   timerScheduled(timer: StoredTimer): void;
+  logRun(run: StoredLogRun): void;
 }
 
 /**
@@ -538,4 +559,5 @@ export interface Journal extends RecordMethods {
     encrypted: boolean,
   ): void;
   timerScheduled(timer: NewTimer): void;
+  logRun(run: NewLogRun): void;
 }

@@ -44,6 +44,8 @@ export const features = [
   'forget-after',
   // Reads version 2 of the record `request`, and `requestsEvicted`. Lists old keys in `appliedRequests`.
   'request-callers',
+  // Reads the records of message logs, outcomes and last errors, and suspends messages.
+  'jobs',
 ] as const;
 
 export type Feature = (typeof features)[number];
@@ -71,4 +73,10 @@ export const resultsNotUpgraded: Refusal = {
   ok: false,
   code: 'retry',
   message: 'results and progress need every member of the cluster to be upgraded: nothing was done',
+};
+
+export const jobsNotUpgraded: Refusal = {
+  ok: false,
+  code: 'retry',
+  message: 'message logs and suspension need every member of the cluster to be upgraded: nothing was done',
 };

@@ -24,6 +24,7 @@ export interface GroupMeasures {
   readonly limited: number;
   readonly leased: number;
   readonly retrying: number;
+  readonly suspended: number;
   /** How long the message that has been tried for longest is being tried. */
   readonly retryingSeconds: number;
   /** 0 = neither the group nor the queue is paused. */

@@ -52,7 +52,14 @@ export type {
   EphemeralUse,
   HeldEphemeral,
 } from './ephemeral-holder.ts';
-export { allMembersHave, awaitsMembers, type Feature, features, resultsNotUpgraded } from './features.ts';
+export {
+  allMembersHave,
+  awaitsMembers,
+  type Feature,
+  features,
+  jobsNotUpgraded,
+  resultsNotUpgraded,
+} from './features.ts';
 export { givenUpText } from './given-up-text.ts';
 export type { Durations, GroupMeasures, Measurements, QueueMeasures } from './measurements.ts';
 export type { Cancel, Runnable } from './operation.ts';

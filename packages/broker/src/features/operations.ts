@@ -13,6 +13,7 @@ import * as fetch from './fetch/operations.ts';
 import * as groups from './groups/operations.ts';
 import * as kv from './kv/operations.ts';
 import * as locks from './locks/operations.ts';
+import * as logs from './logs/operations.ts';
 import * as partitions from './partitions/operations.ts';
 import * as queues from './queues/operations.ts';
 import * as streams from './streams/operations.ts';
@@ -30,6 +31,7 @@ const features = [
   groups,
   kv,
   locks,
+  logs,
   partitions,
   queues,
   streams,

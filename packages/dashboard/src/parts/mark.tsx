@@ -48,6 +48,7 @@ const byReason: Readonly<Record<WaitReasonKind, State>> = {
   due: 'due',
   delayed: 'due',
   deferred: 'due',
+  suspended: 'due',
   throttled: 'due',
   damaged: 'dead',
   bucket_unreadable: 'due',

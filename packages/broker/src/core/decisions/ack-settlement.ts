@@ -2,12 +2,18 @@
  * Settles one target of an ack. These are the arrows that leave `leased` in the diagram of docs/internals/delivery.md:
  *
  *   every message completed   the cursor moves, and the lease ends with its last message
- *   a nack                    the lease ends, and the first nacked message is returned, retried or dead-lettered
+ *   a nack                    the lease ends, and the first nacked message is returned, retried, suspended or dead-lettered
  *
  * `settle` works out the change, and `emit` writes it. The objects are reused from call to call.
  */
 
 import { assert } from '../assert.ts';
+import { keepsFailures, logFailure, storeLastError } from '../jobs/failures.ts';
+import type { GroupMessage } from '../jobs/job-records.ts';
+import { recordsJobs } from '../jobs/job-state.ts';
+import { recordPassed } from '../jobs/outcomes.ts';
+import { awaitEvents, suspend } from '../jobs/suspension.ts';
+import { assumedRunUs } from '../readiness/expiry.ts';
 import { refundRates } from '../readiness/rates.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import { type Subscription, usPerMs } from '../state/queue.ts';
@@ -15,7 +21,7 @@ import type { AckStatuses, MessageStatus } from './ack-statuses.ts';
 import { ackStatus } from './commands.ts';
 import type { DecisionContext, RecordFacts } from './decision.ts';
 import { fileDeadLetter } from './file-dead-letter.ts';
-import { isLive } from './retention.ts';
+import { completedRule, isLive } from './retention.ts';
 import { forgetHead, nackWaitUs, retriesMax, uncountDelivery } from './retry-policy.ts';
 import { writeCursor } from './revisit.ts';
 
@@ -44,6 +50,10 @@ export class Settlement {
   #leaseStamp = 0;
   /** The nack that ended the lease, unless it only returned a message that no handler saw. */
   #nack: MessageStatus | null = null;
+  /** The message of that nack, the number of its delivery, and the partition with its payload if it is a link. */
+  #nacked = { offset: 0, attempt: 0, originPid: 0 };
+  /** Messages that are passed without success or a dead letter. */
+  readonly #passed: [from: number, to: number, outcome: 'conflated' | 'dropped'][] = [];
   /** A message failed and comes again. */
   #isCharged = false;
   /** The lease is returned whole, before a handler began. */
@@ -80,6 +90,7 @@ export class Settlement {
     this.#isCharged = false;
     this.#isUnused = false;
     if (this.letters.size > 0) this.letters.clear();
+    if (this.#passed.length > 0) this.#passed.length = 0;
   }
 
   // The three kinds of ack
@@ -98,6 +109,7 @@ export class Settlement {
     const last = statuses.lastCompletedBelow(Number.POSITIVE_INFINITY);
     if (last <= cursor.committed) return;
     if (last >= cursor.leaseEnd || cursor.conflated || statuses.endsLease) {
+      this.#passConflated();
       this.#release();
       this.#commit(cursor.leaseEnd);
       cursor.retryCount = 0;
@@ -120,8 +132,15 @@ export class Settlement {
     const completed = statuses.lastCompletedBelow(offset);
     const isUnhandled = nack.status === ackStatus.unhandled;
     this.#isUnused = isUnhandled && cursor.memoStamp !== cursor.leaseStamp && completed <= cursor.committed;
+    const attempt = cursor.attemptOffset === offset ? cursor.attemptCount : 1;
+    this.#nacked = { offset, attempt, originPid: 0 };
     this.#release();
     this.#commit(completed);
+    if (nack.suspension !== undefined && !this.#isCancelled(offset)) {
+      this.#nack = nack;
+      suspend(this.#context, cursor, offset, nack.suspension);
+      return;
+    }
     if (cursor.backoff) {
       this.#countFor(this.#next(offset));
       this.#isolate(statuses);
@@ -172,6 +191,7 @@ export class Settlement {
   /** Gives up a message, then goes on through the lease up to the first message that must be delivered again. */
   #deadLetter(statuses: AckStatuses, offset: number, letter: PlannedLetter): void {
     const { cursor } = this;
+    this.#passConflated();
     this.#file(offset, letter);
     const next = cursor.conflated ? cursor.leaseEnd + 1 : this.#passAfter(statuses, offset, letter);
     this.#commit(next - 1);
@@ -211,7 +231,9 @@ export class Settlement {
     // A redriven message outlives retention.
     const isRedriven = revisits && state.revisits.isLetter(state.revisits.next(subscription, pid));
     const isKept = isRedriven || offset >= state.partitions.logStart[state.slotOf(pid)];
-    if (isWanted && isKept && !this.#isCancelled(offset)) this.letters.set(offset, letter);
+    if (!isKept || this.#isCancelled(offset)) return;
+    if (isWanted) this.letters.set(offset, letter);
+    else this.#passed.push([offset, offset, 'dropped']);
   }
 
   /** Holds the partition for as long as the ack asks, in place of the retry delay. */
@@ -268,6 +290,11 @@ export class Settlement {
 
   // The position and the lease
 
+  #passConflated(): void {
+    const { conflated, committed, leaseEnd } = this.cursor;
+    if (conflated && leaseEnd > committed + 1) this.#passed.push([committed + 1, leaseEnd - 1, 'conflated']);
+  }
+
   #isCancelled(offset: number): boolean {
     return this.#context.state.due.isCancelledAt(this.cursor.pid, offset);
   }
@@ -298,7 +325,7 @@ export class Settlement {
 
   // Writing
 
-  /** Looks up the origins of links that become dead letters. False when some have to be loaded first. */
+  /** Looks up the origins of links that fail. False when some have to be loaded first. */
   findOrigins(): boolean {
     const { ids, state } = this.#context;
     const { pid } = this.cursor;
@@ -308,16 +335,50 @@ export class Settlement {
       if (facts === undefined) isComplete = false;
       letter.origin = facts?.origin;
     }
+    const { offset } = this.#nacked;
+    if (this.#logsFailure() && isLive(state, pid, offset, 1)) {
+      const facts = ids.record(state.slotOf(pid), pid, offset);
+      if (facts === undefined) isComplete = false;
+      this.#nacked.originPid = facts?.origin?.originPid ?? 0;
+    }
     return isComplete;
   }
 
   /** Writes the change. `filed`: number of dead letters that the command has filed before; returns the new number. */
   emit(filed: number): number {
+    const context = this.#context;
     if (this.letters.size > 0) this.#emitLetters(filed);
+    for (const [from, to, outcome] of this.#passed) recordPassed(context, this.cursor, from, to, outcome);
+    if (this.#nack !== null) this.#logNack(this.#nack);
     if (this.#isUnused) refundRates(this.#context, this.#subscription, this.cursor, this.#leaseStamp);
     writeCursor(this.#context, this.cursor);
     if (this.#nack !== null) this.#noteNack(this.#nack);
+    if (this.#leaseStamp !== 0 && context.nowUs - this.#leaseStamp > assumedRunUs) this.#markEnd();
     return filed + this.letters.size;
+  }
+
+  #nackedMessage(): GroupMessage {
+    return { pid: this.cursor.pid, subscription: this.cursor.subscription, offset: this.#nacked.offset };
+  }
+
+  #logsFailure(): boolean {
+    const status = this.#nack?.status;
+    if (status !== ackStatus.failed && status !== ackStatus.dlq) return false;
+    return keepsFailures(this.#context, this.#subscription.queue, this.#nackedMessage());
+  }
+
+  #logNack({ error, suspension }: MessageStatus): void {
+    const { attempt, originPid } = this.#nacked;
+    if (suspension !== undefined) awaitEvents(this.#context, this.#nackedMessage(), suspension);
+    else if (this.#logsFailure()) logFailure(this.#context, this.#nackedMessage(), originPid, { attempt, error });
+  }
+
+  /** After a restart, the start of a long lease would not tell when its job ended. */
+  #markEnd(): void {
+    const { state, journal, nowUs: stampUs } = this.#context;
+    const { pid } = this.cursor;
+    if (this.#subscription.queue.forgetUs === 0 || !recordsJobs(this.#context)) return;
+    journal.endMark({ pid, offset: completedRule(state, state.slotOf(pid)).completedThrough, stampUs });
   }
 
   #emitLetters(firstIndex: number): void {
@@ -333,13 +394,15 @@ export class Settlement {
     }
   }
 
-  #noteNack({ error }: MessageStatus): void {
+  #noteNack({ error, suspension }: MessageStatus): void {
     const { schedule, state } = this.#context;
     const { queue, counters } = this.#subscription;
     if (this.#isCharged) {
       queue.counters.failed++;
       counters.failed++;
-    } else counters.retried++;
-    schedule.notes.failed(schedule.rowOf(this.#subscription, state.slotOf(this.cursor.pid)), this.#leaseStamp, error);
+    } else if (suspension === undefined) counters.retried++;
+    const row = schedule.rowOf(this.#subscription, state.slotOf(this.cursor.pid));
+    const text = suspension === undefined ? error : null;
+    schedule.notes.failed(row, this.#leaseStamp, storeLastError(this.#context, row, text) ? null : text);
   }
 }

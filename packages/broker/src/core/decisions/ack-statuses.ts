@@ -1,4 +1,5 @@
 /** What the items of one ack target say about the messages that they name. One object is reused for every target. */
+import type { Suspension } from '../jobs/suspension.ts';
 import { unresolved } from './ack-target-items.ts';
 import type { ItemNumbers } from './ack-targets.ts';
 import { type AckItems, ackStatus } from './commands.ts';
@@ -20,6 +21,8 @@ export interface MessageStatus {
   status: number;
   /** Error text of the item that decides the status, else the first text of another item. */
   error: string | null;
+  /** What a `retry` with `suspend` waits for. */
+  suspension?: Suspension | undefined;
 }
 
 export class AckStatuses {
@@ -81,11 +84,21 @@ export class AckStatuses {
     const status = items.statuses[item];
     const error = items.errors[item] ?? null;
     const known = this.byOffset.get(offset);
-    this.delayMs = Math.max(this.delayMs, items.delaysMs?.[item] ?? -1);
+    const delayMs = items.delaysMs?.[item] ?? -1;
+    const events = items.suspensions?.[item] ?? -1;
+    const suspension = events < 0 ? undefined : { delayMs, events };
+    if (suspension === undefined) this.delayMs = Math.max(this.delayMs, delayMs);
     if (known === undefined) {
-      this.byOffset.set(offset, { idHigh: items.hashes[item * 2], idLow: items.hashes[item * 2 + 1], status, error });
+      this.byOffset.set(offset, {
+        idHigh: items.hashes[item * 2],
+        idLow: items.hashes[item * 2 + 1],
+        status,
+        error,
+        suspension,
+      });
     } else if (byStrength.indexOf(status) > byStrength.indexOf(known.status)) {
       known.status = status;
+      known.suspension = suspension;
       known.error = error ?? known.error;
     } else known.error ??= error;
   }

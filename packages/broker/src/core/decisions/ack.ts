@@ -201,11 +201,21 @@ export class AckDecider {
   #settle(settlement: Settlement, subscription: Subscription): Plan {
     const before = settlement.cursor.committed;
     this.#statuses.read(this.#items, this.#numbers, this.#resolver.offsets, before, this.#span.to, this.#outcome);
+    if (this.#items.suspensions !== undefined && !this.#maySuspend(settlement.cursor))
+      return this.#refuse(ackError.unsuspendable);
     const hasChange = settlement.settle(this.#context, subscription, this.#statuses);
     assert(hasChange || settlement.letters.size === 0, 'a dead letter moves its group');
     this.#respond(settlement, before);
     if (!hasChange) return 'nothing';
     return subscription.queue.origins.length === 0 || settlement.findOrigins() ? 'planned' : 'needs-load';
+  }
+
+  /** Only the group's next message can wait in its place. Under conflation, a newer one would replace it. */
+  #maySuspend({ committed, leaseStamp, conflated }: CursorRecord): boolean {
+    const { byOffset, firstNack } = this.#statuses;
+    if (byOffset.get(firstNack)?.suspension === undefined) return true;
+    const last = Math.max(committed, this.#span.from - 1, this.#statuses.lastCompletedBelow(firstNack));
+    return leaseStamp !== 0 && !conflated && firstNack <= last + 1;
   }
 
   /** `before`: the position before this ack. A completed item after a failed one does not count: its message comes again. */

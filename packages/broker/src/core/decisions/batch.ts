@@ -24,6 +24,8 @@ export class Batch {
   stampUs = 0;
   /** Offset of the last expired or cancelled message before the first one; −1 = none. */
   removedThrough = -1;
+  /** Some of those were not cancelled. */
+  hasExpired = false;
   /** Offset whose block must be read first, and the number of messages wanted from there on; −1 = none. */
   missingAt = -1;
   missingCount = 0;
@@ -53,6 +55,7 @@ export class Batch {
     this.count = 0;
     this.end = first;
     this.removedThrough = -1;
+    this.hasExpired = false;
     this.missingAt = -1;
     this.heldUntilUs = 0;
     this.#queue = queue;
@@ -212,6 +215,7 @@ export class Batch {
     assert(this.count === 0, 'messages are passed only before those that are delivered');
     this.#next = end;
     this.removedThrough = end - 1;
+    this.hasExpired = true;
   }
 
   #miss(offset: number, count: number): void {

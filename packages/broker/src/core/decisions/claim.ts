@@ -5,8 +5,11 @@
  * A pop is decided in one step, but the next block of a partition may not be in memory. Its cursor is then `loading`
  * and returned in `missing`: no other pop gets it until the block was read.
  */
+
 import { limits } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
+import { keepsFailures, logFailure } from '../jobs/failures.ts';
+import { recordPassed } from '../jobs/outcomes.ts';
 import { popHolds } from '../readiness/holds.ts';
 import { allowedByRates, partitionRate, spendRates } from '../readiness/rates.ts';
 import { mayCrashWorker } from '../readiness/suspects.ts';
@@ -46,6 +49,8 @@ export class Claimer {
   #slot = 0;
   /** `committed` before this claim, without messages that retention has removed. */
   #before = 0;
+  /** The first message that this claim may pass. */
+  #first = 0;
 
   constructor(context: DecisionContext, command: PopCommand, response: PopResponse) {
     this.#context = context;
@@ -111,6 +116,7 @@ export class Claimer {
     this.#before = hasRevisit ? cursor.committed : kept;
     // A redriven message outlives retention.
     if (!isRedriven) cursor.committed = kept;
+    this.#first = cursor.committed + 1;
     this.#batch.begin(
       queue,
       this.#slot,
@@ -181,8 +187,10 @@ export class Claimer {
     const { state, schedule } = this.#context;
     const batch = this.#batch;
     const cursor = this.#cursor;
-    if (cursor.committed !== this.#before || !state.cursors.isPlaced(this.#row)) this.#write();
-    else if (batch.heldUntilUs > 0) schedule.hold(this.#row, batch.heldUntilUs);
+    if (cursor.committed !== this.#before || !state.cursors.isPlaced(this.#row)) {
+      this.#recordPassed(cursor.committed + 1);
+      this.#write();
+    } else if (batch.heldUntilUs > 0) schedule.hold(this.#row, batch.heldUntilUs);
     else schedule.giveBack(this.#row);
     this.#response.passPartition();
     if (batch.isUnfinished) this.#response.unfinished = true;
@@ -213,6 +221,9 @@ export class Claimer {
       const failure = { error: why, retryCount: this.#cursor.retryCount };
       fileRecord(this.#context, this.#subscription, this.#slot, offset, failure, this.#response.deadLetters++);
     }
+    this.#logLostLease(offset);
+    this.#recordPassed(offset);
+    if (!isFiled) recordPassed(this.#context, this.#cursor, offset, offset, 'dropped');
     passGivenUp(this.#context, this.#cursor, offset, this.#before);
   }
 
@@ -236,6 +247,7 @@ export class Claimer {
     const { state, nowUs } = this.#context;
     const { end, count } = this.#batch;
     const cursor = this.#cursor;
+    this.#recordPassed(end - count);
     cursor.committed = end - 1;
     cursor.leaseStamp = 0;
     cursor.batchDone = true;
@@ -254,6 +266,8 @@ export class Claimer {
     const { nowUs } = this.#context;
     const cursor = this.#cursor;
     const lengthUs = this.#leaseUs();
+    this.#recordPassed(cursor.committed + 1);
+    this.#logLostLease(offset);
     cursor.attemptCount = nextAttempt(cursor, offset, this.#hasBackoff);
     cursor.attemptOffset = offset;
     cursor.leaseStamp = nowUs;
@@ -278,6 +292,21 @@ export class Claimer {
 
   // Step 4: the log and the response
 
+  /** Records the outcomes of the messages before `next`: those that were removed, then those that conflation passes. */
+  #recordPassed(next: number): void {
+    const cursor = this.#cursor;
+    if (this.#batch.hasExpired) recordPassed(this.#context, cursor, this.#first, cursor.committed, 'expired');
+    if (next > cursor.committed + 1) recordPassed(this.#context, cursor, cursor.committed + 1, next - 1, 'conflated');
+  }
+
+  #logLostLease(offset: number): void {
+    const { pid, subscription, leaseStamp, attemptOffset, attemptCount: attempt } = this.#cursor;
+    if (leaseStamp === 0 || attemptOffset !== offset) return;
+    const message = { pid, subscription, offset };
+    if (!keepsFailures(this.#context, this.#subscription.queue, message)) return;
+    logFailure(this.#context, message, 0, { attempt, error: 'the lease expired without an ack' });
+  }
+
   #write(): void {
     const cursor = this.#cursor;
     assert(cursor.committed >= this.#before, 'a claim does not move its group back');
@@ -290,7 +319,7 @@ export class Claimer {
     const { state, nowUs } = this.#context;
     const { partitions } = state;
     const { queue } = this.#subscription;
-    const { kind, pieces, count, stampUs } = this.#batch;
+    const { kind, pieces, count, end, stampUs } = this.#batch;
     this.#write();
     spendRates(this.#context, this.#subscription, this.#slot, count, this.#command.commitOnDelivery);
     queue.counters.delivered += count;
@@ -303,6 +332,7 @@ export class Claimer {
       nameEnd: partitions.nameEnd(this.#slot),
       attempt,
       isRedriven: kind === 'redriven',
+      withLogs: queue.logBytes > 0 ? state.jobs.offsetsWithLogs(this.#cursor, end - count, end) : null,
       pieces,
     };
     this.#response.add(run, count);

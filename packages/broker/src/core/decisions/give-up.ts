@@ -1,5 +1,7 @@
 /** Giving a record up: it becomes a dead letter, and its group goes on behind it. A pop does so by rule, an operator by hand. */
+
 import { assert } from '../assert.ts';
+import { recordPassed } from '../jobs/outcomes.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import type { Subscription } from '../state/queue.ts';
 import { type DecisionContext, type NeedsLoad, needsLoad } from './decision.ts';
@@ -115,6 +117,7 @@ export function decideGiveUp(
   }
   if (isAgain) enterRevisit(state, record);
   else record.committed = Math.max(record.committed, partitions.logStart[slot] - 1);
+  if (subscription.conflation && !isAgain) recordPassed(context, record, record.committed + 1, offset - 1, 'conflated');
   const text = error ?? schedule.notes.errorOf(row) ?? byOperator;
   fileRecord(context, subscription, slot, offset, { error: text, retryCount: record.retryCount }, 0);
   passGivenUp(context, record, offset, record.committed);

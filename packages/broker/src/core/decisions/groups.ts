@@ -3,6 +3,7 @@
  * changes to many of them are made in slices (features/groups/group-changes.ts).
  */
 
+import { clearOutcomes, recordPassed, recordSeek } from '../jobs/outcomes.ts';
 import { CursorRecord, type DeadLetterRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
 import { cursorBit } from '../state/cursor-table.ts';
@@ -73,13 +74,29 @@ export function decideSeek(
     const isThere = cursors.committed[row] === committed && cursors.claim[row] < 0;
     const isKnown = cursorBit.placed | cursorBit.touched;
     if (isThere && !dropped && (cursors.flags[row] & isKnown) === isKnown) return true;
-    dropResults(context, subscription, slot, committed + 1, cursors.committed[row]);
+    forgetRuns(context, subscription, slot, committed + 1, cursors.committed[row]);
+    recordSeek(context, { pid, subscription: subscription.number }, committed);
     cursors.read(row, pid, record);
   }
   record.committed = committed;
   freeClaim(record);
   context.journal.cursor(record);
   return true;
+}
+
+/** Removes the results and logs of the messages at the offsets [from, to], which the group is going to run again. */
+function forgetRuns(
+  context: DecisionContext,
+  subscription: Subscription,
+  slot: number,
+  from: number,
+  to: number,
+): void {
+  const { jobs, partitions } = context.state;
+  dropResults(context, subscription, slot, from, to);
+  const range = { pid: partitions.pid[slot], subscription: subscription.number, from, to };
+  const log = jobs.logs.next(range, from);
+  if (log >= 0 && jobs.logs.offset[log] <= to) context.journal.logsDropped(range);
 }
 
 /** Makes a group forget a partition. Its next pop there starts as the first one did. */
@@ -90,7 +107,7 @@ export function decideRemovePosition(context: DecisionContext, subscription: Sub
   const pid = partitions.pid[slot];
   decideTryNow(context, subscription, slot);
   dropRevisits(context, subscription, pid, 0, partitions.nextOffset[slot] - 1);
-  dropResults(context, subscription, slot, 0, cursors.committed[row]);
+  forgetRuns(context, subscription, slot, 0, cursors.committed[row]);
   context.journal.positionRemoved({ pid, subscription: subscription.number });
 }
 
@@ -121,14 +138,18 @@ function freeClaim(cursor: CursorRecord): void {
 
 /** Ends a running replay, and drops returned dead letters from `from` to `to`. True when there were any. */
 function dropRevisits(
-  { state, journal }: DecisionContext,
+  context: DecisionContext,
   subscription: Subscription,
   pid: number,
   from: number,
   to: number,
 ): boolean {
-  if (subscription.revisits === 0 || state.revisits.next(subscription.number, pid) < 0) return false;
-  journal.revisit({ pid, subscription: subscription.number, change: 'dropped', from, to });
+  const { revisits } = context.state;
+  const next = subscription.revisits === 0 ? -1 : revisits.next(subscription.number, pid);
+  if (next < 0) return false;
+  const cursor = { pid, subscription: subscription.number };
+  if (!revisits.isLetter(next)) recordPassed(context, cursor, revisits.fromOf(next), revisits.toOf(next), 'skipped');
+  context.journal.revisit({ pid, subscription: subscription.number, change: 'dropped', from, to });
   return true;
 }
 
@@ -181,7 +202,8 @@ export function decideReplayUntil(
   const to = Math.min(until, committed);
   if (from > to) return 0;
   dropRepeated(context, subscription, pid, from, to);
-  dropResults(context, subscription, slot, from, to);
+  forgetRuns(context, subscription, slot, from, to);
+  clearOutcomes(context, { pid, subscription: subscription.number }, from, to);
   context.journal.revisit({ pid, subscription: subscription.number, change: 'range', from, to });
   return to - from + 1;
 }
@@ -259,6 +281,7 @@ export function decideGiveBack(
       revisits.holds(subscription.number, pid, offset);
   journal.deadLetterRemoved({ stampUs: letter.stampUs, index: letter.index, pid });
   if (comesAnyway) return true;
+  clearOutcomes(context, { pid, subscription: subscription.number }, offset, offset);
   journal.revisit({ pid, subscription: subscription.number, change: 'letter', from: offset, to: offset });
   return true;
 }

@@ -73,6 +73,8 @@ export interface DeliveredRun {
   readonly attempt: number;
   /** True when the message is a dead letter that was given back to its group. */
   readonly isRedriven: boolean;
+  /** Offsets of the messages that have a log; null = none has. */
+  readonly withLogs: ReadonlySet<number> | null;
   readonly pieces: readonly DeliveredPiece[];
 }
 
@@ -126,7 +128,7 @@ export interface PopOutcome {
   readonly notes: PopNotes | null;
 }
 
-export const ackError = { none: 0, notAPartitionId: 1, noPartition: 2, lease: 3, stale: 4 } as const;
+export const ackError = { none: 0, notAPartitionId: 1, noPartition: 2, lease: 3, stale: 4, unsuspendable: 5 } as const;
 
 /** The error of a result whose outcome has no `resultErrors`. */
 export const resultIgnored = 'the leader does not store results: upgrade it';

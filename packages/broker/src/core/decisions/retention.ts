@@ -3,12 +3,13 @@
  *
  *   retentionSeconds            older appends, consumed or not       } when retentionEnabled
  *   completedRetentionSeconds   older appends all groups consumed    }
- *   forgetAfterSeconds          the same, and the last append only that long after it was consumed
+ *   forgetAfterSeconds          the same, but that long after they were consumed: see ../jobs/forgetting.ts
  *   maxWaitTimeSeconds          older appends, leased or not
  *
  * Offsets never change: a removal moves the start of the partition. Records of dead letters stay readable.
  */
 
+import { endedThrough } from '../jobs/forgetting.ts';
 import { dutiesOf } from '../kinds/state-kinds.ts';
 import { heldSinceUs } from '../links/holds.ts';
 import type { OriginPlace } from '../links/link-records.ts';
@@ -50,7 +51,8 @@ export function expiryRule(
   if (queue.completedUs > 0) {
     rule.completedUntilUs = Math.min(completedRule(state, slot).completedUntilUs, heldSinceUs(state, queue, slot));
     if (schedule.expiry.finishedUs(queue, slot, nowUs) > rule.completedBeforeUs) {
-      rule.completedThrough = Math.min(rule.completedThrough, state.partitions.nextOffset[slot] - 2);
+      const ended = endedThrough(state, state.partitions.pid[slot], rule.completedBeforeUs);
+      rule.completedThrough = Math.min(rule.completedThrough, ended, state.partitions.nextOffset[slot] - 2);
     }
   }
   return rule;
@@ -271,6 +273,7 @@ export function isLive(state: BrokerState, pid: number, firstOffset: number, cou
   return (
     state.deadLetters.refersTo(pid, firstOffset, end) ||
     state.revisits.refersTo(pid, firstOffset, end) ||
+    state.jobs.redriven.refersTo(pid, firstOffset, end) ||
     state.links.refersTo(pid, firstOffset, end)
   );
 }

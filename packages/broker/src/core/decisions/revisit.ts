@@ -4,8 +4,10 @@
  * and `writeCursor` restores the position when the decision is written.
  */
 import { assert } from '../assert.ts';
-import type { CursorRecord, Journal } from '../record-kinds.ts';
+import { keepRedriven } from '../jobs/forgetting.ts';
+import type { CursorRecord } from '../record-kinds.ts';
 import type { BrokerState } from '../state/broker-state.ts';
+import type { DecisionContext } from './decision.ts';
 import { forgetHead } from './retry-policy.ts';
 
 /**
@@ -45,13 +47,13 @@ export function leaveRevisit({ revisits, cursors, partitions }: BrokerState, rec
 }
 
 /** Writes a decided cursor record, of a revisit or not. */
-export function writeCursor(
-  { state, journal }: { readonly state: BrokerState; readonly journal: Journal },
-  record: CursorRecord,
-): void {
+export function writeCursor(context: DecisionContext, record: CursorRecord): void {
+  const { state, journal } = context;
   if (record.revisits) {
     const { pid, subscription, committed: to } = record;
-    const from = state.revisits.fromOf(state.revisits.next(subscription, pid));
+    const revisit = state.revisits.next(subscription, pid);
+    const from = state.revisits.fromOf(revisit);
+    if (to >= from && state.revisits.isLetter(revisit)) keepRedriven(context, { pid, subscription, offset: from });
     leaveRevisit(state, record);
     if (to >= from) journal.revisit({ pid, subscription, change: 'settled', from, to });
   }

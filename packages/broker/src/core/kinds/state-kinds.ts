@@ -5,7 +5,9 @@ import type { BrokerState } from '../state/broker-state.ts';
 import { auditEntries } from './audit-entries.ts';
 import { ephemeralDeclarations } from './ephemeral-declarations.ts';
 import { idempotencyKeys } from './idempotency-keys.ts';
+import { jobOutcomes } from './job-outcomes.ts';
 import { keys } from './keys.ts';
+import { messageLogs } from './message-logs.ts';
 import type { KindUse, StateKind } from './state-kind.ts';
 import { streams } from './streams.ts';
 import { timers } from './timers.ts';
@@ -20,6 +22,8 @@ const kinds = [
   idempotencyKeys,
   traces,
   auditEntries,
+  messageLogs,
+  jobOutcomes,
 ] as const;
 
 export const stateKinds: readonly StateKind[] = kinds;

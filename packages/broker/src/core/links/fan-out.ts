@@ -16,7 +16,14 @@ export interface PlannedLinks {
   emit(): void;
 }
 
-type GatedFeature = 'links' | 'bracket-paths' | 'partition-controls' | 'cancelled-groups' | 'accounts' | 'forget-after';
+type GatedFeature =
+  | 'links'
+  | 'bracket-paths'
+  | 'partition-controls'
+  | 'cancelled-groups'
+  | 'accounts'
+  | 'forget-after'
+  | 'jobs';
 
 export interface FanOut {
   /** False while a member of the cluster lacks the feature. */

@@ -67,8 +67,9 @@ export function cancelAt(context: DecisionContext, { pid, offset }: Place, group
   for (const subscription of state.queueOfSlot(slot).subscriptions) {
     const row = cursors.find(partitions.firstCursor[slot], subscription.number);
     const claim = row < 0 ? -1 : cursors.claim[row];
-    // A wait without attempts was asked for by an earlier message.
-    if (claim < 0 || cursors.attemptCount[claim] === 0 || cursors.hasLiveLease(row, nowUs)) continue;
+    if (claim < 0 || cursors.hasLiveLease(row, nowUs)) continue;
+    // Any other wait without attempts was asked for by an earlier message.
+    if (cursors.attemptCount[claim] === 0 && !cursors.isSuspension(claim)) continue;
     const current = currentRecord(state, subscription, row, nowUs);
     if (isFirstFrom(state, pid, current, offset)) decideTryNow(context, subscription, slot);
   }

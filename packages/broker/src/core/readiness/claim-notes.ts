@@ -1,12 +1,13 @@
 /**
  * Facts about claims that are kept in memory only, for the question why a lane does not move: which worker took the lease,
- * since when the same record is tried, and how it failed last. They are lost at a restart, and are then "not known"; for the time since
+ * since when the same record is tried, and, during a rolling upgrade, how it failed last. They are lost at a restart, and are then "not known"; for the time since
  * which a record is tried, its own stamp stands in.
  *
  * The notes lie in arrays with the index of the claim row, so a cursor without a claim costs nothing. A claim row is used
  * again for other cursors; a note counts only for the cursor and the record that it was made for.
  */
-import { type CursorTable, claimBit } from '../state/cursor-table.ts';
+import { lastErrorLengthMax } from '../jobs/failures.ts';
+import type { CursorTable } from '../state/cursor-table.ts';
 
 /** Who asked for messages; null: not told, or not known. */
 export interface Worker {
@@ -14,9 +15,6 @@ export interface Worker {
   readonly consumer: string | null;
   readonly address: string | null;
 }
-
-/** Characters kept of an error text. */
-const errorLengthMax = 200;
 
 export class ClaimNotes {
   readonly #cursors: CursorTable;
@@ -54,7 +52,7 @@ export class ClaimNotes {
 
   #begin(row: number, claim: number, triedSinceUs: number, isOlder: boolean): void {
     this.#rows[claim] = row;
-    this.#heads[claim] = this.#headOf(row, claim);
+    this.#heads[claim] = this.#cursors.headOf(row);
     this.#triedSinceUs[claim] = triedSinceUs;
     this.#isOlder[claim] = isOlder;
     this.#errors[claim] = null;
@@ -66,18 +64,11 @@ export class ClaimNotes {
     if (claim < 0 || this.#rows[claim] !== row) return;
     // The record may have stood behind others that were settled together with it.
     if (!this.#isNoted(row, claim)) this.#begin(row, claim, leaseStamp, false);
-    this.#errors[claim] = error === null ? null : error.slice(0, errorLengthMax);
-  }
-
-  /** Offset of the record that the claim is about. */
-  #headOf(row: number, claim: number): number {
-    const { attemptOffset, claimFlags, committed } = this.#cursors;
-    const standsApart = (claimFlags[claim] & (claimBit.conflated | claimBit.revisits)) !== 0;
-    return standsApart ? attemptOffset[claim] : committed[row] + 1;
+    this.#errors[claim] = error === null ? null : error.slice(0, lastErrorLengthMax);
   }
 
   #isNoted(row: number, claim: number): boolean {
-    return this.#rows[claim] === row && this.#heads[claim] === this.#headOf(row, claim);
+    return this.#rows[claim] === row && this.#heads[claim] === this.#cursors.headOf(row);
   }
 
   /** The worker that has the lease of the cursor, or had the last one. */
@@ -95,16 +86,17 @@ export class ClaimNotes {
   triedSinceUs(row: number, stampOf: (offset: number) => number): number {
     const { claim: claims, leaseStamp } = this.#cursors;
     const claim = claims[row];
-    if (claim < 0) return 0;
+    if (claim < 0 || this.#cursors.isSuspension(claim)) return 0;
     const isNoted = this.#isNoted(row, claim);
     const knownUs = isNoted ? this.#triedSinceUs[claim] : leaseStamp[claim];
     const isOlder = isNoted ? this.#isOlder[claim] : this.#isAgain(claim);
-    return isOlder ? stampOf(this.#headOf(row, claim)) || knownUs : knownUs;
+    return isOlder ? stampOf(this.#cursors.headOf(row)) || knownUs : knownUs;
   }
 
   /** Error text of the last failure of the record at the head; null: none, or not known. */
   errorOf(row: number): string | null {
     const claim = this.#cursors.claim[row];
-    return claim >= 0 && this.#isNoted(row, claim) ? this.#errors[claim] : null;
+    if (claim < 0) return null;
+    return this.#cursors.lastErrors.get(claim)?.error ?? (this.#isNoted(row, claim) ? this.#errors[claim] : null);
   }
 }

@@ -16,8 +16,8 @@ import { Heap } from './heap.ts';
 const passedMax = 5000;
 /** Doubling from here meets neither the heap's steps nor those of the partition table. */
 const slotsAtFirst = 80;
-/** The log has the start of a job's lease, but not the time of its ack. After a restart, a job is taken to have run this long. */
-const assumedRunUs = 3_600_000_000;
+/** The log has the start of a job's lease, but not the time of its ack. After a restart, a job is taken to have run this long; a longer one has an end mark. */
+export const assumedRunUs = 3_600_000_000;
 
 export class Expiry {
   readonly #state: BrokerState;
@@ -128,7 +128,8 @@ export class Expiry {
     for (let row = partitions.firstCursor[slot]; row >= 0; row = cursors.nextOfSlot[row]) {
       leasedUs = Math.max(leasedUs, cursors.memoStamp[row]);
     }
-    return leasedUs === 0 ? 0 : Math.max(leasedUs, Math.min(leasedUs + assumedRunUs, this.#startedUs));
+    const markedUs = this.#state.jobs.endMarks.get(pid)?.at(-1)?.stampUs ?? 0;
+    return Math.max(markedUs, leasedUs, leasedUs === 0 ? 0 : Math.min(leasedUs + assumedRunUs, this.#startedUs));
   }
 
   #set(slot: number, untilUs: number): void {

@@ -76,7 +76,11 @@ export const accountHolds = {
 export const partitionHolds = {
   leased: { endedBy: 'ack', untilUs: (head) => (head.isLeased ? head.state.cursors.expiresAtUs[head.claim] + 1 : 0) },
   retrying: { endedBy: 'time', untilUs: (head) => (head.claim >= 0 && hasFailed(head) ? retryAtUs(head) : 0) },
-  deferred: { endedBy: 'time', untilUs: (head) => (head.claim >= 0 && !hasFailed(head) ? retryAtUs(head) : 0) },
+  deferred: {
+    endedBy: 'time',
+    untilUs: (head) => (head.claim >= 0 && !hasFailed(head) && !isSuspended(head) ? retryAtUs(head) : 0),
+  },
+  suspended: { endedBy: 'time', untilUs: (head) => (head.claim >= 0 && isSuspended(head) ? retryAtUs(head) : 0) },
   delayed: {
     endedBy: 'time',
     untilUs: ({ state, subscription: { queue }, slot, offset, stampOf, nowUs, isRevisit }) =>
@@ -131,6 +135,10 @@ export function kindsIn<Kind extends HoldKind, Entry>(
 /** A lease that is still in the cursor has expired. */
 function hasFailed({ state: { cursors }, claim }: Head): boolean {
   return cursors.retryCount[claim] + cursors.lostCount[claim] > 0 || cursors.leaseStamp[claim] !== 0;
+}
+
+function isSuspended({ state, claim }: Head): boolean {
+  return state.cursors.isSuspension(claim);
 }
 
 function retryAtUs({ state, subscription, claim, claimedOffset }: Head): number {

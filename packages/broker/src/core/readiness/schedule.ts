@@ -15,6 +15,7 @@
 import type { AccountLine } from '../accounts/account-line.ts';
 import { Accounts } from '../accounts/accounts.ts';
 import { assert } from '../assert.ts';
+import { DeferredOutcomes } from '../jobs/outcomes.ts';
 import type { BrokerState, StateObserver } from '../state/broker-state.ts';
 import type { CursorTable } from '../state/cursor-table.ts';
 import type { PartitionTable } from '../state/partition-table.ts';
@@ -96,6 +97,7 @@ export class Schedule implements StateObserver {
   /** Turns that pops by labels have given to queues. */
   turns = 0;
   readonly notes: ClaimNotes;
+  readonly deferredOutcomes = new DeferredOutcomes();
   readonly suspects: Suspects;
   readonly accounts: Accounts;
   /** Rows whose next record is damaged on disk, and since when that is known. In memory only: a restart reads them again. */

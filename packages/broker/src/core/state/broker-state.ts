@@ -5,10 +5,12 @@
  *
  * An observer is told of every change, to keep derived data (readiness, the record index) up to date.
  */
+
 import { accountLimitOptions } from '@lanemq/protocol';
 import { assert } from '../assert.ts';
 import { EdgeState } from '../edges/edge-state.ts';
 import { type BrokerIdentity, firstNumber, shardOf, shardsMax } from '../ids.ts';
+import { JobState } from '../jobs/job-state.ts';
 import type { ValueWalk } from '../kinds/state-kind.ts';
 import { dutiesOf, KindHandlers } from '../kinds/state-kinds.ts';
 import { namesakeIn } from '../links/holds.ts';
@@ -141,6 +143,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
   readonly requests = new RequestTable();
   readonly links: LinkState = new LinkState(this);
   readonly tier = new TierCatalogue();
+  readonly jobs: JobState = new JobState(this);
   /** Records waiting for their due time, and cancelled records. */
   readonly due = new DueTable();
   /** Records that groups get again although their positions are beyond them. */
@@ -477,6 +480,8 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       row = next;
     }
     this.observer?.partitionRemoved(slot);
+    this.jobs.released(this.partitions.pid[slot], 0);
+    this.jobs.reopened(this.partitions.pid[slot]);
     if (this.due.size > 0) this.due.forgetBelow(this.partitions.pid[slot], Number.POSITIVE_INFINITY);
     if (this.pausedPartitions.size > 0) this.setPartitionPause({ pid: this.partitions.pid[slot], pausedAtUs: 0 });
     this.partitions.remove(slot);
@@ -497,9 +502,10 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     return this.slotOf(pid) === slot && offset >= this.partitions.logStart[slot];
   }
 
-  /** True for a record that is a dead letter or being redriven, or has a link that is. */
+  /** True for a record that is a dead letter, is being redriven or was so recently, or has a link that is. */
   outlivesRetention(pid: number, offset: number): boolean {
     if (this.slotOf(pid) < 0) return false;
+    if (this.jobs.redriven.refersTo(pid, offset, offset + 1)) return true;
     return this.links.isLetter({ pid, offset }) || this.links.refersTo(pid, offset, offset + 1);
   }
 
@@ -656,6 +662,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     queue.owner.metadataBytes -= this.positionNotes.forget(number);
     this.subscriptions.delete(number);
     this.revisits.forget(number);
+    this.jobs.suspectAll();
   }
 
   subscriptionDeleted(record: SubscriptionDeletedRecord): void {
@@ -716,10 +723,14 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     const position = Math.max(record.committed, gone);
     const { placedPending, placedRecords } = subscription;
     if ((cursors.flags[row] & cursorBit.placed) !== 0) {
-      if (record.committed < cursors.committed[row]) subscription.queue.rewind();
+      if (record.committed < cursors.committed[row]) {
+        subscription.queue.rewind();
+        this.jobs.reopened(record.pid);
+      }
       subscription.placedPending -= position - Math.max(cursors.committed[row], gone);
       if (Math.max(cursors.committed[row], gone) < next - 1) subscription.placedBehind--;
     } else {
+      this.jobs.reopened(record.pid);
       // Without a position, the group counted from its start.
       if (subscription.mode !== 'all' && record.leaseStamp === 0 && position < next - 1) subscription.queue.rewind();
       // An unregistered group did not count here at all.
@@ -801,6 +812,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
       if (isExpiry) subscription.missed += missed;
     }
     if (this.due.size > 0) this.due.forgetBelow(pid, logStart);
+    this.jobs.released(pid, before);
     this.mix(logStart);
     this.mix(queue.retainedRecords);
     this.observer?.logStartMoved(queue, slot, records);
@@ -929,6 +941,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     // The group's start may now lie inside a partition where it has no position.
     if (subscription.mode === 'new') subscription.restarted = true;
     cursors.unplace(row);
+    this.jobs.outcomes.clear({ pid, subscription: number });
     subscription.queue.rewind();
     this.setPositionNote({ pid, subscription: number, offset: 0, metadata: null });
     this.mix(pid);
@@ -959,6 +972,7 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     const queue = this.queueByNumber.get(row.queueNumber);
     assert(queue !== undefined, 'a dead letter belongs to a known queue');
     queue.deadLetterCount--;
+    this.jobs.released(row.pid, row.offset);
     this.mix(row.offset);
     this.mix(this.deadLetters.count);
   }
@@ -1007,7 +1021,10 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
         break;
     }
     this.#lagChanged(subscription, slot, subscription.revisits - before, 0);
-    if (change === 'range') subscription.queue.rewind();
+    if (change === 'range') {
+      subscription.queue.rewind();
+      this.jobs.reopened(pid);
+    } else if (change !== 'letter') this.jobs.released(pid, from);
     this.mix(subscription.revisits);
     this.mix(to);
     // The other changes are followed by a cursor record, which tells the observer.

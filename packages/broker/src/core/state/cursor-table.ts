@@ -131,6 +131,8 @@ export class CursorTable {
   readonly #claims = new RowAllocator();
   /** First cursor row under each lease id, live or expired. */
   readonly #firstOfLease = new Map<number, number>();
+  /** By claim row: the error of the last failure of the message at `head`. */
+  readonly lastErrors = new Map<number, { readonly head: number; readonly error: string }>();
   /** The cursor that was leased last. */
   #lastLeased = 0;
 
@@ -215,6 +217,23 @@ export class CursorTable {
   /** True when the cursor has a lease, attempts or a wait, and they do not belong to a revisit. */
   isClaimedAtPosition(row: number): boolean {
     return this.claim[row] >= 0 && (this.claimFlags[this.claim[row]] & claimBit.revisits) === 0;
+  }
+
+  /** True from an ack that suspends the message at `attemptOffset` until its next lease: no other claim names a message without attempts. */
+  isSuspension(claim: number): boolean {
+    return this.attemptCount[claim] === 0 && this.attemptOffset[claim] >= 0 && this.heldUntilUs[claim] !== 0;
+  }
+
+  /** Offset of the message that the claim of a cursor is about. */
+  headOf(row: number): number {
+    const claim = this.claim[row];
+    const standsApart = (this.claimFlags[claim] & (claimBit.conflated | claimBit.revisits)) !== 0;
+    return standsApart ? this.attemptOffset[claim] : this.committed[row] + 1;
+  }
+
+  setLastError(row: number, error: string | null): void {
+    if (error === null) this.lastErrors.delete(this.claim[row]);
+    else this.lastErrors.set(this.claim[row], { head: this.headOf(row), error });
   }
 
   /** True when some cursor has a lease, live or expired. */
@@ -327,6 +346,8 @@ export class CursorTable {
     this.lostCount[claim] = record.lostCount;
     this.aloneThrough[claim] = record.aloneThrough;
     this.heldUntilUs[claim] = record.heldUntilUs;
+    if (this.lastErrors.size > 0 && this.lastErrors.get(claim)?.head !== this.headOf(row))
+      this.lastErrors.delete(claim);
   }
 
   #addClaim(row: number): number {
@@ -345,6 +366,7 @@ export class CursorTable {
     this.leaseStamp[claim] = 0;
     this.claim[row] = -1;
     this.#claims.give(claim);
+    if (this.lastErrors.size > 0) this.lastErrors.delete(claim);
   }
 
   /** Cursors of a lease stand in the order in which they were claimed: most are settled in that order, and the first is found at once. */

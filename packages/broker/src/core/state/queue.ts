@@ -74,6 +74,8 @@ export class Queue {
   lastWriteUs = 0;
   retainedRecords = 0;
   retainedBytes = 0;
+  /** Bytes of the logs of its messages. */
+  logBytes = 0;
   deadLetterCount = 0;
   /** Number of partitions that hold records. */
   filledSlots = 0;

@@ -49,6 +49,8 @@ interface Meta {
   readonly formerHolders?: readonly number[];
   /** Missing until a request has had an idempotency key. */
   readonly requestHorizon?: RequestHorizon;
+  /** See `JobState.isUsed`. */
+  readonly hasJobs?: true;
 }
 
 const someQueue = (test: (queue: Queue) => boolean) => (state: BrokerState) =>
@@ -211,6 +213,7 @@ function metaOf(state: BrokerState): Meta {
     partitions: queues.reduce((sum, { slotCount }) => sum + slotCount, 0),
     cursors: subscriptions.reduce((sum, { placedCursors }) => sum + placedCursors, 0),
     ...(state.links.isUsed ? { hasLinks: true } : {}),
+    ...(state.jobs.isUsed ? { hasJobs: true } : {}),
     ...(formerHolders.length > 0 ? { formerHolders } : {}),
     ...(state.requests.horizon === null ? {} : { requestHorizon: state.requests.horizon }),
     ...(state.tenants.lastEpoch > 0 ? { lastEpoch: state.tenants.lastEpoch } : {}),
@@ -219,6 +222,7 @@ function metaOf(state: BrokerState): Meta {
 
 function loadMeta(state: BrokerState, meta: Meta): void {
   state.links.isUsed = meta.hasLinks === true;
+  state.jobs.isUsed = meta.hasJobs === true;
   for (const number of meta.formerHolders ?? []) state.links.formerHolders.add(number);
   state.identity = meta.identity;
   state.requests.horizon = meta.requestHorizon ?? null;

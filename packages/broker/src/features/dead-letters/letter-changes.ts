@@ -2,6 +2,7 @@
 
 import {
   type DeadLetterRecord,
+  discardLetter,
   findQueue,
   type IdParts,
   idLookup,
@@ -127,8 +128,8 @@ function selectionOf(session: Session, { queue, group }: QueueLetterFilter): Let
   return found === undefined ? null : { queueNumber: found.number, group };
 }
 
-export function removeLetter(session: Session, { stampUs, index, pid }: DeadLetterRecord): void {
-  session.context.journal.deadLetterRemoved({ stampUs, index, pid });
+export function removeLetter(session: Session, letter: DeadLetterRecord): void {
+  discardLetter(session.context, letter, 'purged');
 }
 
 export function rowWithId(session: Session, id: string): DeadLetterRecord | undefined {

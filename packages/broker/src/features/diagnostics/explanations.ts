@@ -11,6 +11,7 @@ import {
   type PauseTerms,
   partitionHolds,
   partitionRate,
+  suspensionOf,
 } from '../../core/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import type { GroupStanding } from '../../runtime/reads/group-standing.ts';
@@ -68,6 +69,10 @@ export const explanations: Readonly<Record<HoldKind, (lane: Lane) => ReasonView>
     offset: claimedOffset(head),
     lastError: session.schedule.notes.errorOf(head.row),
   }),
+  suspended({ head, standing }) {
+    const { offset, events, untilEvents } = suspensionOf(head.state, head.row);
+    return { kind: 'suspended', sinceUs: 0, untilUs: standing.heldUntilUs, offset, events, untilEvents };
+  },
   retrying: ({ session, head, standing, stampUs }) => ({
     kind: 'retrying',
     sinceUs: session.schedule.notes.triedSinceUs(head.row, () => stampUs),

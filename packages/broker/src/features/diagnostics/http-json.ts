@@ -140,6 +140,12 @@ function reasonText(place: Place, { group, head }: StandingView, reason: ReasonV
       const why = reason.lastError === null ? '' : `, after ${JSON.stringify(reason.lastError)}`;
       return sentence(`a worker of ${who} deferred message ${reason.offset} until ${until}${why}`);
     }
+    case 'suspended': {
+      const { offset, events, untilEvents } = reason;
+      const sooner =
+        untilEvents === null ? '' : `, or until its log has ${counted(untilEvents, 'event')} (it has ${events})`;
+      return sentence(`a worker of ${who} suspended message ${offset} until ${until}${sooner}`);
+    }
     case 'throttled':
       return sentence(`lane ${place.partition} is at its rate limit of ${reason.limit} per second until ${until}`);
     case 'due':

@@ -1,4 +1,4 @@
-/** Ends the waits for a retry of a group in all lanes of a queue, as after an outage. Lanes under a lease are left alone. */
+/** Ends the waits for a retry of a group in all lanes of a queue, as after an outage. Leased and suspended messages are left alone. */
 
 import { currentRecord, decideTryNow, findQueue, type Subscription, waitsUntilUs } from '../../core/mod.ts';
 import type { GroupOnQueue, Reply } from '../../engine/mod.ts';
@@ -45,7 +45,7 @@ export class TryAllNow extends SlicedOperation<TriedLanes> {
     const { context, state } = this.#session;
     const { cursors } = state;
     const { nowUs } = context;
-    if (cursors.hasLiveLease(row, nowUs)) return false;
+    if (cursors.hasLiveLease(row, nowUs) || cursors.isSuspension(cursors.claim[row])) return false;
     const next = currentRecord(state, subscription, row, nowUs);
     return waitsUntilUs(subscription.queue, cursors, cursors.claim[row], next) > nowUs;
   }

@@ -5,15 +5,18 @@ import {
   type PartitionRateBody,
   type ProgressBody,
   readQueueOption,
+  type StatusesBody,
 } from '@lanemq/protocol';
 import * as v from 'valibot';
+import type { Times } from '../../answers/mod.ts';
 import { defaultGroup, leaseStampOf } from '../../core/mod.ts';
 import { endpoint } from '../../http/endpoint.ts';
 import { BadBody, BadParameter } from '../../http/exchange/bad-input.ts';
 import * as field from '../../http/exchange/body-schema.ts';
+import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { ok } from '../../http/exchange/read-route.ts';
 import * as operations from './operations.ts';
-import type { MessageName, PartitionName } from './views.ts';
+import type { GroupMessageName, MessageName, PartitionName, StatusView } from './views.ts';
 
 /** An empty name is refused rather than taken for `Default`: it is usually a variable that was not set. */
 function partitionName([queue, partition]: readonly string[]): PartitionName {
@@ -24,6 +27,14 @@ function partitionName([queue, partition]: readonly string[]): PartitionName {
 function messageName(names: readonly string[]): MessageName {
   if (names[2] === '') throw new BadParameter('the transactionId or message ID is empty');
   return { ...partitionName(names), id: names[2] };
+}
+
+export function groupMessageName(names: readonly string[], query: QueryParameters): GroupMessageName {
+  return { ...messageName(names), group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup };
+}
+
+export function waitOf(query: QueryParameters): number {
+  return Math.min(Math.max(query.integer('waitMs') ?? 0, 0), limits.statusWaitMsMax);
 }
 
 /** DELETE … */
@@ -70,25 +81,54 @@ export const messageStatus = endpoint({
   query: 'reject',
   admission: 'waiting',
   input: ({ names, query }) => ({
-    ...messageName(names),
-    group: query.name('group') ?? query.name('consumerGroup') ?? defaultGroup,
-    waitMs: Math.min(Math.max(query.integer('waitMs') ?? 0, 0), limits.statusWaitMsMax),
+    ...groupMessageName(names, query),
+    waitMs: waitOf(query),
     progressAfter: query.integer('progressAfter'),
     waitIfUnknown: query.flag('waitIfUnknown'),
   }),
   operation: operations.messageStatus,
-  respond: ({ nextDeliveryUs, progress, result, ...view }, { queue, partition, group }, { times }) => {
-    const nextDeliveryAt = times.textOrNull(nextDeliveryUs);
-    const known = JSON.stringify({
-      queue,
-      partition,
-      group,
-      ...view,
-      nextDeliveryAt,
-    } satisfies DeliveryStatus);
-    const texts = `${progress ? `,"progress":${progress}` : ''}${result ? `,"result":${result}` : ''}`;
-    return ok(`${known.slice(0, -1)}${texts}}`);
-  },
+  respond: (view, request, { times }) => ok(statusJson(view, request, times)),
+});
+
+function statusJson(
+  { nextDeliveryUs, progress, result, ...view }: StatusView,
+  { queue, partition, group }: GroupMessageName,
+  times: Times,
+): string {
+  const nextDeliveryAt = times.textOrNull(nextDeliveryUs);
+  const known = JSON.stringify({ queue, partition, group, ...view, nextDeliveryAt } satisfies DeliveryStatus);
+  const texts = `${progress ? `,"progress":${progress}` : ''}${result ? `,"result":${result}` : ''}`;
+  return `${known.slice(0, -1)}${texts}}`;
+}
+
+const statusesBody = field.object(
+  {
+    entries: field.list(
+      field.object(
+        {
+          queue: field.requiredString('{path} is required'),
+          partition: field.requiredString('{path} is required'),
+          id: field.requiredString('{path} is required'),
+          group: field.optionalString,
+        } satisfies field.Entries<StatusesBody['entries'][number]>,
+        { message: '{path} must be a JSON object', unknown: (name) => `an entry has no field ${name}` },
+      ),
+      limits.readEntriesMax,
+      (length) => `there are ${length} entries, and the limit is ${limits.readEntriesMax}`,
+    ),
+  } satisfies field.Entries<StatusesBody>,
+  { message: 'the body must be a JSON object with entries', unknown: (name) => `the body has no field ${name}` },
+);
+
+/** POST /api/v1/messages/status */
+export const messageStatuses = endpoint({
+  query: 'reject',
+  admission: 'sized',
+  body: { name: 'bad status body', schema: statusesBody },
+  input: ({ body }) => body.entries.map((entry) => ({ ...entry, group: entry.group ?? defaultGroup })),
+  operation: operations.messageStatuses,
+  respond: (views, names, { times }) =>
+    ok(`{"statuses":[${views.map((view, i) => statusJson(view, names[i], times)).join()}]}`),
 });
 
 const badPartitionId = 'partitionId must be that of a delivered message';

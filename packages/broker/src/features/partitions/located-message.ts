@@ -11,7 +11,7 @@ import {
   type Queue,
   type Subscription,
 } from '../../core/mod.ts';
-import type { Caller } from '../../engine/mod.ts';
+import type { Caller, Reply } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
 import { ItemFields } from '../../runtime/links/item-fields.ts';
 import { copyMessage, linkItems } from '../../runtime/links/stored-messages.ts';
@@ -20,7 +20,7 @@ import { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { type RecordView, viewRecord } from '../../runtime/reads/record-view.ts';
 import { addressOf, findIn } from '../browse/message-reads.ts';
 import type { Address } from '../browse/message-views.ts';
-import { found, walked } from '../browse/stepped-read.ts';
+import { found, readInSteps, walked } from '../browse/stepped-read.ts';
 import type { MessageName } from './views.ts';
 
 export interface Located extends Place {
@@ -33,7 +33,7 @@ export interface Found extends Located {
 }
 
 /** Null if the partition retains no such message. Call it within `readInSteps`. */
-export async function locate(session: Session, caller: Caller, name: MessageName): Promise<Found | null> {
+async function locate(session: Session, caller: Caller, name: MessageName): Promise<Found | null> {
   const address = await walked(session, caller, (sight) => {
     const queue = findQueue(sight, name.queue);
     return found(addressOf(sight, queue === undefined ? -1 : slotOfName(session, queue, name.partition)));
@@ -52,7 +52,7 @@ export async function locate(session: Session, caller: Caller, name: MessageName
 /** Messages that only dead letters keep, of which a search reads at most this many. */
 const lettersSearchedMax = 1000;
 
-/** Searches the messages that outlive retention: dead letters, also those of links, and those that are being redriven. */
+/** Searches the messages that outlive retention: dead letters, also those of links, and those that are or were being redriven. */
 async function findLetter(session: Session, { slot, pid, logStart }: Address, id: string): Promise<RecordView | null> {
   const { state, access, host } = session;
   if (logStart === 0 || state.slotOf(pid) !== slot) return null;
@@ -60,6 +60,8 @@ async function findLetter(session: Session, { slot, pid, logStart }: Address, id
     ...state.queueOfSlot(slot).subscriptions.flatMap(({ number }) => state.revisits.lettersOf(number, pid)),
     ...state.deadLetters.someOfPid(pid, lettersSearchedMax).map(({ offset }) => offset),
   ]);
+  for (const row of state.jobs.redriven.within(pid, 0, logStart))
+    if (offsets.add(state.jobs.redriven.offset[row]).size > lettersSearchedMax) break;
   for (const { originOffset } of state.links.pinsInto(pid))
     if (offsets.add(originOffset).size > lettersSearchedMax) break;
   const pace = new ReadPace(host.scheduler);
@@ -134,4 +136,24 @@ export function linkIn(
     if (isSameOrigin(block, origin)) return { pid, offset: block.firstOffset + index, stampUs: message.stampUs };
   }
   return null;
+}
+
+/** Searches for the message, then calls `next`, or sends the refusal. */
+export function withMessage(
+  session: Session,
+  name: MessageName,
+  reply: Pick<Reply<never>, 'caller' | 'send'>,
+  next: (message: Found | null) => void,
+): void {
+  // The search changes nothing, so it must not write the request's audit entry.
+  const { audit, ...caller } = reply.caller;
+  let message: Found | null = null;
+  const searched: Reply<Found | null> = {
+    caller,
+    encode: (located) => {
+      message = located;
+    },
+    send: (failure) => (failure === null ? next(message) : reply.send(failure)),
+  };
+  readInSteps(session, 'a message', searched, () => locate(session, caller, name));
 }

@@ -1,22 +1,30 @@
 /** The state of one message in one group, and the wait for a final state. */
-import type { MessageState } from '@lanemq/protocol';
+import type { MessageOutcome, MessageState } from '@lanemq/protocol';
 import {
   currentRecord,
   type DeadLetterRecord,
   findQueue,
+  type GroupMessage,
   isCancelled,
   isGivenUpText,
   isGone,
   isLive,
+  type NeedsLoad,
   type OriginPlace,
+  outcomeOf,
+  type Place,
   progressKey,
   type Refusal,
+  recordsJobs,
   resultKey,
+  type Subscription,
   supersededKey,
+  suspensionOf,
 } from '../../core/mod.ts';
 import type { Caller, Reply } from '../../engine/mod.ts';
 import { slotOfName } from '../../runtime/changes/names.ts';
 import { readResult } from '../../runtime/changes/result-keys.ts';
+import { isNeedsLoad, isRefusal } from '../../runtime/loop/operations.ts';
 import { Wait } from '../../runtime/loop/parked.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
@@ -24,8 +32,8 @@ import { standingOf } from '../../runtime/reads/group-standing.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
 import type { WaitingStatus } from '../../runtime/reads/status-waiters.ts';
 import { FetchedFacts } from '../../runtime/store/store-access.ts';
-import { type Found, isBeforeStart, type Located, linkIn, originOf } from './located-message.ts';
-import type { StatusRequest, StatusView } from './views.ts';
+import { type Found, isBeforeStart, type Located, linkIn, originOf, withMessage } from './located-message.ts';
+import type { GroupMessageName, StatusRequest, StatusView } from './views.ts';
 
 /** Nothing signals that a backfill has reached a message, so a wait looks again after this time. */
 const backfillPollUs = 200_000;
@@ -33,7 +41,25 @@ const backfillPollUs = 200_000;
 const searchIntervalUs = 200_000;
 
 type MessageView = Omit<StatusView, 'final'>;
-type Search = (next: (message: Found | null) => void) => void;
+
+type Request = GroupMessageName & Partial<Pick<StatusRequest, 'waitMs' | 'waitIfUnknown'>>;
+
+export interface Standing {
+  readonly status: StatusView;
+  readonly found: Found | null;
+  /** The message as the group reads it: its link, for a filtered group. Null = there is none. */
+  readonly place: Place | null;
+  /** The same with the group, if that exists. */
+  readonly logged: GroupMessage | null;
+}
+
+/** What a request does with the status. */
+interface Use<Output> {
+  /** True ends the wait before the message is final. Without `status`, it only asks whether that may be so. */
+  hasNews?(standing: Pick<Standing, 'logged'> & Partial<Standing>): boolean;
+  /** Runs in the decision. */
+  output(standing: Standing): Output | Refusal | NeedsLoad;
+}
 
 const undecryptable: Refusal = {
   ok: false,
@@ -47,15 +73,15 @@ function isFinal(state: MessageState): boolean {
   return state === 'completed' || state === 'dead' || state === 'cancelled' || state === 'unknown';
 }
 
-export class StatusRead implements WaitingStatus {
+export class StatusRead<Output extends object> implements WaitingStatus {
   readonly caller: Caller;
   facts = new FetchedFacts();
   slot = -1;
   readonly #session: Session;
-  readonly #request: StatusRequest;
-  readonly #reply: Reply<StatusView>;
+  readonly #request: Request;
+  readonly #reply: Reply<Output>;
   readonly #wait: Wait<WaitingStatus>;
-  readonly #search: Search;
+  readonly #use: Use<Output>;
   /** The end of the partition before the last search for an awaited message; '' = it did not exist. */
   #searchedEnd = '';
   #nextSearchUs = 0;
@@ -66,19 +92,28 @@ export class StatusRead implements WaitingStatus {
   #copy: Located | null | undefined;
   /** The message was seen ahead of the cursor, so the group gets it, wherever the group began. */
   #wasAhead = false;
+  /** The outcome at the moment when the wait was ended. Retention may remove the message before the next decision. */
+  #seenOutcome: MessageOutcome | undefined;
 
-  constructor(session: Session, request: StatusRequest, reply: Reply<StatusView>, search: Search) {
-    this.#search = search;
+  constructor(session: Session, request: Request, reply: Reply<Output>, use: Use<Output>) {
+    this.#use = use;
     this.#session = session;
     this.#request = request;
     this.#reply = reply;
     this.caller = reply.caller;
-    this.#wait = new Wait(session, session.parkedStatuses, this, request.waitMs);
+    this.#wait = new Wait(session, session.parkedStatuses, this, request.waitMs ?? 0);
+  }
+
+  /** @param known the message, if an earlier read has found it */
+  start(known: Found | null = null): void {
+    this.#message = known;
+    if (known === null) this.#search();
+    else this.#session.submit(this);
   }
 
   /** Searches for the message, and then submits this read. */
-  search(): void {
-    this.#search((message) => {
+  #search(): void {
+    withMessage(this.#session, this.#request, this.#reply, (message) => {
       if (this.#searchesAgain) this.#nextSearchUs = this.#session.host.clock.nowUs() + searchIntervalUs;
       this.#searchesAgain = false;
       this.#message = message;
@@ -86,12 +121,16 @@ export class StatusRead implements WaitingStatus {
     });
   }
 
-  get awaited(): StatusRequest | null {
+  get awaited(): Request | null {
     return this.#message === null ? this.#request : null;
   }
 
-  get followsProgress(): boolean {
-    return this.#request.progressAfter !== null;
+  get refusal(): Refusal | null {
+    return this.facts.refusal;
+  }
+
+  mayHaveNews(): boolean {
+    return this.#use.hasNews?.({ logged: this.#logged() }) === true;
   }
 
   /** The client has gone. */
@@ -100,7 +139,7 @@ export class StatusRead implements WaitingStatus {
   }
 
   release(failure: Refusal | null): void {
-    if (failure === null && this.#searchesAgain) this.search();
+    if (failure === null && this.#searchesAgain) this.#search();
     else this.#reply.send(failure ?? this.facts.refusal);
   }
 
@@ -115,19 +154,60 @@ export class StatusRead implements WaitingStatus {
       return 'done';
     }
     if (this.#request.waitIfUnknown && this.#message === null && view.state === 'unknown') return this.#awaitPush();
-    const final = isFinal(view.state);
-    const hasProgressed = (view.progressVersion ?? 0) > (this.#request.progressAfter ?? Number.POSITIVE_INFINITY);
+    const standing = this.#standing(view, isFinal(view.state));
     const untilUs = this.#copy ? undefined : context.nowUs + backfillPollUs;
-    if (final || hasProgressed || !this.#wait.park(untilUs)) {
-      this.#reply.encode({ ...view, final });
-      return 'done';
-    }
+    if (standing.status.final || this.#use.hasNews?.(standing) || !this.#wait.park(untilUs))
+      return this.#finish(standing);
     access.end(this.facts);
     return 'parked';
   }
 
+  #finish(standing: Standing): 'done' | 'needs-load' {
+    const output = this.#use.output(standing);
+    if (isNeedsLoad(output) || this.facts.awaited !== null) return 'needs-load';
+    if (isRefusal(output)) this.facts.refusal = output;
+    else this.#reply.encode(output);
+    return 'done';
+  }
+
+  #subscription(): Subscription | undefined {
+    const { queue, group } = this.#request;
+    return findQueue(this.#session.context, queue)?.forGroup(group).subscription(group);
+  }
+
+  #logged(): GroupMessage | null {
+    const [copy, subscription] = [this.#copy, this.#subscription()];
+    return copy && subscription ? { pid: copy.pid, subscription: subscription.number, offset: copy.offset } : null;
+  }
+
+  #standing(view: MessageView, final: boolean): Standing {
+    const { context, state, schedule } = this.#session;
+    const { logs } = state.jobs;
+    const logged = this.#logged();
+    const row = logged === null ? -1 : state.jobs.logOf(logged);
+    const { outcome: known, ...rest } = view;
+    // An older leader may have passed the message without a record.
+    const hasOutcome = final && schedule.deferredOutcomes.isEmpty && recordsJobs(context);
+    const status = {
+      ...rest,
+      final,
+      ...(hasOutcome && { outcome: known ?? this.#outcome(view.state, logged) }),
+      ...(row >= 0 && logs.length[row] > 0 && { log: { length: logs.length[row], events: logs.events[row] } }),
+    };
+    const place = this.#copy && state.slotOf(this.#copy.pid) >= 0 ? this.#copy : null;
+    return { status, found: this.#message, place, logged };
+  }
+
+  #outcome(state: MessageState, logged: GroupMessage | null): MessageOutcome {
+    const { context } = this.#session;
+    if (state === 'dead') return 'failed';
+    if (state === 'cancelled') return state;
+    const isKnown = state === 'completed' && logged !== null && context.state.jobs.isKept(logged);
+    return isKnown ? outcomeOf(context, logged) : (this.#seenOutcome ?? 'unknown');
+  }
+
   /** Searches again if the partition has grown since the last search. Otherwise waits until it does. */
-  #awaitPush(): 'done' | 'parked' {
+  #awaitPush(): 'done' | 'parked' | 'needs-load' {
     const session = this.#session;
     const { context, state, access } = session;
     const queue = findQueue(context, this.#request.queue);
@@ -139,31 +219,35 @@ export class StatusRead implements WaitingStatus {
       this.#searchesAgain = true;
       return 'done';
     }
-    if (!this.#wait.park(hasGrown ? this.#nextSearchUs : undefined)) {
-      this.#reply.encode({ ...unknown, final: false });
-      return 'done';
-    }
+    if (!this.#wait.park(hasGrown ? this.#nextSearchUs : undefined))
+      return this.#finish(this.#standing(unknown, false));
     access.end(this.facts);
     return 'parked';
   }
 
   mayBeFinal(): boolean {
-    const { cursors, partitions, due } = this.#session.state;
+    const { context, state } = this.#session;
+    const { cursors, partitions, due, revisits } = state;
     const copy = this.#copy;
-    if (!copy || copy.offset < partitions.logStart[this.slot] || due.isCancelledAt(copy.pid, copy.offset)) return true;
+    if (!copy || due.isCancelledAt(copy.pid, copy.offset)) return true;
+    const isRemoved = copy.offset < partitions.logStart[this.slot];
     for (let row = partitions.firstCursor[this.slot]; row >= 0; row = cursors.nextOfSlot[row]) {
-      if (this.#session.state.subscriptionOf(row)?.group === this.#request.group) {
-        return cursors.committed[row] >= copy.offset;
-      }
+      if (state.subscriptionOf(row)?.group !== this.#request.group) continue;
+      const message = { pid: copy.pid, subscription: cursors.subscription[row], offset: copy.offset };
+      const isPassed = cursors.committed[row] >= copy.offset;
+      if (isPassed && !revisits.holds(message.subscription, copy.pid, copy.offset)) {
+        this.#seenOutcome = outcomeOf(context, message);
+      } else if (isRemoved && !isPassed) this.#seenOutcome = 'expired';
+      return isPassed || isRemoved;
     }
-    return false;
+    return isRemoved;
   }
 
   /** A result outlives its message, and then tells that the message was completed. */
   #withResults(view: MessageView): MessageView | Refusal {
     const session = this.#session;
-    const { queue, partition, group, id } = this.#request;
-    const subscription = findQueue(session.context, queue)?.forGroup(group).subscription(group);
+    const { partition, id } = this.#request;
+    const subscription = this.#subscription();
     if (subscription === undefined || view.state === 'cancelled') return view;
     const copy = this.#copy;
     const report = copy && readResult(session, progressKey(subscription, partition, copy));
@@ -180,7 +264,9 @@ export class StatusRead implements WaitingStatus {
       // An earlier message may have had the same transactionId.
       const isOwn = !copy || (result?.pid === copy.pid && result.offset === copy.offset);
       if (result === null || !isOwn) continue;
-      return result.text === null ? undecryptable : { ...shown, state: 'completed', result: result.text };
+      return result.text === null
+        ? undecryptable
+        : { ...shown, state: 'completed', outcome: 'succeeded', result: result.text };
     }
     return shown;
   }
@@ -197,6 +283,9 @@ export class StatusRead implements WaitingStatus {
     const origin = this.#origin;
     if (origin === undefined) return undefined;
     const { offset } = message;
+    this.#copy ??= queue.group === null ? message : linkIn(this.#session, queue, message, origin);
+    const copy = this.#copy;
+    if (copy === undefined) return undefined;
     if (isCancelled(state, message.pid, offset, origin)) {
       const own = queue.subscription(this.#request.group)?.number;
       const groups = [
@@ -206,16 +295,13 @@ export class StatusRead implements WaitingStatus {
       const isCompleted = groups.some((each) => each.subscription === own && each.state === 'completed');
       return { ...unknown, state: isCompleted ? 'completed' : 'cancelled', offset };
     }
-    this.#copy ??= queue.group === null ? message : linkIn(this.#session, queue, message, origin);
-    const copy = this.#copy;
-    if (copy === undefined) return undefined;
     if (copy === null) {
       const isToCome = queue.backfill !== null && queue.backfill.nextUs <= message.stampUs;
       return isToCome ? { ...unknown, state: 'pending', offset } : unknown;
     }
     this.slot = state.slotOf(copy.pid);
     const view = this.slot < 0 ? unknown : this.#viewOf(copy, origin);
-    return view === unknown ? view : { ...view, offset };
+    return view.state === 'unknown' ? view : { ...view, offset };
   }
 
   #viewOf(message: Located, origin: OriginPlace): MessageView {
@@ -239,7 +325,9 @@ export class StatusRead implements WaitingStatus {
     if (!standing.comesAgain(offset)) {
       const letter = state.deadLetters.rowsAt(pid, offset).find(({ group }) => group === this.#request.group);
       if (letter !== undefined && isPassed) return deadView(letter);
-      if (subscription && !this.#wasAhead && isBeforeStart(state, subscription, row, message)) return unknown;
+      if (subscription && !this.#wasAhead && isBeforeStart(state, subscription, row, message)) {
+        return { ...unknown, outcome: 'skipped' };
+      }
       if (offset <= position) return { ...unknown, state: 'completed' };
       if (isPassed || (origin.originPid !== pid && isGone(state, origin))) return unknown;
     }
@@ -249,9 +337,17 @@ export class StatusRead implements WaitingStatus {
     const blockerUs = standing.waitsFrom < offset ? due.dueUsOf(due.find(pid, standing.waitsFrom)) : 0;
     const atUs = Math.max(ownUs, blockerUs, standing.heldUntilUs, standing.delayedUntilUs, standing.throttledUntilUs);
     const attempts = isHead ? standing.attemptCount : 0;
-    const isDelayed = ownUs > nowUs || standing.delayedUntilUs > nowUs;
+    const isSuspended = isHead && standing.heldUntilUs > 0 && cursors.isSuspension(cursors.claim[row]);
+    const isDelayed = isSuspended || ownUs > nowUs || standing.delayedUntilUs > nowUs;
     const waiting = attempts > 0 ? 'retrying' : isDelayed ? 'delayed' : 'pending';
-    return { state: waiting, offset, attempts, lastError, nextDeliveryUs: atUs > nowUs ? atUs : 0 };
+    return {
+      state: waiting,
+      offset,
+      attempts,
+      lastError,
+      nextDeliveryUs: atUs > nowUs ? atUs : 0,
+      ...(isSuspended && { suspension: { untilEvents: suspensionOf(state, row).untilEvents } }),
+    };
   }
 }
 

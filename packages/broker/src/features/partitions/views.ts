@@ -20,8 +20,11 @@ export interface MessageName extends PartitionName {
   readonly id: string;
 }
 
-export interface StatusRequest extends MessageName {
+export interface GroupMessageName extends MessageName {
   readonly group: string;
+}
+
+export interface StatusRequest extends GroupMessageName {
   readonly waitMs: number;
   /** A wait also ends at a progress report with a higher version; null = it does not. */
   readonly progressAfter: number | null;
@@ -41,7 +44,7 @@ export interface ProgressRequest {
 /** `nextDeliveryUs`: a stamp; 0 = not known. `progress` and `result` are JSON texts. */
 export type StatusView = Pick<
   DeliveryStatus,
-  'state' | 'final' | 'offset' | 'attempts' | 'lastError' | 'progressVersion'
+  'state' | 'final' | 'offset' | 'attempts' | 'lastError' | 'progressVersion' | 'outcome' | 'suspension' | 'log'
 > & {
   readonly progress?: string;
   readonly result?: string;

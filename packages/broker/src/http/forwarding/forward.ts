@@ -3,7 +3,6 @@
 import { replayedHeader } from '@lanemq/protocol';
 import type { ForwardedResponse, HttpTransport } from '../../cluster/transport/forwarded.ts';
 import type { Refusal } from '../../core/mod.ts';
-import { resultsNotUpgraded } from '../../engine/mod.ts';
 import { Delivery, type Receiver, type Work } from '../../routing/delivery.ts';
 import type { KnownOwner } from '../../routing/shard-owner.ts';
 import { type Cancel, noTenant, type Sink } from '../../routing/transport.ts';
@@ -14,7 +13,7 @@ import type { Destination } from '../gates.ts';
 import { forwardedHeaders } from './headers.ts';
 import { isIdempotent, isWrite } from './idempotent-requests.ts';
 import { isStrict } from './key-issuer.ts';
-import { wouldLoseResult } from './result-gate.ts';
+import { forwardedAckRefusal } from './result-gate.ts';
 import { senderText, unknownClient } from './sender.ts';
 import { waitedFor } from './waited-for.ts';
 
@@ -87,7 +86,8 @@ export class Forward implements Work<HttpTransport, ForwardedResponse> {
     const ended = this.#isRetry && transport.kind === 'peer' ? services.identifier.endOf(identity) : null;
     if (ended !== null) return ended;
     this.#isRetry = true;
-    if (transport.kind === 'peer' && wouldLoseResult(this.#call, this.#route.path, body)) return resultsNotUpgraded;
+    const refusal = transport.kind === 'peer' ? forwardedAckRefusal(this.#call, this.#route.path, body) : null;
+    if (refusal !== null) return refusal;
     const sinceMs = this.#sinceMs;
     const query = sinceMs === null ? this.#query : waitedFor(this.#query, services.time.nowMs() - sinceMs);
     const { method = 'GET', url = '' } = request;

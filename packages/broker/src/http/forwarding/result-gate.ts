@@ -1,20 +1,34 @@
-/** Keeps acks with results from an older leader, which would complete their messages and ignore the results. */
+/** Keeps acks with results or suspensions from an older leader, which would apply them and ignore those fields. */
+
 import type { AckBody, AckItem, TransactionBody } from '@lanemq/protocol';
+import type { Refusal } from '../../core/mod.ts';
+import { jobsNotUpgraded, resultsNotUpgraded } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import { parseJson } from '../exchange/small-body.ts';
 
 const ackPaths: readonly string[] = ['/api/v1/ack', '/api/v1/ack/batch', '/api/v1/transaction'];
 
-export function hasOlderMember({ peers }: Call['services']): boolean {
-  return peers?.nodes().some((node) => !node.features?.includes('results')) === true;
+const gates = {
+  result: { feature: 'results', refusal: resultsNotUpgraded },
+  suspend: { feature: 'jobs', refusal: jobsNotUpgraded },
+} as const;
+
+/** Refuses an ack with this field while a member of the cluster does not know it. */
+export function olderMemberRefusal({ peers }: Call['services'], field: keyof typeof gates): Refusal | null {
+  const { feature, refusal } = gates[field];
+  return peers?.nodes().some((node) => !node.features?.includes(feature)) ? refusal : null;
 }
 
 /** A compressed or binary body is not searched. The response to it lacks `resultError`, which tells the client. */
-export function wouldLoseResult({ services }: Call, path: string, body: Uint8Array): boolean {
-  if (!ackPaths.includes(path) || !Buffer.from(body.buffer, body.byteOffset, body.length).includes('"result"'))
-    return false;
-  if (!hasOlderMember(services)) return false;
-  const sent = parseJson(body) as Partial<AckBody & TransactionBody> | null | undefined;
-  const items = [sent, sent?.acknowledgments, sent?.operations].flat() as (Partial<AckItem> | undefined)[];
-  return items.some((item) => item?.result != null);
+export function forwardedAckRefusal({ services }: Call, path: string, body: Uint8Array): Refusal | null {
+  if (!ackPaths.includes(path)) return null;
+  const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
+  for (const field of ['result', 'suspend'] as const) {
+    const refusal = bytes.includes(`"${field}"`) ? olderMemberRefusal(services, field) : null;
+    if (refusal === null) continue;
+    const sent = parseJson(body) as Partial<AckBody & TransactionBody> | null | undefined;
+    const items = [sent, sent?.acknowledgments, sent?.operations].flat() as (Partial<AckItem> | undefined)[];
+    if (items.some((item) => item?.[field] != null)) return refusal;
+  }
+  return null;
 }

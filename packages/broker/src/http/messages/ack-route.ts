@@ -4,7 +4,7 @@ import { binaryForms } from '@lanemq/protocol';
 import { writeAckAnswer, writeAckCounts, writeAcked } from '../../answers/mod.ts';
 import { ackFields, isBinaryAck, meansFailure, type ScannedAck } from '../../codec/mod.ts';
 import type { AckItems, AckOutcome, Refusal } from '../../core/mod.ts';
-import { type Reply, resultsNotUpgraded } from '../../engine/mod.ts';
+import type { Reply } from '../../engine/mod.ts';
 import type { Call } from '../call.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
 import { BodyExchange } from '../exchange/body-exchange.ts';
@@ -13,7 +13,7 @@ import { jsonType } from '../exchange/exchange.ts';
 import { largeBodyBytes } from '../exchange/large-bodies.ts';
 import { scanAck } from '../exchange/scan-body.ts';
 import { unreadWarnings } from '../exchange/unknown-names.ts';
-import { hasOlderMember } from '../forwarding/result-gate.ts';
+import { olderMemberRefusal } from '../forwarding/result-gate.ts';
 import { ignoredField } from '../ignored-scope.ts';
 import { isDryRun } from '../parameter-names.ts';
 
@@ -67,8 +67,12 @@ class AckExchange extends BodyExchange implements Reply<AckOutcome> {
       this.failBody(ignored);
       return;
     }
-    if (scanned.items.results !== undefined && hasOlderMember(this.services)) {
-      this.send(resultsNotUpgraded);
+    const { results, suspensions } = scanned.items;
+    const notUpgraded =
+      (results && olderMemberRefusal(this.services, 'result')) ??
+      (suspensions && olderMemberRefusal(this.services, 'suspend'));
+    if (notUpgraded) {
+      this.send(notUpgraded);
       return;
     }
     const isPassed =

@@ -299,9 +299,9 @@ export const groupMetrics: Readonly<Record<string, GroupMetric>> = {
   groupLanes: {
     kind: 'gauge',
     meaning:
-      'Lanes by state. Ready would go to more workers; limited wait for a limit or pause of their account, group or queue; retrying is as of the previous scrape.',
+      'Lanes by state. Ready would go to more workers; limited wait for a limit or pause of their account, group or queue; retrying and suspended are as of the previous scrape.',
     label: 'state',
-    samples: { ready: 'ready', limited: 'limited', leased: 'leased', retrying: 'retrying' },
+    samples: { ready: 'ready', limited: 'limited', leased: 'leased', retrying: 'retrying', suspended: 'suspended' },
   },
   groupRetryingSeconds: {
     kind: 'gauge',

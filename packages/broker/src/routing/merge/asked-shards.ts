@@ -80,6 +80,10 @@ export class AskedShards {
     return shardOfLane(this.#tenant, queue, partition);
   }
 
+  ofPid(pid: number): number {
+    return this.#routing.map.shardOfId(pid, this.home);
+  }
+
   /** Shards in which a filter may find something. */
   matching({
     queue,

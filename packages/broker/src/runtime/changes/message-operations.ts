@@ -27,7 +27,7 @@ import {
 } from '../../core/mod.ts';
 import type { Caller, PopRequest, ReadReply, Reply, RequestNote, SentTransaction } from '../../engine/mod.ts';
 import { TransactionLinks } from '../links/transaction-links.ts';
-import { requireFeature } from '../loop/feature-gate.ts';
+import { jobsRefusal, requireFeature } from '../loop/feature-gate.ts';
 import { SimpleOperation } from '../loop/operations.ts';
 import type { Session } from '../loop/session.ts';
 import { utf8, utf8Length } from '../loop/text.ts';
@@ -214,7 +214,7 @@ export class MessageOperations implements LargePushHost {
     if (note !== undefined && note.id.sequence > 0 && completesLeases(items)) note.ignore();
     this.#session.submit(
       new SimpleOperation(() => {
-        const refused = items.results === undefined ? null : resultsRefusal(this.#session);
+        const refused = this.#upgradeRefusal(items);
         if (refused !== null) return refused;
         hashAckItems(items, this.hasher);
         const outcome = this.#ackDecider.plan(context, group, groupBytes, items, null);
@@ -225,6 +225,10 @@ export class MessageOperations implements LargePushHost {
         return storeResults(this.#session, group, items, outcome);
       }, reply),
     );
+  }
+
+  #upgradeRefusal({ results, suspensions }: AckItems): Refusal | null {
+    return (suspensions && jobsRefusal(this.#session)) ?? (results && resultsRefusal(this.#session)) ?? null;
   }
 
   /** `refusal`: reason why the request cannot be done now; asked whenever it is decided. */
@@ -253,7 +257,9 @@ export class MessageOperations implements LargePushHost {
     this.#session.submit(
       new SimpleOperation(() => {
         const refused =
-          refusal() ?? scopeRefusal(this.#session, kv) ?? (hasResults ? resultsRefusal(this.#session) : null);
+          refusal() ??
+          scopeRefusal(this.#session, kv) ??
+          acks.reduce<Refusal | null>((found, { items }) => found ?? this.#upgradeRefusal(items), null);
         if (refused !== null) return refused;
         const sent = readyItems === null ? null : readyItems();
         const push = links === undefined || sent === null || 'ok' in sent ? sent : links.resolve(sent);

@@ -15,6 +15,7 @@ import {
   type DeadLetterRecord,
   decideGiveBack,
   decidePlace,
+  discardLetter,
   findQueue,
   idText,
   isCancelled,
@@ -61,7 +62,7 @@ export function allGroupsRefusal({ name }: Queue): Refusal {
 export function decideReplay(session: Session, row: DeadLetterRecord, asked: ReplayTarget): ReplayOutcome | NeedsLoad {
   const target = row.group === timerGroup && !asked.toAllGroups ? timerTarget : asked;
   const { context } = session;
-  const { state, blocks, journal } = context;
+  const { state, blocks } = context;
   const source = state.queueByNumber.get(row.queueNumber);
   const slot = state.slotOf(row.pid);
   if (source === undefined || slot < 0) return gone;
@@ -107,7 +108,7 @@ export function decideReplay(session: Session, row: DeadLetterRecord, asked: Rep
   const isMoved = isRemote || outcome.statuses[0] === itemStatus.queued;
   if (isMoved && filtered !== undefined && !matches(session, own, partition, plain)) {
     decideGiveBack(context, filtered, slot, row, stampUs);
-  } else if (isMoved) journal.deadLetterRemoved({ stampUs: row.stampUs, index: row.index, pid: row.pid });
+  } else if (isMoved) discardLetter(context, row, 'replayed');
   return {
     result: isMoved ? 'moved' : 'duplicate',
     id,

@@ -113,16 +113,21 @@ export function readResult({ context, host, state }: Session, { namespace, key }
   const head = entry && storedHead.exec(entry.value);
   if (entry === null || head === null) return null;
   const stored = entry.value.slice(head[0].length, -1);
-  const text = head[3] === '0' ? stored : decrypted(host.cipher, utf8(stored));
+  const text = head[3] === '0' ? stored : decryptedText(host.cipher, utf8(stored));
   return { pid: Number(head[1]), offset: Number(head[2]), text, version: entry.version };
 }
 
-function decrypted(cipher: PayloadCipher | null, quoted: Uint8Array): string | null {
+function decryptedText(cipher: PayloadCipher | null, quoted: Uint8Array): string | null {
   const bytes = decodeBase64(quoted, 1, quoted.length - 1);
+  const clear = bytes && decrypted(cipher, bytes);
+  return clear ? utf8Text(clear) : null;
+}
+
+/** Null if the broker has no key, or another one. */
+export function decrypted(cipher: PayloadCipher | null, bytes: Uint8Array): Uint8Array | null {
   try {
-    return cipher === null || bytes === undefined ? null : utf8Text(cipher.decrypt(bytes, 0, bytes.length));
+    return cipher?.decrypt(bytes, 0, bytes.length) ?? null;
   } catch {
-    // The broker has another key now.
     return null;
   }
 }

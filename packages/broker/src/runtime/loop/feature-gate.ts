@@ -1,5 +1,6 @@
 /** The check that a request makes before it writes records that an older member of a cluster cannot read. */
-import type { Feature } from '../../engine/mod.ts';
+import type { Refusal } from '../../core/mod.ts';
+import { type Feature, jobsNotUpgraded } from '../../engine/mod.ts';
 import type { Session } from './session.ts';
 
 export const pollMs = 100;
@@ -12,6 +13,11 @@ export function requireFeature(session: Session, feature: Feature): boolean {
   if (session.host.allMembersHave?.(feature) !== false) return true;
   if (session.host.awaitsMembers?.() === true) awaitReports(session);
   return false;
+}
+
+/** For a request that appends to a message's log, or suspends the message. */
+export function jobsRefusal(session: Session): Refusal | null {
+  return session.state.jobs.isUsed || requireFeature(session, 'jobs') ? null : jobsNotUpgraded;
 }
 
 /** Retries the current operation after `pollMs`, instead of sending its refusal. */

@@ -10,6 +10,7 @@
  *   timerFiring            makes timers fire when their time has come
  *   messages, groups …     the parts of the engine that HTTP talks to, see engine/engine.ts
  */
+
 import type { Hasher } from '../../codec/mod.ts';
 import {
   type BrokerState,
@@ -33,6 +34,7 @@ import type { EphemeralQueues } from '../ephemeral/ephemeral-queues.ts';
 import { Backfills } from '../links/backfills.ts';
 import { pushFanOut } from '../links/push-fan-out.ts';
 import { RouteViews } from '../links/route-views.ts';
+import { ActiveLogs } from '../logs/active-logs.ts';
 import { FetchWaiters } from '../reads/fetch-waiters.ts';
 import { PollWaiters } from '../reads/poll-waiters.ts';
 import { StatusWaiters } from '../reads/status-waiters.ts';
@@ -115,6 +117,7 @@ export class Session {
   readonly pauseEnds = new PauseEnds(this);
   readonly claimSums = new ClaimSums(this);
   readonly backfills = new Backfills(this);
+  readonly logs = new ActiveLogs(this);
   readonly routes = new RouteViews(this);
 
   readonly messages: MessageOperations;
@@ -186,6 +189,7 @@ export class Session {
         scheduler: host.scheduler,
         access: this.access,
         backfills: this.backfills,
+        logs: this.logs,
         store,
         submit: (operation) => this.submit(operation),
         requestSnapshot: (unlessUnderWay) => {

@@ -84,7 +84,7 @@ function groupGauges(
   // The check files cursors, and the state of an ended session may belong to a follower.
   const steps = turns.ended === null ? Math.max(checked.each, Math.floor(checked.total / state.subscriptions.size)) : 0;
   const { ready, limited, sinceUs } = demandOf(schedule, subscription, steps, nowUs, sharedLimits?.forMetrics);
-  const { workers, retrying, retryingSinceUs } = claimSums.of(number);
+  const { workers, retrying, suspended, retryingSinceUs } = claimSums.of(number);
   const pauses = [pausedAtUs, queue.pausedAtUs].filter((us) => us > 0);
   return {
     pending: subscription.pending(),
@@ -94,6 +94,7 @@ function groupGauges(
     limited,
     leased: subscription.leasedPartitions,
     retrying,
+    suspended,
     retryingSeconds: retrying === 0 ? 0 : secondsSince(retryingSinceUs),
     pausedSeconds: pauses.length === 0 ? 0 : secondsSince(Math.min(...pauses)),
   };

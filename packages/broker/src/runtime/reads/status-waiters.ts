@@ -8,7 +8,8 @@ export interface WaitingStatus extends Operation {
   readonly slot: number;
   /** Where the message is expected, while it is missing. Does not change while the request is parked. */
   readonly awaited: PartitionScope | null;
-  readonly followsProgress: boolean;
+  /** Called after a progress report or an append to a log in its partition. */
+  mayHaveNews(): boolean;
   /** Called in the middle of a state change, so it may only read columns. */
   mayBeFinal(): boolean;
 }
@@ -54,7 +55,7 @@ export class StatusWaiters extends ParkedRequests<WaitingStatus> {
   }
 
   progressed(slot: number): void {
-    for (const wait of [...(this.#bySlot.get(slot) ?? [])]) if (wait.request.followsProgress) wait.wake();
+    for (const wait of [...(this.#bySlot.get(slot) ?? [])]) if (wait.request.mayHaveNews()) wait.wake();
   }
 
   slotChanged(slot: number, isRemoved: boolean): void {

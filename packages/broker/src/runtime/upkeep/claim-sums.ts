@@ -16,15 +16,18 @@ export interface ClaimSum {
   readonly workers: number;
   /** Partitions whose next message failed, or lost its lease, and was not settled since. */
   readonly retrying: number;
+  /** Partitions whose next message is suspended. */
+  readonly suspended: number;
   /** Stamp since which the message that has been tried for longest is tried; Infinity = none is. */
   readonly retryingSinceUs: number;
 }
 
-export const noClaims: ClaimSum = { workers: 0, retrying: 0, retryingSinceUs: Number.POSITIVE_INFINITY };
+export const noClaims: ClaimSum = { workers: 0, retrying: 0, suspended: 0, retryingSinceUs: Number.POSITIVE_INFINITY };
 
 interface Sum {
   readonly workers: Set<string>;
   retrying: number;
+  suspended: number;
   retryingSinceUs: number;
 }
 
@@ -64,7 +67,7 @@ export class ClaimSums {
     const sumOf = (subscription: number): Sum => {
       let sum = sums.get(subscription);
       if (sum === undefined) {
-        sum = { workers: new Set(), retrying: 0, retryingSinceUs: Number.POSITIVE_INFINITY };
+        sum = { workers: new Set(), retrying: 0, suspended: 0, retryingSinceUs: Number.POSITIVE_INFINITY };
         sums.set(subscription, sum);
       }
       return sum;
@@ -91,6 +94,7 @@ export class ClaimSums {
       if (row < 0) continue;
       const sum = sumOf(cursors.subscription[row]);
       if (cursors.hasLiveLease(row, schedule.nowUs)) sum.workers.add(nameOf(schedule.notes.workerOf(row)));
+      if (cursors.isSuspension(claim) && cursors.heldUntilUs[claim] > schedule.nowUs) sum.suspended++;
       if (cursors.retryCount[claim] === 0 && cursors.lostCount[claim] === 0) continue;
       sum.retrying++;
       const sinceUs = triedSince(this.#session, row);

@@ -8,8 +8,10 @@
  * step. The next pass continues the work of a pass that was interrupted. The reclaimer can take minutes, so passes start it
  * and do not wait for it.
  */
+
 import {
   type BrokerState,
+  completedRule,
   type DecisionContext,
   decideCleanup,
   decideTrim,
@@ -19,6 +21,8 @@ import {
   expiryRule,
   isAbandoned,
   isExpired,
+  markEnd,
+  nextEndMarkUs,
   type Queue,
   type Refusal,
   type Schedule,
@@ -27,6 +31,7 @@ import {
 import { defaultCaller } from '../../engine/mod.ts';
 import { ObjectStoreError, type Scheduler } from '../../platform/ports/mod.ts';
 import { UnackedLinks } from '../links/unacked-links.ts';
+import type { ActiveLogs } from '../logs/active-logs.ts';
 import type { Operation } from '../loop/operations.ts';
 import type { Store } from '../store/store.ts';
 import { FetchedFacts, type StoreAccess, StoreDamage } from '../store/store-access.ts';
@@ -54,6 +59,7 @@ export interface HousekeepingHost extends ReclaimerHost {
   readonly access: StoreAccess;
   readonly scheduler: Scheduler;
   readonly backfills: { start(): void; stop(): Promise<void> };
+  readonly logs: Pick<ActiveLogs, 'releaseIdle'>;
   readonly hasFollowers: boolean;
   /** False while a cluster member could not read the records of tiering. */
   mayTier(): boolean;
@@ -165,6 +171,7 @@ export class Housekeeping {
       });
       if (this.#state.links.isUsed) await this.#unackedLinks.measure(this.#host.context.nowUs);
       await this.#removeExpired();
+      await this.#host.logs.releaseIdle((work) => this.#decide(work));
       this.#steps.goOn();
       this.#reclaiming ??= this.#reclaim();
     } catch (error) {
@@ -219,8 +226,13 @@ export class Housekeeping {
       if (partitions.isEmpty(slot)) this.#lookAtEmpty(queue, slot, abandoned);
       else {
         const records = partitions.nextOffset[slot] - partitions.logStart[slot];
-        if (decideTrimWhole(context, queue, slot)) this.counts.expiredRecords += records;
-        else if (mayTrim(expiryRule(context, queue, slot), this.#state, slot)) {
+        if (decideTrimWhole(context, queue, slot)) {
+          this.counts.expiredRecords += records;
+          continue;
+        }
+        if (queue.forgetUs > 0 && records > 1)
+          markEnd(context, slot, completedRule(this.#state, slot).completedThrough);
+        if (mayTrim(expiryRule(context, queue, slot), this.#state, slot)) {
           partly.push({ queue, slot, pid: partitions.pid[slot] });
         } else this.#putAside(queue, slot);
       }
@@ -259,9 +271,9 @@ export class Housekeeping {
     const expiredUs = timeline.expiredBefore(queue.completedUs, nowUs);
     const overdueUs = expiredUs - oldestUs;
     const finishedUs = expiry.finishedUs(queue, slot, nowUs);
+    const endedUs = Math.min(finishedUs, nextEndMarkUs(this.#state, this.#state.partitions.pid[slot], expiredUs));
     if (overdueUs <= 0) expiry.file(queue, slot);
-    else if (finishedUs > expiredUs)
-      expiry.waitForGroups(queue, slot, timeline.expiresAt(finishedUs, queue.completedUs));
+    else if (finishedUs > expiredUs) expiry.waitForGroups(queue, slot, timeline.expiresAt(endedUs, queue.completedUs));
     else if (queue.linkHolds.length + queue.readers.length === 0) expiry.waitForGroups(queue, slot);
     // Acks in other queues do not wake the partition, so it is polled, less often the longer it is held.
     else expiry.waitForGroups(queue, slot, nowUs + Math.min(Math.ceil(overdueUs / 4), troubleUs));

@@ -97,6 +97,7 @@ const scenarios: Partial<Record<keyof typeof holds, Scenario>> = {
   },
   retrying: { ...nacked({ status: 'failed' }), isFailing: true },
   deferred: { ...nacked({ status: 'retry' }), isFailing: true },
+  suspended: { ...nacked({ status: 'retry', suspend: true }), isFailing: true },
   due: { begin: (machine) => machine.push(held, { delayMs }), verdict: 'waits' },
   delayed: { options: { delayedProcessing: 280 }, begin: (machine) => machine.push(held), verdict: 'waits' },
   damaged: {

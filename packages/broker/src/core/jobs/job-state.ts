@@ -1,0 +1,105 @@
+/** What the broker keeps about jobs beside their messages and cursors. See docs/internals/jobs.md. */
+
+import type { DecisionContext } from '../decisions/decision.ts';
+import type { BrokerState } from '../state/broker-state.ts';
+import type { CursorName, EndMarkRecord, GroupMessage } from './job-records.ts';
+import { LogTable } from './log-table.ts';
+import { OutcomeTable } from './outcome-table.ts';
+import { RedrivenJobs } from './redriven-jobs.ts';
+
+export class JobState {
+  /** A record of job-records.ts has been applied. */
+  isUsed = false;
+  readonly logs: LogTable;
+  readonly outcomes = new OutcomeTable();
+  readonly redriven = new RedrivenJobs();
+  /** By pid, in order. */
+  readonly endMarks = new Map<number, readonly EndMarkRecord[]>();
+  readonly #state: BrokerState;
+
+  constructor(state: BrokerState) {
+    this.#state = state;
+    this.logs = new LogTable(state.queueByNumber);
+  }
+
+  /** Infinity = the partition is gone. */
+  readonly logStartOf = (pid: number): number => {
+    const slot = this.#state.slotOf(pid);
+    return slot < 0 ? Number.POSITIVE_INFINITY : this.#state.partitions.logStart[slot];
+  };
+
+  /** True while the group exists, and the message is retained or kept for it. Once false, it stays false. */
+  isKept(message: GroupMessage): boolean {
+    const { subscriptions, deadLetters, revisits } = this.#state;
+    const { pid, subscription, offset } = message;
+    const group = subscriptions.get(subscription)?.group;
+    const logStart = this.logStartOf(pid);
+    if (group === undefined || !Number.isFinite(logStart)) return false;
+    return (
+      offset >= logStart ||
+      revisits.hasLetter(subscription, pid, offset) ||
+      this.redriven.find(message) >= 0 ||
+      deadLetters.rowsAt(pid, offset).some((letter) => letter.group === group)
+    );
+  }
+
+  /** The log of a link goes with the partition that has its payload. */
+  readonly isLogLive = (row: number): boolean => {
+    const originPid = this.logs.originPid[row];
+    return this.isKept(this.logs.messageOf(row)) && (originPid === 0 || this.#state.slotOf(originPid) >= 0);
+  };
+
+  readonly isOutcomeLive = (row: number): boolean => {
+    const { pid, subscription, offset } = this.outcomes;
+    return this.#state.subscriptions.has(subscription[row]) && offset[row] >= this.logStartOf(pid[row]);
+  };
+
+  /** The row of a message's log; −1 = it has none. */
+  logOf(message: GroupMessage): number {
+    const row = this.logs.find(message);
+    return row >= 0 && this.isLogLive(row) ? row : -1;
+  }
+
+  /** The offsets in [from, to) of the messages to whose logs clients have appended; null = there are none. */
+  offsetsWithLogs(cursor: CursorName, from: number, to: number): Set<number> | null {
+    const { logs } = this;
+    let offsets: Set<number> | null = null;
+    for (
+      let row = logs.next(cursor, from);
+      row >= 0 && logs.offset[row] < to;
+      row = logs.next(cursor, logs.offset[row] + 1)
+    ) {
+      if (logs.namedIn(row) > 0) offsets = (offsets ?? new Set<number>()).add(logs.offset[row]);
+    }
+    return offsets;
+  }
+
+  /** Messages of the partition from `offset` on may not be kept any more. */
+  released(pid: number, offset: number): void {
+    if (!this.isUsed) return;
+    this.logs.suspect(pid, offset);
+    this.outcomes.suspect(pid, offset);
+    const marks = this.endMarks.get(pid);
+    if (marks === undefined) return;
+    const logStart = this.logStartOf(pid);
+    const kept = marks.filter((mark) => mark.offset >= logStart);
+    if (kept.length > 0) this.endMarks.set(pid, kept);
+    else this.endMarks.delete(pid);
+  }
+
+  /** A group is going to run finished messages of the partition. */
+  reopened(pid: number): void {
+    if (this.endMarks.size > 0) this.endMarks.delete(pid);
+  }
+
+  /** A group, or a partition with the payloads of links, was deleted. */
+  suspectAll(): void {
+    this.logs.suspectAll();
+    this.outcomes.suspectAll();
+  }
+}
+
+/** False while a member of the cluster could not read the records of jobs. */
+export function recordsJobs({ state, fanOut }: Pick<DecisionContext, 'state' | 'fanOut'>): boolean {
+  return state.jobs.isUsed || fanOut?.isSupported('jobs') !== false;
+}

@@ -1,0 +1,152 @@
+/**
+ * Records the messages that a group passes without completing them, so that success costs nothing.
+ *
+ * A group that starts late, or seeks before it has consumed anything, needs no record either. Its cursor counts what it
+ * has consumed, so whatever lies before that was skipped. This holds until the cursor moves in another way. The first
+ * record of a cursor therefore writes that range down, and from then on only records count.
+ */
+
+import type { DecisionContext } from '../decisions/decision.ts';
+import type { DeadLetterRecord } from '../record-kinds.ts';
+import type { BrokerState } from '../state/broker-state.ts';
+import type { CursorName, GroupMessage, OutcomeRecord, RecordedOutcome } from './job-records.ts';
+import { recordsJobs } from './job-state.ts';
+
+/** Beyond this, a cursor's older ranges are joined as `unknown`. Conflation would add one with every delivery. */
+const rangesPerGroupMax = 100_000;
+const deferredMax = 100_000;
+
+/**
+ * Records that wait until all members of a cluster can read them, which is not known in its first seconds. They are lost
+ * if the leader changes before.
+ */
+export class DeferredOutcomes {
+  readonly #records: OutcomeRecord[] = [];
+  readonly #cursors = new Set<string>();
+
+  get isEmpty(): boolean {
+    return this.#records.length === 0;
+  }
+
+  has({ pid, subscription }: CursorName): boolean {
+    return !this.isEmpty && this.#cursors.has(`${pid}.${subscription}`);
+  }
+
+  add(record: OutcomeRecord): void {
+    if (this.#records.length === deferredMax) return;
+    this.#records.push(record);
+    this.#cursors.add(`${record.pid}.${record.subscription}`);
+  }
+
+  flush(context: DecisionContext): void {
+    if (this.isEmpty || !recordsJobs(context)) return;
+    this.#cursors.clear();
+    for (const record of this.#records.splice(0)) {
+      if (context.state.jobs.isKept({ ...record, offset: record.to })) context.journal.outcome(record);
+    }
+  }
+}
+
+function rowOf({ cursors, partitions }: BrokerState, { pid, subscription }: CursorName): number {
+  const row = cursors.find(partitions.firstCursor[partitions.findPid(pid)], subscription);
+  return row >= 0 && cursors.isPlaced(row) ? row : -1;
+}
+
+function hasRecords({ state, schedule }: DecisionContext, cursor: CursorName): boolean {
+  const { outcomes, logStartOf } = state.jobs;
+  return outcomes.next(cursor, logStartOf(cursor.pid)) >= 0 || schedule.deferredOutcomes.has(cursor);
+}
+
+/** For a cursor without records: the last offset before the first message that it has consumed. */
+function skippedThrough({ cursors }: BrokerState, row: number): number {
+  return cursors.committed[row] - cursors.totalConsumed[row];
+}
+
+function write(
+  context: DecisionContext,
+  { pid, subscription }: CursorName,
+  from: number,
+  to: number,
+  outcome: RecordedOutcome,
+): void {
+  const { schedule, journal } = context;
+  const record = { pid, subscription, from, to, outcome };
+  schedule.deferredOutcomes.flush(context);
+  if (recordsJobs(context)) journal.outcome(record);
+  else schedule.deferredOutcomes.add(record);
+}
+
+/** @param next the first message of a cursor that has no position yet */
+function recordStart(context: DecisionContext, cursor: CursorName, next: number): void {
+  if (hasRecords(context, cursor)) return;
+  const row = rowOf(context.state, cursor);
+  const through = row < 0 ? next - 1 : skippedThrough(context.state, row);
+  if (through >= context.state.jobs.logStartOf(cursor.pid)) write(context, cursor, 0, through, 'skipped');
+}
+
+/** Call it before the cursor's own record is written. The offsets are inclusive. */
+export function recordPassed(
+  context: DecisionContext,
+  cursor: CursorName,
+  from: number,
+  to: number,
+  outcome: Exclude<RecordedOutcome, 'succeeded' | 'unknown'>,
+): void {
+  const { jobs } = context.state;
+  const { outcomes } = jobs;
+  if (from > to || !jobs.isKept({ pid: cursor.pid, subscription: cursor.subscription, offset: to })) return;
+  recordStart(context, cursor, from);
+  if (outcomes.countOf(cursor.subscription) >= rangesPerGroupMax) {
+    const first = outcomes.next(cursor, jobs.logStartOf(cursor.pid));
+    const last = first < 0 ? first : outcomes.last(cursor);
+    if (first !== last) write(context, cursor, outcomes.from[first], outcomes.offset[last], 'unknown');
+  }
+  write(context, cursor, from, to, outcome);
+}
+
+/** For messages that the group gets again. Call it before the record that says so. */
+export function clearOutcomes(context: DecisionContext, cursor: CursorName, from: number, to: number): void {
+  if (from > to) return;
+  recordStart(context, cursor, 0);
+  if (context.state.jobs.outcomes.next(cursor, from) >= 0 || hasRecords(context, cursor))
+    write(context, cursor, from, to, 'succeeded');
+}
+
+/** Before a seek gives a cursor the position `committed`. */
+export function recordSeek(context: DecisionContext, cursor: CursorName, committed: number): void {
+  const { cursors } = context.state;
+  const row = rowOf(context.state, cursor);
+  if (row < 0 || (cursors.totalConsumed[row] === 0 && !hasRecords(context, cursor))) return;
+  recordPassed(context, cursor, cursors.committed[row] + 1, committed, 'skipped');
+  clearOutcomes(context, cursor, committed + 1, cursors.committed[row]);
+}
+
+/** Removes a dead letter that does not go back to its group. */
+export function discardLetter(
+  context: DecisionContext,
+  letter: DeadLetterRecord,
+  outcome: 'purged' | 'replayed',
+): void {
+  const { state, journal } = context;
+  const { pid, offset, stampUs, index } = letter;
+  const subscription = state.queueOfSlot(state.slotOf(pid)).subscription(letter.group)?.number;
+  const row = subscription === undefined ? -1 : rowOf(state, { pid, subscription });
+  journal.deadLetterRemoved({ stampUs, index, pid });
+  // After a seek back, the group gets the message anyway.
+  if (subscription === undefined || row < 0 || offset > state.cursors.committed[row]) return;
+  if (!state.revisits.holds(subscription, pid, offset))
+    recordPassed(context, { pid, subscription }, offset, offset, outcome);
+}
+
+/** For a message that the group has passed, that is neither dead-lettered nor cancelled, and that is kept or has just ended. */
+export function outcomeOf(context: DecisionContext, message: GroupMessage): RecordedOutcome {
+  const { state } = context;
+  const { jobs } = state;
+  const redriven = message.offset < jobs.logStartOf(message.pid) ? jobs.redriven.find(message) : -1;
+  if (redriven >= 0) return jobs.redriven.recordOf(redriven).outcome;
+  const recorded = jobs.outcomes.at(message);
+  if (recorded !== undefined) return recorded;
+  if (hasRecords(context, message) || message.offset < jobs.logStartOf(message.pid)) return 'succeeded';
+  const row = rowOf(state, message);
+  return row < 0 || message.offset <= skippedThrough(state, row) ? 'skipped' : 'succeeded';
+}
