@@ -63,3 +63,8 @@ export interface DryRun {
   /** Counts what would be affected, and changes nothing. */
   dryRun?: boolean;
 }
+
+export interface EventStream {
+  header: { 'Last-Event-ID'?: string };
+  200: 'text/event-stream';
+}

@@ -80,7 +80,16 @@ interface AckCounts {
 
 export interface Push {
   /** Stores messages. */
-  push: { route: 'POST push'; body: P.PushBody; 201: P.PushResult[]; binary: typeof P.binaryForms.pushed };
+  push: {
+    route: 'POST push';
+    query: {
+      /** For jobs that a running job waits for: no `maxSize` applies. It needs the right to consume. */
+      ignoreMaxSize?: boolean;
+    };
+    body: P.PushBody;
+    201: P.PushResult[];
+    binary: typeof P.binaryForms.pushed;
+  };
 }
 
 export interface Pop {

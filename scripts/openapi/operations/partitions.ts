@@ -1,6 +1,5 @@
 import type * as P from '@lanemq/protocol';
 import type * as Q from '../parameters.ts';
-import type { EventStream } from './reading.ts';
 
 interface StatusQuery extends Q.ByGroup {
   /** Waits this many ms, up to 60,000, for a final state. */
@@ -77,7 +76,7 @@ export interface MessageLogs {
    * Streams a message's log as server-sent events, one per entry. The event `restarted` says that a seek has started a new
    * log. The last event is `end`, with `state` and `outcome`.
    */
-  followLog: EventStream & {
+  followLog: Q.EventStream & {
     route: 'GET resources/queues/{queue}/partitions/{partition}/messages/{id}/log/events';
     query: LogQuery;
   };

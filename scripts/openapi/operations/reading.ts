@@ -1,11 +1,6 @@
 import type * as P from '@lanemq/protocol';
 import type * as Q from '../parameters.ts';
 
-export interface EventStream {
-  header: { 'Last-Event-ID'?: string };
-  200: 'text/event-stream';
-}
-
 export interface Fetch {
   /** Reads up to 1,024 partitions by offset. */
   fetch: { route: 'POST fetch'; body: P.FetchBody; 200: { entries: P.FetchedEntry[] } };
@@ -21,12 +16,12 @@ export interface Fetch {
 
 export interface Events {
   /** Streams a partition as server-sent events. */
-  followPartition: EventStream & {
+  followPartition: Q.EventStream & {
     route: 'GET resources/queues/{queue}/partitions/{partition}/events';
     query: { from?: string };
   };
   /** Streams an ephemeral queue as server-sent events. */
-  followEphemeral: EventStream & {
+  followEphemeral: Q.EventStream & {
     route: 'GET ephemeral/queues/{queue}/events';
     query: Q.ByPartition & { from?: 'new' | 'all' };
   };

@@ -57,6 +57,7 @@ export function somePushed(items: PushItems, places: ArrayLike<number>, isCopy: 
     subject,
     messageIds: messageIds === null ? null : new Uint8Array(count * messageIdBytes),
     hasClientIds,
+    ...(items.ignoresMaxSize && { ignoresMaxSize: true }),
     traceIds: items.traceIds ? Array.from(places, (item) => items.traceIds?.[item]) : null,
   };
   for (let i = 0; i < count; i++) {

@@ -124,7 +124,7 @@ export class PushDecider {
     const complete = this.#findDuplicates(context, items, grouped, outcome);
     if (!complete) return needsLoad;
     const full =
-      this.#refuseFull(context, grouped, overlay) ??
+      (items.ignoresMaxSize ? null : this.#refuseFull(context, grouped, overlay)) ??
       this.#refuseFullAccount(context, items, grouped, overlay) ??
       this.#refuseOverQuota(context, items, grouped, overlay);
     if (full !== null) return full;
@@ -533,11 +533,11 @@ export class PushDecider {
 
   #refuseFullAccount(
     context: DecisionContext,
-    { bytes, slices }: PushItems,
+    { bytes, slices, ignoresMaxSize }: PushItems,
     groups: number,
     overlay: Overlay | null,
   ): Refusal | null {
-    if (!this.#hasAccountLimits) return null;
+    if (!this.#hasAccountLimits || ignoresMaxSize) return null;
     const asked = new Map<Queue, Map<string, number>>();
     for (let group = 0; group < groups; group++) {
       const queue = this.#groupQueue[group];

@@ -12,7 +12,8 @@ import {
 } from '../../codec/mod.ts';
 import type { PushItems, PushOutcome, Refusal } from '../../core/mod.ts';
 import { largePushItems, type Reply } from '../../engine/mod.ts';
-import { stamp } from '../access/identity.ts';
+import { refuseAccess } from '../access/challenge.ts';
+import { mayUse, scopeDenied, stamp } from '../access/identity.ts';
 import type { Call } from '../call.ts';
 import { pieceBytes, pieceCapacity } from '../exchange/answer-pieces.ts';
 import type { BodyBudget } from '../exchange/body-budget.ts';
@@ -90,6 +91,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       return;
     }
     if (!this.authorize(scanned.items)) return;
+    if (this.call.query !== '' && !this.#readQuery(scanned.items)) return;
     const { placement, supervisor, traffic } = this.services;
     placement?.describePush(this.call, scanned.items);
     if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
@@ -104,6 +106,18 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
     this.#items = scanned.items;
     supervisor.handedOver(this);
     traffic.push(scanned.items, this);
+  }
+
+  /** Jobs that wait for their children may have filled the backlog, so workers may exceed it. False: refused. */
+  #readQuery(items: PushItems): boolean {
+    const { identity, query } = this.call;
+    if (!query.split('&').includes('ignoreMaxSize=true')) return true;
+    items.ignoresMaxSize = mayUse(identity, 'read-write') || identity.grants?.missingAny('consume') === null;
+    if (!items.ignoresMaxSize) {
+      this.releaseBody();
+      refuseAccess(this, scopeDenied('a consume grant, for ignoreMaxSize'));
+    }
+    return items.ignoresMaxSize;
   }
 
   encode(outcome: PushOutcome): void {

@@ -32,6 +32,11 @@ const bodies: Readonly<Record<string, (ids: Ids) => object>> = {
   'POST /api/v1/ack/batch': (ids) => ({ ...group, acknowledgments: [{ ...ackOf(ids), status: 'completed' }] }),
   'POST /api/v1/lease/*/extend': () => ({ seconds: 9 }),
   'POST /api/v1/lease/*/progress': ({ pid }) => ({ partitionId: pid, offset: 1, progress: 1 }),
+  'POST /api/v1/log': ({ pid, lease }) => ({
+    appends: [{ leaseId: lease, partitionId: pid, offset: 1, entries: [{ name: 'x' }] }],
+  }),
+  'POST /api/v1/resources/queues/*/partitions/*/messages/*/log': () => ({ entries: [{ name: 'x' }] }),
+  'POST /api/v1/messages/status': () => ({ entries: [{ ...entry, id: 'leased' }] }),
   'POST /api/v1/transaction': (ids) => ({
     operations: [
       { type: 'ack', ...group, ...ackOf(ids), status: 'completed' },

@@ -178,3 +178,18 @@ it('a suspension that makes no sense is refused, and the lease stays', async (t)
   const newest = await machine.take({ consumerGroup: 'latest', conflation: 'true' });
   assert.match(String((await machine.settle(newest, suspension({ delayMs: 1 }))).error), /conflation/);
 });
+
+for (const shards of [1, 3]) {
+  it(`children fit into a backlog that their parents have filled, on ${shards} shards`, async (t) => {
+    const machine = await JobMachine.with(t, shards, { maxSize: 1, maxSizePerAccount: 1, accountSeparator: ':' });
+    await machine.push('parent', 'acme:parent');
+    for (const accounts of [['acme'], ['a', 'b', 'c', 'd'], ['e'], ['f']]) {
+      const items = accounts.map((account) => ({ queue: 'q', partition: `${account}:child`, payload: 1 }));
+      if (accounts[0] === 'acme') assert.equal((await machine.send('POST', 'push', { items })).status, 429);
+      assert.equal(
+        (await machine.send('POST', 'push?ignoreMaxSize=true', { items: [...items, ...items] })).status,
+        201,
+      );
+    }
+  });
+}
