@@ -71,6 +71,7 @@ const flagSources: readonly RegExp[] = [
   /^packages\/broker\/tests\/simulation\/.*\.ts$/,
   /^(scripts|benchmarks|tests)\/.*\.(ts|mjs)$/,
   /^packages\/dashboard\/build\.mjs$/,
+  /^packages\/python\/src\/lanemq\/__main__\.py$/,
 ];
 /** Flags of other programs that documents mention. */
 const foreignFlags: readonly string[] = [

@@ -4,6 +4,7 @@ import asyncio
 from datetime import UTC, date, datetime
 
 import pytest
+from freezegun import freeze_time
 from servers import beside, until
 
 from lanemq import App, DeadLetter, Job, RetryLater, Worker, _failures
@@ -174,6 +175,16 @@ def test_a_handler_does_not_run_for_a_dead_letter_that_is_gone(lanemq, app):
         extract.on_failure(print)
     with pytest.raises(TypeError, match="one argument"):
         app.queue("docs").task(name="other")(lambda: None).on_failure(lambda job, error: None)
+
+
+def test_the_handler_runs_under_a_clock_that_is_years_ahead(lanemq, app):
+    failures = []
+    extract = app.queue("docs").task(name="extract", retries=0)(lambda: 1 / 0)
+    extract.on_failure(failures.append)
+    extract.enqueue()
+    with freeze_time("2060-01-01", tick=True):
+        lanemq.drain(app)
+    assert len(failures) == 1
 
 
 def test_a_worker_warns_if_a_job_can_end_without_a_dead_letter(lanemq, app, caplog):

@@ -13,7 +13,7 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
@@ -35,6 +35,7 @@ _SWEEP_SECONDS_MIN = 1.0
 # The shards of a spread queue can commit out of order, so a cursor stays behind for this long.
 _CURSOR_LAG_SECONDS = 5.0
 _FIRST_LOOK_BACK = timedelta(hours=24)
+_CLOCK_KEY = "lanemq:clock"
 _PAGE_ROWS = 200
 
 
@@ -202,12 +203,17 @@ class Sweeper:
         for task in self._tasks:
             row = await self._call_keys("get", task)
             if not row["found"]:
-                start = (datetime.now(UTC) - _FIRST_LOOK_BACK).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+                start = (await self._broker_time() - _FIRST_LOOK_BACK).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
                 await self._call_keys("putIfAbsent", task, value=start, forever=True)
                 row = await self._call_keys("get", task)
             cursors[task] = row["value"]
         self._cursors = cursors
 
-    async def _call_keys(self, op: str, task: str, **fields: object) -> Any:
-        operation = {"op": op, "ns": self._namespace, "key": task, **fields}
+    async def _broker_time(self) -> datetime:
+        """This machine's clock may be wrong, or frozen by a test."""
+        await self._call_keys("put", _CLOCK_KEY, value=0, ttlSeconds=3600)
+        return datetime.fromisoformat((await self._call_keys("get", _CLOCK_KEY))["updatedAt"])
+
+    async def _call_keys(self, op: str, key: str, **fields: object) -> Any:
+        operation = {"op": op, "ns": self._namespace, "key": key, **fields}
         return (await self._client.arequest("POST", "/api/v1/kv", {"operations": [operation]}))["results"][0]
