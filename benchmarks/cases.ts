@@ -18,7 +18,7 @@ import { longOperations } from './cases/long-operations.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
 import { outbox } from './cases/outbox.ts';
 import { pendingTimers } from './cases/pending-timers.ts';
-import { python } from './cases/python.ts';
+import { python, pythonEnqueue } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { scaling } from './cases/scaling.ts';
 import { distance, sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
@@ -34,6 +34,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
   { ...python, name: 'python', summary: 'the Python worker beside Celery, Dramatiq, Taskiq and Procrastinate' },
+  { ...pythonEnqueue, name: 'python-enqueue', summary: 'one job at a time, beside Dramatiq, Celery and Taskiq' },
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
   { ...isolation, name: 'isolation', summary: 'latency beside failing, throttled, flooding and deleted partitions' },

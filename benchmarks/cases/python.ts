@@ -1,11 +1,13 @@
-/** The Python worker beside other task queues. Each has one worker process, and a server that syncs every write. */
-import { execFileSync, spawn } from 'node:child_process';
+/** The Python SDK beside other task queues. Each has one Python process, and a server that syncs every write. */
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { Postgres } from '../../scripts/lib/postgres.ts';
+import { median } from '../fairness/target.ts';
 import { type BenchOptions, chosen } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
 import { processUsage } from '../support/process-usage.ts';
@@ -87,6 +89,24 @@ function residentMb(pid: number): number {
   return children.reduce((sum, child) => sum + residentMb(Number(child)), own);
 }
 
+function environment(url: string, jobs: number, taskMs: number, counter: string): NodeJS.ProcessEnv {
+  const settings = { BENCH_URL: url, BENCH_JOBS: `${jobs}`, BENCH_TASK_MS: `${taskMs}`, BENCH_COUNTER: counter };
+  return { ...process.env, ...settings, PYTHONPATH: programs, PYTHONDONTWRITEBYTECODE: '1', C_FORCE_ROOT: '1' };
+}
+
+/** Creates a virtual environment with the SDK and the other task queues, and returns its interpreter. */
+function install(folder: string): string {
+  const interpreter = join(folder, 'venv/bin/python');
+  execFileSync('python3', ['-m', 'venv', join(folder, 'venv')]);
+  const packages = [join(root, 'packages/python'), '--requirement', join(programs, 'requirements.txt')];
+  execFileSync(interpreter, ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', ...packages]);
+  return interpreter;
+}
+
+function versionOf(interpreter: string): string {
+  return execFileSync(interpreter, ['--version'], { encoding: 'utf8' }).trim();
+}
+
 async function measure(
   options: BenchOptions,
   python: string,
@@ -97,8 +117,7 @@ async function measure(
   const counter = join(options.folder, 'counter');
   writeFileSync(counter, '');
   const server = await system.server(options);
-  const settings = { BENCH_URL: server.url, BENCH_JOBS: `${jobs}`, BENCH_TASK_MS: `${taskMs}`, BENCH_COUNTER: counter };
-  const env = { ...process.env, ...settings, PYTHONPATH: programs, PYTHONDONTWRITEBYTECODE: '1', C_FORCE_ROOT: '1' };
+  const env = environment(server.url, jobs, taskMs, counter);
   const start = (command: string) =>
     spawn(python, ['-m', ...command.split(' ')], { env, stdio: ['ignore', 'ignore', 'inherit'], detached: true });
 
@@ -136,10 +155,7 @@ export const python: BenchCase = {
   id: 'python',
   async run(given) {
     const options = { ...given, folder: mkdtempSync(join(given.folder, 'python-')) };
-    const interpreter = join(options.folder, 'venv/bin/python');
-    execFileSync('python3', ['-m', 'venv', join(options.folder, 'venv')]);
-    const packages = [join(root, 'packages/python'), '--requirement', join(programs, 'requirements.txt')];
-    execFileSync(interpreter, ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', ...packages]);
+    const interpreter = install(options.folder);
     const table: Record<string, string | number>[] = [];
     for (const workload of chosen(Object.keys(workloads), options.only)) {
       for (const system of chosen(Object.keys(systems), options.only)) {
@@ -147,8 +163,54 @@ export const python: BenchCase = {
         table.push({ workload, system, ...results });
       }
     }
-    const shape = { python: execFileSync(interpreter, ['--version'], { encoding: 'utf8' }).trim() };
+    const shape = { python: versionOf(interpreter) };
     rmSync(options.folder, { recursive: true });
     return { name: 'python', question: 'one worker process drains a backlog', shape, phases: [], facts: {}, table };
+  },
+};
+
+/** The arguments of `enqueue_singly.py`. */
+const producers = [
+  { system: 'LaneMQ, enqueue', server: lanemq.server, call: ['with_lanemq:enqueue', 'sync'] },
+  { system: 'Dramatiq', server: redis, call: ['with_dramatiq:send', 'sync'] },
+  { system: 'Celery', server: redis, call: ['with_celery:delay', 'sync'] },
+  { system: 'LaneMQ, aenqueue', server: lanemq.server, call: ['with_lanemq_async:aenqueue', 'async'] },
+  { system: 'Taskiq', server: redis, call: ['with_taskiq:kiq', 'async'] },
+];
+const rounds = 5;
+
+export const pythonEnqueue: BenchCase = {
+  id: 'python-enqueue',
+  async run(given) {
+    const options = { ...given, folder: mkdtempSync(join(given.folder, 'python-')) };
+    const interpreter = install(options.folder);
+    const jobs = options.messages ?? 3000;
+    const runs = [];
+    for (const producer of producers) {
+      const server = await producer.server(options);
+      runs.push({ ...producer, server, wallSeconds: [] as number[], cpuSeconds: [] as number[] });
+    }
+    // The systems take turns, so that a slow spell of the disk meets them all.
+    for (let round = 0; round < rounds; round++) {
+      for (const run of runs) {
+        const env = environment(run.server.url, jobs, 0, '/dev/null');
+        const { stdout } = await promisify(execFile)(interpreter, ['-m', 'enqueue_singly', ...run.call], { env });
+        const [wall, cpu] = JSON.parse(stdout) as [number, number];
+        run.wallSeconds.push(wall);
+        run.cpuSeconds.push(cpu);
+      }
+    }
+    for (const { server } of runs) await server.end();
+    const dramatiqSeconds = median(runs.find(({ system }) => system === 'Dramatiq')?.wallSeconds ?? []);
+    const table = runs.map(({ system, wallSeconds, cpuSeconds }) => ({
+      system,
+      'jobs/s': jobs / median(wallSeconds),
+      '× Dramatiq': dramatiqSeconds / median(wallSeconds),
+      'Python CPU µs/job': (median(cpuSeconds) * 1e6) / jobs,
+    }));
+    const shape = { python: versionOf(interpreter), jobs, rounds };
+    rmSync(options.folder, { recursive: true });
+    const question = 'one process enqueues one job at a time';
+    return { name: 'python-enqueue', question, shape, phases: [], facts: {}, table };
   },
 };

@@ -83,6 +83,27 @@ def test_every_driver_enqueues_if_and_only_if_its_transaction_commits(lanemq, ap
     assert [job.result() for job in committed] == [[job.id, AWKWARD] for job in committed]
 
 
+@pytest.mark.filterwarnings("error::DeprecationWarning")
+def test_the_sessions_of_sqlmodel_enqueue_without_a_warning(lanemq, app, database, echo):
+    import sqlmodel
+    from sqlmodel.ext.asyncio import session as asynchronous
+
+    async def enqueue():
+        engine = create_async_engine(url)
+        async with asynchronous.AsyncSession(engine) as session, session.begin():
+            await echo.using(session).aenqueue("text")
+            with pytest.raises(TypeError, match="aenqueue"):
+                echo.using(session).enqueue("never")
+        await engine.dispose()
+
+    url = database.replace("://", "+psycopg://")
+    asyncio.run(enqueue())
+    with sqlmodel.Session(sqlmodel.create_engine(url, poolclass=sqlalchemy.NullPool)) as session, session.begin():
+        echo.using(session).enqueue("text")
+    with psycopg.connect(database) as connection:
+        assert connection.execute("select count(*) from lanemq.outbox").fetchone() == (2,)
+
+
 def test_a_job_in_the_outbox_is_pending_and_keeps_its_key_and_delay(lanemq, app, database, echo):
     with psycopg.connect(database) as connection:
         job = echo.using(connection, key="7").enqueue("first")

@@ -5,9 +5,11 @@ import copy
 import http.client
 import json
 import logging
+import os
 import pickle
 import re
 import signal
+import ssl
 import subprocess
 import threading
 import time
@@ -116,6 +118,22 @@ def test_a_push_and_its_copy_are_duplicates_of_each_other(broker, own, clone):
         original = Push("copied", 1)
         pushed = [client.push_many([push])[0] for push in order([original, clone(original)])]
         assert [each.is_duplicate for each in pushed] == [False, True]
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_generated_key_that_the_other_side_of_a_fork_has_used_is_a_duplicate(broker, own):
+    client = Client(own(Proxy(broker.url, [None, "lose", None, None, "lose"])).url)
+    childs, parents = Push("forked", 1), Push("forked", 2)
+    if (pid := os.fork()) == 0:
+        try:
+            client.push_many([childs])
+            until(lambda: client.status("forked", "Default", parents.key).state != "unknown")
+            os._exit(0 if client.push_many([parents])[0].is_duplicate else 1)
+        finally:
+            os._exit(2)
+    until(lambda: client.status("forked", "Default", childs.key).state != "unknown")
+    duplicates = [client.push_many([push])[0].is_duplicate for push in (childs, parents)]
+    assert (duplicates, os.waitpid(pid, 0)[1]) == ([True, False], 0)
 
 
 def test_a_generated_key_that_another_message_has_used_is_a_duplicate(broker):
@@ -371,6 +389,29 @@ def create_certificate(cert, key):
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
     command += " -addext subjectAltName=IP:127.0.0.1"
     subprocess.run([*command.split(), "-out", cert, "-keyout", key], check=True, capture_output=True)
+
+
+def test_a_private_ca_from_plain_openssl_and_an_ssl_context(tmp_path, own):
+    new_key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    for arguments in (
+        f"{new_key} -subj /CN=ca -keyout ca-key -out ca",
+        f"{new_key} -subj /CN=broker -keyout key -out cert -CA ca -CAkey ca-key -addext subjectAltName=IP:127.0.0.1",
+    ):
+        subprocess.run(["openssl", "req", "-x509", *arguments.split()], cwd=tmp_path, check=True, capture_output=True)
+    url = own(Broker(tmp_path / "data", "--tls-cert", tmp_path / "cert", "--tls-key", tmp_path / "key")).url
+    strict, lenient = (ssl.create_default_context(cafile=tmp_path / "ca") for _ in range(2))
+    strict.verify_flags |= ssl.VERIFY_X509_STRICT
+    lenient.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    for tls, cure in [(TLS(), "LANEMQ_CLIENT_CA"), (strict, "without VERIFY_X509_STRICT")]:
+        with pytest.raises(LaneError, match=cure) as failure:
+            Client(url, tls=tls, retry_for=0).push("docs", 1)
+        assert not failure.value.outcome_unknown
+    large = "x" * 500_000
+    for tls in (TLS(ca=tmp_path / "ca"), lenient):
+        client = Client(url, tls=tls)
+        offset = asyncio.run(client.apush("docs", large)).offset
+        peeked = client.request("GET", f"/api/v1/resources/queues/docs/partitions/Default/peek?offset={offset}")
+        assert peeked["records"][0]["data"] == large
 
 
 def test_a_client_follows_rotated_tls_files(tmp_path, own):

@@ -4,7 +4,7 @@ from ._app import App, Limits, Queue
 from ._client import Client, ClientOptions, Entry, Status
 from ._consumer import Consumer
 from ._credentials import TLS
-from ._errors import DeadLetter, JobFailed, LaneError, RetryLater
+from ._errors import ConversionWarning, DeadLetter, JobFailed, LaneError, RetryLater
 from ._failures import Failure
 from ._jobs import Job, JobRef, Updates
 from ._message import Message
@@ -20,6 +20,7 @@ __all__ = [
     "Client",
     "ClientOptions",
     "Consumer",
+    "ConversionWarning",
     "DeadLetter",
     "Duration",
     "Enqueuer",
@@ -46,5 +47,5 @@ __all__ = [
 ]
 
 # Dead letters and tracebacks name an exception by its module.
-for _exception in (DeadLetter, JobFailed, LaneError, RetryLater):
+for _exception in (ConversionWarning, DeadLetter, JobFailed, LaneError, RetryLater):
     _exception.__module__ = __name__

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from ._clock import monotonic
 from ._errors import LaneError
 from ._message import RESULT_ERROR, Ack, Message
 from ._runtime import log, runtime, until
@@ -52,10 +52,10 @@ class Acks:
     def is_lagging(self) -> bool:
         """More work would only add to what a crash repeats."""
         entries = self._entries
-        return len(entries) > 1000 or (len(entries) > 0 and time.monotonic() - entries[0].added_at > 1)
+        return len(entries) > 1000 or (len(entries) > 0 and monotonic() - entries[0].added_at > 1)
 
     def add(self, message: Message, ack: Ack, on_response: Callable[[bool], None]) -> None:
-        self._entries.append(_Entry(ack.encode(message), message, ack, on_response, time.monotonic()))
+        self._entries.append(_Entry(ack.encode(message), message, ack, on_response, monotonic()))
         if self._sender is None:
             self._sender = runtime().spawn(self._send_all())
 
@@ -110,7 +110,7 @@ class Acks:
                 if error.status == 413 and len((short := _shortened(batch[0])).text) < len(batch[0].text):
                     log.error("the result or error of %s was not stored whole: %s", short.message, error)
                     return await self._send([short])
-                if not error.retriable or time.monotonic() - batch[0].added_at > _RETRY_SECONDS:
+                if not error.retriable or monotonic() - batch[0].added_at > _RETRY_SECONDS:
                     return [{"success": False, "error": str(error)}] * len(batch)
                 await asyncio.sleep(error.retry_after or 0.25)
 

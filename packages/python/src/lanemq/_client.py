@@ -22,6 +22,7 @@ from ._push import Push, Pushed, push_all
 from ._runtime import log
 from ._transaction import Transaction, incr_operation, key_operation, put_operation
 from ._transport import Request, Settings, Transport
+from ._unset import without_result_keys
 from ._values import Duration, check_names, check_options, path, result_seconds, seconds, to_json
 
 _STATUS_WAIT_MAX = 60.0
@@ -179,7 +180,7 @@ class Client:
             attempts=row["attempts"] or 0,
             error=row["lastError"],
             progress=row.get("progress"),
-            result=None if result_error else result,
+            result=None if result_error else without_result_keys(result),
             result_error=result_error,
             offset=row["offset"],
             progress_version=row.get("progressVersion", 0),

@@ -9,8 +9,8 @@ from typing import Any
 
 from . import _orm
 from ._client import Client
+from ._drivers import run_blocking
 from ._push import Push, push_all
-from ._runtime import wait_for
 from ._transport import TEST_BROKER
 
 
@@ -49,7 +49,7 @@ class _Relay:
         pushes, self._pushes = self._pushes, []
         # A test without the `lanemq` fixture has no broker.
         if pushes and TEST_BROKER in os.environ:
-            wait_for(push_all(Client()._transport, pushes, self._trace_headers))
+            run_blocking(push_all(Client()._transport, pushes, self._trace_headers))
 
 
 def write_to_outbox(

@@ -41,6 +41,10 @@ class JobFailed(Exception):
         self.status = status
 
 
+class ConversionWarning(UserWarning):
+    """An argument or result arrives in another form that its annotation allows, such as a UUID in `Any` as a string."""
+
+
 class RetryLater(Exception):
     """Raise it to run the job again after `delay`. The job keeps its place in its lane, and uses no retry."""
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
-import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
@@ -18,11 +17,13 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from ._client import Client
+from ._clock import monotonic
+from ._drivers import run_blocking
 from ._errors import LaneError
 from ._jobs import SEPARATOR, Job, escape_account
 from ._message import DEFAULT_GROUP
 from ._push import Push
-from ._runtime import log, wait_for
+from ._runtime import log
 
 if TYPE_CHECKING:
     from ._app import Queue
@@ -86,7 +87,7 @@ def _failure_of(task: Task[..., Any], row: dict[str, Any]) -> Failure:
     args = job.data.get("args", {})
     # A validator can raise anything.
     with contextlib.suppress(Exception):
-        args = task._signature.defaults | task._signature.decode_arguments(args)
+        args = task._signature.defaults | task._signature.decode_arguments(args, job.data.get("unset"))
     return Failure(
         id=job.id,
         task=task.name,
@@ -105,7 +106,7 @@ def failure_task(task: Task[..., Any], handler: Callable[[Failure], object]) -> 
             await finish(handler(_failure_of(task, row)))
 
     def in_thread(id: str, partition: str, failed_at: str) -> Any:
-        row = wait_for(_find(task, id, partition, failed_at))
+        row = run_blocking(_find(task, id, partition, failed_at))
         value = row and handler(_failure_of(task, row))
         return finish(value) if inspect.isawaitable(value) else None
 
@@ -158,7 +159,7 @@ class Sweeper:
         rows = (await self._client.arequest("GET", _dlq_route(self._queue, limit=1)))["messages"]
         if not rows or rows[0]["failedAt"] <= min(self._cursors.values()):
             return
-        now, done = time.monotonic(), ""
+        now, done = monotonic(), ""
         while self._newest and self._newest[0][0] <= now - _CURSOR_LAG_SECONDS:
             done = self._newest.popleft()[1]
         await self._read_cursors()

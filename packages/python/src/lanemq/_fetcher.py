@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlencode
 
+from ._clock import monotonic
 from ._errors import LaneError
 from ._runtime import log, runtime, until
 from ._transport import Request, Transport
@@ -73,7 +73,7 @@ class Fetcher:
         per_slot = 0.0 if is_paced else _AHEAD_SECONDS / max(job_seconds, 1e-6)
         ahead = int(min(slots * per_slot, _AHEAD_MESSAGES_MAX) / self._lane_depth)
         per_lane = max(1, min(_PARTITIONS_MAX, int(per_slot)))
-        now = time.monotonic()
+        now = monotonic()
         while (capacity := free + ahead - self._expected) > 0:
             # While the slots have work, wait until a wide pop is possible.
             if free <= self._expected and capacity < min(_PARTITIONS_MAX, ahead / 2):
@@ -122,7 +122,7 @@ class Fetcher:
         if wait:
             query += "&wait=true&timeout={wait}"
         route = f"{path('pop/queue/{}', source.queue)}?{query}"
-        asked_at = time.monotonic()
+        asked_at = monotonic()
         try:
             response = await self._transport.send(Request("GET", route, wait=wait, is_background=True))
             if self.outage is not None:
@@ -144,7 +144,7 @@ class Fetcher:
             if not isinstance(error, LaneError) or not error.retriable:
                 self._on_fatal(error)
                 return
-            source.retry_at = time.monotonic() + (error.retry_after or 0.5)
+            source.retry_at = monotonic() + (error.retry_after or 0.5)
             self._has_failed = True
             # A proxy may cut off a long poll while the broker is well, so only the pop after it counts.
             if not wait:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections import deque
 from collections.abc import Callable
 
+from ._clock import monotonic
 from ._errors import LaneError
 from ._message import Handler, Message, StopReason
 from ._runtime import log, runtime
@@ -59,13 +59,13 @@ class Lease:
         self._expire_at(asked_at + length)
 
     def _expire_at(self, ends_at: float) -> None:
-        now = time.monotonic()
+        now = monotonic()
         self._ends_at = ends_at
         self._renew_at = now + min(_RENEW_SECONDS_MAX, max(0.1, (ends_at - now) / 3))
 
     async def confirm(self) -> None:
         """A long poll does not tell when its lease began, so less than half of it may be left."""
-        if self._ends_at - time.monotonic() < self._length / 2:
+        if self._ends_at - monotonic() < self._length / 2:
             await self._renew()
 
     def check(self, now: float) -> None:
@@ -81,7 +81,7 @@ class Lease:
         return now < self._ends_at
 
     async def _renew(self) -> None:
-        sent_at = time.monotonic()
+        sent_at = monotonic()
         body = b'{"seconds":%d}' % max(1, round(self._length))
         route = path("lease/{}/extend", self._id)
         try:
@@ -90,7 +90,7 @@ class Lease:
             )
         except LaneError as error:
             log.debug("a lease could not be renewed: %s", error)
-            self._renew_at = time.monotonic() + min(1, self._length / 10)
+            self._renew_at = monotonic() + min(1, self._length / 10)
             return
         finally:
             self._is_renewing = False

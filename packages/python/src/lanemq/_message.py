@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
 from . import _orm
+from ._clock import EventLoop, is_frozen, monotonic
 from ._errors import DeadLetter, RetryLater
 from ._runtime import log
 from ._threads import ThreadCalls, current_calls, track_thread_calls
@@ -211,7 +212,7 @@ class Handler:
 
     def run(self, message: Message, runner: asyncio.Runner | None = None) -> Ack:
         """A coroutine runs in the event loop of `runner`, or else in a new one."""
-        message._began_at = time.monotonic()
+        message._began_at = monotonic()
         try:
             with _orm.thread_scope()(), self._hooks_around(message):
                 try:
@@ -231,7 +232,7 @@ class Handler:
         return ack
 
     async def arun(self, message: Message) -> Ack:
-        message._began_at = time.monotonic()
+        message._began_at = monotonic()
         try:
             with self._hooks_around(message):
                 try:
@@ -300,7 +301,8 @@ async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:
 
 
 def _run_coroutine(work: Coroutine[Any, Any, Any], message: Message, runner: asyncio.Runner | None) -> Any:
-    with asyncio.Runner() if runner is None else nullcontext(runner) as runner:
+    loop_factory = EventLoop if is_frozen() else None
+    with asyncio.Runner(loop_factory=loop_factory) if runner is None else nullcontext(runner) as runner:
         loop = runner.get_loop()
         track_thread_calls(loop)
         main = loop.create_task(_until_cancelled(_tracked(work, message), message))

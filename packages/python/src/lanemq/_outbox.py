@@ -15,7 +15,11 @@ from ._push import Push
 
 def is_async(database: Any) -> bool:
     # The methods of a pooled asyncpg connection are plain functions that return coroutines.
-    return _comes_from(database, "asyncpg") or inspect.iscoroutinefunction(getattr(database, "execute", None))
+    if _comes_from(database, "asyncpg"):
+        return True
+    # So is a method behind a decorator, such as the one by which SQLModel deprecates `execute`.
+    execute: Any = getattr(database, "execute", None)
+    return inspect.iscoroutinefunction(inspect.unwrap(execute, stop=inspect.iscoroutinefunction))
 
 
 def _comes_from(database: Any, package: str) -> bool:
@@ -49,7 +53,8 @@ def _execute(database: Any, push: Push, trace_headers: Mapping[str, str]) -> Any
         from sqlalchemy import text
 
         sql, values = _statement(push, trace_headers, ":{name}")
-        return database.execute(text(sql), values)
+        # SQLModel warns of `execute`.
+        return database.scalar(text(sql), values)
     if _comes_from(database, "asyncpg") and hasattr(database, "transaction"):
         sql, values = _statement(push, trace_headers, "${number}")
         return database.execute(sql, *values.values())

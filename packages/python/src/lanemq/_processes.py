@@ -14,11 +14,11 @@ import os
 import signal
 import socket
 import sys
-import time
 from collections.abc import Callable
 from typing import Any
 
 from . import _orm
+from ._clock import monotonic
 from ._errors import DeadLetter
 from ._executors import OnDone
 from ._message import Ack, Handler, Message
@@ -205,7 +205,7 @@ class ProcessExecutor:
             while (line := await child.reader.readline()).endswith(b"\n"):
                 match json.loads(line):
                     case ["began"]:
-                        message._began_at = time.monotonic()
+                        message._began_at = monotonic()
                         child.jobs += 1
                     case ["progress", value]:
                         message._on_progress(message, value.encode())

@@ -9,13 +9,13 @@ import logging
 import math
 import os
 import socket
-import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
 from ._acks import Acks
+from ._clock import monotonic
 from ._executors import Executor, LoopExecutor
 from ._fetcher import Fetcher
 from ._leases import Lane, Lease, ProgressReporter
@@ -93,7 +93,7 @@ class Scheduler:
     async def _tick(self) -> None:
         while True:
             await asyncio.sleep(_TICK_SECONDS)
-            now = time.monotonic()
+            now = monotonic()
             try:
                 for lease in list(self._leases):
                     lease.check(now)
@@ -115,7 +115,7 @@ class Scheduler:
 
     def _advance(self) -> None:
         self._is_scheduled = False
-        now = time.monotonic()
+        now = monotonic()
         while self._waiting and len(self._running) < self._slots:
             self._begin(self._waiting.popleft(), now)
         if self._is_stopping or not self._is_ready or self._acks.is_lagging:
@@ -130,7 +130,7 @@ class Scheduler:
     async def _accept(self, queue: str, response: dict[str, Any], asked_at: float) -> None:
         global _suspect
         lease = Lease(self._transport, response["leaseId"], response["leaseMs"] / 1000, asked_at, self._interrupt)
-        now, result_ttl = time.monotonic(), self._result_ttls[queue]
+        now, result_ttl = monotonic(), self._result_ttls[queue]
         for wire in response["messages"]:
             partition_id = wire["partitionId"]
             lane = lease.lanes.get(partition_id)
@@ -150,7 +150,7 @@ class Scheduler:
                 await lease.confirm()
         finally:
             self._leases.add(lease)
-            now = time.monotonic()
+            now = monotonic()
             for lane in list(lease.lanes.values()):
                 lane.since = now
                 if is_refused or self._is_stopping:
@@ -204,7 +204,7 @@ class Scheduler:
         # A handler's own ack ends the lease, which is no loss.
         if message is None or message._stop_reason or (reason == "lease_lost" and message._is_in_transaction):
             return
-        message._stop_reason, message._stopped_at = reason, time.monotonic()
+        message._stop_reason, message._stopped_at = reason, monotonic()
         log.log(logging.INFO if reason == "cancelled" else logging.WARNING, "interrupting %s: %s", message, reason)
         with contextlib.suppress(RuntimeError):
             self._executors[lane.handler.run_in].interrupt(message)
@@ -261,7 +261,7 @@ class Scheduler:
         return self._is_stopping and message.queue in self._limited_deliveries
 
     def _finish(self, lane: Lane, message: Message, ack: Ack) -> None:
-        now = time.monotonic()
+        now = monotonic()
         took = now - lane.started_at
         self._job_seconds = (
             took if self._job_seconds == math.inf else self._job_seconds + (took - self._job_seconds) / 8

@@ -2,38 +2,39 @@
 
 from __future__ import annotations
 
-import dataclasses
+import contextlib
 import inspect
+import json
 import sys
-from collections.abc import Callable
-from decimal import Decimal
+import warnings
+from collections.abc import Callable, Iterable
 from functools import cached_property
-from typing import Annotated, Any, NotRequired, get_type_hints
+from typing import Annotated, Any, NotRequired
 
 import pydantic_core
-from pydantic import BaseModel, Secret, SecretBytes, SecretStr, TypeAdapter, with_config
+from pydantic import BaseModel, TypeAdapter, ValidationError, with_config
 from pydantic.fields import FieldInfo
 from typing_extensions import TypeAliasType, TypedDict
 
+from . import _unset
+from ._annotations import real_date_classes, signature_of, type_hints
+from ._differences import Difference, differences
+from ._errors import ConversionWarning
 from ._jobs import Job
+from ._message import RESULT_BYTES_MAX
 from ._values import JSON_CONFIG, to_json
-
-_SCALARS = (bool, int, float, Decimal, str, bytes)
 
 
 def parameters_of(function: Callable[..., Any]) -> dict[str, inspect.Parameter]:
-    """Does not evaluate annotations, which may name classes that are defined later."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        return dict(inspect.signature(function, annotation_format=Format.STRING).parameters)
-    else:
-        return dict(inspect.signature(function).parameters)
+    return dict(signature_of(function).parameters)
 
 
 class Signature:
     def __init__(self, function: Callable[..., Any], name: str) -> None:
-        self._hints = get_type_hints(function, include_extras=True)
+        self._function, self._name = function, name
+        self._job_start = b'{"task":%s,"args":' % json.dumps(name).encode()
+        with real_date_classes(function):
+            self._hints = type_hints(function)
         parameters = list(parameters_of(function).values())
         self.takes_job = bool(parameters) and self._hints.get(parameters[0].name) is Job
         parameters = parameters[self.takes_job :]
@@ -46,7 +47,7 @@ class Signature:
             else:
                 fields[optional] = NotRequired[fields[optional]]
         arguments = TypedDict(name, fields)  # type: ignore[misc]
-        self._arguments: TypeAdapter[Any] = _adapter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments))
+        self._arguments = self._adapter(with_config({**JSON_CONFIG, "extra": "forbid"})(arguments))
 
     def check(self) -> None:
         """Raises if Pydantic cannot handle a type. Only a worker needs the type of the result at once."""
@@ -58,58 +59,95 @@ class Signature:
         named: dict[str, Any] = self._arguments.validate_python(given, by_name=True)
         return named
 
-    def encode_arguments(self, named: dict[str, Any]) -> bytes:
-        """Decodes them as a worker would, to refuse what it would reject or receive changed."""
+    def encode_job(self, named: dict[str, Any]) -> bytes:
+        """Decodes the arguments as a worker would, to refuse what it would reject or receive changed."""
         text = to_json(named, self._arguments)
-        for name, received in self._arguments.validate_json(text, by_name=True).items():
-            if not _is_intact(named.get(name), received):
-                raise ValueError(
-                    f"the argument {name!r} would reach the task changed. Look for a secret, an excluded field, a "
-                    "union of models without a discriminator, or a validator that changes its own output."
-                )
-        return text
+        received = _decode(self._arguments, text)
 
-    def decode_arguments(self, data: Any) -> dict[str, Any]:
-        named: dict[str, Any] = _from_parsed_json(self._arguments, data)
+        def compare() -> list[Difference]:
+            return [each for name in named for each in differences(named[name], received.get(name), name)]
+
+        found, unset = compare(), {}
+        if any(each.kind == "unset" for each in found):
+            for located, names in _unset.find(named, received, json.loads(text)):
+                unset[located.pointer] = names
+                _unset.restore(located.model, names)
+            found = compare()
+        self._report(found, refused=("changed", "hidden"))
+        return self._job_start + text + (b',"unset":%s}' % to_json(unset) if unset else b"}")
+
+    def decode_arguments(self, data: Any, unset: Any = None) -> dict[str, Any]:
+        """Takes the `args` and `unset` of a job."""
+        named: dict[str, Any] = _decode(self._arguments, pydantic_core.to_json(data))
+        if isinstance(unset, dict):
+            for each in _unset.models_in(named, data):
+                _unset.restore(each.model, unset.get(each.pointer))
         return named
 
     @cached_property
     def _result(self) -> TypeAdapter[Any]:
-        return _adapter(self._hints.get("return", Any))
+        return self._adapter(self._hints.get("return", Any))
 
     def encode_result(self, value: Any) -> bytes:
-        return to_json(self._result.validate_python(value), self._result)
+        value = self._result.validate_python(value)
+        text = to_json(value, self._result)
+        try:
+            received = _decode(self._result, text)
+        except ValidationError:
+            return text  # A typed reference raises this error too, and others can still read the JSON.
+        found = list(differences(value, received, "result"))
+        if any(each.kind == "unset" for each in found):
+            marked = _with_unset_fields(value, received, text)
+            if len(marked) <= RESULT_BYTES_MAX:
+                text, found = marked, list(differences(value, received, "result"))
+        # A secret or an excluded field is how a model keeps a value from those who read it.
+        self._report(found, refused=("changed",))
+        return text
 
     def decode_result(self, data: Any) -> Any:
-        return _from_parsed_json(self._result, data)
+        data = _unset.without_result_keys(data)
+        result = _decode(self._result, pydantic_core.to_json(data))
+        for each in _unset.models_in(result, data):
+            _unset.restore(each.model, getattr(each.data, "unset", None))
+        return result
+
+    def _report(self, found: Iterable[Difference], refused: tuple[str, ...]) -> None:
+        for each in sorted(set(found), key=lambda each: (each.kind not in refused, each.place)):
+            if each.kind in refused:
+                raise ValueError(f"task {self._name!r}: {each}")
+            warnings.warn(f"task {self._name!r}: {each}", ConversionWarning, stacklevel=1)
+
+    def _adapter(self, kind: Any) -> TypeAdapter[Any]:
+        """Pydantic takes a configuration for a model, dataclass or TypedDict only behind an alias."""
+        alias: Callable[[str, Any], Any] = TypeAliasType
+        with real_date_classes(self._function):
+            return TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
 
 
-def _adapter(kind: Any) -> TypeAdapter[Any]:
-    """Pydantic takes a configuration for a model, dataclass or TypedDict only behind an alias."""
-    alias: Callable[[str, Any], Any] = TypeAliasType
-    return TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
-
-
-def _from_parsed_json(adapter: TypeAdapter[Any], data: Any) -> Any:
+def _decode(adapter: TypeAdapter[Any], text: bytes) -> Any:
     """Strict types accept a string for a datetime or UUID only if the input is JSON text."""
-    return adapter.validate_json(pydantic_core.to_json(data), by_name=True)
+    value = adapter.validate_json(text, by_name=True)
+    if "sqlmodel" in sys.modules:
+        for each in _unset.models_in(value, json.loads(text)):
+            if each.model.model_config.get("table"):
+                _convert_fields(each.model, each.data)
+    return value
 
 
-def _is_intact(sent: Any, received: Any) -> bool:
-    """Where an annotation such as `Any` allows it, a value may arrive as plain JSON."""
-    if isinstance(received, BaseModel) or dataclasses.is_dataclass(received):
-        names = (
-            list(type(received).model_fields)
-            if isinstance(received, BaseModel)
-            else [field.name for field in dataclasses.fields(received) if field.init]
-        )
-        return isinstance(sent, type(received)) and all(
-            _is_intact(getattr(sent, name, None), getattr(received, name, None)) for name in names
-        )
-    if isinstance(sent, dict) and isinstance(received, dict):
-        return all(_is_intact(value, received[key]) for key, value in sent.items() if key in received)
-    if isinstance(sent, list | tuple) and isinstance(received, list | tuple):
-        return len(sent) == len(received) and all(map(_is_intact, sent, received))
-    if isinstance(sent, Secret | SecretStr | SecretBytes) or (type(sent) is type(received) and type(sent) in _SCALARS):
-        return bool(sent == received)
-    return received is not None or sent is None
+def _convert_fields(row: BaseModel, data: dict[str, Any]) -> None:
+    """SQLModel does not validate a table model that is inside another value, so its dates would stay strings."""
+    with contextlib.suppress(ValidationError):
+        converted = type(row).model_validate(data)
+        for name in row.model_fields_set & type(row).model_fields.keys():
+            setattr(row, name, getattr(converted, name))
+
+
+def _with_unset_fields(sent: Any, received: Any, text: bytes) -> bytes:
+    """Returns the JSON of a result with the names of its unset fields, and unsets those in `received`."""
+    data = json.loads(text)
+    for located, names in list(_unset.find(sent, received, data)):
+        # Release 0.6 would refuse the key in such a model.
+        if located.model.model_config.get("extra") != "forbid":
+            located.data[_unset.RESULT_KEY] = names
+            _unset.restore(located.model, names)
+    return pydantic_core.to_json(data)

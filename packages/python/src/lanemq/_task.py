@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import hashlib
 import inspect
-import json
 import random
 import re
 import string
@@ -248,7 +247,7 @@ class Enqueuer(Generic[P, R]):
     def _build(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> PreparedJob[R]:
         task = self._task
         named = task._signature.bind(args, kwargs)
-        payload = b'{"task":%s,"args":%s}' % (json.dumps(task.name).encode(), task._signature.encode_arguments(named))
+        payload = task._signature.encode_job(named)
         if self._key == "":
             raise ValueError("a deduplication key cannot be empty")
         key = new_key() if self._key is None else f"{task.name}{SEPARATOR}{self._key}"
@@ -332,7 +331,7 @@ class TaskHandler(Handler):
     def call(self, message: Message) -> Any:
         signature = self.task._signature
         try:
-            named = signature.decode_arguments(message.data.get("args", {}))
+            named = signature.decode_arguments(message.data.get("args", {}), message.data.get("unset"))
         except ValueError as error:
             raise DeadLetter(f"invalid arguments: {error}") from None
         if self.function is not self.task.function:

@@ -89,7 +89,14 @@ def _any_adapter() -> TypeAdapter[Any]:
 def to_json(value: Any, adapter: TypeAdapter[Any] | None = None) -> bytes:
     """Raises ValueError for what JSON cannot express, including NaN and infinity."""
     adapter = adapter or _any_adapter()
-    text = adapter.dump_json(value, round_trip=True, warnings="error")
+    try:
+        text = adapter.dump_json(value, round_trip=True, warnings="error")
+    except ValueError as error:
+        if "invalid utf-8" in str(error):
+            error.add_note(
+                'For binary data in a model or dataclass, set ser_json_bytes and val_json_bytes to "base64".'
+            )
+        raise
     has_constant = b"NaN" in text or b"Infinity" in text
     # A model with its own configuration writes NaN as null.
     if has_constant or b"null" in text:

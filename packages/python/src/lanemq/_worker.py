@@ -6,12 +6,12 @@ import asyncio
 import contextlib
 import math
 import re
-import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._app import FORGET_SECONDS_DEFAULT, App, Queue
+from ._clock import monotonic
 from ._consumer import Consumer
 from ._errors import LaneError
 from ._executors import Executor
@@ -127,7 +127,7 @@ class Worker(Consumer):
         self._metrics.unknown_jobs[message.queue] += 1
         # An on_failure handler runs at least once, however long its workers are away.
         may_dead_letter = message.queue not in self._failure_queues
-        return self._unknown_jobs.decide(message, time.monotonic(), may_dead_letter=may_dead_letter)
+        return self._unknown_jobs.decide(message, monotonic(), may_dead_letter=may_dead_letter)
 
     def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
         outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.status]
@@ -193,7 +193,7 @@ class Worker(Consumer):
 
     def _count_running(self, *, only_hung: bool = False) -> Counter[TaskKey]:
         counts: Counter[TaskKey] = Counter()
-        stopped_before = time.monotonic() - _HUNG_SECONDS
+        stopped_before = monotonic() - _HUNG_SECONDS
         for lane in list(self._running.values()):
             message = lane.message
             if message is not None and (not only_hung or (message._stopped_at or math.inf) < stopped_before):
@@ -214,7 +214,7 @@ class Worker(Consumer):
             return "it is starting"
         if self._fetcher.outage is not None:
             return "the broker is unavailable"
-        if self._loop_executor.blocked_for(time.monotonic()) > _UNHEALTHY_BLOCK_SECONDS:
+        if self._loop_executor.blocked_for(monotonic()) > _UNHEALTHY_BLOCK_SECONDS:
             return "its event loop is blocked"
         if self._count_running(only_hung=True).total() >= self._slots:
             return "all its slots are held by hung jobs"

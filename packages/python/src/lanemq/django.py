@@ -33,11 +33,12 @@ from pydantic import AfterValidator
 
 from ._app import App, Queue
 from ._client import ClientOptions
+from ._drivers import run_blocking
 from ._errors import LaneError, RetryLater
 from ._failures import Failure
 from ._jobs import SEPARATOR, Job, JobAddress, escape_account
 from ._message import RESULT_BYTES_MAX, Ack, Handler, within
-from ._runtime import log, wait_for
+from ._runtime import log
 from ._signature import parameters_of
 from ._task import (
     FailureHandler,
@@ -391,7 +392,7 @@ class _Run:
         # One try, so that an outage does not hold the job's slot.
         request = Request("POST", "/api/v1/kv", body, timeout=2, is_background=True)
         with _logging_errors(f"the times of {job} were not stored"):
-            wait_for(self._backend.app.client._transport.send(request))
+            run_blocking(self._backend.app.client._transport.send(request))
         task_finished.send_robust(type(self._backend), task_result=result)
 
 

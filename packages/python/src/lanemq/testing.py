@@ -28,7 +28,9 @@ import pytest
 from . import _outbox
 from ._app import App, Queue
 from ._client import Client
+from ._clock import EventLoop, is_frozen, monotonic
 from ._django_tests import SharedConnections, write_to_outbox
+from ._drivers import driver
 from ._executors import Executor
 from ._leases import Lane
 from ._message import DEFAULT_GROUP, Ack, Message, RunIn
@@ -162,7 +164,7 @@ class LaneMQ:
         shared = SharedConnections()
         shared.relay()
         # Unlike `asyncio.run`, this does not unset the thread's event loop, which pytest-asyncio may share among tests.
-        with shared.lent(), asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+        with shared.lent(), asyncio.Runner(loop_factory=EventLoop if is_frozen() else asyncio.new_event_loop) as runner:
             work = self._drain(app, delayed, concurrency, timeout, shared)
             return runner.run(work, context=contextvars.copy_context())
 
@@ -173,7 +175,7 @@ class LaneMQ:
     async def _drain(
         self, app: App, delayed: bool, concurrency: int, timeout: Duration, shared: SharedConnections | None
     ) -> Drained:
-        deadline = time.monotonic() + seconds(timeout)
+        deadline = monotonic() + seconds(timeout)
         async with _DrainingWorker(app, concurrency, shares_connections=bool(shared and shared.connections)) as worker:
             while not worker._is_stopping:
                 before = await on_io_thread(worker.activity())
@@ -184,9 +186,9 @@ class LaneMQ:
                 is_idle = before is not None and await self._is_empty(list(worker._queues), delayed)
                 if is_idle and before == await on_io_thread(worker.activity()):
                     break
-                if time.monotonic() > deadline:
+                if monotonic() > deadline:
                     raise TimeoutError(f"jobs are left after {seconds(timeout):g} s; so far: {dict(worker.counts)}")
-                await asyncio.sleep(0.01)
+                await driver().sleep(0.01)
         counts = worker.counts
         return Drained(counts["completed"], counts["failed"] + counts["retry"], counts["dlq"], worker.errors)
 
@@ -249,9 +251,9 @@ def _lanemq_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[_Broker
     arguments = ["serve", "--port", "0", "--data", str(directory / "data"), "--auth", "tokens"]
     arguments += ["--segment-bytes", "1MiB", "--disk-full-share", "1", "--max-tenants", "1000000"]
     with _running(arguments, _environment(LANEMQ_JWT_SECRET=secret), log_file) as process:
-        deadline = time.monotonic() + _START_SECONDS
+        deadline = monotonic() + _START_SECONDS
         while not (found := re.search(r"listening on (http://\S+) ", log_file.read_text())):
-            if process.poll() is not None or time.monotonic() > deadline:
+            if process.poll() is not None or monotonic() > deadline:
                 raise RuntimeError(f"the broker did not start:\n{log_file.read_text()}")
             time.sleep(0.02)
         yield _Broker(found[1], secret, directory)

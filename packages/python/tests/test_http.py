@@ -1,0 +1,130 @@
+"""Both forms of a call, against a server that sends given bytes."""
+
+import asyncio
+import contextlib
+import gzip
+import re
+import socket
+import threading
+
+import pytest
+from servers import until
+
+from lanemq import App, Client, LaneError
+
+OK = b"HTTP/1.1 200 OK\r\nCache-Control: no-store\r\n"
+WHOLE = OK + b"Content-Length: 7\r\n\r\n" + b'{"a":1}'
+ZIPPED = gzip.compress(b'{"a":1}')
+
+
+class Server:
+    """Responds once the head of a request has arrived. Each list of responses is for one connection."""
+
+    def __init__(self, *connections: list[bytes], closes: bool = True) -> None:
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._open = []
+        self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
+        self.heads, self.served = [], 0
+        threading.Thread(target=self._serve, args=[connections, closes], daemon=True).start()
+
+    def _serve(self, connections, closes) -> None:
+        with contextlib.suppress(OSError):
+            for responses in connections:
+                self._open.append(connection := self._listener.accept()[0])
+                for response in responses:
+                    self.heads.append(connection.recv(4096).partition(b"\r\n\r\n")[0].decode())
+                    for at in range(0, len(response), 5):
+                        connection.sendall(response[at : at + 5])
+                if closes:
+                    connection.close()
+                self.served += 1
+
+    def close(self) -> None:
+        for each in (self._listener, *self._open):
+            each.close()
+
+
+@pytest.fixture(params=["blocking", "async"])
+def call(request):
+    def call(target, name, *args):
+        if request.param == "blocking":
+            return getattr(target, name)(*args)
+        return asyncio.run(getattr(target, f"a{name}")(*args))
+
+    return call
+
+
+def test_each_form_of_response_is_read(own, call):
+    responses = [
+        WHOLE,
+        b"HTTP/1.1 103 Early Hints\r\nContent-Encoding: gzip\r\n\r\n" + WHOLE,
+        OK + b'Transfer-Encoding: chunked\r\n\r\n3\r\n{"a\r\n4\r\n":1}\r\n0\r\n\r\n',
+        OK + b"Content-Encoding: gzip\r\nContent-Length: %d\r\n\r\n%s" % (len(ZIPPED), ZIPPED),
+        OK + b'\r\n{"a":1}',
+    ]
+    client = Client(own(Server(responses)).url, retry_for=0, timeout=10)
+    assert [call(client, "request", "GET", "/x") for _ in responses] == [{"a": 1}] * len(responses)
+
+
+@pytest.mark.parametrize("response", [b"", WHOLE[:20], WHOLE[:-1], b"SSH-2.0\r\n"])
+def test_a_broken_response_is_a_network_error(own, call, response):
+    with pytest.raises(LaneError) as failure:
+        call(Client(own(Server([response])).url, retry_for=0), "push", "q", 1)
+    assert (failure.value.code, failure.value.outcome_unknown) == ("network", True)
+
+
+def test_a_connection_that_the_server_has_closed_is_not_used_again(own, call):
+    server = own(Server([WHOLE], [WHOLE]))
+    client = Client(server.url, retry_for=0)
+    call(client, "request", "GET", "/x")
+    until(lambda: server.served)
+    assert call(client, "request", "GET", "/x") == {"a": 1}
+
+
+@pytest.mark.parametrize("closes", [False, True])
+def test_a_refusal_before_the_end_of_the_request_is_read(own, call, closes):
+    server = own(Server([b"HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n"], closes=closes))
+    with pytest.raises(LaneError) as failure:
+        call(Client(server.url, retry_for=0), "push", "q", "x" * 12_000_000)
+    assert failure.value.code == "body_too_large"
+
+
+def test_a_silent_server_meets_the_timeout_of_a_request_or_of_a_result(own, call):
+    url = own(Server()).url
+    with pytest.raises(LaneError, match="timed out"):
+        call(Client(url, timeout=0.05, retry_for=0), "push", "q", 1)
+    with pytest.raises(TimeoutError):
+        call(App(url, timeout="1h").queue("q").job("p", "k"), "result", 0)
+
+
+def test_the_path_and_the_headers_of_a_client_are_sent(own, call):
+    server = own(Server([WHOLE]))
+    url = server.url.replace("127.0.0.1", "localhost")
+    call(Client(f"{url}/mq/", token="new", headers={"authorization": "old", "X-A": "b"}), "request", "get", "/x?y")
+    assert server.heads[0].startswith(f"GET /mq/x?y HTTP/1.1\r\nHost: {url.removeprefix('http://')}\r\n")
+    assert re.findall(r"(?im)^(?:authorization|x-a): ([^\r]*)", server.heads[0]) == ["Bearer new", "b"]
+    with pytest.raises(ValueError, match="X-A"):
+        call(Client(url, headers={"X-A": "b\r\nX-B: c"}), "request", "GET", "/x")
+    with pytest.raises(ValueError, match="method"):
+        call(Client(url), "request", "GET /y", "/x")
+
+
+def test_a_blocking_call_in_an_event_loop_does_not_wait_for_the_calls_of_that_loop(lanemq, monkeypatch):
+    monkeypatch.setattr("lanemq._transport._CONCURRENT_CALLS_MAX", 1)
+
+    async def main():
+        first = asyncio.create_task(lanemq.client.aincr("n", "a", ttl=None))
+        await asyncio.sleep(0)
+        return lanemq.client.incr("n", "b", ttl=None), await first
+
+    assert asyncio.run(main()) == (1, 1)
+
+
+def test_a_cancelled_call_leaves_no_response_for_the_next(lanemq):
+    async def main():
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(lanemq.client.astatus("q", "p", "k", wait=20, wait_if_unknown=True), 0.05)
+        return await lanemq.client.apush("q", 1, partition="p", key="k")
+
+    lanemq.client.configure("q")
+    assert asyncio.run(main()).key == "k"
