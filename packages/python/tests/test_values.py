@@ -9,13 +9,13 @@ from collections import deque
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import PurePosixPath
-from typing import Any, Literal, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple
 from uuid import UUID, uuid4
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from pydantic import BaseModel, ConfigDict, Field, RootModel, SecretStr, create_model
+from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, RootModel, SecretStr, create_model
 from pydantic.alias_generators import to_pascal
 from typing_extensions import TypedDict
 
@@ -215,11 +215,13 @@ def test_bytes_that_would_change_are_refused_with_the_cure(lanemq, app):
 
 def test_a_result_that_release_0_6_could_store_is_stored_with_a_warning():
     user = create_model("User", password=(str, Field("", exclude=True)), key=(SecretStr | None, None))
+    rounded = create_model("Rounded", score=Annotated[float, PlainSerializer(lambda score: round(score, 1))])
     for kind, value in [
         (user, user(password="hidden", key="hidden")),
         (list[Address], [Address()] * 2000),
         (UUID | str, str(uuid4())),
         (Any, uuid4()),
+        (rounded, rounded(score=0.25)),
     ]:
         with pytest.warns(ConversionWarning):
             text = echo_task(App(), kind)._signature.encode_result(value)

@@ -6,9 +6,10 @@ import dataclasses
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from datetime import date, time
+from decimal import Decimal
 from typing import Any, Literal, NamedTuple
 
-from pydantic import BaseModel, Secret, SecretBytes, SecretStr
+from pydantic import BaseModel, PlainSerializer, Secret, SecretBytes, SecretStr, WrapSerializer
 
 from ._unset import MarkedObject
 
@@ -74,10 +75,26 @@ def _of_objects(sent: Any, received: Any, place: str) -> Iterator[Difference]:
         return
     for name, info in kind.model_fields.items():
         for each in _of_fields(sent, received, name, place):
-            yield Difference("hidden", f"{place}.{name}", "is excluded from JSON.") if info.exclude else each
+            if info.exclude:
+                yield Difference("hidden", f"{place}.{name}", "is excluded from JSON.")
+            elif each.kind == "changed" and _has_serializer(kind, name):
+                # Release 0.6 accepts an argument whose serializer rounds a date, but not one that rounds a number.
+                is_plain = isinstance(getattr(sent, name), str | bytes | int | float | Decimal)
+                yield Difference("hidden" if is_plain else "converted", each.place, "is changed by its serializer.")
+            else:
+                yield each
     yield from differences(_extra(sent), _extra(received), place)
     if (sent.model_fields_set ^ received.model_fields_set) & kind.model_fields.keys():
         yield Difference("unset", place, "would arrive with other fields in `model_fields_set`.")
+
+
+def _has_serializer(model: type[BaseModel], name: str) -> bool:
+    decorators = model.__pydantic_decorators__
+    return (
+        bool(decorators.model_serializers or model.model_config.get("json_encoders"))
+        or any({name, "*"} & set(each.info.fields) for each in decorators.field_serializers.values())
+        or any(isinstance(each, PlainSerializer | WrapSerializer) for each in model.model_fields[name].metadata)
+    )
 
 
 def _of_fields(sent: Any, received: Any, name: str, place: str) -> Iterator[Difference]:
@@ -114,7 +131,8 @@ def _of_values(sent: Any, received: Any, place: str) -> Difference:
         return Difference("changed", place, f"would arrive as other bytes, or as text. {_BYTES_ADVICE}")
     if type(sent) is type(received):
         return Difference("changed", place, f"would arrive changed. {_ADVICE}")
-    is_json_form = type(sent) not in _SCALARS and type(received) in (str, int, float, bool, list, dict)
+    # A number becomes a string if it is a key.
+    is_json_form = type(received) is str or (type(sent) not in _SCALARS and type(received) in (int, float, list, dict))
     # In `UUID | str`, a string that looks like a UUID is read as one.
     is_parsed = type(sent) is str and not isinstance(received, bytes | None)
     if is_json_form or is_parsed or sent == received:

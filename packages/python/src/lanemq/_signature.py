@@ -93,7 +93,7 @@ class Signature:
         text = to_json(value, self._result)
         try:
             received = _decode(self._result, text)
-        except ValidationError:
+        except Exception:
             return text  # A typed reference raises this error too, and others can still read the JSON.
         found = list(differences(value, received, "result"))
         if any(each.kind == "unset" for each in found):
