@@ -37,6 +37,8 @@ export interface AckContext {
   readonly error?: string | Error;
   /** With `failed` or `retry`: the partition waits this long for its next delivery, instead of the queue's backoff. */
   readonly delayMs?: number;
+  /** With `retry`: the delivery is not counted, because no handler has worked on the message. */
+  readonly unhandled?: boolean;
   /** With `completed`: JSON of at most 64 KiB, which `status()` shows. If it cannot be stored, that is logged. */
   readonly result?: unknown;
   /** How long the result is kept, such as `'10m'`. Default `'1h'`. */
@@ -173,7 +175,7 @@ export function ackItems(
   log: Log,
   messages: readonly Ackable[],
   status: AckStatus | boolean,
-  { error, delayMs, result, resultTtl }: AckContext,
+  { error, delayMs, unhandled, result, resultTtl }: AckContext,
 ): OutgoingAck[] {
   const settings = resultSettings(resultTtl === undefined ? {} : { ttl: resultTtl });
   const items = messages.map((message) => {
@@ -182,6 +184,7 @@ export function ackItems(
       statusWord(message._status ?? status),
       (message._error ?? error) as string | undefined,
     );
+    if (unhandled && item.status === 'retry') return { ...item, unhandled };
     return item.status === 'completed' ? withResult(log, item, message._result ?? result, settings) : item;
   });
   if (result !== undefined && statusWord(status) !== 'completed') {

@@ -86,7 +86,7 @@ export function checkResults(
   }
 }
 
-function logDropped(log: Log, { transactionId, partitionId }: AckItem, error: string): void {
+export function logDropped(log: Log, { transactionId, partitionId }: AckItem, error: string): void {
   const text = `the result of message ${transactionId} was not stored: ${error}`;
   log.error('result.dropped', text, { transactionId, partitionId, error });
 }

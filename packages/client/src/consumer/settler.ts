@@ -11,7 +11,7 @@ import { pause } from '../transport/transport.ts';
 import { ackItem, sendAcks } from './ack.ts';
 import { cutError } from './ack-errors.ts';
 import type { Lease } from './lease.ts';
-import type { OutgoingAck } from './results.ts';
+import { logDropped, type OutgoingAck } from './results.ts';
 import type { RetryLater } from './retry-later.ts';
 
 export interface SettlerEvents {
@@ -43,6 +43,8 @@ interface Round {
 }
 
 const againMillis = 500;
+/** Fits the smallest body limit that a broker can have. */
+const shortErrorLength = 100;
 
 export class Settler {
   readonly #context: ClientContext;
@@ -133,6 +135,9 @@ export class Settler {
         );
         return;
       } catch (error) {
+        const parts = error instanceof LaneError && error.status === 413 ? this.#smallerBatches(batch) : [];
+        for (const part of parts) await this.#send(part);
+        if (parts.length > 0) return;
         const isTransient = error instanceof LaneError && error.retriable;
         if (isTransient && isFirst) this.#events.onTrouble(error, messagesOf(batch));
         const isOurs = batch.some(({ message }) => this.#lease.mayLive(message.partitionId));
@@ -148,6 +153,20 @@ export class Settler {
         return;
       }
     }
+  }
+
+  /** What to send instead of a request that is over a body limit: its halves, or a single ack with less text. */
+  #smallerBatches(batch: readonly Entry[]): (readonly Entry[])[] {
+    const half = batch.length >> 1;
+    if (half > 0) return [batch.slice(0, half), batch.slice(half)];
+    const [{ message, item }] = batch;
+    if (item.resultText !== undefined) {
+      logDropped(this.#context.log, item, 'it is over the body limit of the broker or of a proxy');
+      return [[{ message, item: ackItem(message, 'completed') }]];
+    }
+    const error = item.error ?? '';
+    if (error.length <= shortErrorLength) return [];
+    return [[{ message, item: { ...item, error: cutError(error, shortErrorLength) } }]];
   }
 
   #answered(batch: readonly Entry[], results: readonly AckResult[]): void {
