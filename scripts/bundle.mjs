@@ -30,6 +30,10 @@ const entries = {
     'src/platform/system/system-clock.js',
     'src/platform/system/system-scheduler.js',
   ],
+  // Apart from the broker, so that an application's bundle gets none of it.
+  'broker/tasks': ['mod', 'worker/worker', 'worker/child', 'worker/testing', 'worker/test-broker'].map(
+    (name) => `tasks/${name}.js`,
+  ),
 };
 
 /**
@@ -64,16 +68,19 @@ const restoreClasses = (code) =>
 const toAscii = (code) =>
   code.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
-for (const [name, entryPoints] of Object.entries(entries)) {
+const realTime = fileURLToPath(new URL('../packages/client/dist/real-time.js', import.meta.url));
+
+for (const [target, entryPoints] of Object.entries(entries)) {
+  const [name, part = ''] = target.split('/');
   const dist = fileURLToPath(new URL(`../packages/${name}/dist`, import.meta.url));
-  const outdir = join(dist, 'bundle');
+  const outdir = join(dist, 'bundle', part);
   const { outputFiles } = await build({
     absWorkingDir: dist,
     entryPoints,
     entryNames: '[name]',
     outdir,
     bundle: true,
-    inject: name === 'client' ? ['./real-time.js'] : [],
+    inject: name === 'client' || part === 'tasks' ? [realTime] : [],
     splitting: true,
     packages: 'external',
     format: 'esm',

@@ -11,6 +11,9 @@ const entryPoints: readonly string[] = [
   'packages/dashboard/src/main.tsx',
   'packages/broker/src/app/mod.ts',
   'packages/broker/src/cli/main.ts',
+  'packages/broker/tasks/mod.ts',
+  'packages/broker/tasks/worker/testing.ts',
+  'packages/broker/tasks/worker/worker.ts',
   'packages/broker/tests/simulation/main.ts',
   'scripts/demo/main.ts',
   'scripts/openapi/api.ts',
@@ -90,6 +93,7 @@ const suiteFolders: readonly string[] = [
   'tests/python/',
   'tests/releases/',
   'tests/runtimes/',
+  'tests/tasks/',
   'tests/tidy/',
   'tests/tier/',
 ];

@@ -123,6 +123,10 @@ export const importTable: Readonly<Record<string, Part>> = {
     packages: ['pg', 'pgpass/lib/helper.js', 'standardwebhooks'],
     host: true,
   },
+  // What a web application imports, which must also run in an edge runtime.
+  tasks: { parts: ['protocol', 'client'], ...pure },
+  // broker and connectors: the test broker's process.
+  'task worker': { parts: ['protocol', 'client', 'tasks', 'broker', 'connectors'], packages: [], host: true },
   // codec and storage: the offline commands print record types by name, and the report about a log.
   cli: {
     parts: [
@@ -136,6 +140,7 @@ export const importTable: Readonly<Record<string, Part>> = {
       'migration',
       'backup',
       'connectors',
+      'task worker',
       'proxy',
     ],
     packages: ['undici'],
@@ -194,6 +199,8 @@ const packageOfPart: Readonly<Record<string, string>> = {
   '@lanemq/client': 'client',
   '@lanemq/client/operator': 'client',
   lanemq: 'broker',
+  'lanemq/postgres': 'connectors',
+  'lanemq/tasks/worker': 'task worker',
 };
 
 /** The part of the table that a source belongs to; undefined for tests, scripts and benchmarks. */
@@ -202,6 +209,8 @@ export function partOf(path: string): string | undefined {
   if (path.startsWith('packages/client/src/')) return 'client';
   if (path.startsWith('packages/dashboard/src/')) return 'dashboard';
   if (path.startsWith('packages/broker/connectors/')) return 'connectors';
+  if (path.startsWith('packages/broker/tasks/worker/')) return 'task worker';
+  if (path.startsWith('packages/broker/tasks/')) return 'tasks';
   if (!path.startsWith('packages/broker/src/')) return undefined;
   if (/\/features\/[^/]+\/http[^/]*$/.test(path)) return 'feature routes';
   const folder = brokerFile.exec(path)?.[1].split('/').at(-1) ?? 'broker';
@@ -296,11 +305,11 @@ export const importsAreDeclared: Rule = (tree) => {
   for (const [path, text] of tree) {
     if (!isSource(path)) continue;
     const home = /^packages\/[^/]+(?=\/src\/)|^examples\/saas/.exec(path)?.[0];
-    const { dependencies, peerDependencies } = packageFile(tree, `${home}/package.json`);
+    const { name: own, dependencies, peerDependencies } = packageFile(tree, `${home}/package.json`);
     const declared = new Set(
       home === undefined
         ? [...Object.keys(root.devDependencies ?? {}), ...workspace, ...brokerDependencies(tree)]
-        : Object.keys({ ...dependencies, ...peerDependencies }),
+        : [own, ...Object.keys({ ...dependencies, ...peerDependencies })],
     );
     const source = sourceText(text);
     for (const { specifier, position } of importsOf(source)) {

@@ -30,6 +30,7 @@ import { tail } from './commands/tail.ts';
 import { quota, tenants } from './commands/tenants.ts';
 import { timers } from './commands/timers.ts';
 import { top } from './commands/top.ts';
+import { worker } from './commands/worker.ts';
 import { migrateCommand } from './migrate.ts';
 import { inspect, inspectFlags, verify, verifyFlags } from './offline.ts';
 import { orphansCommand } from './orphans.ts';
@@ -75,6 +76,7 @@ export const commands: readonly Command[] = [
   tail,
   outbox,
   deliver,
+  worker,
   queues,
   groups,
   configure,

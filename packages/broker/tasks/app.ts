@@ -1,0 +1,103 @@
+/** An application's queues, hooks and connection. */
+import { LaneClient, type LaneClientOptions, type PushEntry } from '@lanemq/client';
+import { decodeId } from './job-format.ts';
+import { JobRef } from './job-ref.ts';
+import { Queue, type QueueOptions } from './queue.ts';
+import type { Job, PreparedJob } from './task.ts';
+import { shareClass } from './values.ts';
+
+/** Runs around a job, which runs in `next`. Catching its error changes nothing, and throwing another replaces it. */
+export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
+
+/** @internal */
+export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>;
+
+const pushItemsMax = 1000;
+
+const variable = (name: string): string | undefined =>
+  (globalThis as { process?: { env?: Record<string, string | undefined> } }).process?.env?.[name];
+
+/** Holds queues and their tasks. It reads its variables and connects only when it is first used. */
+export class App {
+  /** @internal */
+  readonly queues = new Map<string, Queue>();
+  /** @internal */
+  readonly hooks: Hook[] = [];
+  /** @internal */
+  readonly options: LaneClientOptions;
+  /** @internal Overrides the options during a test. */
+  testConnection: Connection | null = null;
+  #client: LaneClient | null = null;
+
+  /** Takes the URL or the options of `LaneClient`. The defaults are `LANEMQ_URL` and `LANEMQ_TOKEN`. */
+  constructor(options: string | LaneClientOptions = {}) {
+    this.options = typeof options === 'string' ? { url: options } : { ...options };
+  }
+
+  get client(): LaneClient {
+    this.#client ??= this.createClient();
+    return this.#client;
+  }
+
+  /** Declares a queue, or adds to its declaration. A worker applies the options when it starts. */
+  queue(name: string, options: QueueOptions = {}): Queue {
+    if (typeof name !== 'string' || name === '') throw new TypeError('a queue needs a name');
+    const queue = this.queues.get(name) ?? new Queue(this, name);
+    queue.addOptions(options);
+    this.queues.set(name, queue);
+    return queue;
+  }
+
+  /** Adds a hook around every job, in the job's own process. The first hook is the outermost. */
+  hook(hook: Hook): void {
+    if (typeof hook !== 'function') throw new TypeError('a hook must be a function (job, next)');
+    this.hooks.push(hook);
+  }
+
+  /** The job with this ID; its result is plain JSON. Throws a TypeError unless the ID names a declared queue. */
+  job(id: string): JobRef {
+    const address = decodeId(id);
+    if (this.queues.has(address.queue)) return new JobRef(this, address);
+    throw new TypeError(
+      `the job belongs to the queue ${JSON.stringify(address.queue)}, which this app does not declare`,
+    );
+  }
+
+  /** Enqueues the jobs from `task.prepare` in few requests. After a failure, repeat it with the same jobs. */
+  async enqueueMany<Result>(
+    jobs: Iterable<PreparedJob<Result> | PromiseLike<PreparedJob<Result>>>,
+  ): Promise<JobRef<Result>[]> {
+    const prepared = await Promise.all(jobs);
+    for (const queue of new Set(prepared.map(({ ref }) => ref.address.queue))) {
+      const entries: PushEntry<unknown>[] = prepared.flatMap((job) =>
+        job.ref.address.queue === queue ? job.entry : [],
+      );
+      while (entries.length > 0) await this.client.queue(queue).pushMany(entries.splice(0, pushItemsMax));
+    }
+    return prepared.map(({ ref }) => ref);
+  }
+
+  /** Closes the client. A later call opens a new one. */
+  async close(): Promise<void> {
+    const client = this.#client;
+    this.#client = null;
+    await client?.close();
+  }
+
+  /** @internal */
+  createClient(): LaneClient {
+    const { url, urls, bearerToken = variable('LANEMQ_TOKEN') || null, ...options } = this.options;
+    const connection = { urls: urls ?? [url ?? (variable('LANEMQ_URL') || 'http://127.0.0.1:6632')], bearerToken };
+    // The worker decides what a signal does.
+    return new LaneClient({ ...options, ...(this.testConnection ?? connection), handleSignals: false });
+  }
+
+  /** @internal The active span's context, for a job that does not go through the client. */
+  traceHeaders(): Record<string, string> {
+    const { tracing } = this.options;
+    const headers = {};
+    tracing?.propagation.inject(tracing.context.active(), headers);
+    return headers;
+  }
+}
+shareClass(App, 'App');

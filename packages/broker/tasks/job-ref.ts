@@ -1,0 +1,180 @@
+/** A job as the code that enqueued it sees it. */
+import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
+import { JobFailed, TimeoutError } from './errors.ts';
+import { accountOf, encodeId, type JobAddress, type JobStatus, resultErrorKey } from './job-format.ts';
+import { checkOptions, type Duration, isLaneError, millis, sleep, startTimer, validate } from './values.ts';
+
+const resultPollMs = 20_000;
+/** The broker ends a wait for progress or a final state, but not for another change of state. */
+const updatePollMs = 1000;
+/** Lets the last request of `result` end; the limit applies if the broker is unreachable. */
+const timeoutMarginMs = 2000;
+
+/** Runs `work` with a controller that also aborts with `signal`. Rejects with the reason of an abort. */
+async function withController<T>(
+  signal: AbortSignal | undefined,
+  work: (controller: AbortController) => Promise<T>,
+): Promise<T> {
+  signal?.throwIfAborted();
+  const controller = new AbortController();
+  const abort = (): void => controller.abort(signal?.reason);
+  signal?.addEventListener('abort', abort);
+  try {
+    return await work(controller);
+  } catch (error) {
+    throw controller.signal.aborted ? controller.signal.reason : error;
+  } finally {
+    signal?.removeEventListener('abort', abort);
+  }
+}
+
+/** Why a final job has no result; null if it succeeded. */
+function failureOf({ state, outcome, error, resultError }: JobStatus): string | null {
+  if (state === 'dead') return `was dead-lettered: ${error}`;
+  if (state === 'cancelled') return 'was cancelled';
+  if (outcome !== null && outcome !== 'succeeded') return `did not succeed: its outcome is ${outcome}`;
+  if (state !== 'completed') return 'is unknown: it never arrived, or was forgotten';
+  return resultError === null ? null : `completed, but its result was not stored: ${resultError}`;
+}
+
+/** Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`. */
+export class JobRef<Result = unknown> {
+  /** The job as a message, for the client and the HTTP API. */
+  readonly address: JobAddress;
+  readonly #app: { readonly client: LaneClient };
+  readonly #output: StandardSchema | undefined;
+
+  /** @internal */
+  constructor(app: { readonly client: LaneClient }, address: JobAddress, output?: StandardSchema) {
+    this.address = address;
+    this.#app = app;
+    this.#output = output;
+  }
+
+  /** Opaque and URL-safe, but neither secret nor signed: check `account` before you show a job to a customer. */
+  get id(): string {
+    return encodeId(this.address);
+  }
+
+  get account(): string | null {
+    return accountOf(this.address.partition);
+  }
+
+  status(): Promise<JobStatus> {
+    return this.#poll({});
+  }
+
+  /**
+   * Waits for the result, also through an outage of the broker.
+   *
+   * @throws JobFailed if there will be none, TimeoutError after `timeout`, or the reason of `signal`.
+   */
+  async result(options: { readonly timeout?: Duration; readonly signal?: AbortSignal } = {}): Promise<Result> {
+    checkOptions('result()', options, ['timeout', 'signal']);
+    const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : millis('timeout', options.timeout);
+    const endMs = performance.now() + limitMs;
+    const late = (state: string): Error => new TimeoutError(`the job is still ${state} after ${limitMs / 1000} s`);
+    const status = await withController(options.signal, async (controller) => {
+      for (;;) {
+        const leftMs = Math.max(0, endMs - performance.now());
+        const timer = startTimer(() => controller.abort(late('unconfirmed')), leftMs + timeoutMarginMs);
+        const polled = this.#pollThroughOutage({ wait: Math.min(resultPollMs, leftMs), signal: controller.signal });
+        const current = await polled.finally(() => clearTimeout(timer));
+        if (current.final) return current;
+        if (performance.now() >= endMs) throw late(current.state);
+      }
+    });
+    const failure = failureOf(status);
+    if (failure !== null) throw new JobFailed(`the job ${failure}`, status);
+    return (await this.#decode(status)) as Result;
+  }
+
+  /** Yields the current status, and then each change up to the final one. */
+  async *updates({ signal }: { readonly signal?: AbortSignal } = {}): AsyncGenerator<JobStatus, void, undefined> {
+    let last = await withController(signal, (controller) => this.#poll({ signal: controller.signal }));
+    yield last;
+    while (!last.final) {
+      const status = await this.#nextStatus(last, signal);
+      if (JSON.stringify(status) !== JSON.stringify(last)) yield status;
+      last = status;
+    }
+  }
+
+  /**
+   * Cancels the job, and aborts its `signal` if it is running. False if it was already completed or cancelled.
+   *
+   * @throws LaneError `not_found` while the job is still in the outbox.
+   */
+  async cancel(): Promise<boolean> {
+    try {
+      return (await this.#lane().cancel(this.address.key)).changed;
+    } catch (cause) {
+      if (!(isLaneError(cause) && cause.code === 'not_found' && this.#mayBeInOutbox())) throw cause;
+      const message = 'the job may still be in the outbox: try again once it has been relayed';
+      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
+    }
+  }
+
+  #lane() {
+    return this.#app.client.queue(this.address.queue).partition(this.address.partition);
+  }
+
+  #mayBeInOutbox(): boolean {
+    return Date.now() / 1000 < this.address.outboxUntil;
+  }
+
+  async #poll(options: StatusOptions): Promise<JobStatus> {
+    const waitIfUnknown = this.#mayBeInOutbox();
+    const row = await this.#lane().status(this.address.key, { wait: false, waitIfUnknown, ...options });
+    const isInOutbox = waitIfUnknown && row.state === 'unknown';
+    const resultError = Object(row.result)[resultErrorKey] ?? null;
+    return {
+      state: isInOutbox ? 'pending' : row.state,
+      final: row.final && !isInOutbox,
+      outcome: (row as { readonly outcome?: string | null }).outcome ?? null,
+      attempts: row.attempts ?? 0,
+      error: row.lastError,
+      progress: row.progress ?? null,
+      result: resultError === null ? (row.result ?? null) : null,
+      resultError,
+    };
+  }
+
+  async #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
+    for (;;) {
+      try {
+        return await this.#poll(options);
+      } catch (error) {
+        if (options.signal?.aborted || !(isLaneError(error) && error.retriable)) throw error;
+        await sleep(1000);
+      }
+    }
+  }
+
+  /** The client's wait goes on after a progress report, so new progress aborts it. */
+  #nextStatus(last: JobStatus, signal: AbortSignal | undefined): Promise<JobStatus> {
+    let hasProgressed = false;
+    return withController(signal, (controller) => {
+      const onProgress = (progress: unknown): void => {
+        if (JSON.stringify(progress) === JSON.stringify(last.progress)) return;
+        hasProgressed = true;
+        controller.abort();
+      };
+      return this.#pollThroughOutage({ wait: updatePollMs, onProgress, signal: controller.signal });
+    }).catch((error: unknown) => {
+      if (!hasProgressed) throw error;
+      return withController(signal, (controller) => this.#pollThroughOutage({ signal: controller.signal }));
+    });
+  }
+
+  async #decode(status: JobStatus): Promise<unknown> {
+    const output = this.#output;
+    if (output === undefined) return status.result;
+    const isMissing = status.result === null;
+    const subject = `the job completed, but its result ${isMissing ? 'was not stored or has expired' : 'has another type'}`;
+    // The broker stores neither null nor undefined, so a schema may accept either.
+    return await validate(output, status.result, subject)
+      .catch((error: unknown) => (isMissing ? validate(output, undefined, subject) : Promise.reject(error)))
+      .catch((cause: Error) => Promise.reject(new JobFailed(isMissing ? subject : cause.message, status, { cause })));
+  }
+}

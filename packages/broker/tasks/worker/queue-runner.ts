@@ -1,0 +1,250 @@
+/** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
+import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
+import type { App } from '../app.ts';
+import { TimeoutError } from '../errors.ts';
+import { forgetSecondsDefault } from '../job-format.ts';
+import type { Runnable } from '../task.ts';
+import { isLaneError, sleep, startTimer } from '../values.ts';
+import { defaultGroup } from './failures.ts';
+import { type RunResult, TaskMetrics } from './metrics.ts';
+import type { Child, ProcessPool } from './processes.ts';
+import { describe, type Outcome, run } from './run.ts';
+import { RunningJob } from './running-job.ts';
+import type { UnknownTasks } from './unknown-tasks.ts';
+
+export type Log = (level: 'info' | 'warn' | 'error', text: string) => void;
+
+/** What the runners of a worker share. */
+export interface RunnerContext {
+  readonly app: App;
+  /** For requests that a stop may cut off. */
+  readonly control: LaneClient;
+  readonly concurrency: number;
+  readonly stopping: AbortSignal;
+  readonly unknownTasks: UnknownTasks;
+  /** Null: every task runs in the worker's own process. */
+  readonly processes: ProcessPool | null;
+  /** True in tests, where no job waits for its retry. */
+  readonly skipsDelays: boolean;
+  readonly log: Log;
+  readonly onOutage: (error: unknown) => void;
+  readonly onFatal: (error: unknown) => void;
+  readonly onRun: (runner: QueueRunner, result: RunResult, error: string | null) => void;
+}
+
+interface Nack extends AckContext {
+  readonly status: AckStatus;
+  readonly error: string;
+}
+
+const startFailuresMax = 5;
+/** Fits the smallest body limit that a broker can have. */
+const shortErrorLength = 100;
+
+/** The client's consumer skips its own ack after ours. Throwing still marks the job's span as failed. */
+class Settled extends Error {}
+
+const subjectOf = (task: unknown, { queue, partition, transactionId }: RunningJob['message']): string =>
+  `task ${task} (job ${transactionId} in partition ${partition} of queue ${queue})`;
+
+export class QueueRunner {
+  readonly name: string;
+  readonly isFailureQueue: boolean;
+  readonly tasks: ReadonlyMap<string, { readonly task: Runnable; readonly metrics: TaskMetrics }>;
+  readonly running = new Set<RunningJob>();
+  /** The names of the tasks that have run in the event loop since the worker last cleared it. */
+  readonly recent = new Set<string>();
+  unknownJobs = 0;
+  resultSeconds = forgetSecondsDefault;
+  /** Whether the queue dead-letters by deliveries, which a stop must then not count. */
+  hasMaxDeliveries = false;
+  readonly #context: RunnerContext;
+  readonly #client: LaneClient;
+  #startFailures = 0;
+
+  constructor(context: RunnerContext, name: string, tasks: readonly Runnable[], isFailureQueue: boolean) {
+    this.name = name;
+    this.isFailureQueue = isFailureQueue;
+    this.tasks = new Map(tasks.map((task) => [task.name, { task, metrics: new TaskMetrics(name, task.name) }]));
+    this.#context = context;
+    this.#client = context.app.client;
+  }
+
+  /** Resolves after a stop, once the running jobs are acked. */
+  async consume(): Promise<void> {
+    const { concurrency, stopping, log, onOutage } = this.#context;
+    const onTrouble = (error: unknown, messages: readonly unknown[]): void => {
+      if (error instanceof Settled || !isLaneError(error)) return;
+      if (messages.length === 0 || error.retriable) onOutage(error);
+      else log('warn', `queue ${this.name}: ${error.message}`);
+    };
+    await this.#client
+      .queue(this.name)
+      .concurrency(concurrency)
+      .each()
+      .keepResults({ ttl: `${this.resultSeconds}s`, asText: true })
+      .abortOnCancel()
+      .consume((message, lease) => this.#handle(message, lease), { signal: stopping, onTrouble });
+  }
+
+  /** Returns the running jobs of a process that is about to exit. The delay keeps their next runs from overlapping. */
+  async abandon(): Promise<void> {
+    const context = { error: 'interrupted: the worker exited', delayMs: 3000, unhandled: this.hasMaxDeliveries };
+    await Promise.allSettled([...this.running].map(({ message }) => this.#client.ack(message, 'retry', context)));
+  }
+
+  async #handle(message: Message, lease: HandlerContext): Promise<string | undefined> {
+    const name = (message.data as { readonly task?: unknown } | null)?.task;
+    const known = this.tasks.get(name as string);
+    if (known === undefined) return await this.#handleUnknown(name, message, lease);
+    const { task, metrics } = known;
+    const { app, processes, onRun, log } = this.#context;
+    const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
+    const job = new RunningJob(task.name, message, lease);
+    const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);
+    this.running.add(job);
+    if (child === null) this.recent.add(task.name);
+    const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
+    this.running.delete(job);
+    if (timer !== undefined) clearTimeout(timer);
+    metrics.observe((performance.now() - job.startedAtMs) / 1000);
+    if (outcome.type === 'completed') {
+      const { result, resultError } = outcome;
+      if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
+      metrics.runs.succeeded += 1;
+      onRun(this, 'succeeded', null);
+      return result;
+    }
+    const [intended, nack] = await this.#nackOf(task, job, outcome, lease);
+    const isDead = nack !== null && (await this.#nack(message, nack, lease));
+    const result = isDead ? 'dead' : intended;
+    metrics.runs[result] += 1;
+    const subject = `${subjectOf(name, message)}, attempt ${job.attempt},`;
+    if (result === 'dead') log('error', `${subject} was dead-lettered: ${outcome.error}`);
+    if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
+    if (result === 'interrupted')
+      log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message}`);
+    onRun(this, result, outcome.error);
+    if (result === 'retry_later' && nack?.status === 'retry') return undefined;
+    throw new Settled(outcome.error.split('\n')[0], { cause: outcome.cause });
+  }
+
+  #limit(job: RunningJob, timeoutMs: number, metrics: TaskMetrics): ReturnType<typeof setTimeout> {
+    return startTimer(() => {
+      if (job.interruption === null) metrics.timeouts += 1;
+      job.interrupt(new TimeoutError(`the job ran for more than ${timeoutMs / 1000} s`));
+    }, timeoutMs);
+  }
+
+  /** A child that cannot start is not the job's fault. Repeated failures stop the worker. */
+  async #acquire(processes: ProcessPool, message: Message, lease: HandlerContext): Promise<Child> {
+    const { stopping, log, onFatal } = this.#context;
+    try {
+      const child = await processes.acquire();
+      this.#startFailures = 0;
+      if (!stopping.aborted) return child;
+      processes.release(child);
+    } catch (error) {
+      this.#startFailures += 1;
+      if (!stopping.aborted) log('error', (error as Error).message);
+      if (!stopping.aborted && this.#startFailures >= startFailuresMax) onFatal(error);
+    }
+    const delayMs = stopping.aborted ? 0 : 1000;
+    await this.#nack(message, { status: 'retry', error: 'the job has not started', unhandled: true, delayMs }, lease);
+    throw new Settled('the job has not started');
+  }
+
+  async #runInChild(child: Child, task: Runnable, job: RunningJob): Promise<Outcome> {
+    const { app, processes } = this.#context;
+    try {
+      return await (processes as ProcessPool).run(child, job);
+    } catch (error) {
+      const reason = job.interruption?.reason ?? error;
+      // The hooks in the child could not see its end.
+      const hooks = reason === error || reason instanceof TimeoutError ? app.hooks : [];
+      return await run(task, job, hooks, () => Promise.reject(reason));
+    }
+  }
+
+  /** No ack: the job was cancelled or its lease is lost, which the client's consumer settles. */
+  async #nackOf(
+    task: Runnable,
+    job: RunningJob,
+    outcome: Exclude<Outcome, { type: 'completed' }>,
+    lease: HandlerContext,
+  ): Promise<[RunResult, Nack | null]> {
+    const { error } = outcome;
+    const unhandled = this.hasMaxDeliveries;
+    job.watchLease();
+    if (lease.signal.aborted) return ['interrupted', null];
+    if (job.interruption !== null && !(job.interruption.reason instanceof TimeoutError)) {
+      return ['interrupted', { status: 'retry', error: 'interrupted: shutdown', unhandled }];
+    }
+    if (outcome.type === 'retry_later') return ['retry_later', { status: 'retry', error, delayMs: outcome.delayMs }];
+    if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
+    // The stop may be the cause, as when it has closed a connection pool.
+    const isStopping = this.#context.stopping.aborted;
+    const failures = await this.#earlierFailures(task, job);
+    const delayMs = Math.min(task.maxBackoffMs, task.backoffMs * 2 ** Math.min(failures, 64)) * (1 - Math.random() / 4);
+    if (isStopping) return ['failed', { status: 'retry', error, delayMs, unhandled }];
+    if (!outcome.isRetried || failures >= task.retries) return ['dead', { status: 'dlq', error }];
+    return ['failed', { status: 'failed', error, delayMs }];
+  }
+
+  /** `attempt` also counts deliveries that use no retry, so the broker is asked. */
+  async #earlierFailures({ retries }: Runnable, { attempt, message }: RunningJob): Promise<number> {
+    if (attempt === 1 || retries === 0) return 0;
+    const peeked = this.#context.control.admin.peek(this.name, message.partition, { limit: 1, group: defaultGroup });
+    // In doubt the job is retried. The queue's own limit still applies.
+    return await peeked.then(({ groups }) => groups[0].retryCount).catch(() => Math.min(attempt, retries) - 1);
+  }
+
+  async #handleUnknown(name: unknown, message: Message, lease: HandlerContext): Promise<undefined> {
+    const { unknownTasks, log, onRun } = this.#context;
+    let error = 'not a job: the payload must be {"task": NAME, "args": {...}}';
+    if (typeof name === 'string') {
+      this.unknownJobs += 1;
+      const state = this.isFailureQueue ? 'waiting' : unknownTasks.see(message);
+      if (state === 'first') log('warn', `${subjectOf(name, message)} is unknown here, and waits for another worker`);
+      if (state !== 'expired') {
+        const delayMs = (unknownTasks.delayMs || 5000) * (0.9 + Math.random() / 5);
+        error = `a worker does not know the task '${name}'`;
+        await this.#nack(message, { status: 'retry', error, unhandled: true, delayMs }, lease);
+        return undefined;
+      }
+      error = `no worker knows the task '${name}'`;
+    }
+    await this.#nack(message, { status: 'dlq', error }, lease);
+    log('error', `${subjectOf(name, message)} was dead-lettered: ${error}`);
+    onRun(this, 'dead', error);
+    return undefined;
+  }
+
+  /** Resolves true if the job is a dead letter now. Outlasts an outage for as long as the lease may. */
+  async #nack(message: Message, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
+    const { stopping, skipsDelays, log, onOutage } = this.#context;
+    const delay = skipsDelays && !rest.unhandled ? 0 : Math.min(Math.round(delayMs ?? 0), limits.dueDelayMsMax);
+    for (;;) {
+      try {
+        const ack = await this.#client.ack(message, status, status === 'dlq' ? rest : { ...rest, delayMs: delay });
+        return ack.success && (ack.dlq || status === 'dlq');
+      } catch (error) {
+        const isOutage = isLaneError(error) && error.retriable;
+        if (isOutage) onOutage(error);
+        if (isLaneError(error) && error.status === 413 && rest.error.length > shortErrorLength) {
+          return await this.#nack(
+            message,
+            { status, ...rest, delayMs: delay, error: rest.error.slice(0, shortErrorLength) },
+            lease,
+          );
+        }
+        if (!isOutage || stopping.aborted || lease.signal.aborted) {
+          log('warn', `a job of queue ${this.name} runs again when its lease expires: ${describe(error)}`);
+          return false;
+        }
+        await sleep(500);
+      }
+    }
+  }
+}

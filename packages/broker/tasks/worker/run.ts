@@ -1,0 +1,129 @@
+/** One run of a job: its arguments, hooks and handler, and the outcome. It is the same in a child process. */
+import type { RetryLater } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
+import type { Hook } from '../app.ts';
+import { DeadLetter, TimeoutError } from '../errors.ts';
+import { resultErrorKey } from '../job-format.ts';
+import type { Runnable } from '../task.ts';
+import { isValidator, toJson, validate } from '../values.ts';
+import type { RunningJob } from './running-job.ts';
+
+/** Apart from `cause`, which stays in its process, an outcome is JSON. */
+export type Outcome =
+  | { readonly type: 'completed'; readonly result?: string; readonly resultError?: string }
+  | { readonly type: 'retry_later'; readonly error: string; readonly delayMs: number; readonly cause?: unknown }
+  | { readonly type: 'failed'; readonly error: string; readonly isRetried: boolean; readonly cause?: unknown }
+  | { readonly type: 'dead'; readonly error: string; readonly cause?: unknown };
+
+const withoutResult: Outcome = { type: 'completed' };
+const retryLaterBrand = Symbol.for('lanemq.RetryLater');
+const causesMax = 5;
+
+/** The error comes first, for lists of dead letters. Its other fields are left out, since they often hold secrets. */
+export function describe(error: unknown): string {
+  try {
+    const parts: string[] = [];
+    for (let each = error; each !== undefined && parts.length < causesMax; each = Object(each).cause) {
+      const { stack, name, message } = Object(each);
+      const head = message === undefined ? String(each) : `${name ?? 'Error'}: ${message}`;
+      const frames = String(stack).match(/^\s+at .*/gm) ?? [];
+      parts.push([head.slice(0, 1000), ...frames].join('\n'));
+    }
+    return (parts.join('\nCaused by: ') || 'undefined was thrown').slice(0, limits.errorTextBytesMax);
+  } catch {
+    return 'the task threw a value that cannot be described';
+  }
+}
+
+function isRetried({ retryOn }: Runnable, error: unknown): boolean {
+  if (retryOn === undefined) return true;
+  try {
+    return [retryOn].flat().some((each) => {
+      const isClass = each.prototype !== undefined && 'message' in each.prototype;
+      return isClass ? error instanceof each : (each as (error: unknown) => boolean)(error);
+    });
+  } catch {
+    return true;
+  }
+}
+
+function outcomeOfError(task: Runnable, cause: unknown): Outcome {
+  if (retryLaterBrand in Object(cause)) {
+    const { message, delayMs } = cause as RetryLater;
+    return { type: 'retry_later', error: message, delayMs, cause };
+  }
+  if (cause instanceof DeadLetter) return { type: 'dead', error: describe(cause), cause };
+  return { type: 'failed', error: describe(cause), isRetried: isRetried(task, cause), cause };
+}
+
+/** The work is done, so an unusable result must not make it run again. */
+async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Outcome> {
+  try {
+    const result = toJson(value, output === undefined || isValidator(output), 'invalid result');
+    const bytes = Buffer.byteLength(result);
+    if (bytes > limits.resultBytesMax)
+      throw new Error(`it has ${bytes} bytes, and the limit is ${limits.resultBytesMax}`);
+    if (isValidator(output)) await validate(output, JSON.parse(result), 'invalid result');
+    return { type: 'completed', result };
+  } catch (error) {
+    const resultError = describe(error).split('\n')[0].slice(0, 500);
+    return { type: 'completed', result: JSON.stringify({ [resultErrorKey]: resultError }), resultError };
+  }
+}
+
+export async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
+  let { args = {} } = job.message.data as { readonly args?: unknown };
+  if (typeof args !== 'object' || args === null || Array.isArray(args)) {
+    throw new DeadLetter('invalid arguments: they must be an object');
+  }
+  if (isValidator(input)) {
+    try {
+      args = await validate(input, args, 'invalid arguments');
+    } catch (error) {
+      throw Object(error).code === 'bad_payload' ? new DeadLetter((error as Error).message) : error;
+    }
+  }
+  let value: unknown;
+  try {
+    value = await handler(args, job);
+  } catch (cause) {
+    const reason = job.interruption?.reason;
+    throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
+  }
+  if (job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped) throw job.interruption?.reason;
+  return value;
+}
+
+/** Waits for the job whatever the hook does, so that a hook can neither hide an error nor free the lane early. */
+async function callHook(hook: Hook, job: RunningJob, next: () => Promise<unknown>): Promise<unknown> {
+  let running: Promise<unknown> | undefined;
+  let settled: Promise<unknown> | undefined;
+  try {
+    await hook(job, () => {
+      running ??= next();
+      settled ??= running.catch(() => {});
+      return running;
+    });
+  } finally {
+    await settled;
+  }
+  if (running === undefined) throw new Error('a hook returned without calling next()');
+  return await running;
+}
+
+/** Never rejects. */
+export async function run(
+  task: Runnable,
+  job: RunningJob,
+  hooks: readonly Hook[],
+  call: (task: Runnable, job: RunningJob) => Promise<unknown> = callHandler,
+): Promise<Outcome> {
+  const from = (index: number): Promise<unknown> =>
+    index === hooks.length ? call(task, job) : callHook(hooks[index], job, () => from(index + 1));
+  try {
+    const value = await from(0);
+    return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
+  } catch (error) {
+    return outcomeOfError(task, error);
+  }
+}

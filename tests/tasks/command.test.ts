@@ -1,0 +1,162 @@
+/** `lanemq worker`, and tasks in child processes. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, before, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { App } from 'lanemq/tasks';
+import { killPrograms, lanemq, Program } from '../connectors/command.ts';
+import { without } from '../deploy/programs.ts';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+
+const tasks = fileURLToPath(new URL('./example-tasks.js', import.meta.url));
+let broker: BrokerProcess;
+let directory: string;
+let queues = 0;
+
+before(async () => {
+  broker = await BrokerProcess.start();
+  directory = await mkdtemp(join(tmpdir(), 'lanemq-worker-'));
+});
+afterEach(killPrograms);
+after(async () => {
+  await broker.dispose();
+  await rm(directory, { recursive: true });
+});
+
+/** A worker with a queue of its own. */
+function start(flags: string[] = [], env = {}, module = tasks) {
+  const QUEUE = `jobs-${queues++}`;
+  const queue = new App(broker.url).queue(QUEUE);
+  const worker = lanemq(['worker', module, ...flags], { LANEMQ_URL: broker.url, QUEUE, ...env });
+  const enqueue = (name: string, args = {}) => (queue.tasks.get(name) ?? queue.declare({ name })).enqueue(args);
+  return { worker, enqueue };
+}
+
+function isRunning(pid: number | string): boolean {
+  try {
+    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  } catch {
+    return false;
+  }
+}
+
+test('children are reused, and replaced after a number of jobs or above a memory limit', async () => {
+  const limits = ['--max-tasks-per-child', '2', '--max-memory-per-child', '300MiB'];
+  const { worker, enqueue } = start([...limits, '--health-port', '0'], { JWT_SECRET: 'of the application' });
+  const pids = [];
+  for (const megabytes of [0, 0, 300, 0]) {
+    const ref = await enqueue('pid', { megabytes });
+    const { pid, id } = await ref.result();
+    assert.deepEqual([id, (await ref.status()).progress], [ref.id, 'started']);
+    pids.push(pid);
+  }
+  assert.deepEqual(
+    pids.map((pid) => pids.indexOf(pid)),
+    [0, 0, 2, 3],
+  );
+  assert.equal(await (await enqueue('secret')).result(), 'of the application');
+  const exits = /reason="max_tasks"} 1\n.*reason="max_memory"} 1\n.*reason="crashed"} 0/;
+  await until(async () => exits.test((await worker.get('/metrics')).text), 'both have exited');
+  assert.match((await worker.get('/metrics')).text, /jobs_total\{.*task="pid",outcome="succeeded"} 4/);
+  assert.deepEqual(await worker.get('/health'), { status: 200, text: '{"healthy":true,"problem":null,"running":0}' });
+  await worker.stop();
+  assert.deepEqual(pids.filter(isRunning), []);
+});
+
+test('Prometheus accepts the metrics', { skip: without('promtool') }, async () => {
+  const { worker, enqueue } = start(['--health-port', '0']);
+  await (await enqueue('secret')).result();
+  const file = join(directory, 'metrics');
+  await writeFile(file, (await worker.get('/metrics')).text);
+  assert.equal(await new Program(['sh', '-c', 'promtool check metrics < "$0"', file]).output(), '');
+});
+
+test('a timeout and a cancellation kill the child, a crash is retried, and hooks see the failures', async () => {
+  const { worker, enqueue } = start();
+  await assert.rejects((await enqueue('limited')).result(), /TimeoutError: the job ran for more than 0.2 s/);
+  await assert.rejects((await enqueue('exit')).result(), /ChildProcessError: the task's process exited with code 3/);
+  await worker.printed(/hook: limited TimeoutError.*(hook: exit ChildProcessError.*){2}/s);
+  worker.stdout = '';
+  const ref = await enqueue('spin');
+  const [, pid] = await worker.printed(/spinning in (\d+)\n/);
+  await ref.cancel();
+  await until(async () => !isRunning(pid), 'the child is killed');
+  await worker.stop();
+  assert.doesNotMatch(worker.stdout, /hook/);
+});
+
+test('a busy child ends with its worker, whether that is stopped or killed', async () => {
+  for (const signal of ['SIGTERM', 'SIGKILL']) {
+    const { worker, enqueue } = start(['--grace', '100ms']);
+    const ref = await enqueue('spin');
+    const [, pid] = await worker.printed(/spinning in (\d+)\n/);
+    worker.child.kill(signal);
+    assert.equal(await worker.exitCode, signal === 'SIGTERM' ? 0 : null);
+    await until(async () => !isRunning(pid), 'the child has ended');
+    assert.equal((await ref.status()).state, signal === 'SIGTERM' ? 'retrying' : 'leased');
+  }
+});
+
+test('a child that cannot start stops the worker, and costs the job nothing', async () => {
+  const BROKEN = join(directory, 'broken');
+  const { worker, enqueue } = start(['--max-tasks-per-child', '1'], { BROKEN });
+  await (await enqueue('pid')).result();
+  await writeFile(BROKEN, '');
+  const refs = await Promise.all([1, 2, 3, 4, 5].map(() => enqueue('pid')));
+  assert.equal(await worker.exitCode, 1);
+  for (const ref of refs) assert.deepEqual((await ref.status()).attempts, 0);
+  const next = start([], { BROKEN }).worker;
+  assert.equal(await next.exitCode, 1);
+  assert.match(next.stderr, /could not load its tasks: Error: the deploy is broken/);
+});
+
+test('a job that cannot be stopped is returned at the exit, also after a second signal', async () => {
+  const stop = async (grace: string, signals: number): Promise<number> => {
+    const { worker, enqueue } = start(['--grace', grace]);
+    const ref = await enqueue('deaf');
+    await worker.printed(/ignoring the signal/);
+    worker.child.kill('SIGTERM');
+    await worker.printed(/the worker stops within/);
+    if (signals === 2) worker.child.kill('SIGTERM');
+    const code = await worker.exitCode;
+    assert.equal((await ref.status()).state, 'retrying');
+    return code;
+  };
+  assert.deepEqual(await Promise.all([stop('0s', 1), stop('1h', 2)]), [1, 143]);
+});
+
+test('--watch restarts the worker when an imported file changes', async (t) => {
+  const [main, imported] = ['main.mjs', 'imported.mjs'].map((name) => join(directory, name));
+  await writeFile(imported, 'console.log("first", process.pid)');
+  await writeFile(main, `import './imported.mjs'; export * from ${JSON.stringify(tasks)};`);
+  const { worker, enqueue } = start(['--watch'], {}, main);
+  t.after(() => worker.child.kill('SIGTERM'));
+  await (await enqueue('pid')).result();
+  await writeFile(imported, 'console.log("second", process.pid)');
+  await worker.printed(/first.*is ready.*second.*is ready/s);
+  const { pid } = await (await enqueue('pid')).result();
+  assert.match(worker.stdout, new RegExp(`second ${pid}\n`));
+  worker.child.kill('SIGTERM');
+  await worker.exitCode;
+  await until(async () => !worker.stdout.match(/(?<=(first|second) )\d+/g).some(isRunning), 'all have ended');
+});
+
+test('mistakes are named', async () => {
+  const empty = join(directory, 'empty.mjs');
+  await writeFile(empty, 'export const a = 1;');
+  const mistakes = [
+    [[], join(directory, 'missing.js'), 2, /there is no file/],
+    [[], empty, 1, /must export one App/],
+    [['--queues', 'other'], tasks, 1, /no handlers in a queue other/],
+    [['--max-memory-per-child', '200000'], tasks, 2, /at least 1MiB/],
+  ];
+  for (const [flags, module, code, text] of mistakes) {
+    const { worker } = start(flags, {}, module);
+    assert.equal(await worker.exitCode, code);
+    assert.match(worker.stderr, text);
+  }
+});

@@ -1,0 +1,28 @@
+/** The module that the tests of `lanemq worker` run. */
+import { existsSync } from 'node:fs';
+import { App, ChildProcessError } from 'lanemq/tasks';
+
+const say = (text: string): void => void process.stdout.write(`${text}\n`);
+if (process.send !== undefined && existsSync(process.env['BROKEN'] ?? '')) throw new Error('the deploy is broken');
+
+export const app = new App();
+const queue = app.queue(process.env['QUEUE'] ?? 'jobs');
+app.hook((job, next) => next().catch((error) => say(`hook: ${job.task} ${error.name}: ${error.message}`)));
+
+const inProcess = { runIn: 'process', retries: 0 } as const;
+const held: Buffer[] = [];
+
+queue.task({ name: 'pid', ...inProcess }, ({ megabytes = 0 }, job) => {
+  held.push(Buffer.alloc(megabytes * 1024 ** 2, 1));
+  job.progress('started');
+  return { pid: process.pid, id: job.id };
+});
+function spin(): never {
+  say(`spinning in ${process.pid}`);
+  for (;;);
+}
+queue.task({ name: 'spin', ...inProcess }, spin);
+queue.task({ name: 'limited', ...inProcess, timeout: 200 }, spin);
+queue.task({ name: 'exit', ...inProcess, retries: 1, backoff: 0, retryOn: ChildProcessError }, () => process.exit(3));
+queue.task({ name: 'secret' }, () => process.env['JWT_SECRET']);
+queue.task({ name: 'deaf' }, () => new Promise(() => say('ignoring the signal')));

@@ -1,0 +1,44 @@
+/** Jobs that are enqueued in a PostgreSQL transaction. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { sql } from 'drizzle-orm';
+import { drizzle } from 'drizzle-orm/node-postgres';
+import { outboxSchema } from 'lanemq/postgres';
+import { App } from 'lanemq/tasks';
+import { startTestBroker } from 'lanemq/tasks/testing';
+import pg from 'pg';
+import { Postgres, withoutPostgres } from '../../scripts/lib/postgres.ts';
+
+test('a job exists if its transaction commits', { skip: withoutPostgres(['postgres']) }, async (t) => {
+  const server = await Postgres.start(['fsync=off']);
+  const db = new pg.Client(server.url());
+  const app = new App();
+  const broker = await startTestBroker(app);
+  t.after(async () => {
+    await Promise.all([db.end(), broker.stop()]);
+    await server.dispose();
+  });
+  await db.connect();
+  await db.query(outboxSchema);
+  const echo = app.queue('docs').task({ name: 'echo' }, ({ text }, job) => `${text} ${job.id}`);
+
+  await db.query('begin');
+  const rolledBack = await echo.using(db).enqueue({ text: 'rolled back' });
+  await db.query('rollback');
+  const plain = await echo.using(db).enqueue({ text: "it's ? $1" }, { key: 'a' });
+  const delayed = await echo.using(db).enqueue({ text: 'delayed' }, { delay: '1h' });
+  const due = await drizzle(db).transaction((tx) =>
+    echo
+      .using((...parts) => tx.execute(sql(...parts)))
+      .enqueue({ text: 'due' }, { delay: new Date(Date.now() + 3.6e6) }),
+  );
+  const states = () => Promise.all([rolledBack, plain, delayed, due].map(async (ref) => (await ref.status()).state));
+  assert.deepEqual(await states(), ['pending', 'pending', 'pending', 'pending']);
+  await assert.rejects(plain.cancel(), /may still be in the outbox/);
+
+  const result = plain.result();
+  assert.equal((await broker.drain({ outbox: server.url() })).completed, 1);
+  assert.equal(await result, `it's ? $1 ${plain.id}`);
+  assert.deepEqual(await states(), ['pending', 'completed', 'delayed', 'delayed']);
+  assert.equal((await broker.drain({ delayed: true })).completed, 2);
+});

@@ -1,0 +1,368 @@
+/** `lanemq/tasks` with a worker in the test's process. Each test has a tenant of its own. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { after, before, type TestContext, test } from 'node:test';
+import { App, DeadLetter, JobFailed, RetryLater, TimeoutError, typed } from 'lanemq/tasks';
+import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
+import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
+import * as v from 'valibot';
+import { BrokerProcess } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
+
+let broker: TestBroker;
+let logged: string[];
+const log = (line: string) => logged.push(line);
+const logger = { info: log, warn: log, error: log };
+const shared = new App({ logger });
+
+before(async () => {
+  broker = await startTestBroker(shared);
+});
+after(() => broker.stop());
+
+/** Empties the app and the broker. */
+async function fresh() {
+  logged = [];
+  shared.queues.clear();
+  shared.hooks.length = 0;
+  await broker.reset();
+  return { app: shared, queue: shared.queue('docs') };
+}
+
+const otherApp = () => new App({ url: broker.url, bearerToken: broker.token, logger });
+
+async function start(t: TestContext, app: App, options: WorkerOptions = {}): Promise<Worker> {
+  const worker = new Worker(app, { grace: 0, ...options });
+  t.after(() => worker.stop());
+  await worker.start();
+  return worker;
+}
+
+function gate() {
+  let open: () => void;
+  const opened = new Promise<void>((resolve) => {
+    open = resolve;
+  });
+  return { open, opened };
+}
+
+const fail = (error: unknown) => () => Promise.reject(error);
+const sample = (worker: Worker, start: string) =>
+  Number(
+    worker
+      .metrics()
+      .split('\n')
+      .find((line) => line.startsWith(`lanemq_worker_${start}`))
+      ?.split(' ')
+      .at(-1),
+  );
+const date = v.pipe(
+  v.union([v.date(), v.string()]),
+  v.transform((value) => new Date(value)),
+);
+
+test('arguments and results pass their schemas, and a job knows its ID, account and lane', async () => {
+  const { app, queue } = await fresh();
+  const input = v.object({ customer: v.string(), doc: v.optional(v.number(), 7), at: date });
+  const task = queue.task(
+    {
+      name: 'read',
+      input,
+      output: v.object({ id: v.string(), at: date }),
+      account: (a) => a.customer,
+      lane: (a) => a.doc,
+    },
+    ({ at }, job) => ({ id: `${job.id} ${job.account}`, at: new Date(at.getTime() + 1) }),
+  );
+  const ref = await task.enqueue({ customer: 'a:b%', at: new Date(5) });
+  assert.equal(ref.address.partition, 'a%3Ab%25:7');
+  assert.equal((await ref.status()).state, 'pending');
+  await assert.rejects(ref.result({ timeout: 20 }), TimeoutError);
+  await assert.rejects(ref.result({ signal: AbortSignal.timeout(20) }), { name: 'TimeoutError', code: 23 });
+  assert.deepEqual(await broker.drain(), { completed: 1, retried: 0, dead: 0, errors: [] });
+  assert.deepEqual(await task.job(ref.id).result(), { id: `${ref.id} a:b%`, at: new Date(6) });
+  assert.equal((await app.job(ref.id).result()).at, new Date(6).toJSON());
+  assert.throws(() => app.job('nonsense'), /is not a job ID/);
+  assert.throws(() => otherApp().job(ref.id), /does not declare/);
+});
+
+test('what would arrive changed is refused at the call', async () => {
+  const { queue } = await fresh();
+  const plain = queue.declare({ name: 'plain', input: typed() });
+  const values = [Number.NaN, 1n, new Map([[1, 2]]), new Date(), [undefined], () => {}, Buffer.from('a'), /a/];
+  for (const value of values) await assert.rejects(plain.enqueue({ value }), /which JSON cannot express/);
+  for (const input of [1, null, []]) await assert.rejects(plain.enqueue(input), /must be an object/);
+  await assert.rejects(plain.enqueue({}, { jobId: 'a' }), /no option jobId/);
+  await assert.rejects(plain.enqueue({}, { key: '' }), /deduplication key/);
+  await assert.rejects(plain.enqueue({}, { delay: 'soon' }), /delay must be/);
+  const dated = queue.declare({ name: 'dated', input: v.object({ at: v.date() }) });
+  await assert.rejects(dated.enqueue({ at: new Date() }), { code: 'bad_payload', message: /task dated: at: / });
+  await assert.rejects(queue.declare({ name: 'lost', lane: (a) => a.doc }).enqueue({}), /lane must be a string/);
+  assert.throws(() => queue.declare({ name: 'plain' }), /already has a task/);
+  assert.throws(() => queue.task({ name: 'a', attempts: 3 }, () => {}), /no option attempts/);
+  assert.throws(() => plain.handler(() => {}).handler(() => {}), /already has a handler/);
+  assert.throws(() => plain.using(undefined), /needs the connection/);
+  assert.throws(() => new Worker(shared, { maxMemoryPerChild: 200_000 }), /at least 1MiB/);
+  assert.equal((await broker.drain()).completed, 0);
+});
+
+test('a key drops a second job, and a delay holds one back', async () => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'echo' }, ({ n }) => n);
+  const key = 'k'.repeat(200);
+  const refs = await app.enqueueMany([1, 2].map((n) => task.prepare({ n }, { key })));
+  const later = await task.enqueue({ n: 3 }, { delay: '1h' });
+  await task.enqueue({ n: 4 }, { delay: new Date(Date.now() + 3_600_000) });
+  assert.equal(refs[0].id, refs[1].id);
+  assert.equal((await broker.drain()).completed, 1);
+  assert.deepEqual([await refs[1].result(), (await later.status()).state], [1, 'delayed']);
+  assert.equal((await broker.drain({ delayed: true })).completed, 2);
+});
+
+test('retries keep the order of a lane, and RetryLater uses none', async () => {
+  const { app, queue } = await fresh();
+  const runs = [];
+  const task = queue.task({ name: 'flaky', retries: 2, backoff: '1h', lane: () => 'a' }, ({ n }, { attempt }) => {
+    runs.push(n);
+    if (n === 2 && attempt < 3) throw new RetryLater(3_600_000);
+    if (n === 2) throw new RangeError('too far', { cause: new Error('the cause') });
+    return n;
+  });
+  const refs = await app.enqueueMany([1, 2, 3].map((n) => task.prepare({ n })));
+  const { errors, ...counts } = await broker.drain();
+  assert.deepEqual([runs, counts], [[1, 2, 2, 2, 2, 2, 3], { completed: 2, retried: 4, dead: 1 }]);
+  assert.match(errors[0], /^RangeError: too far\n +at .*tasks\.test.*Caused by: Error: the cause/s);
+  await assert.rejects(refs[1].result(), (error) => error instanceof JobFailed && /too far/.test(error.message));
+  assert.deepEqual([await refs[0].result(), await refs[2].result()], [1, 3]);
+});
+
+test('a failure waits for its backoff', async (t) => {
+  const { app, queue } = await fresh();
+  const ref = await queue.task({ name: 'slow', backoff: '1h' }, fail(new Error('no'))).enqueue();
+  await start(t, app);
+  await until(async () => (await ref.status()).state === 'retrying', 'it has failed');
+  const { nextDeliveryAt } = await app.client.queue('docs').partition(ref.address.partition).status(ref.address.key);
+  assert.ok(Date.parse(nextDeliveryAt) - Date.now() > 40 * 60_000);
+});
+
+test('retryOn, DeadLetter and malformed jobs dead-letter at once', async () => {
+  const { app, queue } = await fresh();
+  class Refused extends DeadLetter {}
+  assert.ok(new Refused() instanceof DeadLetter && !(new DeadLetter() instanceof Refused));
+  const cases = [
+    [RangeError, new RangeError(), 2],
+    [[RangeError, TypeError], new Error(), 1],
+    [(error) => error.status === 503, { status: 503 }, 2],
+    [(error) => error.status === 503, null, 2],
+    [() => false, Object.create(null), 1],
+    [undefined, new Refused(), 1],
+  ];
+  const runs = cases.map(() => 0);
+  for (const [index, [retryOn, error]] of cases.entries()) {
+    const handler = () => {
+      runs[index] += 1;
+      throw error;
+    };
+    await queue.task({ name: `case-${index}`, retries: 1, retryOn }, handler).enqueue();
+  }
+  queue.task({ name: 'strict', input: v.object({ n: v.number() }) }, () => assert.fail());
+  const payloads = [null, { task: 'strict', args: { n: 'x' } }, { task: 'strict', args: [] }, { task: 'missing' }];
+  await app.client.queue('docs').pushMany(payloads.map((value) => ({ value })));
+  const { dead, errors } = await broker.drain();
+  assert.deepEqual([dead, runs], [10, cases.map(([, , count]) => count)]);
+  for (const text of [/^not a job/, /arguments: n: /, /must be an object/, /no worker knows the task 'missing'/]) {
+    assert.ok(
+      errors.some((error) => text.test(error)),
+      String(text),
+    );
+  }
+});
+
+test('an unusable result completes the job, and makes result() throw', async () => {
+  const { queue } = await fresh();
+  const large = await queue.task({ name: 'large' }, () => 'x'.repeat(70_000)).enqueue();
+  const wrong = await queue.task({ name: 'wrong', output: v.number() }, () => 'one').enqueue();
+  const none = await queue.task({ name: 'none', output: v.void() }, () => {}).enqueue();
+  assert.equal((await broker.drain()).completed, 3);
+  for (const ref of [large, wrong]) await assert.rejects(ref.result(), /its result was not stored/);
+  assert.equal(await none.result(), undefined);
+});
+
+test('hooks see every failure, cannot hide one, and can replace one', async () => {
+  const { app, queue } = await fresh();
+  const seen = [];
+  app.hook((job, next) => next().catch((error) => seen.push(`${job.task} ${error.name} ${error.cause?.message}`)));
+  app.hook(async (job, next) => {
+    if (job.task === 'hasty') return void next();
+    if (job.task === 'replaced') return await next().catch(fail(new DeadLetter('replaced')));
+    return await next().catch(() => {});
+  });
+  for (const name of ['plain', 'hasty', 'replaced'])
+    await queue.task({ name, retries: 0 }, fail(new Error())).enqueue();
+  const slow = (_, { signal }) => once(signal, 'abort').then(fail(new Error('own')));
+  await queue.task({ name: 'slow', retries: 0, timeout: 10 }, slow).enqueue();
+  assert.equal((await broker.drain()).dead, 4);
+  const expected = ['hasty Error undefined', 'plain Error undefined', 'replaced DeadLetter undefined'];
+  assert.deepEqual(seen.sort(), [...expected, 'slow TimeoutError own']);
+});
+
+test('a job that ignores its timeout keeps its lane, and fails the health check', async (t) => {
+  const { app, queue } = await fresh();
+  const { open, opened } = gate();
+  const runs = [];
+  const task = queue.task({ name: 'deaf', lane: () => 'a', timeout: 10, retries: 0 }, async ({ n }) => {
+    if (n === 1) await opened;
+    runs.push(n);
+  });
+  const [first, second] = await app.enqueueMany([1, 2].map((n) => task.prepare({ n })));
+  const worker = await start(t, app, { concurrency: 1 });
+  await until(async () => sample(worker, 'job_timeouts_total') === 1, 'it has timed out');
+  assert.equal(worker.problem, null);
+  await until(async () => worker.problem === 'all its slots are held by hung jobs', 'it is hung');
+  assert.deepEqual([sample(worker, 'jobs_hung'), sample(worker, 'healthy')], [1, 0]);
+  open();
+  await second.result();
+  assert.deepEqual([runs, worker.problem], [[1, 2], null]);
+  await assert.rejects(first.result(), /TimeoutError: the job ran for more than 0.01 s/);
+});
+
+test('updates show progress, and a cancellation aborts the job', async (t) => {
+  const { app, queue } = await fresh();
+  const aborted = gate();
+  const task = queue.task({ name: 'long' }, async (_, { signal, progress }) => {
+    const timer = setInterval(() => progress({ percent: 50 }), 20);
+    await once(signal, 'abort');
+    clearInterval(timer);
+    aborted.open();
+  });
+  const ref = await task.enqueue();
+  const seen = [];
+  for await (const { state, progress } of ref.updates()) {
+    if (seen.push(state) === 1) await start(t, app);
+    if (state === 'leased' && progress?.percent === 50) assert.equal(await ref.cancel(), true);
+  }
+  await aborted.opened;
+  assert.deepEqual([seen[0], seen.at(-1), await ref.cancel()], ['pending', 'cancelled', false]);
+  await assert.rejects(ref.result(), /was cancelled/);
+});
+
+test('a stop costs no retry and no delivery, whether the job fails or returns early', async (t) => {
+  const { app, queue } = await fresh();
+  app.queue('docs', { options: { maxDeliveries: 1 } });
+  const { open, opened } = gate();
+  let isStopping = true;
+  const handlers = [(_, { signal }) => once(signal, 'abort'), () => opened.then(fail(new Error('the pool is closed')))];
+  const tasks = handlers.map((handler, n) =>
+    queue.task({ name: `task-${n}`, retries: 0, backoff: 0 }, (...given) => (isStopping ? handler(...given) : 'done')),
+  );
+  const refs = await app.enqueueMany(tasks.map((task) => task.prepare()));
+  const worker = await start(t, app, { grace: 100 });
+  await until(async () => worker.metrics().match(/jobs_running.* 1\n/g)?.length === 2, 'both run');
+  const stopped = worker.stop();
+  open();
+  await stopped;
+  isStopping = false;
+  assert.deepEqual([worker.problem, (await broker.drain()).completed], ['it has stopped', 2]);
+  for (const ref of refs) assert.equal(await ref.result(), 'done');
+});
+
+test('a worker applies declarations, resets no other option, and cron fires once for two workers', async (t) => {
+  const { app } = await fresh();
+  await app.client.queue('docs').configure({ leaseTime: 33 });
+  const runs = [];
+  for (const each of [app, otherApp()]) {
+    const queue = each.queue('docs', { perAccount: { concurrency: 3 }, forgetAfter: '2h' });
+    queue.cron('* * * * * *', { name: 'tick', retries: 30 }, (_, job) => void runs.push(job.message));
+    await start(t, each);
+  }
+  await app.queue('docs').configureAccount('a:b', { concurrency: 5, weight: 2 });
+  const { options } = await app.client.queue('docs').configure();
+  const expected = { leaseTime: 33, maxLeasedPartitionsPerAccount: 3, accountSeparator: ':', retryLimit: 30 };
+  assert.deepEqual(options, { ...options, ...expected, forgetAfterSeconds: 7200, dedupWindowSeconds: 7200 });
+  await until(async () => runs.length >= 2, 'it has fired twice');
+  assert.deepEqual([runs[0].partition, runs[1].offset], ['_:cron:tick', 1]);
+  assert.notEqual(runs[0].transactionId, runs[1].transactionId);
+  assert.throws(() => app.queue('docs', { forgetAfter: '3h' }), /already has forgetAfterSeconds=7200/);
+});
+
+test('onFailure runs once for each dead letter, also for one that no worker made', async () => {
+  const { app, queue } = await fresh();
+  const failures = [];
+  const task = queue.task({ name: 'doomed', input: v.object({ at: date }), retries: 0 }, fail(new Error('no')));
+  task.onFailure((failure) => {
+    if (failures.push(failure) === 1) throw new Error('it is retried');
+  });
+  await app.enqueueMany(Array.from({ length: 205 }, (_, n) => task.prepare({ at: new Date(n) })));
+  const client = app.client.queue('docs').partitions(64).batch(64).wait(false);
+  for (let left = 205; left > 0; ) left -= (await app.client.ack(await client.pop(), 'dlq', { error: 'x' })).processed;
+  const ref = await task.enqueue({ at: new Date(999) }, { account: 'acme' });
+  const { errors, ...counts } = await broker.drain({ concurrency: 20 });
+  assert.deepEqual(counts, { completed: 0, retried: 0, dead: 1 });
+  await broker.drain();
+  assert.deepEqual([failures.length, new Set(failures.map(({ id }) => id)).size], [207, 206]);
+  const { failedAt, ...failure } = failures.find(({ id }) => id === ref.id);
+  assert.deepEqual(failure, {
+    id: ref.id,
+    task: 'doomed',
+    account: 'acme',
+    args: { at: new Date(999) },
+    error: errors[0],
+  });
+  assert.ok(failedAt.getTime() > 0);
+});
+
+test('an old worker dead-letters an unknown job only while no new worker takes it', async (t) => {
+  const { app, queue } = await fresh();
+  queue.task({ name: 'old' }, () => {});
+  const ref = await queue.declare({ name: 'new' }).enqueue();
+  const old = await start(t, app, { unknownTaskWait: '1h' });
+  await until(async () => (await ref.status()).state === 'retrying', 'it is returned');
+  assert.deepEqual([(await ref.status()).attempts, sample(old, 'unknown_jobs_total') > 0], [0, true]);
+  await old.stop();
+  await ref.cancel();
+
+  const orphan = await queue.declare({ name: 'orphan' }).enqueue();
+  const impatient = await start(t, app, { unknownTaskWait: 200 });
+  await assert.rejects(orphan.result(), /no worker knows the task 'orphan'/);
+  assert.ok(sample(impatient, 'unknown_jobs_total') > 4);
+});
+
+test('a job completes and enqueues its successor in one transaction', async () => {
+  const { app, queue } = await fresh();
+  const second = queue.task({ name: 'second' }, ({ n }) => n + 1);
+  const first = queue.task({ name: 'first' }, async (_, job) => {
+    const next = await second.prepare({ n: 1 });
+    await next.addTo(app.client.transaction().ack(job.message, 'completed', { result: next.ref.id })).commit();
+  });
+  const ref = await first.enqueue();
+  assert.equal((await broker.drain()).completed, 2);
+  assert.equal(await second.job(await ref.result()).result(), 2);
+  assert.deepEqual(
+    logged.filter((line) => !line.includes('does not exist yet')),
+    [],
+  );
+});
+
+test('drain gives up on a job that never ends', async () => {
+  const { queue } = await fresh();
+  await queue.task({ name: 'endless' }, fail(new RetryLater(1))).enqueue();
+  await assert.rejects(broker.drain({ timeout: 200 }), /jobs are left after 0.2 s/);
+});
+
+test('a worker outlasts a small body limit, and reports an outage', async (t) => {
+  const small = await BrokerProcess.start({ args: ['--max-body-bytes', '2KiB'] });
+  t.after(() => small.dispose());
+  logged = [];
+  const app = new App({ url: small.url, logger, retryAttempts: 1 });
+  const task = app.queue('docs').task({ name: 'text', retries: 0, lane: () => 'a' }, ({ n }) => {
+    if (n === 0) throw new Error('é'.repeat(3000));
+    return 'x'.repeat(n);
+  });
+  const refs = [];
+  for (const n of [...Array(12).fill(900), 0, 5000, 1]) refs.push(await task.enqueue({ n }));
+  const worker = await start(t, app);
+  const results = await Promise.all(refs.map((ref) => ref.result().catch(() => 'dead')));
+  assert.deepEqual(results, [...Array(12).fill('x'.repeat(900)), 'dead', null, 'x']);
+  await small.kill();
+  await until(async () => worker.problem === 'the broker is unavailable', 'it notices');
+});
