@@ -21,7 +21,7 @@ import { pendingTimers } from './cases/pending-timers.ts';
 import { python, pythonEnqueue } from './cases/python.ts';
 import { rememberedIds } from './cases/remembered-ids.ts';
 import { scaling } from './cases/scaling.ts';
-import { distance, sdkComparison, sdkOnCluster } from './cases/sdk-comparison.ts';
+import { distance, sdkComparison, sdkOnCluster, tasks } from './cases/sdk-comparison.ts';
 import { singlePushes } from './cases/single-pushes.ts';
 import { soak } from './cases/soak.ts';
 import { streams } from './cases/streams.ts';
@@ -33,6 +33,7 @@ import { waitingPop } from './cases/waiting-pop.ts';
 export const cases: readonly (BenchCase & { readonly name: string; readonly summary: string })[] = [
   { ...sdkComparison, name: 'sdk', summary: "the README's calls beside BullMQ and GroupMQ" },
   { ...sdkOnCluster, name: 'sdk-cluster', summary: 'the same calls on one broker and on a cluster of three' },
+  { ...tasks, name: 'tasks', summary: 'an empty TypeScript task beside a plain consumer and BullMQ' },
   { ...python, name: 'python', summary: 'the Python worker beside Celery, Dramatiq, Taskiq and Procrastinate' },
   { ...pythonEnqueue, name: 'python-enqueue', summary: 'one job at a time, beside Dramatiq, Celery and Taskiq' },
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },

@@ -1,16 +1,17 @@
 /** Independent jobs, processed in parallel. */
-import { LaneClient } from 'lanemq/client';
+import { App, typed } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
 
-await using client = new LaneClient(process.env['LANEMQ_URL'] ?? 'http://127.0.0.1:6632');
-const jobs = client.queue<{ image: string; width: number }>('thumbnails');
-await jobs.configure({ accountSeparator: ':', forgetAfterSeconds: 3600 });
+const app = new App(); // Connects to LANEMQ_URL.
+const resize = app
+  .queue('thumbnails')
+  .task(
+    { name: 'resize', input: typed<{ customer: string; image: string }>(), account: (a) => a.customer },
+    async ({ image }) => ({ file: `small-${image}` }),
+  );
 
-for (const image of ['beach.jpg', 'forest.jpg', 'city.jpg']) {
-  await jobs.partition(`acme:${image}`).push({ image, width: 320 });
-}
-
-await jobs
-  .concurrency(10)
-  .limit(3) // Ends the example. A real worker has no limit.
-  .each()
-  .consume(({ data }) => console.log(`${data.image} at ${data.width}`));
+const worker = new Worker(app);
+await worker.start();
+const job = await resize.enqueue({ customer: 'acme', image: 'beach.jpg' });
+console.log((await job.result()).file);
+await worker.stop();

@@ -25,7 +25,7 @@ const outputs = Object.fromEntries(
   [...guides.join('').matchAll(withOutput)].map(([, name, text]) => [name, text.trim().split('\n')]),
 );
 /** Examples whose lines come from several partitions or groups, in any order. */
-const unordered = ['work-queue', 'fan-out', 'streams'];
+const unordered = ['fan-out', 'streams'];
 /** Examples with their own test: below, in e2e, or in install/checks.ts. */
 const testedSeparately = [
   'quickstart-shop',

@@ -64,6 +64,26 @@ export const systems = {
   LaneMQ: async (port: number, name: string): Promise<BenchQueue> =>
     laneQueue(await import('@lanemq/client'), port, name),
 
+  /** Each job has a lane of its own, as by default, and the task has no schema. */
+  async tasks(port: number, name: string): Promise<BenchQueue> {
+    const [{ App, typed }, { Worker }] = await Promise.all([import('lanemq/tasks'), import('lanemq/tasks/worker')]);
+    const app = new App({ url: `http://${host}:${port}`, logger: { ...console, info: () => {} } });
+    const task = app.queue(name).declare({ name: 'work', input: typed<Payload>() });
+    return {
+      push: (_, payload) => task.enqueue(payload),
+      consume(concurrency, handler) {
+        task.handler(handler);
+        const worker = new Worker(app, { concurrency });
+        void worker.start();
+        return () => worker.stop();
+      },
+      forward() {
+        throw new Error('tasks are not measured in transactions');
+      },
+      close: () => app.close(),
+    };
+  },
+
   /** The SDK of the checkout that the process got as its argument. */
   baseline: async (port: number, name: string): Promise<BenchQueue> =>
     laneQueue(await import(resolve(process.argv[2], 'packages/broker/client/index.js')), port, name),

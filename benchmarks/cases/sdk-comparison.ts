@@ -110,6 +110,19 @@ export const sdkComparison: BenchCase = {
     ),
 };
 
+export const tasks: BenchCase = {
+  id: 'tasks',
+  run(options) {
+    const some = ['push, 100 in flight', 'consume, empty handler'];
+    const pairings: Record<string, Pairing> = {
+      tasks: { client: 'tasks', server: broker, workloads: some },
+      'each()': { ...laneMq, workloads: some },
+      BullMQ: { client: 'BullMQ', server: redis, workloads: some },
+    };
+    return compare('tasks', pairings, options);
+  },
+};
+
 export const sdkOnCluster: BenchCase = {
   id: 'sdk-cluster',
   run(options) {

@@ -21,13 +21,14 @@ export class Database implements OnModuleInit, OnApplicationShutdown {
     return this.#pool.end();
   }
 
-  async transaction(work: (db: pg.ClientBase) => Promise<void>): Promise<void> {
+  async transaction<T>(work: (db: pg.ClientBase) => Promise<T>): Promise<T> {
     const db = await this.#pool.connect();
     try {
       await db.query('begin');
-      await work(db);
+      const result = await work(db);
       await db.query('commit');
       db.release();
+      return result;
     } catch (error) {
       // Closing the connection rolls back.
       db.release(true);

@@ -4,12 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { BadRequestException, Body, Controller, Get, Inject, Module, Param, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Database } from './database.ts';
-import { Imports, Mailer, Worker } from './jobs.ts';
+import { importContacts, Jobs, statusLink } from './jobs.ts';
 
 @Controller()
 class ImportController {
   @Inject(Database) private readonly database!: Database;
-  @Inject(Imports) private readonly imports!: Imports;
 
   @Get()
   page(): Promise<string> {
@@ -23,18 +22,15 @@ class ImportController {
     if (!Array.isArray(emails) || emails.some((email) => typeof email !== 'string')) {
       throw new BadRequestException('emails must be a list of strings');
     }
-    const id = randomUUID();
-    // First, so that a request that fails has started nothing.
-    const link = await this.imports.statusLink(account, id);
-    await this.database.transaction(async (db) => {
-      await db.query('insert into imports values ($1, $2)', [id, account]);
-      await this.imports.enqueue(db, id, { account, emails });
+    // The job exists if and only if the transaction commits.
+    return await this.database.transaction(async (db) => {
+      await db.query('insert into imports values ($1, $2)', [randomUUID(), account]);
+      return await statusLink(await importContacts.using(db).enqueue({ account, emails }));
     });
-    return link;
   }
 }
 
-@Module({ controllers: [ImportController], providers: [Database, Imports, Worker, Mailer] })
+@Module({ controllers: [ImportController], providers: [Database, Jobs] })
 class App {}
 
 const app = await NestFactory.create(App, { logger: ['error', 'warn'] });

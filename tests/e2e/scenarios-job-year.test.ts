@@ -1,8 +1,9 @@
-/** The first example of the job queue guide runs for a year. At full size, its jobs would otherwise exhaust the broker. */
+/** The queue of the job queue guide runs for a year. At full size, its jobs would otherwise exhaust the broker. */
 import assert from 'node:assert/strict';
-import { readFile } from 'node:fs/promises';
 import { it } from 'node:test';
 import { LaneClient } from '@lanemq/client';
+import { App } from 'lanemq/tasks';
+import { Worker } from 'lanemq/tasks/worker';
 import { BrokerProcess, sized } from './broker-process.ts';
 import { clock } from './manual-clock.ts';
 
@@ -11,8 +12,6 @@ const jobsPerRound = 300;
 const yearMs = 365 * 86_400_000;
 
 it('a year of jobs leaves nothing behind', async (t) => {
-  const guide = await readFile(new URL('../../../docs/guides/work-queue.md', import.meta.url), 'utf8');
-  const options = new Function(`return ${/jobs\.configure\((.*)\);/.exec(guide)?.[1]}`)();
   const broker = await BrokerProcess.start({ clock, args: ['--memory-limit-bytes', '256MiB'] });
   const client = new LaneClient({ url: broker.url, logger: null });
   t.after(() => client.close().finally(() => broker.dispose()));
@@ -25,7 +24,13 @@ it('a year of jobs leaves nothing behind', async (t) => {
     return values.reduce((sum, value) => sum + value);
   };
   const jobs = client.queue<{ image: string }>('thumbnails');
-  await jobs.configure(options);
+  // The queue gets the options that a worker gives it by default.
+  const app = new App({ url: broker.url, logger: null });
+  app.queue('thumbnails').task({ name: 'resize', account: ({ customer }) => customer }, () => {});
+  const worker = new Worker(app);
+  await worker.start();
+  await worker.stop();
+  await app.close();
   const isForgotten = async () => (await client.admin.getOverview()).partitions === 0;
 
   for (let round = 0; round < rounds; round++) {

@@ -10,7 +10,7 @@ import { followPage } from '../manual/follow-page.ts';
 import { linksResolve } from '../tidy/document-rules.ts';
 import { checkout, environment, run } from './sandbox.ts';
 
-const compile = [
+export const compile = [
   process.execPath,
   join(checkout, 'node_modules/typescript/bin/tsc'),
   ...'--strict --module node16 --target es2022 --skipLibCheck false --types node --typeRoots'.split(' '),
@@ -26,7 +26,7 @@ function innermostProcess(pid: number): number {
 }
 
 /** Starts a process, calls `use` once its stdout matches `ready`, and stops it with SIGTERM. Resolves with its stderr. */
-async function whileRunning(
+export async function whileRunning(
   cwd: string,
   [command, ...args]: readonly string[],
   env: NodeJS.ProcessEnv,
@@ -69,7 +69,7 @@ export interface Installation {
 }
 
 /** Calls `use` while the broker runs, and then requires a graceful shutdown. */
-async function withBroker(
+export async function withBroker(
   { cwd, lanemq, serve = [...lanemq, 'serve', '--port', '0'], env = environment }: Installation,
   use: (env: NodeJS.ProcessEnv, url: string) => Promise<unknown>,
 ): Promise<void> {

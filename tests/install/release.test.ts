@@ -13,6 +13,7 @@ import { without } from '../deploy/programs.ts';
 import { checkClient, checkCommand, checkContents, checkExamples, checkMainJob, followTutorial } from './checks.ts';
 import { createImageStore, importNodeImage } from './podman.ts';
 import { checkout, createSandbox, environment, run, type Sandbox } from './sandbox.ts';
+import { checkTasks } from './tasks.ts';
 
 const readSource = (path: string): string => readFileSync(join(checkout, path), 'utf8');
 const { version } = JSON.parse(readSource('package.json'));
@@ -97,6 +98,7 @@ describe('the release', { skip }, () => {
     checkContents(project);
     await checkExamples(project);
     await checkClient(project, 'lanemq/client', "export { OutboxRelay } from 'lanemq/postgres';");
+    await checkTasks(project);
     const installed = join(project, 'node_modules/lanemq');
     assert.deepEqual(packedUntracked(installed), []);
     // npm refuses to publish a private package.

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { checkClient, checkCommand, checkContents, checkExamples } from './checks.ts';
 import { createSandbox, run, type Sandbox } from './sandbox.ts';
+import { checkTasks } from './tasks.ts';
 
 describe('installing from a tarball', () => {
   let sandbox: Sandbox;
@@ -39,6 +40,7 @@ describe('installing from a tarball', () => {
     await checkCommand(project);
     checkContents(project);
     await checkClient(project, 'lanemq/client', "export { OutboxRelay } from 'lanemq/postgres';");
+    await checkTasks(project);
     const prefix = await sandbox.project();
     await run(prefix, ['npm', 'install', '--global', '--prefix', prefix, tarball]);
     await checkCommand(prefix, join(prefix, 'bin/lanemq'));

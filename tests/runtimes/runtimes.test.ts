@@ -27,6 +27,13 @@ before(async () => {
   project = await createProject({
     'app/nodejs/route.js': route('nodejs'),
     'app/edge/route.js': route('edge'),
+    'app/enqueue/route.js': `import { App } from 'lanemq/tasks';
+      export const runtime = 'edge';
+      const task = new App('${broker.url}').queue('enqueued').declare({ name: 'resize' });
+      export async function GET() {
+        const job = await task.enqueue({}, { key: 'k'.repeat(100) });
+        return Response.json((await task.job(job.id).status()).state);
+      }`,
     'next.config.js': 'module.exports = { outputFileTracing: false, experimental: { cpus: 1 } };',
     'worker.mjs': `import { createServer } from 'node:net';
       import { LaneClient } from '@lanemq/client';
@@ -104,7 +111,7 @@ test("consume runs and ends under Jest's fake timers", async () => {
   assert.match(await run(project, [tool('jest'), '--json', '--transform={}'], quiet), /"numPassedTests":2/);
 });
 
-test('a route of Next.js gets each job once, in both runtimes', async (t) => {
+test('a route of Next.js gets each job once, in both runtimes, and enqueues a task at the edge', async (t) => {
   const runtimes = ['nodejs', 'edge'];
   for (const runtime of runtimes) await client.queue(runtime).pushMany([1, 2, 3].map((value) => ({ value })));
   await run(project, [tool('next'), 'build', '--no-lint'], quiet);
@@ -113,6 +120,7 @@ test('a route of Next.js gets each job once, in both runtimes', async (t) => {
     const url = `${/http:\/\/127\.0\.0\.1:\d+/.exec(output)?.[0]}/${runtime}`;
     for (const job of [1, 2, 3]) assert.equal(await (await fetch(url)).json(), job, runtime);
   }
+  assert.equal(await (await fetch(`${/http:\/\/127\.0\.0\.1:\d+/.exec(output)?.[0]}/enqueue`)).json(), 'pending');
 });
 
 const lanemq = [process.execPath, join(checkout, 'bin/lanemq.js')];

@@ -33,10 +33,10 @@ async function createProject(): Promise<string> {
   return project;
 }
 
-test('its code for LaneMQ, with the set-up and the page, has fewer than 120 lines', async () => {
+test('its code for LaneMQ, with the set-up and the page, has fewer than 80 lines', async () => {
   const follow = /async function follow.*?\n {2}\}/s.exec(await read('page.html'))[0];
   const lines = [await read('jobs.ts'), await read('setup.sh'), follow].join('\n').split('\n');
-  assert.ok(lines.filter((line) => !/^\s*($|\/[/*]|# )/.test(line)).length < 120);
+  assert.ok(lines.filter((line) => !/^\s*($|\/[/*]|# )/.test(line)).length < 80);
 });
 
 test('an import with a dead-lettered row shows progress, survives a kill, and sends one mail', {
@@ -97,8 +97,8 @@ test('an import with a dead-lettered row shows progress, survives a kill, and se
   const get = async (path) =>
     (await fetch(`${broker.url}/api/v1/${path}`, { headers: { authorization: `Bearer ${reader.trim()}` } })).json();
   assert.deepEqual(
-    (await get('dlq?queue=rows')).messages.map(({ data }) => data.email),
+    (await get('dlq?queue=rows')).messages.map(({ data }) => data.args.email),
     ['invalid'],
   );
-  assert.equal((await get('resources/queues/notifications/partitions/acme/peek')).records.length, 1);
+  assert.equal((await get('resources/queues/notifications')).totals.total, 1);
 });

@@ -44,6 +44,9 @@ export async function createProject(files: Readonly<Record<string, string>>): Pr
     await build({ absWorkingDir: to, entryPoints: ['dist/bundle/*.js'], outdir: 'dist/commonjs', format: 'cjs' });
     await writeFile(join(to, 'dist/commonjs/package.json'), '{"type":"commonjs"}');
   }
+  for (const path of ['package.json', 'dist/bundle/tasks']) {
+    await cp(join(checkout, 'packages/broker', path), join(project, 'node_modules/lanemq', path), { recursive: true });
+  }
   for (const [path, text] of Object.entries({ 'package.json': '{}', ...files })) {
     await mkdir(dirname(join(project, path)), { recursive: true });
     await writeFile(join(project, path), text);

@@ -6,6 +6,7 @@ import { App, DeadLetter, JobFailed, RetryLater, TimeoutError, typed } from 'lan
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
+import { UnknownTasks } from '../../../packages/broker/dist/tasks/worker/unknown-tasks.js';
 import { BrokerProcess } from '../e2e/broker-process.ts';
 import { until } from '../e2e/clock.ts';
 
@@ -311,20 +312,22 @@ test('onFailure runs once for each dead letter, also for one that no worker made
   assert.ok(failedAt.getTime() > 0);
 });
 
-test('an old worker dead-letters an unknown job only while no new worker takes it', async (t) => {
+test('an unknown job waits for another worker without using deliveries, and is then dead-lettered', async (t) => {
   const { app, queue } = await fresh();
   queue.task({ name: 'old' }, () => {});
   const ref = await queue.declare({ name: 'new' }).enqueue();
   const old = await start(t, app, { unknownTaskWait: '1h' });
-  await until(async () => (await ref.status()).state === 'retrying', 'it is returned');
-  assert.deepEqual([(await ref.status()).attempts, sample(old, 'unknown_jobs_total') > 0], [0, true]);
+  await until(async () => sample(old, 'unknown_jobs_total') > 0, 'it is delivered');
   await old.stop();
+  const { state, attempts } = await ref.status();
+  assert.deepEqual([state, attempts], ['pending', 0]);
   await ref.cancel();
 
   const orphan = await queue.declare({ name: 'orphan' }).enqueue();
   const impatient = await start(t, app, { unknownTaskWait: 200 });
   await assert.rejects(orphan.result(), /no worker knows the task 'orphan'/);
   assert.ok(sample(impatient, 'unknown_jobs_total') > 4);
+  assert.doesNotMatch(logged.join('\n'), /ignores/);
 });
 
 test('a job completes and enqueues its successor in one transaction', async () => {
@@ -365,4 +368,16 @@ test('a worker outlasts a small body limit, and reports an outage', async (t) =>
   assert.deepEqual(results, [...Array(12).fill('x'.repeat(900)), 'dead', null, 'x']);
   await small.kill();
   await until(async () => worker.problem === 'the broker is unavailable', 'it notices');
+});
+
+test('each run on a worker that has the task restarts the wait of an unknown job', (t) => {
+  let nowMs = 0;
+  t.mock.method(performance, 'now', () => nowMs);
+  const unknown = new UnknownTasks(20_000);
+  const see = (deliveryAttempt: number) => {
+    nowMs += 5000;
+    return unknown.see({ partitionId: '1', offset: 0, deliveryAttempt });
+  };
+  const states = [1, 1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 3].map(see);
+  assert.deepEqual(states, ['first', ...Array(11).fill('waiting'), 'expired']);
 });

@@ -108,7 +108,7 @@ class Broker(Process):
 
 
 class WorkerProgram(Process):
-    """`programs/worker.py` or `programs/worker.mjs`, which have the same tasks, and print events as lines of JSON."""
+    """`worker.py`, `worker.mjs` or `tasks.mjs` of `programs`, which have the same tasks, and print events as JSON."""
 
     def __init__(
         self,
@@ -122,6 +122,8 @@ class WorkerProgram(Process):
         if language == "python":
             command = [sys.executable, "-m", "lanemq", "worker", "worker:app", "--concurrency", concurrency]
             command += ["--grace", grace]
+        elif language == "tasks":
+            command = [*broker_command(), "worker", "tasks.mjs", "--concurrency", concurrency, "--grace", f"{grace}s"]
         else:
             command = ["node", "worker.mjs", concurrency, grace]
         super().__init__(command, env, cwd=programs)

@@ -1,4 +1,4 @@
-"""What a worker must survive. Each scenario runs against the Python worker and against the TypeScript SDK's."""
+"""What a worker must survive. Scenarios run against the Python worker, a TypeScript consumer and `lanemq worker`."""
 
 import json
 import signal
@@ -12,7 +12,7 @@ from servers import PROGRAMS, Broker, Process, WorkerProgram, cli, free_port
 from lanemq import App, Client, JobFailed, Push
 
 
-@pytest.fixture(params=["python", "typescript"])
+@pytest.fixture(params=["python", "typescript", "tasks"])
 def language(request):
     return request.param
 
@@ -56,14 +56,15 @@ def test_a_blocked_event_loop(lanemq, start_worker, language, gate):
 
     jobs = Jobs(lanemq.client, leaseTime=2)
     jobs.add(1, gate=str(gate), blocks=True)
-    worker = start_worker()
+    worker = start_worker(env={"WORK_IN_PROCESS": "1"})
     worker.wait_until("start", 1)
     if language == "typescript":
         # That SDK renews leases in the handler's own event loop, so another worker gets the job meanwhile.
         assert rival_pop(25_000)["messages"][0]["deliveryAttempt"] > 1
     else:
         assert rival_pop(2500) is None
-        worker.wait_for("the event loop is blocked by the task 'work'")
+        if language == "python":
+            worker.wait_for("the event loop is blocked by the task 'work'")
         gate.touch()
         assert (jobs.status(1).result, worker.jobs("start")) == (2, [1])
 
@@ -150,7 +151,7 @@ def test_a_job_that_outlasts_the_grace_time_is_returned_without_using_a_retry(la
     worker.wait()
     assert worker.jobs("interrupted") == [1]
     # The TypeScript SDK has only the last fifth of the grace time for this ack. After that, the lease has to expire.
-    assert jobs.status(1, wait=0).state in {"python": ["retrying"], "typescript": ["retrying", "leased"]}[language]
+    assert jobs.status(1, wait=0).state in (["retrying", "leased"] if language == "typescript" else ["retrying"])
 
 
 def test_cancellation_interrupts_the_job_and_frees_its_lane(lanemq, start_worker, gate):

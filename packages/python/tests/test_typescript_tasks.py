@@ -1,0 +1,78 @@
+"""Python and `lanemq/tasks` name, run and follow each other's jobs."""
+
+import json
+import subprocess
+
+import pytest
+from servers import PROGRAMS, WorkerProgram
+
+from lanemq import Failure, JobFailed
+
+
+def typescript(body: str, given: object = None):
+    """Runs the body of an async function that has `app`, `jobs` and `given`, and returns its value."""
+    program = f"""
+        import {{ App }} from 'lanemq/tasks';
+        const app = new App(), jobs = app.queue('jobs'), given = JSON.parse(process.argv[1]);
+        console.log(JSON.stringify(await (async () => {{ {body} }})()));"""
+    command = ["node", "--input-type=module", "--eval", program, json.dumps(given)]
+    return json.loads(subprocess.check_output(command, cwd=PROGRAMS, timeout=60))
+
+
+def test_both_give_a_job_the_same_id(app):
+    @app.queue("jobs").task
+    def work() -> None: ...
+
+    names = ["acme", "_", "a:b", "100%", "%3A", 'q"\\/\n\x7f', "é日本", "😀" * 59, "😀" * 60, "k" * 59, "k" * 60, "~~~???"]
+    cases = [{"key": name} for name in names]
+    cases += [{"key": "k", "account": name, "lane": name} for name in names if len(name) < 20]
+    refs = [work.using(**options).prepare().ref for options in cases]
+    body = """
+        const work = jobs.declare({ name: 'work' });
+        const prepared = await Promise.all(given.map((options) => work.prepare({}, options)));
+        return prepared.map(({ ref }) => [ref.id, app.job(ref.id).account]);"""
+    assert typescript(body, cases) == [[ref.id, ref.account] for ref in refs]
+
+
+@pytest.mark.parametrize("language", ["python", "tasks"])
+def test_each_follows_the_jobs_of_the_other(app, own, language):
+    @app.queue("jobs").task(account="{n}")
+    def work(n: int) -> int: ...
+
+    own(WorkerProgram(language))
+    body = """
+        const enqueue = (name, args) => jobs.declare({ name }).enqueue(args);
+        const refs = [await enqueue('work', { n: 4 }), await enqueue('fail', { n: 5 })];
+        refs.push(await enqueue('unusable', { n: 6, kind: 'large' }));
+        const outcomes = [app.job(given), ...refs].map((ref) => ref.result().catch(String));
+        return [refs.map(({ id }) => id), await Promise.all(outcomes)];"""
+    ids, outcomes = typescript(body, work.enqueue(21).id)
+    assert outcomes[:2] == [42, 8]
+    assert "JobFailed" in outcomes[2] and "job 5 is poison" in outcomes[2]
+    assert "JobFailed" in outcomes[3] and "was not stored" in outcomes[3]
+    assert work.job(ids[0]).result(60) == 8
+    for job_id, text in zip(ids[1:], ["job 5 is poison", "was not stored"], strict=True):
+        with pytest.raises(JobFailed, match=text):
+            app.job(job_id).result(60)
+
+
+def test_a_failure_handler_runs_once_among_both_languages(app, lanemq, own):
+    handled = []
+
+    @app.queue("jobs").task(retries=0)
+    def fail(n: int) -> None:
+        raise ValueError
+
+    @fail.on_failure
+    def failed(failure: Failure) -> None:
+        handled.append(failure.id)
+
+    first = fail.enqueue(1)
+    lanemq.drain(app)
+    second = fail.enqueue(2)
+    worker = own(WorkerProgram("tasks", env={"REPORTS_FAILURES": "1"}))
+    worker.wait_until("failure", 2)
+    worker.signal(15)
+    assert worker.wait() == 0
+    lanemq.drain(app)
+    assert (handled, [event["id"] for event in worker.events("failure")]) == ([first.id], [second.id])

@@ -1,0 +1,155 @@
+/** `lanemq/tasks` as installed: its types, the test runners, a bundler and a TypeScript loader. */
+import assert from 'node:assert/strict';
+import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
+import { install, quiet } from '../runtimes/tools.ts';
+import { compile, whileRunning, withBroker } from './checks.ts';
+import { run } from './sandbox.ts';
+
+const tools = { jest: '30.5.2', tsx: '4.23.16', vitest: '4.1.12', zod: '4.6.7' };
+const cache = join(homedir(), '.cache/lanemq-tasks');
+const toolPackage = (name: string): string => join(cache, 'node_modules', name);
+const tool = (name: string): string => toolPackage(`.bin/${name}`);
+
+const jobs = `import { App, typed } from 'lanemq/tasks';
+import { z } from 'zod';
+export const app = new App();
+export const docs = app.queue('docs');
+const input = z.object({ customer: z.string(), pages: z.number().default(2) });
+export const count = docs.declare({ name: 'count', input, output: typed<number>(), account: (a) => a.customer });`;
+
+const tasks = (extension: string) => `import { ChildProcessError } from 'lanemq/tasks';
+import { count, docs } from './jobs.${extension}';
+export { app, count } from './jobs.${extension}';
+// Only a loader or a compiler handles an enum.
+enum Words { PerPage = 100 }
+count.handler(({ pages }, job) => {
+  if (job.attempt === 1) throw new Error('only in the handler');
+  return pages * Words.PerPage;
+}, { runIn: 'process', backoff: process.env.BACKOFF ?? '1h' });
+export const crash = docs.task({ name: 'crash', runIn: 'process', backoff: 0, retryOn: ChildProcessError }, (_, job) =>
+  job.attempt === 1 ? process.exit(1) : 'recovered');`;
+
+const types = `import { type Job, typed } from 'lanemq/tasks';
+import { z } from 'zod';
+import { app, count, docs } from './jobs.mjs';
+const plain = docs.task({ name: 'plain' }, async (args: { n: number }, job) => ({ at: new Date(), n: args.n + job.attempt }));
+const dated = docs.task({ name: 'dated', input: typed<{ n: number }>(), output: z.coerce.date(), lane: (a) => a.n }, ({ n }) => new Date(n));
+const nightly = docs.cron('0 3 * * *', { name: 'nightly' }, (_, job: Job) => {});
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+const results = [
+  await (await plain.enqueue({ n: 1 })).result(),
+  await (await dated.enqueue({ n: 1 })).result(),
+  await (await nightly.enqueue()).result(),
+  await (await app.enqueueMany([count.prepare({ customer: 'a' })]))[0].result(),
+] as const;
+true satisfies Same<typeof results, readonly [{ at: string; n: number }, Date, null, number]>;
+// @ts-expect-error
+plain.enqueue({ n: 'one' });
+// @ts-expect-error
+count.enqueue({ pages: 1 });
+// @ts-expect-error
+count.using(async () => {}).enqueue();
+// @ts-expect-error
+count.handler(() => 'many');
+// @ts-expect-error
+docs.task({ name: 'wrong', output: z.number() }, () => 'many');
+// @ts-expect-error
+docs.declare({ name: 'wrong', input: typed<{ n: number }>(), lane: (a) => a.missing });`;
+
+/** The backoff is an hour, and the runner's timers are faked. */
+const test = (imports: string, fakeTimers: string, options = '') => `${imports}
+test('drains', async (t) => {
+  const broker = await startTestBroker(app);
+  ${fakeTimers};
+  try {
+    await count.enqueue({ customer: 'forgotten' });
+    await broker.reset();
+    const job = await count.enqueue({ customer: 'acme' });
+    assert.equal(JSON.stringify(await broker.drain(${options})), '{"completed":1,"retried":1,"dead":0,"errors":[]}');
+    assert.equal(await job.result(), 200);
+  } finally {
+    await broker.stop();
+  }
+}, 120000);`;
+
+const esm = (module: string) => `import assert from 'node:assert';
+import { startTestBroker } from 'lanemq/tasks/testing';
+import { app, count } from './${module}';`;
+const commonJs = `const assert = require('node:assert');
+const { startTestBroker } = require('lanemq/tasks/testing');
+const { app, count } = require('./out/tasks.cjs');`;
+
+const files = {
+  'package.json': '{}',
+  'jobs.mts': jobs,
+  'jobs.cts': jobs,
+  'tasks.mts': tasks('mjs'),
+  'tasks.cts': tasks('cjs'),
+  'types.mts': types,
+  'node.test.mjs': test(
+    `import { test } from 'node:test';\n${esm('out/tasks.mjs')}`,
+    't.mock.timers.enable({ apis: ["Date"] })',
+  ),
+  'vitest.test.mts': test(esm('tasks.mts'), 'vi.useFakeTimers()'),
+  'jest.test.js': test(commonJs, 'jest.useFakeTimers()', "{ module: 'out/tasks.cjs' }"),
+  'web.mjs': `import { app, count, docs } from './out/jobs.mjs';
+    const jobs = [await count.enqueue({ customer: 'acme' }), await docs.declare({ name: 'crash' }).enqueue()];
+    console.log(await jobs[0].result(), await app.job(jobs[1].id).result());`,
+};
+
+/** `project` has `lanemq` installed. */
+export async function checkTasks(project: string): Promise<void> {
+  await install(cache, tools);
+  const cwd = join(project, 'tasks');
+  await mkdir(join(cwd, 'node_modules'), { recursive: true });
+  await symlink(toolPackage('zod'), join(cwd, 'node_modules/zod'));
+  for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, name), text);
+  await writeFile(
+    join(cwd, 'entries.cts'),
+    "export * from 'lanemq/tasks/worker'; export * from 'lanemq/tasks/testing';",
+  );
+  await run(cwd, [...compile, '--outDir', 'out', 'tasks.mts', 'tasks.cts', 'types.mts', 'entries.cts']);
+
+  assert.match(await run(cwd, [process.execPath, 'node.test.mjs']), /pass 1$/m);
+  assert.match(await run(cwd, [tool('jest'), '--json', '--transform={}', 'jest.test'], quiet), /"numPassedTests":1/);
+  const vitest = [tool('vitest'), 'run', '--globals', '--reporter=json', 'vitest.test'];
+  assert.match(await run(cwd, vitest, quiet), /"numPassedTests":1/);
+
+  // A bundle for browsers fails at any import of Node.
+  const bundle = {
+    entryPoints: ['web.mjs'],
+    outfile: 'bundle.mjs',
+    bundle: true,
+    format: 'esm',
+    metafile: true,
+  } as const;
+  const { metafile } = await build({ ...bundle, absWorkingDir: cwd, platform: 'browser' });
+  const inputs = Object.keys(metafile.inputs).filter((path) => !/zod|@lanemq|^(out\/jobs|web)\.mjs/.test(path));
+  assert.deepEqual(
+    inputs.filter((path) => !/bundle\/tasks\/(mod|chunk-\w+)\.js$/.test(path)),
+    [],
+  );
+  assert.doesNotMatch(await readFile(join(cwd, 'bundle.mjs'), 'utf8'), /only in the handler|QueueRunner|RunningJob/);
+
+  // The command is an ES module, so with CommonJS tasks the process has two copies of the package.
+  const lanemq = [join(project, 'node_modules/.bin/lanemq')];
+  const loader = { NODE_OPTIONS: `--import ${pathToFileURL(join(toolPackage('tsx'), 'dist/loader.mjs'))}` };
+  await withBroker({ cwd, lanemq }, async (env) => {
+    for (const [module, variables] of [
+      ['out/tasks.cjs', {}],
+      ['tasks.mts', loader],
+    ] as const) {
+      await whileRunning(
+        cwd,
+        [...lanemq, 'worker', module],
+        { ...env, ...variables, BACKOFF: '1ms' },
+        /ready/,
+        async () => assert.equal(await run(cwd, [process.execPath, 'bundle.mjs'], env), '200 recovered'),
+      );
+    }
+  });
+}
