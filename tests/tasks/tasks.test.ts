@@ -254,7 +254,7 @@ test('a stop costs no retry and no delivery, whether the job fails or returns ea
   let isStopping = true;
   const handlers = [(_, { signal }) => once(signal, 'abort'), () => opened.then(fail(new Error('the pool is closed')))];
   const tasks = handlers.map((handler, n) =>
-    queue.task({ name: `task-${n}`, retries: 0, backoff: 0 }, (...given) => (isStopping ? handler(...given) : 'done')),
+    queue.task({ name: `task-${n}`, retries: 0 }, (...given) => (isStopping ? handler(...given) : 'done')),
   );
   const refs = await app.enqueueMany(tasks.map((task) => task.prepare()));
   const worker = await start(t, app, { grace: 100 });
@@ -263,7 +263,8 @@ test('a stop costs no retry and no delivery, whether the job fails or returns ea
   open();
   await stopped;
   isStopping = false;
-  assert.deepEqual([worker.problem, (await broker.drain()).completed], ['it has stopped', 2]);
+  assert.equal(worker.problem, 'it has stopped');
+  await start(t, app);
   for (const ref of refs) assert.equal(await ref.result(), 'done');
 });
 

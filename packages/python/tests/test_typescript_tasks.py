@@ -23,7 +23,20 @@ def test_both_give_a_job_the_same_id(app):
     @app.queue("jobs").task
     def work() -> None: ...
 
-    names = ["acme", "_", "a:b", "100%", "%3A", 'q"\\/\n\x7f', "é日本", "😀" * 59, "😀" * 60, "k" * 59, "k" * 60, "~~~???"]
+    names = [
+        "acme",
+        "_",
+        "a:b",
+        "100%",
+        "%3A",
+        'q"\\/\n\x7f',
+        "é日本",
+        "😀" * 59,
+        "😀" * 60,
+        "k" * 59,
+        "k" * 60,
+        "~~~???",
+    ]
     cases = [{"key": name} for name in names]
     cases += [{"key": "k", "account": name, "lane": name} for name in names if len(name) < 20]
     refs = [work.using(**options).prepare().ref for options in cases]

@@ -124,7 +124,7 @@ export class QueueRunner {
     if (result === 'dead') log('error', `${subject} was dead-lettered: ${outcome.error}`);
     if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
     if (result === 'interrupted')
-      log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message}`);
+      log('info', `${subject} was interrupted: ${Object(job.interruption?.reason).message ?? outcome.error}`);
     onRun(this, result, outcome.error);
     if (result === 'retry_later' && nack?.status === 'retry') return undefined;
     throw new Settled(outcome.error.split('\n')[0], { cause: outcome.cause });
@@ -184,10 +184,9 @@ export class QueueRunner {
     if (outcome.type === 'retry_later') return ['retry_later', { status: 'retry', error, delayMs: outcome.delayMs }];
     if (outcome.type === 'dead') return ['dead', { status: 'dlq', error }];
     // The stop may be the cause, as when it has closed a connection pool.
-    const isStopping = this.#context.stopping.aborted;
+    if (this.#context.stopping.aborted) return ['interrupted', { status: 'retry', error, delayMs: 1000, unhandled }];
     const failures = await this.#earlierFailures(task, job);
     const delayMs = Math.min(task.maxBackoffMs, task.backoffMs * 2 ** Math.min(failures, 64)) * (1 - Math.random() / 4);
-    if (isStopping) return ['failed', { status: 'retry', error, delayMs, unhandled }];
     if (!outcome.isRetried || failures >= task.retries) return ['dead', { status: 'dlq', error }];
     return ['failed', { status: 'failed', error, delayMs }];
   }
