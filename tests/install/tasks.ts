@@ -62,7 +62,7 @@ docs.declare({ name: 'wrong', input: typed<{ n: number }>(), lane: (a) => a.miss
 
 /** The backoff is an hour, and the runner's timers are faked. */
 const test = (imports: string, fakeTimers: string, options = '') => `${imports}
-test('drains', async (t) => {
+test('drains', async () => {
   const broker = await startTestBroker(app);
   ${fakeTimers};
   try {
@@ -91,8 +91,8 @@ const files = {
   'tasks.cts': tasks('cjs'),
   'types.mts': types,
   'node.test.mjs': test(
-    `import { test } from 'node:test';\n${esm('out/tasks.mjs')}`,
-    't.mock.timers.enable({ apis: ["Date"] })',
+    `import { mock, test } from 'node:test';\n${esm('out/tasks.mjs')}`,
+    'mock.timers.enable({ apis: ["Date"] })',
   ),
   'vitest.test.mts': test(esm('tasks.mts'), 'vi.useFakeTimers()'),
   'jest.test.js': test(commonJs, 'jest.useFakeTimers()', "{ module: 'out/tasks.cjs' }"),

@@ -131,7 +131,7 @@ export class JobRef<Result = unknown> {
     return {
       state: isInOutbox ? 'pending' : row.state,
       final: row.final && !isInOutbox,
-      outcome: (row as { readonly outcome?: string | null }).outcome ?? null,
+      outcome: row.outcome ?? null,
       attempts: row.attempts ?? 0,
       error: row.lastError,
       progress: row.progress ?? null,

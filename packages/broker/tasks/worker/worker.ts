@@ -175,6 +175,7 @@ export class Worker {
     this.#stopping.signal.throwIfAborted();
     this.#processes = this.#createPool(queues);
     await this.#serveHealth();
+    this.#stopping.signal.throwIfAborted();
     // A module that a child cannot load fails the start, before any job is taken.
     this.#processes?.release(await this.#processes.acquire());
     const context = this.#runnerContext();
