@@ -6,6 +6,7 @@ import gzip
 import re
 import socket
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from servers import until
@@ -118,6 +119,13 @@ def test_a_blocking_call_in_an_event_loop_does_not_wait_for_the_calls_of_that_lo
         return lanemq.client.incr("n", "b", ttl=None), await first
 
     assert asyncio.run(main()) == (1, 1)
+
+
+def test_threads_beyond_the_limit_wait_their_turn(lanemq, monkeypatch):
+    monkeypatch.setattr("lanemq._transport._CONCURRENT_CALLS_MAX", 2)
+    with ThreadPoolExecutor(8) as pool:
+        counts = pool.map(lambda _: lanemq.client.incr("n", "a", ttl=None), range(40))
+        assert sorted(counts) == list(range(1, 41))
 
 
 def test_a_cancelled_call_leaves_no_response_for_the_next(lanemq):

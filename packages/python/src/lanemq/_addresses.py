@@ -51,7 +51,7 @@ class Addresses:
         return len(self._all)
 
     def in_order(self) -> list[Address]:
-        return sorted(self._all, key=lambda address: address.is_frozen)
+        return self._all if len(self._all) == 1 else sorted(self._all, key=lambda address: address.is_frozen)
 
     def failed(self, address: Address, error: Exception) -> None:
         if not address.is_down:

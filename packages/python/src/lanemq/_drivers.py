@@ -33,6 +33,8 @@ S = TypeVar("S")
 T = TypeVar("T")
 
 _POLL_SECONDS_MAX = 86_400
+# A waiter that is woken may have timed out, and so leave its permit to the others unannounced.
+_PERMIT_CHECK_SECONDS = 1.0
 
 
 class AsyncDriver:
@@ -135,18 +137,43 @@ class BlockingDriver:
             self._deadline = outer
 
     async def acquire(self, limit: Limit) -> Callable[[], None]:
-        while not limit.of_threads.acquire(timeout=self._capped(_POLL_SECONDS_MAX)):
-            pass
-        return limit.of_threads.release
+        try:
+            limit.free.pop()
+        except IndexError:
+            while not limit.wait(self._capped(_PERMIT_CHECK_SECONDS)):
+                pass
+        return limit.release
 
 
 class Limit:
     """Each event loop has permits of its own, or a blocking call in a loop could wait for the loop's other calls."""
 
     def __init__(self, permits: int) -> None:
-        self.of_threads = threading.Semaphore(permits)
+        self.free = [None] * permits
+        """The permits of blocking calls. Unlike a `threading.Semaphore`, a list needs no lock until it is empty."""
+        self._released = threading.Condition()
+        self._waiters = 0
         self._permits = permits
         self._of_loops: dict[asyncio.AbstractEventLoop, asyncio.Semaphore] = {}
+
+    def wait(self, timeout: float) -> bool:
+        """Takes a permit, or waits until there may be one and returns False."""
+        with self._released:
+            self._waiters += 1
+            try:
+                self.free.pop()
+            except IndexError:
+                self._released.wait(timeout)
+                return False
+            finally:
+                self._waiters -= 1
+        return True
+
+    def release(self) -> None:
+        self.free.append(None)
+        if self._waiters:
+            with self._released:
+                self._released.notify()
 
     def of_loop(self, loop: asyncio.AbstractEventLoop) -> asyncio.Semaphore:
         if loop not in self._of_loops:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import socket
 import ssl
 import zlib
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 
 import httptools
@@ -53,8 +54,14 @@ class Deadline(NamedTuple):
             raise TimeoutError("timed out")
 
 
+@functools.lru_cache(maxsize=16)
+def _decode_headers(lines: tuple[tuple[bytes, bytes], ...]) -> Mapping[str, str]:
+    """Most responses have the headers of the one before."""
+    return {name.decode("latin-1").lower(): value.decode("latin-1").strip() for name, value in lines}
+
+
 class Response:
-    """Header names are in lower case. httptools calls the methods that start with `on_`."""
+    """Header names are in lower case. httptools calls the members that start with `on_`."""
 
     status = 0
     body = b""
@@ -62,9 +69,12 @@ class Response:
     keeps_alive = False
 
     def __init__(self, *, has_body: bool) -> None:
-        self.headers: dict[str, str] = {}
+        self.headers: Mapping[str, str] = {}
         self._has_body = has_body
+        self._header_lines: dict[bytes, bytes] = {}
         self._chunks: list[bytes] = []
+        self.on_header = self._header_lines.setdefault
+        self.on_body = self._chunks.append
         self._parser = httptools.HttpResponseParser(self)
 
     def feed(self, data: bytes) -> None:
@@ -95,18 +105,13 @@ class Response:
     def on_message_begin(self) -> None:
         if self.is_complete:
             raise ConnectionError("a second response")
-        # An interim response, such as 103, may have come first.
-        self.headers.clear()
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        self.headers.setdefault(name.decode("latin-1").lower(), value.decode("latin-1").strip())
 
     def on_headers_complete(self) -> None:
         self.status = self._parser.get_status_code()
         self.is_complete = self.status >= 200 and not self._has_body
-
-    def on_body(self, chunk: bytes) -> None:
-        self._chunks.append(chunk)
+        self.headers = _decode_headers(tuple(self._header_lines.items()))
+        # After an interim response, such as 103, the final one follows.
+        self._header_lines.clear()
 
     def on_message_complete(self) -> None:
         if self.status >= 200:
@@ -195,15 +200,13 @@ class Connection:
         """Returns the connection to the pool, or closes it."""
         sock, tls = self._socket, self._tls
         assert sock is not None
-        response = Response(has_body=not request.startswith(b"HEAD "))
         try:
-            unsent = memoryview(request if tls is None else tls.encrypt(request))
+            unsent = _send_some(sock, memoryview(request if tls is None else tls.encrypt(request)))
+            response = Response(has_body=not request.startswith(b"HEAD "))
             # It reads while it writes, because a server may refuse a request before the end of its body.
             while not response.is_complete:
                 if unsent:
-                    # After a reset, the read finds the response or the end of the connection.
-                    with contextlib.suppress(BlockingIOError, ConnectionError):
-                        unsent = unsent[sock.send(unsent) :]
+                    unsent = _send_some(sock, unsent)
                 await deadline.wait(sock, is_writing=bool(unsent))
                 try:
                     data = sock.recv(_READ_BYTES)
@@ -221,6 +224,14 @@ class Connection:
         else:
             self.close()
         return response
+
+
+def _send_some(sock: socket.socket, data: memoryview) -> memoryview:
+    """Returns the rest. After a reset, the next read finds the response or the end of the connection."""
+    try:
+        return data[sock.send(data) :]
+    except (BlockingIOError, ConnectionError):
+        return data
 
 
 async def _resolve(host: str, port: int, deadline: Deadline) -> list[Any]:
@@ -266,12 +277,14 @@ class _Pool:
         if now - self._swept_at > _IDLE_SECONDS:
             self._sweep(now)
         idle = self._idle.get(origin)
-        with contextlib.suppress(IndexError):
-            while idle:
+        while idle:
+            try:
                 connection = idle.pop()
-                if now - connection.idle_since < _IDLE_SECONDS and connection.is_usable():
-                    return connection
-                connection.close()
+            except IndexError:
+                break
+            if now - connection.idle_since < _IDLE_SECONDS and connection.is_usable():
+                return connection
+            connection.close()
         return None
 
     def _sweep(self, now: float) -> None:

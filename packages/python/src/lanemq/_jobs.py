@@ -7,8 +7,8 @@ import json
 import math
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
-from dataclasses import dataclass, replace
-from typing import Any, Generic, TypeVar
+from dataclasses import replace
+from typing import Any, Generic, NamedTuple, TypeVar
 from urllib.parse import unquote
 
 from ._client import Client, Status
@@ -43,8 +43,7 @@ def _account_of(partition: str) -> str | None:
     return None if account == _NO_ACCOUNT else unquote(account)
 
 
-@dataclass(frozen=True, slots=True)
-class JobAddress:
+class JobAddress(NamedTuple):
     queue: str
     partition: str
     key: str

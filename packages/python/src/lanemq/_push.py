@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from collections.abc import Iterator, Mapping
@@ -11,12 +12,13 @@ from typing import Any
 
 from ._errors import LaneError
 from ._transport import Request, Transport, is_stored_in_part
-from ._values import Duration, check_names, timing, to_json, with_field
+from ._values import Duration, check_names, timing, to_json
 
 # The broker stores a push of up to this many items whole or not at all.
 _PUSH_ITEMS_MAX = 4096
 _PUSH_BYTES_MAX = 16 * 1024 * 1024
 
+_quote = json.JSONEncoder().encode
 _forks = 0
 
 
@@ -70,13 +72,15 @@ class Push:
 
     def _encode(self, trace_headers: Mapping[str, str]) -> bytes:
         self._unsent_key = None
-        item: dict[str, Any] = {"queue": self.queue, "partition": self.partition, "transactionId": self.key}
+        fields = f'"queue":{_quote(self.queue)},"partition":{_quote(self.partition)},"transactionId":{_quote(self.key)}'
         if self.headers or trace_headers:
-            item["headers"] = {**trace_headers, **self.headers}
-        return with_field(item | self._timing, "payload", self._payload)
+            fields += f',"headers":{json.dumps({**trace_headers, **self.headers})}'
+        for name, milliseconds in self._timing.items():
+            fields += f',"{name}":{milliseconds}'
+        return b'{%s,"payload":%s}' % (fields.encode(), self._payload)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class EncodedJson:
     text: bytes
 
@@ -112,7 +116,7 @@ async def _push_items(
     """Each round stores some of the items, or raises."""
     has_lost_response = False
     while indexes:
-        body = b'{"items":[%s]}' % b",".join(items[index] for index in indexes)
+        body = b'{"items":[%s]}' % b",".join([items[index] for index in indexes])
         request = Request("POST", "/api/v1/push", body)
         try:
             rows = await transport.send(request)
@@ -126,9 +130,10 @@ async def _push_items(
                 # Without an idempotency key, the broker takes a retry for a duplicate.
                 is_duplicate = row["status"] == "duplicate" and not (has_lost_response and is_new[index])
                 stored[index] = Pushed(row["transaction_id"], row["offset"], is_duplicate)
-        if not any(stored[index] for index in indexes):
+        rest = [index for index in indexes if stored[index] is None]
+        if indexes == rest:
             raise LaneError(f"the broker refused the messages: {rows[0].get('error')}", "items_refused")
-        indexes = [index for index in indexes if stored[index] is None]
+        indexes = rest
 
 
 def _requests_for(items: list[bytes]) -> Iterator[list[int]]:

@@ -57,7 +57,7 @@ def is_foreign(path: str, status: int, body: object) -> bool:
     if status < 300:
         found = {"204"} if status == 204 else {"[]"} if isinstance(body, list) else body
         route = _route_of(path)
-        return not isinstance(found, set | dict) or (route is not None and not any(f in found for f in route.fields))
+        return not isinstance(found, (set, dict)) or (route is not None and set(found).isdisjoint(route.fields))
     facts = body if isinstance(body, dict) else {}
     if "error" not in facts and isinstance(facts.get("message"), str):  # Gateways have codes too.
         return not (path.startswith(("/queue/", "/graph/")) and facts.get("status") == status)

@@ -24,6 +24,9 @@ from ._jobs import Job
 from ._message import RESULT_BYTES_MAX
 from ._values import JSON_CONFIG, to_json
 
+# JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
+_DIGITS_MAX = 4000
+
 
 def parameters_of(function: Callable[..., Any]) -> dict[str, inspect.Parameter]:
     return dict(signature_of(function).parameters)
@@ -41,6 +44,12 @@ class Signature:
         self._signature = inspect.Signature(parameters)
         self.defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
         fields = {each.name: self._hints.get(each.name, Any) for each in parameters}
+        self._names = frozenset(fields)
+        self._required = self._names - self.defaults.keys()
+        self._positional = [each.name for each in parameters if each.kind is each.POSITIONAL_OR_KEYWORD]
+        self._is_plain = all(kind in (str, int, float, bool) for kind in fields.values()) and not any(
+            isinstance(default, FieldInfo) for default in self.defaults.values()
+        )
         for optional, default in list(self.defaults.items()):
             if isinstance(default, FieldInfo):
                 fields[optional] = Annotated[fields[optional], self.defaults.pop(optional)]
@@ -55,13 +64,18 @@ class Signature:
         self._result.rebuild()
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-        given = self._signature.bind(*args, **kwargs).arguments
+        given = dict(zip(self._positional, args, strict=False), **kwargs)
+        if len(given) != len(args) + len(kwargs) or not self._required <= given.keys() <= self._names:
+            # It is slow, but raises the same errors as a call.
+            given = self._signature.bind(*args, **kwargs).arguments
         named: dict[str, Any] = self._arguments.validate_python(given, by_name=True)
         return named
 
     def encode_job(self, named: dict[str, Any]) -> bytes:
         """Decodes the arguments as a worker would, to refuse what it would reject or receive changed."""
         text = to_json(named, self._arguments)
+        if self._is_plain and len(text) < _DIGITS_MAX:
+            return self._job_start + text + b"}"
         received = _decode(self._arguments, text)
 
         def compare() -> list[Difference]:

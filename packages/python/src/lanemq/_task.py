@@ -183,16 +183,20 @@ class Task(Generic[P, R]):
         """
         return Enqueuer(self, database, key, delay, account, lane)
 
+    @functools.cached_property
+    def _without_options(self) -> Enqueuer[P, R]:
+        return self.using()
+
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
         """Checks the arguments, and returns once the job is durable."""
-        return self.using().enqueue(*args, **kwargs)
+        return self._without_options.enqueue(*args, **kwargs)
 
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobRef[R]:
-        return await self.using().aenqueue(*args, **kwargs)
+        return await self._without_options.aenqueue(*args, **kwargs)
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob[R]:
         """Builds a job for `app.enqueue_many` or a broker transaction."""
-        return self.using().prepare(*args, **kwargs)
+        return self._without_options.prepare(*args, **kwargs)
 
     def job(self, job_id: str) -> JobRef[R]:
         """Like `app.job`, but the result has this task's type."""
@@ -203,7 +207,7 @@ class Task(Generic[P, R]):
 
     def _format(self, option: str, named: dict[str, Any]) -> str | None:
         template = self._templates[option]
-        return format_template(template, self._signature.defaults | named)
+        return None if template is None else format_template(template, self._signature.defaults | named)
 
 
 class PreparedJob(Push, Generic[R]):

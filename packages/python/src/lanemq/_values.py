@@ -134,7 +134,7 @@ _DEPTH_MAX = 200
 def from_json(text: bytes) -> Any:
     """One payload that the parser refuses must not make the other messages of a response unreadable."""
     try:
-        return json.loads(text)
+        return json.loads(text.decode())
     except (RecursionError, ValueError):
         pass
     parts, copied, depth = [], 0, 0
