@@ -246,12 +246,14 @@ def test_the_fields_of_a_table_model_arrive_as_declared(lanemq, app):
 
 TYPE_CHECKED = """
 from typing import TYPE_CHECKING
+from dataclasses import dataclass
 import lanemq
 
 if TYPE_CHECKING:
     import datetime as dt
     from collections.abc import Sequence
     from decimal import Decimal
+    from uuid import UUID
 
     from _typeshed import StrPath
     from lanemq import Job
@@ -264,6 +266,18 @@ app = lanemq.App()
 def bill(job: Job, prices: Prices, days: Sequence[dt.date] | None, file: StrPath, n: int = 0) -> Decimal:
     assert (job.attempt, days[0].year, file, n) == (1, 2030, "a", 7)
     return sum(prices)
+
+@dataclass
+class Line:
+    id: UUID
+
+@dataclass
+class Order:
+    lines: Sequence[Line]
+
+@app.queue("docs").task
+def ship(order: Order | None) -> int:
+    return order.lines[0].id.int
 
 @app.queue("typos").task
 def typo(price: Decimel): ...
@@ -280,6 +294,7 @@ def test_annotations_may_exist_only_for_type_checkers(lanemq, tmp_path, monkeypa
         module.typo.enqueue(1)
     del module.app.queues["typos"]
     job = module.bill.enqueue([Decimal("0.1")] * 3, [date(2030, 1, 2)], "a", "7")
-    assert lanemq.drain(module.app, timeout=10).completed == 1
-    assert job.result() == Decimal("0.3")
+    shipped = module.ship.enqueue(module.Order([module.Line(UUID(int=5))]))
+    assert lanemq.drain(module.app).completed == 2
+    assert (job.result(), shipped.result()) == (Decimal("0.3"), 5)
     assert not hasattr(module, "Decimal")

@@ -5,12 +5,13 @@ from __future__ import annotations
 import ast
 import contextlib
 import datetime
+import functools
 import inspect
 import sys
 import threading
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
-from typing import Any, get_type_hints
+from typing import Any, get_args, get_origin, get_type_hints
 
 _unfreezing = threading.RLock()
 
@@ -29,46 +30,62 @@ def type_hints(function: Callable[..., Any]) -> dict[str, Any]:
     """Runs those imports under `if TYPE_CHECKING` that the annotations need. By now, their modules can be imported."""
     with contextlib.suppress(NameError):
         return get_type_hints(function, include_extras=True)
+    namespace = dict(inspect.unwrap(function).__globals__)
+    namespace |= {each.__name__: each for each in getattr(function, "__type_params__", ())}
+    return {name: _evaluate(annotation, namespace) for name, annotation in _annotations_of(function).items()}
+
+
+def names_for_fields(kind: Any) -> dict[str, Any]:
+    """The names under `if TYPE_CHECKING` that the fields of a type need, such as those of a dataclass within it."""
+    names: dict[str, Any] = {}
+    pending = [kind]
+    seen: set[type] = set()
+    while pending:
+        kind = pending.pop()
+        pending += get_args(kind)
+        for base in set(getattr(get_origin(kind) or kind, "__mro__", ())) - seen:
+            seen.add(base)
+            defined = getattr(sys.modules.get(base.__module__), "__dict__", {})
+            if base.__module__.partition(".")[0] in ("builtins", "pydantic"):
+                continue
+            namespace = dict(defined)
+            for annotation in _annotations_of(base).values():
+                # Pydantic reports what stays undefined.
+                with contextlib.suppress(NameError, TypeError):
+                    pending.append(_evaluate(annotation, namespace))
+            names |= {name: value for name, value in namespace.items() if name not in defined}
+    return names
+
+
+def _annotations_of(owner: Any) -> dict[str, Any]:
     if sys.version_info >= (3, 14):
         from annotationlib import Format, get_annotations
 
-        annotations = get_annotations(function, format=Format.FORWARDREF)
+        return get_annotations(owner, format=Format.FORWARDREF)
     else:
-        annotations = function.__annotations__
-    namespace = dict(inspect.unwrap(function).__globals__)
-    namespace |= {each.__name__: each for each in getattr(function, "__type_params__", ())}
-    return {name: _evaluate(annotation, namespace) for name, annotation in annotations.items()}
+        return inspect.get_annotations(owner)
 
 
 def _evaluate(annotation: Any, namespace: dict[str, Any]) -> Any:
+    holder: Any = SimpleNamespace(__annotations__={"value": annotation})
+    try:
+        return _defining_names(lambda: get_type_hints(holder, namespace, {}, include_extras=True)["value"], namespace)
+    except ImportError:
+        return Any  # Only type checkers have this module.
+
+
+def _defining_names(run: Callable[[], Any], namespace: dict[str, Any], tried: frozenset[object] = frozenset()) -> Any:
+    """Repeats `run` after each name that it lacks. The definition of an alias may lack names too."""
     while True:
         try:
-            holder: Any = SimpleNamespace(__annotations__={"value": annotation})
-            return get_type_hints(holder, namespace, {}, include_extras=True)["value"]
+            return run()
         except NameError as error:
-            statements = [] if error.name in namespace else _definitions(error.name, namespace)
+            statements = [] if error.name in tried else _definitions(error.name, namespace)
             if not statements:
-                error.add_note("Define the types of a task at the top level of its module, or import them there.")
                 raise
-        try:
-            for statement in statements:
-                _define(statement, namespace)
-        except ImportError:
-            return Any  # Only type checkers have this module.
-
-
-def _define(statement: ast.stmt, namespace: dict[str, Any]) -> None:
-    """An alias may need other names of the block."""
-    while True:
-        try:
-            exec(compile(ast.Module([statement], []), "<TYPE_CHECKING>", "exec"), namespace)
-            return
-        except NameError as error:
-            needed = [] if error.name in namespace else _definitions(error.name, namespace)
-            if not needed or any(each.lineno >= statement.lineno for each in needed):
-                raise
-        for each in needed:
-            _define(each, namespace)
+            tried |= {error.name}
+        code = compile(ast.Module(statements, []), "<TYPE_CHECKING>", "exec")
+        _defining_names(functools.partial(exec, code, namespace), namespace, tried)
 
 
 def _definitions(name: str | None, namespace: dict[str, Any]) -> list[ast.stmt]:

@@ -17,7 +17,7 @@ from pydantic.fields import FieldInfo
 from typing_extensions import TypeAliasType, TypedDict
 
 from . import _unset
-from ._annotations import real_date_classes, signature_of, type_hints
+from ._annotations import names_for_fields, real_date_classes, signature_of, type_hints
 from ._differences import Difference, differences
 from ._errors import ConversionWarning
 from ._jobs import Job
@@ -135,7 +135,10 @@ class Signature:
         """Pydantic takes a configuration for a model, dataclass or TypedDict only behind an alias."""
         alias: Callable[[str, Any], Any] = TypeAliasType
         with real_date_classes(self._function):
-            return TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
+            adapter: TypeAdapter[Any] = TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
+            if not adapter.pydantic_complete:
+                adapter.rebuild(raise_errors=False, _types_namespace=names_for_fields(kind))
+        return adapter
 
 
 def _decode(adapter: TypeAdapter[Any], text: bytes) -> Any:
