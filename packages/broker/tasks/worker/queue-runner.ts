@@ -1,5 +1,5 @@
 /** Consumes one queue: gives each message to its task, and turns the outcome into an ack. */
-import type { AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
+import type { Ackable, AckContext, AckStatus, HandlerContext, LaneClient, Message } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import type { App } from '../app.ts';
 import { TimeoutError } from '../errors.ts';
@@ -116,6 +116,18 @@ export class QueueRunner {
       onRun(this, 'succeeded', null);
       return result;
     }
+    return await this.#settleFailure(task, job, outcome, lease, metrics);
+  }
+
+  async #settleFailure(
+    task: Runnable,
+    job: RunningJob,
+    outcome: Exclude<Outcome, { type: 'completed' }>,
+    lease: HandlerContext,
+    metrics: TaskMetrics,
+  ): Promise<undefined> {
+    const { onRun, log } = this.#context;
+    const { task: name, message } = job;
     const [intended, nack] = await this.#nackOf(task, job, outcome, lease);
     const isDead = nack !== null && (await this.#nack(message, nack, lease));
     const result = isDead ? 'dead' : intended;
@@ -221,7 +233,7 @@ export class QueueRunner {
   }
 
   /** Resolves true if the job is a dead letter now. Outlasts an outage for as long as the lease may. */
-  async #nack(message: Message, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
+  async #nack(message: Ackable, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
     const { stopping, skipsDelays, log, onOutage } = this.#context;
     const delay = skipsDelays && !rest.unhandled ? 0 : Math.min(Math.round(delayMs ?? 0), limits.dueDelayMsMax);
     for (;;) {

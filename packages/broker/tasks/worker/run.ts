@@ -111,17 +111,28 @@ async function callHook(hook: Hook, job: RunningJob, next: () => Promise<unknown
   return await running;
 }
 
+type Call = (task: Runnable, job: RunningJob) => Promise<unknown>;
+
+function callHooks(
+  hooks: readonly Hook[],
+  index: number,
+  task: Runnable,
+  job: RunningJob,
+  call: Call,
+): Promise<unknown> {
+  if (index === hooks.length) return call(task, job);
+  return callHook(hooks[index], job, () => callHooks(hooks, index + 1, task, job, call));
+}
+
 /** Never rejects. */
 export async function run(
   task: Runnable,
   job: RunningJob,
   hooks: readonly Hook[],
-  call: (task: Runnable, job: RunningJob) => Promise<unknown> = callHandler,
+  call: Call = callHandler,
 ): Promise<Outcome> {
-  const from = (index: number): Promise<unknown> =>
-    index === hooks.length ? call(task, job) : callHook(hooks[index], job, () => from(index + 1));
   try {
-    const value = await from(0);
+    const value = await callHooks(hooks, 0, task, job, call);
     return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
   } catch (error) {
     return outcomeOfError(task, error);
