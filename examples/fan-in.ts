@@ -27,12 +27,12 @@ await Promise.all([
       const keys = client.kv.of(document);
       const { value: sum = { next: 0, words: 0, failed: 0 } } = await keys.get<Sum>('fan-in', document.id);
       for (const id of document.data.pages.slice(sum.next)) {
-        const { final, state, result } = await pages.partition(id).status(id);
+        const { final, outcome, result } = await pages.partition(id).status(id);
         if (!final) {
           await keys.put('fan-in', document.id, sum, { ttl: '1d' });
           throw new RetryLater(200);
         }
-        if (state === 'completed') sum.words += Number(result);
+        if (outcome === 'succeeded') sum.words += Number(result);
         else sum.failed++;
         sum.next++;
       }

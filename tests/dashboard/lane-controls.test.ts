@@ -33,6 +33,39 @@ describe('lane controls in the dashboard', { skip: withoutBrowser }, () => {
     });
   });
 
+  it("tells a job's story, and finds the job by its task", async () => {
+    const jobs = stage.client.queue('story').partition('anna');
+    const post = (path: string, body: object) =>
+      fetch(`${stage.broker.url}/api/v1/${path}`, { method: 'POST', body: JSON.stringify(body) });
+    await stage.client.queue('story').configure({ forgetAfterSeconds: 3600, retrySchedule: [0] });
+    await jobs.push({ task: 'resize', args: { width: 640 } }, { transactionId: 'job' });
+    await stage.client.queue('story').partition('ben').push({ task: 'mail', args: {} });
+    await stage.client.ack(await jobs.pop(), 'failed', { error: 'Traceback:\n  <b>line 1</b>\nValueError' });
+    const [{ leaseId, partitionId, offset }] = await jobs.pop();
+    await post('log', {
+      appends: [{ leaseId, partitionId, offset, entries: [{ name: 'split', value: 'ten pages' }] }],
+    });
+    await post('ack', { leaseId, partitionId, transactionId: 'job', status: 'retry', suspend: true, untilEvents: 1 });
+    await stage.show('#/queues/story', async (page) => {
+      await page.getByRole('link', { name: 'Search messages' }).click();
+      await page.getByRole('cell', { name: 'mail', exact: true }).waitFor();
+      await page.getByLabel('Filter messages').fill("data.task = 'resize'");
+      await page.keyboard.press('Enter');
+      await page.getByRole('cell', { name: 'mail', exact: true }).waitFor({ state: 'detached' });
+      await page.getByRole('link', { name: 'anna 0' }).click();
+      assert.equal(await page.locator('li pre').textContent(), 'Traceback:\n  <b>line 1</b>\nValueError');
+      await page.getByText('"ten pages"').waitFor();
+      await page.getByText('or after 1 more event').waitFor();
+      await post('resources/queues/story/partitions/anna/messages/job/log', { entries: [{ name: 'go' }] });
+      await stage.client.ack(await jobs.pop(), 'dlq', { error: 'bad' });
+      await page.getByText('Outcome (').getByText('failed').waitFor();
+    });
+    await stage.show("#/dead?queue=story&where=data.task='resize'", async (page) => {
+      await page.getByRole('cell', { name: 'resize', exact: true }).waitFor();
+      assert.equal(await page.getByRole('button', { name: 'Delete all …' }).count(), 0);
+    });
+  });
+
   it('edits lists, fractions and choices among the options', () =>
     stage.show('#/queues/hooks', async (page) => {
       await page.getByRole('button', { name: 'Edit …' }).click();

@@ -213,6 +213,41 @@ describe('the command line', { skip: isOverTls }, () => {
     assert.notEqual((await lanemq(['find', '9138-paid'])).code, 0);
   });
 
+  it("tells a job's story, and searches jobs by their task", async () => {
+    await using client = new LaneClient(broker.url);
+    const lane = client.queue('story').partition('acme:7');
+    await client.queue('story').configure({ forgetAfterSeconds: 3600, retrySchedule: [0] });
+    await lane.push({ task: 'resize', args: { width: 640 } }, { transactionId: 'job' });
+    await client.ack(await lane.pop(), 'failed', { error: 'Traceback:\n  line 1\nValueError: \u001b[31mno' });
+    const [{ leaseId, partitionId, offset }] = await lane.pop();
+    const post = (path: string, body: object) =>
+      fetch(`${broker.url}/api/v1/${path}`, { method: 'POST', body: JSON.stringify(body) });
+    await post('log', { appends: [{ leaseId, partitionId, offset, entries: [{ name: 'split', value: [1, 2] }] }] });
+    await post('ack', { leaseId, partitionId, transactionId: 'job', status: 'retry', suspend: true, untilEvents: 1 });
+    const shown = async (words: string) => (await lanemq([...words.split(' '), '-o', 'table'])).out;
+    const story = await shown('message story acme:7 job');
+    assert.match(
+      story,
+      /^job is delayed; .*suspended until .*, or until its log has 1 event\ntask: resize\narguments: \{"width":640}\n/,
+    );
+    assert.match(
+      story,
+      /attempt 1 failed at .*:\n {4}Traceback:\n {6}line 1\n {4}ValueError: \\u001b\[31mno\n.*\n.*checkpoint +split +\[1,2]\n$/,
+    );
+    assert.deepEqual(
+      (await done('message story acme:7 job --log')).map(({ kind }) => kind),
+      ['failure', 'checkpoint'],
+    );
+    assert.match(await shown('peek story --where data.args.width>600'), /^1 match\n.*TASK.*\nacme:7 +job .* resize /);
+    assert.equal(await shown('peek story --where data.args.width>700'), '0 matches\n');
+    await post('resources/queues/story/partitions/acme:7/messages/job/log', { entries: [{ name: 'go' }] });
+    await client.ack(await lane.pop(), 'dlq', { error: 'bad' });
+    assert.match(await shown("dead story --where data.task='resize'"), /^1 match\n.*TASK.*\n.* resize +bad /);
+    await done('purge story --yes');
+    const ended = await lanemq(['message', 'story', 'acme:7', 'job', '--wait', '1s']);
+    assert.deepEqual([ended.code, ended.rows()[0]?.['outcome']], [1, 'purged']);
+  });
+
   it('destroys nothing without --yes, and says how much it would be', async () => {
     await done('push scratch a 1');
     const asked = await lanemq(['delete', 'scratch']);

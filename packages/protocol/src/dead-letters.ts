@@ -41,6 +41,8 @@ export interface DeadLetterPage<T = unknown> {
   readonly messages: readonly DeadLetter<T>[];
   /** Number of all matching dead letters, not only of this page. */
   readonly total: number;
+  /** Present with `where`. False: the search ended early, and `total` is a lower bound. */
+  readonly totalIsExact?: boolean;
   /** The requested values, or the defaults. */
   readonly pagination?: { readonly limit: number; readonly offset: number };
 }

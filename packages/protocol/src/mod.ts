@@ -147,6 +147,7 @@ export {
   SessionPool,
   sessionKey,
 } from './idempotency.ts';
+export { taskOf } from './job-task.ts';
 export type {
   KvChanges,
   KvDeletion,

@@ -415,3 +415,17 @@ def test_a_worker_raises_the_limits_that_its_tasks_need_unless_an_operator_has_l
     for name, expected in {"lowered": (5, 60), "plain": (30, 7200)}.items():
         options = lanemq.client.configure(name)["options"]
         assert (options["retryLimit"], options["dedupWindowSeconds"]) == expected
+
+
+def test_a_job_that_no_handler_completed_has_no_result(lanemq, app):
+    @app.queue("docs").task
+    def fail() -> None:
+        raise DeadLetter("no")
+
+    job = fail.enqueue()
+    lanemq.drain(app)
+    app.client.request("DELETE", "/api/v1/dlq?queue=docs")
+    status = job.status()
+    assert (status.state, status.outcome, status.succeeded) == ("completed", "purged", False)
+    with pytest.raises(JobFailed, match="its outcome is purged"):
+        job.result()

@@ -44,7 +44,7 @@ export interface Search {
       Q.ByPartition &
       Q.ByLabels &
       Q.TimeRange &
-      Q.Page<'messages'> & { transactionId?: string; status?: P.MessageStatus };
+      Q.Page<'messages'> & { transactionId?: string; status?: P.MessageStatus; where?: string };
     200: P.MessageList;
   };
   /** Returns one message, by `transactionId` or message ID. */

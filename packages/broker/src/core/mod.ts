@@ -353,7 +353,7 @@ export { heldFromUs, holdOrigins, isPerPartition, namesakeIn } from './links/hol
 export type { Conditions, OriginPlace } from './links/link-records.ts';
 export { cancelAt, LinkRelease, linksInProgress, type Place, removeDeadLetters } from './links/link-release.ts';
 export type { Route } from './links/link-state.ts';
-export { type FieldValue, structured } from './links/predicates.ts';
+export { type FieldValue, predicateOf, structured } from './links/predicates.ts';
 export {
   backfillRefusal,
   decideReplaceFilter,

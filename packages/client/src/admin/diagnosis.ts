@@ -12,6 +12,7 @@ import type {
   GroupDeletionCount,
   LaneRanking,
   LaneSort,
+  LogPage,
   Peek,
   QueueDeletionCount,
   QueueSeries,
@@ -172,6 +173,19 @@ export class Diagnosis {
     const text = index < 0 ? null : textAt(answer.text, ['messages', index, 'data']);
     if (text !== null) return text;
     throw new LaneError({ code: 'not_found', status: 404, message: 'the message is no longer a dead letter' });
+  }
+
+  /**
+   * A page of a message's log: checkpoints, output, events and failures. `id` is a transactionId or a message ID. The parameters are
+   * `group`, `from` and `kind`.
+   *
+   * @example
+   * await client.queue('orders').partition('customer-42').push({ order: 9137 }, { transactionId: 'order-9137' });
+   * const { entries, next } = await client.admin.getMessageLog('orders', 'customer-42', 'order-9137');
+   */
+  getMessageLog(queue: string, partition: string, id: string, parameters: ListParameters = {}): Promise<LogPage> {
+    const place = `/api/v1/resources/queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}`;
+    return this.get(`${place}/messages/${pathSegment(id)}/log`, parameters);
   }
 
   /**

@@ -76,6 +76,7 @@ export const Admin = {
   listDue: [{ 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   peekTexts: [{ queue: 'string', partition: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getDeadLetterText: [{ options: DeadLetterShape }, 'Promise'],
+  getMessageLog: [{ queue: 'string', partition: 'string', id: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   getDeadLetterCauses: [{ queue: 'string', 'parameters?': { fields: {}, values: 'boolean number string' } }, 'Promise'],
   giveUp: [{ group: 'string', queue: 'string', partition: 'string', body: GiveUpBodyShape }, 'Promise'],
   tryNow: [{ group: 'string', queue: 'string', partition: 'string' }, 'Promise', narrowing],

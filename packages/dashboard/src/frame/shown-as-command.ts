@@ -22,6 +22,7 @@ function commandOf({ path: [view, first, second, lane, offset], query }: Place):
     case 'queues': {
       if (first === undefined) return { words: ['queues'] };
       if (second === 'accounts' && lane !== undefined) return { words: ['account', first, lane] };
+      if (second === 'messages') return { words: ['peek', first], flags: { where: query['where'] ?? 'data exists' } };
       if (lane !== undefined) return laneCommand(first, lane, offset, query['group']);
       const { lane: prefix, sort } = query;
       const flags = prefix ? { prefix } : { leased: sort === 'leased', waiting: sort === 'waiting' };
@@ -31,8 +32,10 @@ function commandOf({ path: [view, first, second, lane, offset], query }: Place):
       if (first === undefined || second === undefined) return { words: ['groups'] };
       return { words: ['workers', second], flags: { group: first } };
     case 'dead': {
-      const { queue, partition, error, consumerGroup: group } = query;
-      return queue ? { words: ['dead', queue, ...(partition ? [partition] : [])], flags: { error, group } } : null;
+      const { queue, partition, error, where, consumerGroup: group } = query;
+      return queue
+        ? { words: ['dead', queue, ...(partition ? [partition] : [])], flags: { error, group, where } }
+        : null;
     }
     case 'due':
       return query['queue'] ? { words: ['due', query['queue']] } : null;

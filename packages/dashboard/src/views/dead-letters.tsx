@@ -13,6 +13,7 @@ import { Allowed } from '../live/rights.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark } from '../parts/mark.tsx';
+import { taskColumns, WhereField } from '../parts/message-search.tsx';
 import { RowLink } from '../parts/row-link.tsx';
 import { Table } from '../parts/table.tsx';
 import { Time } from '../parts/time.tsx';
@@ -61,20 +62,25 @@ export function DeadLettersView() {
 
 function OfQueue(filter: Filter) {
   const { queue, consumerGroup, partition, error } = filter;
-  const key = JSON.stringify([queue, consumerGroup, partition, error]);
+  const { where } = place.value.query;
+  const key = JSON.stringify([queue, consumerGroup, partition, error, where]);
   const causes = useLive(
     `causes ${queue}`,
     ({ admin }) => admin.getDeadLetterCauses(queue, { keepStatusCodes: true }),
     causesMillis,
   );
-  const letters = useLive(`letters ${key}`, ({ admin }) =>
-    admin.listDeadLetters({ queue, consumerGroup, partition, error, limit: pageSize }),
+  const letters = useLive(
+    `letters ${key}`,
+    ({ admin }) => admin.listDeadLetters({ queue, consumerGroup, partition, error, where, limit: pageSize }),
+    where === undefined ? undefined : Number.POSITIVE_INFINITY,
   );
+  const isExact = letters.value.value?.totalIsExact !== false;
   const total = letters.value.value?.total;
   const narrowed = [
     consumerGroup !== undefined && `of ${groupName(consumerGroup)}`,
     partition !== undefined && `in the lane ${partition}`,
     error !== undefined && `with “${error}”`,
+    where !== undefined && `where ${where}`,
   ].filter((part) => part !== false);
   return (
     <>
@@ -85,26 +91,30 @@ function OfQueue(filter: Filter) {
           Only those {narrowed.join(', ')}. <a href={linkTo(['dead'], { queue })}>Show all</a>
         </p>
       )}
+      <Failure of={letters} />
       <Table
-        title={total === undefined ? 'Messages' : counted(total, 'message')}
+        title={total === undefined ? 'Messages' : `${isExact ? '' : 'At least '}${counted(total, 'message')}`}
         rows={letters.value.value?.messages}
         keyOf={({ id }) => id}
         beside={
-          total !== undefined &&
-          total > 0 && (
-            <span class="buttons">
-              <Allowed right="read-write" on={queue}>
-                <button type="button" class="main" onClick={() => void askToRedrive(filter)}>
-                  Replay all …
-                </button>
-              </Allowed>
-              <Allowed right="admin" on={queue}>
-                <button type="button" onClick={() => void askToDelete(filter)}>
-                  Delete all …
-                </button>
-              </Allowed>
-            </span>
-          )
+          <span class="buttons">
+            <WhereField where={where} search={(text) => changeQuery({ queue, where: text })} />
+            {/* Neither a redrive nor a deletion takes `where`. */}
+            {Boolean(total) && where === undefined && (
+              <>
+                <Allowed right="read-write" on={queue}>
+                  <button type="button" class="main" onClick={() => void askToRedrive(filter)}>
+                    Replay all …
+                  </button>
+                </Allowed>
+                <Allowed right="admin" on={queue}>
+                  <button type="button" onClick={() => void askToDelete(filter)}>
+                    Delete all …
+                  </button>
+                </Allowed>
+              </>
+            )}
+          </span>
         }
         columns={[
           {
@@ -116,6 +126,7 @@ function OfQueue(filter: Filter) {
               </span>
             ),
           },
+          ...taskColumns(letters.value.value?.messages),
           { name: 'Group', cell: ({ consumerGroup: group }) => groupName(group) },
           { name: 'Failed', cell: ({ failedAt }) => <Time at={failedAt} /> },
           { name: 'Error', kind: 'text', cell: ({ errorMessage }) => errorMessage || '–' },
@@ -130,7 +141,7 @@ function OfQueue(filter: Filter) {
             ),
           },
         ]}
-        empty="None match."
+        empty={isExact ? 'None match.' : 'No match in the newest 10,000 dead letters.'}
       />
     </>
   );

@@ -1,4 +1,5 @@
 /** Why a lane does not move: a sentence for each group, buttons that mend it, and the messages in their order. */
+
 import type { OperatorClient } from '@lanemq/client/operator';
 import type { LaneStanding, Peek, PeekRecord, Why } from '@lanemq/protocol';
 import { say } from '../frame/notices.tsx';
@@ -8,6 +9,7 @@ import { useLive } from '../live/poller.ts';
 import { Failure } from '../parts/failure.tsx';
 import { Heading } from '../parts/heading.tsx';
 import { Mark, stateOfStanding } from '../parts/mark.tsx';
+import { taskColumns } from '../parts/message-search.tsx';
 import { messageState } from '../parts/message-state.ts';
 import { RowLink } from '../parts/row-link.tsx';
 import { type Column, Table } from '../parts/table.tsx';
@@ -200,6 +202,7 @@ function Messages({ queue, lane, group, start, why, open }: MessagesFacts) {
       name: 'Message',
       cell: ({ offset = 0 }) => <RowLink to={messageLink(queue, lane, offset, group)}>{count(offset)}</RowLink>,
     },
+    ...taskColumns(page?.records),
     { name: 'Pushed', cell: ({ createdAt }) => <Time at={createdAt} /> },
     ...groups.map((standing) => ({
       name: groupName(standing.group),

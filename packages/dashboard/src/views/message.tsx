@@ -1,6 +1,7 @@
 /** One message in a drawer: its payload as it was pushed, its state for each group, its traces, and its neighbours. */
+
 import type { OperatorClient } from '@lanemq/client/operator';
-import type { DeadLetter, Peek, PeekRecord } from '@lanemq/protocol';
+import { type DeadLetter, type Peek, type PeekRecord, taskOf } from '@lanemq/protocol';
 import { act, say } from '../frame/notices.tsx';
 import { go, laneLink, messageLink } from '../frame/place.ts';
 import { broker } from '../live/broker.ts';
@@ -8,6 +9,7 @@ import { client } from '../live/client.ts';
 import { useLive } from '../live/poller.ts';
 import { Allowed, useWhoAmI } from '../live/rights.tsx';
 import { Drawer } from '../parts/drawer.tsx';
+import { ErrorText } from '../parts/error-text.tsx';
 import { Failure } from '../parts/failure.tsx';
 import { indented } from '../parts/json-text.ts';
 import { Mark } from '../parts/mark.tsx';
@@ -127,10 +129,9 @@ async function lettersOf(admin: OperatorClient['admin'], { queue, lane, offset, 
 
 function Reason({ letter }: { readonly letter: DeadLetter }) {
   return (
-    <p>
-      {groupName(letter.consumerGroup)} dead-lettered it <Time at={letter.failedAt} />:{' '}
-      {letter.errorMessage || 'without an error message'}.
-    </p>
+    <ErrorText text={letter.errorMessage}>
+      {groupName(letter.consumerGroup)} dead-lettered it <Time at={letter.failedAt} />
+    </ErrorText>
   );
 }
 
@@ -161,6 +162,7 @@ function Removed({ queue, lane, offset, group }: Facts) {
     <>
       <p>Retention has removed this message from its lane.</p>
       <Reason letter={letter} />
+      <Results id={letter.messageId} group={letter.consumerGroup} {...{ queue, lane }} />
       <Payload queue={queue} lane={lane} text={letter.text} />
     </>
   );
@@ -169,6 +171,14 @@ function Removed({ queue, lane, offset, group }: Facts) {
 function Record({ record, groups }: { readonly record: PeekRecord; readonly groups: Peek['groups'] }) {
   return (
     <dl class="details">
+      {taskOf(record.data) !== null && (
+        <div>
+          <dt>Task</dt>
+          <dd>
+            <code>{taskOf(record.data)}</code>
+          </dd>
+        </div>
+      )}
       <div>
         <dt>Pushed</dt>
         <dd>

@@ -9,6 +9,7 @@ export { GroupView } from './group.tsx';
 export { GroupsView } from './groups.tsx';
 export { LaneControls } from './lane-controls.tsx';
 export { LaneHelp } from './lane-help.tsx';
+export { MatchesView } from './matches.tsx';
 export { MessageDrawer } from './message.tsx';
 export { MoreView } from './more.tsx';
 export { QueueView } from './queue.tsx';

@@ -100,6 +100,9 @@ export function QueueView({ queue }: { readonly queue: string }) {
   return (
     <>
       <Heading up={[['Queues', linkTo(['queues'])]]} title={queue} isName>
+        <a class="button" href={linkTo(['queues', queue, 'messages'])}>
+          Search messages
+        </a>
         <Allowed right="read-write" on={queue}>
           {shown?.paused === true ? (
             <button type="button" class="main" onClick={() => void resume({ queue })}>

@@ -1,11 +1,15 @@
-/** The progress and the result that one group has stored for a message. */
+/** What has happened to a message in one group: its outcome or wait, failures, log, progress and result. */
 import { LaneClient } from '@lanemq/client';
 import { textAt } from '@lanemq/client/operator';
+import type { DeliveryStatus } from '@lanemq/protocol';
 import { computed } from '@preact/signals';
 import { connection } from '../live/broker.ts';
 import { useLive } from '../live/poller.ts';
+import { ErrorText } from '../parts/error-text.tsx';
+import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
-import { groupName } from '../parts/words.ts';
+import { counted, groupName } from '../parts/words.ts';
+import { type LogFacts, MessageLog } from './message-log.tsx';
 
 /** Its statuses have both values as JSON text, so that large numbers keep their digits. */
 const textClient = computed(() => {
@@ -17,22 +21,38 @@ const textClient = computed(() => {
   return new LaneClient({ ...connection.value, parse });
 });
 
-interface Facts {
-  readonly queue: string;
-  readonly lane: string;
-  readonly group: string;
-  readonly id: string;
-}
-
-export function Results({ queue, lane, group, id }: Facts) {
-  const { progress, result } =
-    useLive(JSON.stringify(['status', queue, lane, group, id]), async () =>
-      textClient.value.queue(queue).partition(lane).group(group).status(id),
-    ).value.value ?? {};
+export function Results(facts: LogFacts) {
+  const { queue, lane, group, id } = facts;
+  const status = useLive(JSON.stringify(['status', facts]), async () =>
+    textClient.value.queue(queue).partition(lane).group(group).status(id),
+  ).value.value;
+  if (status === undefined) return null;
+  const { state, outcome, lastError, log, progress, result } = status;
   return (
     <>
+      {outcome !== undefined && outcome !== 'unknown' && (
+        <p>
+          Outcome ({groupName(group)}): <strong>{outcome}</strong>
+        </p>
+      )}
+      <Suspension {...status} />
+      {lastError !== null && state !== 'dead' && (
+        <ErrorText text={lastError}>Last error ({groupName(group)})</ErrorText>
+      )}
+      {log !== undefined && <MessageLog facts={facts} length={log.length} />}
       {typeof progress === 'string' && <Value title={`Progress (${groupName(group)})`} text={progress} />}
       {typeof result === 'string' && <Value title={`Result (${groupName(group)})`} text={result} />}
     </>
+  );
+}
+
+function Suspension({ group, suspension, nextDeliveryAt, log }: DeliveryStatus) {
+  if (suspension === undefined || nextDeliveryAt === null) return null;
+  const { untilEvents } = suspension;
+  return (
+    <p>
+      {groupName(group)} has suspended it. It runs again <Time at={nextDeliveryAt} />
+      {untilEvents !== null && `, or after ${counted(untilEvents - (log?.events ?? 0), 'more event')}`}.
+    </p>
   );
 }

@@ -26,6 +26,12 @@ function ofQueue([, queue, part, lane, offset]: readonly string[], query: Place[
       content: <Later show={({ AccountView }) => <AccountView key={key} queue={queue} account={lane} />} />,
     };
   }
+  if (part === 'messages') {
+    return {
+      title: `Messages in ${queue}`,
+      content: <Later show={({ MatchesView }) => <MatchesView queue={queue} />} />,
+    };
+  }
   if (part !== 'lanes' || lane === undefined) {
     return { title: queue, content: <Later show={({ QueueView }) => <QueueView key={queue} queue={queue} />} /> };
   }

@@ -28,6 +28,11 @@ from ._values import Duration, check_names, check_options, path, result_seconds,
 _STATUS_WAIT_MAX = 60.0
 
 
+Outcome = Literal[
+    "succeeded", "failed", "cancelled", "expired", "conflated", "skipped", "dropped", "purged", "replayed", "unknown"
+]
+
+
 @dataclass(frozen=True, slots=True)
 class Status:
     state: Literal["pending", "delayed", "leased", "retrying", "completed", "dead", "cancelled", "unknown"]
@@ -40,6 +45,13 @@ class Status:
     """Why the worker could not store the result."""
     offset: int | None = field(default=None, compare=False)
     progress_version: int = field(default=0, compare=False, repr=False)
+    outcome: Outcome | None = field(default=None, compare=False)
+    """How it has ended; None until it is final, and from a broker before 0.7."""
+
+    @property
+    def succeeded(self) -> bool:
+        """A handler has completed it. `state` is also "completed" if it expired or was skipped, for example."""
+        return self.state == "completed" and self.outcome in (None, "succeeded")
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,6 +196,7 @@ class Client:
             result_error=result_error,
             offset=row["offset"],
             progress_version=row.get("progressVersion", 0),
+            outcome=row.get("outcome"),
         )
 
     async def acancel(self, queue: str, partition: str, key: str) -> bool:

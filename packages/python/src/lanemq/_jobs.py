@@ -127,7 +127,7 @@ class JobRef(Generic[R_co]):
             wait_if_unknown=may_be_in_outbox and wait > 0,
         )
         if status.state == "unknown" and may_be_in_outbox:
-            return replace(status, state="pending", final=False)
+            return replace(status, state="pending", final=False, outcome=None)
         return status
 
     async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
@@ -159,6 +159,8 @@ class JobRef(Generic[R_co]):
                 "was cancelled" if status.state == "cancelled" else "is unknown: it never arrived, or was forgotten"
             )
             raise JobFailed(f"the job {reason}", status)
+        if not status.succeeded:
+            raise JobFailed(f"the job did not succeed: its outcome is {status.outcome}", status)
         if status.result_error:
             raise JobFailed(f"the job completed, but its result was not stored: {status.result_error}", status)
         try:

@@ -254,11 +254,12 @@ class Backend(BaseTaskBackend):
         # A job in the outbox, or a dead letter whose message is forgotten, has no record.
         record = next((each for each in records if each["transactionId"] == address.key), None)
         given = record["data"]["args"] if record else {"args": [], "kwargs": {}}
-        state = TaskResultStatus.FAILED if status.result_error else _STATUSES.get(status.state, TaskResultStatus.READY)
+        is_lost = status.state == "completed" and not status.succeeded
+        state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
         result = self._result(
             task, address, state, given["args"], given["kwargs"], record and _time(record["createdAt"])
         )
-        result.worker_ids.extend(["unknown"] * max(status.attempts, status.state == "completed"))
+        result.worker_ids.extend(["unknown"] * max(status.attempts, status.succeeded))
         if status.state not in ("pending", "delayed") and (run := self._last_run(address)):
             started_at, finished_at = _time(run["started_at"]), _time(run["finished_at"])
             result = replace(
@@ -272,6 +273,8 @@ class Backend(BaseTaskBackend):
             result.errors.append(tasks.TaskError(exception_class_path="asyncio.CancelledError", traceback=""))
         elif status.result_error:
             result.errors.append(_result_error(status.result_error))
+        elif is_lost and status.error is None:
+            result.errors.append(_task_error(f"lanemq.JobFailed: the job's outcome is {status.outcome}"))
         elif status.error is not None and state != TaskResultStatus.SUCCESSFUL:
             result.errors.append(_task_error(status.error))
         object.__setattr__(result, "_return_value", status.result)

@@ -1,6 +1,7 @@
 /** Dead letters: what failed, why, and may it go again? */
 
 import type { DeadLetter, DeadLetterQueue, Redrive } from '@lanemq/client';
+import type { DeadLetterPage } from '@lanemq/protocol';
 import type { FlagFacts } from '../arguments.ts';
 import {
   type Call,
@@ -12,6 +13,7 @@ import {
   limitFlag,
   queueOperand,
 } from '../call.ts';
+import { matchesText, taskColumn, whereFlag } from '../message-search.ts';
 import { age, count, groupText } from '../printer.ts';
 import { UsageError } from '../values.ts';
 
@@ -38,7 +40,9 @@ function selected({ client, given }: Call): DeadLetterQueue {
 }
 
 async function showCauses({ client, given, printer, terminal }: Call): Promise<void> {
-  const ignored = ['lane', '--limit', ...filterFlags.map(({ flag }) => flag)].filter((name) => given.has(name));
+  const ignored = ['lane', '--limit', '--where', ...filterFlags.map(({ flag }) => flag)].filter((name) =>
+    given.has(name),
+  );
   if (ignored.length > 0) terminal.err(`warning: --causes covers the whole queue and ignores ${ignored.join(', ')}`);
   const { signatures, rowsNow, sample } = await client.admin.getDeadLetterCauses(given.required('queue'), {
     keepStatusCodes: true,
@@ -49,16 +53,32 @@ async function showCauses({ client, given, printer, terminal }: Call): Promise<v
   printer.rows(signatures, { COUNT: ({ n }) => n, CAUSE: ({ text }) => text }, Number.POSITIVE_INFINITY);
 }
 
+function search({ client, given }: Call, limit: number): Promise<DeadLetterPage> {
+  return client.admin.listDeadLetters({
+    queue: given.required('queue'),
+    partition: given.text('lane'),
+    consumerGroup: given.text('--group'),
+    error: given.text('--error'),
+    from: given.time('--from', 'ago'),
+    to: given.time('--to', 'ago'),
+    where: given.required('--where'),
+    limit,
+  });
+}
+
 async function showRows(call: Call): Promise<void> {
-  const { messages, total } = await selected(call)
-    .limit(call.given.number('--limit', 1, 1000) ?? 100)
-    .get();
-  call.printer.say(total === 0 ? 'there are no dead letters' : count(total, 'dead letter'));
+  const limit = call.given.number('--limit', 1, 1000) ?? 100;
+  const isSearch = call.given.has('--where');
+  const page: DeadLetterPage = await (isSearch ? search(call, limit) : selected(call).limit(limit).get());
+  const { messages, total } = page;
+  if (isSearch) call.printer.say(matchesText(page));
+  else call.printer.say(total === 0 ? 'there are no dead letters' : count(total, 'dead letter'));
   call.printer.rows(messages, {
     FAILED: ({ failedAt }: DeadLetter) => age(failedAt),
     LANE: ({ partition }) => partition,
     OFFSET: ({ offset }) => offset,
     GROUP: ({ consumerGroup }) => groupText(consumerGroup),
+    ...taskColumn(messages),
     ERROR: ({ errorMessage }) => errorMessage,
     ID: ({ id }) => id,
   });
@@ -69,7 +89,7 @@ export const dead = callCommand({
   topic: 'trouble',
   summary: 'List the dead-letter queue (DLQ), newest first, or count its errors.',
   operands: [queueOperand, laneOperand],
-  flags: [{ flag: '--causes', meaning: 'Show the most frequent errors.' }, ...filterFlags, limitFlag],
+  flags: [{ flag: '--causes', meaning: 'Show the most frequent errors.' }, ...filterFlags, whereFlag, limitFlag],
   run: async (call) => {
     await (call.given.has('--causes') ? showCauses(call) : showRows(call));
   },

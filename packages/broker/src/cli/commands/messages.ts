@@ -1,9 +1,10 @@
 /** Messages: pop, ack; look at them without taking them. */
 
 import type { Ackable, Message } from '@lanemq/client';
-import { limits, type PeekRecord } from '@lanemq/protocol';
-import { callCommand, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
+import { limits, type MessageRow, type PeekRecord } from '@lanemq/protocol';
+import { type Call, callCommand, groupFlag, laneOperand, limitFlag, queueOperand } from '../call.ts';
 import { type InputRecord, jsonRecords, parseJson } from '../json-input.ts';
+import { matchesText, taskColumn, whereFlag } from '../message-search.ts';
 import { type Columns, count, groupText } from '../printer.ts';
 import { exitCode, type Terminal } from '../terminal.ts';
 import { UsageError } from '../values.ts';
@@ -107,17 +108,41 @@ export const ack = callCommand({
   },
 });
 
+async function search({ client, given, printer }: Call): Promise<undefined> {
+  given.refuseBeside('--where', ['--group', '--offset']);
+  const page = await client.admin.listMessages({
+    queue: given.required('queue'),
+    partition: given.text('lane'),
+    where: given.required('--where'),
+    from: new Date(0).toISOString(),
+    limit: given.number('--limit', 1, 1000) ?? 20,
+  });
+  printer.say(matchesText(page));
+  printer.rows(page.messages, {
+    LANE: ({ partition }: MessageRow) => partition,
+    ID: ({ transactionId }) => transactionId,
+    PUSHED: ({ createdAt }) => createdAt,
+    STATUS: ({ status }) => status,
+    ...taskColumn(page.messages),
+    PAYLOAD: ({ data }) => data,
+  });
+}
+
 export const peek = callCommand({
   name: 'peek',
   topic: 'messages',
   summary: 'Show the messages in a lane and their state in each group, without leasing them.',
-  operands: [queueOperand, { ...laneOperand, required: true, meaning: 'Lane (partition) name.' }],
+  operands: [queueOperand, { ...laneOperand, meaning: 'Lane (partition) name. Optional with --where.' }],
   flags: [
     { ...groupFlag, meaning: 'Show the state in this group only; for a filtered group, only its matches.' },
     { flag: '--offset', value: 'number', meaning: 'Start offset. Default: the oldest retained.' },
     { ...limitFlag, meaning: 'Maximum messages. Default 20.' },
+    whereFlag,
   ],
-  run: async ({ client, given, printer }) => {
+  run: async (call) => {
+    const { client, given, printer } = call;
+    if (given.has('--where')) return await search(call);
+    if (!given.has('lane')) throw new UsageError('<lane> is required, or --where');
     const { records, partition, nextOffset } = await client.admin.peek(
       given.required('queue'),
       given.required('lane'),
@@ -134,6 +159,7 @@ export const peek = callCommand({
       OFFSET: ({ offset }: PeekRecord) => offset,
       PUSHED: ({ createdAt }) => createdAt,
       STATE: ({ states }) => states.map(({ group, state }) => `${groupText(group)}: ${state}`).join(', ') || '-',
+      ...taskColumn(records),
       PAYLOAD: ({ data }) => data,
     });
   },

@@ -1,16 +1,16 @@
-/** One lane and its messages: delete, rate limit, cancel and status. */
+/** One lane and its messages: delete, rate limit and cancel. */
 
-import { type DeliveryStatus, LaneError, type PartitionDeletion, type QueueBuilder } from '@lanemq/client';
+import { LaneError, type PartitionDeletion, type QueueBuilder } from '@lanemq/client';
 import type { OperandFacts } from '../arguments.ts';
-import { type Call, callCommand, destroyFlags, groupFlag, isWanted, laneOperand, queueOperand } from '../call.ts';
+import { type Call, callCommand, destroyFlags, isWanted, laneOperand, queueOperand } from '../call.ts';
 import { count, groupText } from '../printer.ts';
-import { exitCode } from '../terminal.ts';
+
 import { UsageError } from '../values.ts';
 
-const requiredLane: OperandFacts = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
-const idOperand: OperandFacts = { name: 'id', required: true, meaning: 'transactionId or message ID.' };
+export const requiredLane: OperandFacts = { ...laneOperand, required: true, meaning: 'Lane (partition) name.' };
+export const idOperand: OperandFacts = { name: 'id', required: true, meaning: 'transactionId or message ID.' };
 
-function laneOf({ client, given }: Call): QueueBuilder {
+export function laneOf({ client, given }: Call): QueueBuilder {
   return client.queue(given.required('queue')).partition(given.required('lane'));
 }
 
@@ -94,38 +94,5 @@ export const rate = callCommand({
     }
     const result = await laneOf(call).rateLimit(text === 'default' ? null : Number(text));
     call.printer.result(result, `lane ${result.partition} of ${result.queue} has ${rateText(result)}`);
-  },
-});
-
-function statusText(id: string, status: DeliveryStatus): string {
-  const { state, attempts, lastError, nextDeliveryAt, progress, result } = status;
-  return [
-    `${id} is ${state}`,
-    ...(attempts ? [count(attempts, 'attempt')] : []),
-    ...(nextDeliveryAt === null ? [] : [`next delivery at ${nextDeliveryAt}`]),
-    ...(lastError === null ? [] : [`last error: ${lastError}`]),
-    ...(progress === undefined ? [] : [`progress: ${JSON.stringify(progress)}`]),
-    ...(result === undefined ? [] : [`result: ${JSON.stringify(result)}`]),
-  ].join('; ');
-}
-
-export const messageStatus = callCommand({
-  name: 'message',
-  topic: 'messages',
-  summary: 'Show the status, progress and result of a message in a consumer group.',
-  details: 'Exits with 5 if the message is unknown. With --wait, exits with 1 unless it is completed.',
-  operands: [queueOperand, requiredLane, idOperand],
-  flags: [
-    { ...groupFlag, meaning: 'Consumer group. Default: the default group.' },
-    { flag: '--wait', value: 'time', meaning: 'Wait this long for it to be completed, dead or cancelled.' },
-  ],
-  run: async (call) => {
-    const { given, printer } = call;
-    const [id, group, wait] = [given.required('id'), given.text('--group'), given.duration('--wait')];
-    const lane = laneOf(call);
-    const status = await (group === undefined ? lane : lane.group(group)).status(id, { wait: wait ?? false });
-    printer.result(status, statusText(id, status));
-    if (status.state === 'unknown') return exitCode.nothing;
-    return wait === undefined || status.state === 'completed' ? exitCode.done : exitCode.failed;
   },
 });

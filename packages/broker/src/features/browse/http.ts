@@ -8,6 +8,7 @@ import { BadParameter } from '../../http/exchange/bad-input.ts';
 import { readPartitionRef } from '../../http/exchange/partition-ref.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, errorAnswer, readPage, timeOf, writtenAnswer } from '../../http/exchange/read-route.ts';
+import { readWhere } from '../../http/exchange/where-parameter.ts';
 import { writeMessageDetail, writeMessagePage, writePeek } from './http-json.ts';
 import * as operations from './operations.ts';
 import type { MessageFilter, PeekView } from './views.ts';
@@ -36,6 +37,7 @@ function readFilter(parameters: QueryParameters, times: Times): MessageFilter {
     task: parameters.name('task'),
     status: status as MessageStatus | null,
     transactionId: parameters.name('transactionId'),
+    ...readWhere(parameters),
     fromUs: times.stampFrom(timeOf(parameters, 'from') ?? times.now() - usPerHour),
     // `to` names a minute and includes all of it.
     toUs: to === null ? null : times.stampFrom((Math.floor(to / usPerMinute) + 1) * usPerMinute),

@@ -6,6 +6,7 @@ import type { Caller, PartitionRef, Reply } from '../../engine/mod.ts';
 import type { Session } from '../../runtime/loop/session.ts';
 import { utf8 } from '../../runtime/loop/text.ts';
 import { ReadPace } from '../../runtime/reads/read-pace.ts';
+import { recordFilter } from '../../runtime/reads/record-filter.ts';
 import type { RecordView } from '../../runtime/reads/record-view.ts';
 import type { Sight } from '../../runtime/reads/sight.ts';
 import { stampsOf } from '../../runtime/reads/sight.ts';
@@ -43,17 +44,20 @@ async function searchPage(
   let matched = 0;
   let bytes = 0;
   const wanted = filter.offset + filter.limit + 1;
+  const matches = recordFilter(filter.where ?? []);
   while (matched < wanted && !search.isOver && !search.isExhausted && bytes < limits.messagesPageBytes) {
     const { transactionId } = filter;
     const records = await search.next(
-      transactionId === null ? Math.min(wanted - matched, searchStepRecords) : searchStepRecords,
+      transactionId === null && filter.where === undefined
+        ? Math.min(wanted - matched, searchStepRecords)
+        : searchStepRecords,
       limits.messagesPageBytes - bytes,
     );
     const named = transactionId === null ? records : records.filter((each) => each.transactionId === transactionId);
     if (named.length === 0) continue;
     const viewed = await walked(session, caller, (sight) => viewMessages(sight, named));
     for (const row of viewed.rows) {
-      if (filter.status !== null && row.status !== filter.status) continue;
+      if ((filter.status !== null && row.status !== filter.status) || !matches(row)) continue;
       const isShown = matched >= filter.offset && rows.length < filter.limit && bytes < limits.messagesPageBytes;
       if (isShown) {
         rows.push(row);

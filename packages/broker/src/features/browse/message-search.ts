@@ -4,7 +4,7 @@
  * A walk finds the partitions that were written last, whose newest stamps are in memory. Then their appends are merged,
  * the newest of all partitions first, reading one block after the other until the page is full. A page needs at most as
  * many partitions as it has rows, because each of the newest partitions gives at least one row. With a filter on the
- * status or the transactionId more partitions are read; the search ends after `messagesScannedMax` records or `messagesScannedBytes`.
+ * status, the transactionId or the content more partitions are read; the search ends after `messagesScannedMax` records or `messagesScannedBytes`.
  */
 
 import { limits } from '@lanemq/protocol';
@@ -58,7 +58,7 @@ export function* findCandidates(
 ): Walk<Candidates> {
   const { state, schedule, tenant } = sight;
   const toUs = filter.toUs ?? (Math.floor(schedule.nowUs / usPerMinute) + 1) * usPerMinute;
-  const takesAll = filter.status === null && filter.transactionId === null;
+  const takesAll = filter.status === null && filter.transactionId === null && filter.where === undefined;
   const newest = new NewestPartitions(takesAll ? filter.limit + filter.offset + 1 : limits.messagesScannedMax);
   const mode = { hasQueueMode: false, busGroupsCount: 0 };
   const { partitions } = state;

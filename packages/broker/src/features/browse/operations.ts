@@ -27,7 +27,7 @@ export const listMessages: Operation<MessageFilter, MessagePage> = {
   async merge(shards, filter) {
     const newestFirst = ({ createdAtUs }: MessagePage['rows'][number]): number => -createdAtUs;
     const { rows, pages } = await pageOfAll(shards.matching(filter), filter, newestFirst, (shard, page) =>
-      shards.ask(shard, listMessages, { ...filter, ...page }),
+      shards.ask(shard, filter.where === undefined ? listMessages : searchMessages, { ...filter, ...page }),
     );
     const total = sum(pages, (page) => page.total);
     // A search ends when one message behind the page is found.
@@ -43,6 +43,9 @@ export const listMessages: Operation<MessageFilter, MessagePage> = {
     };
   },
 };
+
+/** A call of its own, because a member before 0.7 would ignore `where`. */
+export const searchMessages: Operation<MessageFilter, MessagePage> = { ...listMessages, peer: read('searchMessages') };
 
 /** `name` is the transactionId. Null: the partition does not exist, or holds no such message. */
 export const findMessage: Operation<{ readonly partition: PartitionRef; readonly name: string }, MessageDetail | null> =

@@ -1,6 +1,6 @@
 /** Inputs and outputs of the reads of messages and traces. Times in microseconds. */
 
-import type { Block, MessageStatus, PeekState, QueueOptions } from '@lanemq/protocol';
+import type { Block, FilterCondition, MessageStatus, PeekState, QueueOptions } from '@lanemq/protocol';
 import type { RecordView } from '../../runtime/reads/record-view.ts';
 
 export type { RecordView };
@@ -12,6 +12,7 @@ export interface MessageFilter {
   readonly task: string | null;
   readonly status: MessageStatus | null;
   readonly transactionId: string | null;
+  readonly where?: readonly FilterCondition[];
   /** First stamp that matches. */
   readonly fromUs: number;
   /** First stamp that does not match any more; null = the end of the current minute. */

@@ -8,9 +8,10 @@ import { utf8Text } from '../../runtime/loop/text.ts';
 import type { Walk } from '../../runtime/loop/walk.ts';
 import { isFiltering, matchesFilter } from '../../runtime/reads/letter-filter.ts';
 import type { ReadPace } from '../../runtime/reads/read-pace.ts';
+import { recordFilter } from '../../runtime/reads/record-filter.ts';
 import { headersOf, messageIdOf } from '../../runtime/reads/record-view.ts';
 import type { StoreAccess } from '../../runtime/store/store-access.ts';
-import type { DeadLetterFilter, DeadLetterView } from './views.ts';
+import type { DeadLetterFilter, DeadLetterPage, DeadLetterView } from './views.ts';
 
 export interface FoundDeadLetters {
   readonly rows: readonly DeadLetterRecord[];
@@ -33,20 +34,55 @@ export function* findDeadLetters(
   return yield* state.deadLetters.page(selection, filter.offset, filter.limit);
 }
 
-/** Leaves out dead letters of queues deleted meanwhile; ends when the page has its limit of payload bytes. */
-export async function readDeadLetters(
+/** Ends when the page has its limit of payload bytes. */
+export async function readDeadLetters(letters: AsyncIterable<ReadLetter>): Promise<DeadLetterView[]> {
+  const views: DeadLetterView[] = [];
+  let pageBytes = 0;
+  for await (const { view, bytes } of letters) {
+    views.push(view);
+    pageBytes += bytes;
+    if (pageBytes >= limits.deadLetterPageBytes) break;
+  }
+  return views;
+}
+
+/** Reads until the page is full and one more match is found, or the search has reached its limits. `count` is that of all candidates. */
+export async function searchDeadLetters(
+  letters: AsyncIterable<ReadLetter>,
+  count: number,
+  { where = [], offset, limit }: DeadLetterFilter,
+): Promise<DeadLetterPage> {
+  const matches = recordFilter(where);
+  const rows: DeadLetterView[] = [];
+  let [total, pageBytes, scannedBytes] = [0, 0, 0];
+  for await (const { view, bytes } of letters) {
+    if (scannedBytes >= limits.messagesScannedBytes) return { rows, total, totalIsExact: false };
+    scannedBytes += bytes;
+    if (!matches(view) || total++ < offset) continue;
+    if (rows.length === limit || pageBytes >= limits.deadLetterPageBytes) return { rows, total, totalIsExact: false };
+    rows.push(view);
+    pageBytes += bytes;
+  }
+  return { rows, total, totalIsExact: count <= limits.messagesScannedMax };
+}
+
+interface ReadLetter {
+  readonly view: DeadLetterView;
+  /** Of its payload and headers. */
+  readonly bytes: number;
+}
+
+/** Leaves out dead letters of queues deleted meanwhile. */
+export async function* withPayloads(
   state: BrokerState,
   access: StoreAccess,
   cipher: PayloadCipher | null,
   pace: ReadPace,
   rows: readonly DeadLetterRecord[],
-): Promise<DeadLetterView[]> {
-  const views: DeadLetterView[] = [];
-  let bytes = 0;
+): AsyncGenerator<ReadLetter> {
   // Messages that failed together were often pushed together, and share a block.
   let last: BlockReader | null = null;
   for (const row of rows) {
-    if (bytes >= limits.deadLetterPageBytes) break;
     const slot = state.slotOf(row.pid);
     const queue = state.queueByNumber.get(row.queueNumber);
     if (slot < 0 || queue === undefined) continue;
@@ -62,10 +98,9 @@ export async function readDeadLetters(
     }
     if (last === null) continue;
     const block = last;
-    views.push(viewOf(state, cipher, row, queue.name, partition, block));
-    bytes += block.payloadEnd - block.payloadStart + block.headersEnd - block.headersStart;
+    const view = viewOf(state, cipher, row, queue.name, partition, block);
+    yield { view, bytes: block.payloadEnd - block.payloadStart + block.headersEnd - block.headersStart };
   }
-  return views;
 }
 
 function holds({ pid, firstOffset, count }: BlockReader, row: DeadLetterRecord): boolean {

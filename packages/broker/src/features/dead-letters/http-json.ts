@@ -32,7 +32,7 @@ function rowJson(row: DeadLetterView, times: Times): Omit<Json.DeadLetter, 'data
 /** Writes a {@link Json.DeadLetterPage}. */
 export function writeDeadLetterPage(
   writer: ByteWriter,
-  { rows, total }: DeadLetterPage,
+  { rows, ...counts }: DeadLetterPage,
   { limit, offset }: PageOf,
   times: Times,
 ): void {
@@ -41,7 +41,7 @@ export function writeDeadLetterPage(
     if (place > 0) writer.byte(comma);
     writeWithPayload(writer, rowJson(row, times), payloadNames, row.payload);
   }
-  const end: Omit<Json.DeadLetterPage, 'messages'> = { total, pagination: { limit, offset } };
+  const end: Omit<Json.DeadLetterPage, 'messages'> = { ...counts, pagination: { limit, offset } };
   writer.text(`],${JSON.stringify(end).slice(1)}`);
 }
 

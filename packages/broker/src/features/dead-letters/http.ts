@@ -7,6 +7,7 @@ import { endpoint } from '../../http/endpoint.ts';
 import { BadParameter } from '../../http/exchange/bad-input.ts';
 import type { QueryParameters } from '../../http/exchange/query-parameters.ts';
 import { clamped, errorAnswer, ok, readPage, timeOf, writtenAnswer } from '../../http/exchange/read-route.ts';
+import { readWhere } from '../../http/exchange/where-parameter.ts';
 import { causesJson, writeDeadLetterPage } from './http-json.ts';
 import { letterCauses, listLetters } from './operations.ts';
 
@@ -35,6 +36,7 @@ export const listDeadLetters = endpoint({
   admission: 'search',
   input: ({ query, times }) => ({
     ...readLetterFilter(query, times),
+    ...readWhere(query),
     ...readPage(query, limits.deadLetterPageDefault, limits.deadLetterPageMax),
   }),
   operation: listLetters,

@@ -1,5 +1,6 @@
 /** Operations that read dead letters, and how the results of several shards are merged. */
 
+import { limits } from '@lanemq/protocol';
 import { findQueue } from '../../core/mod.ts';
 import type { QueueLetterFilter } from '../../engine/mod.ts';
 import type { AskedShards } from '../../routing/merge/asked-shards.ts';
@@ -9,7 +10,7 @@ import { thenRead } from '../../runtime/reads/failed-read.ts';
 import { ReadPace } from '../../runtime/reads/read-pace.ts';
 import { type Operation, read } from '../operation.ts';
 import type { FoundDeadLetters } from './dead-letter-reader.ts';
-import { findDeadLetters, readDeadLetters } from './dead-letter-reader.ts';
+import { findDeadLetters, readDeadLetters, searchDeadLetters, withPayloads } from './dead-letter-reader.ts';
 import { readCauses } from './letter-causes.ts';
 import { countMatching } from './letter-changes.ts';
 import type { DeadLetterFilter, DeadLetterPage, DeadLetterView, LetterCauses } from './views.ts';
@@ -21,18 +22,28 @@ export const listLetters: Operation<DeadLetterFilter, DeadLetterPage> = {
   peer: read('letters'),
   run(session, filter, reply) {
     const { access, context, host, state } = session;
-    const complete = async ({ rows, total }: FoundDeadLetters) => ({
-      rows: await readDeadLetters(state, access, host.cipher, new ReadPace(host.scheduler), rows),
-      total,
-    });
-    session.walk(() => findDeadLetters(context, filter), thenRead(session, 'dead letters', reply, complete));
+    const isSearch = filter.where !== undefined;
+    const complete = async ({ rows, total }: FoundDeadLetters): Promise<DeadLetterPage> => {
+      const letters = withPayloads(state, access, host.cipher, new ReadPace(host.scheduler), rows);
+      return isSearch ? searchDeadLetters(letters, total, filter) : { rows: await readDeadLetters(letters), total };
+    };
+    const candidates = isSearch ? { ...filter, offset: 0, limit: limits.messagesScannedMax } : filter;
+    session.walk(() => findDeadLetters(context, candidates), thenRead(session, 'dead letters', reply, complete));
   },
   async merge(shards, filter) {
+    const isSearch = filter.where !== undefined;
     const { rows, pages } = await pageOfAll(shards.of(filter.queue), filter, newestFirst, (shard, page) =>
-      shards.ask(shard, listLetters, { ...filter, ...page }),
+      shards.ask(shard, isSearch ? searchLetters : listLetters, { ...filter, ...page }),
     );
-    return { rows, total: sum(pages, ({ total }) => total) };
+    const total = sum(pages, (page) => page.total);
+    return { rows, total, ...(isSearch && { totalIsExact: pages.every((page) => page.totalIsExact) }) };
   },
+};
+
+/** A call of its own, because a member before 0.7 would ignore `where`. */
+export const searchLetters: Operation<DeadLetterFilter, DeadLetterPage> = {
+  ...listLetters,
+  peer: read('searchLetters'),
 };
 
 /** Counts the dead letters that a purge or a redrive would take, up to `max`. */

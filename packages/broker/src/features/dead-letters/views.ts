@@ -1,6 +1,6 @@
 /** Inputs and outputs of the operations on dead letters. Those of replays and redrives are in engine/replay.ts. */
 
-import type { MessageHeaders } from '@lanemq/protocol';
+import type { FilterCondition, MessageHeaders } from '@lanemq/protocol';
 import type { LetterFilter, PartitionRef } from '../../engine/mod.ts';
 
 /** Address of a message. All its dead letters, one per group, share it. */
@@ -12,6 +12,7 @@ export interface DeadLetterAddress {
 
 export interface DeadLetterFilter extends LetterFilter {
   readonly queue: string | null;
+  readonly where?: readonly FilterCondition[];
   readonly limit: number;
   readonly offset: number;
 }
@@ -37,6 +38,8 @@ export interface DeadLetterView {
 export interface DeadLetterPage {
   readonly rows: readonly DeadLetterView[];
   readonly total: number;
+  /** Present for a search with `where`. False: it ended early, and there may be more matches. */
+  readonly totalIsExact?: boolean;
 }
 
 /** Why messages of a queue became dead letters. */
