@@ -1,4 +1,5 @@
 /** All cases by name. The `id` of a case is an alias. */
+
 import { backlog } from './cases/backlog.ts';
 import { baseline, scopedTokens } from './cases/baseline.ts';
 import type { BenchCase } from './cases/case.ts';
@@ -14,6 +15,7 @@ import { fairness } from './cases/fairness.ts';
 import { filteredGroups } from './cases/filtered-groups.ts';
 import { headline } from './cases/headline.ts';
 import { isolation } from './cases/isolation.ts';
+import { jobLogs } from './cases/job-logs.ts';
 import { longOperations } from './cases/long-operations.ts';
 import { manyPartitions } from './cases/many-partitions.ts';
 import { outbox } from './cases/outbox.ts';
@@ -57,6 +59,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
     summary: 'seeks, lists and redrives of 1,000,000 rows, and latency meanwhile',
   },
   { ...edgeQueue, name: 'queue-v1', summary: 'enqueue, poll and commit in the Actionbase queue/v1 API' },
+  { ...jobLogs, name: 'job-logs', summary: 'appends to logs, 1,000,000 suspended jobs, and wake-ups' },
   { ...pendingTimers, name: 'timers', summary: '1,000,000 pending timers; 200,000 that fire at once' },
   { ...transactions, name: 'transactions', summary: 'ack, push and key write per transaction, 32 connections' },
   {

@@ -26,6 +26,7 @@ interface Lane {
   readonly name: string;
   readonly open: Job[];
   lease?: Lease | undefined;
+  hasExpiredLease?: boolean;
 }
 
 interface Lease {
@@ -81,7 +82,8 @@ export class JobsWorld {
       .flatMap(({ lease, open }) => [lease?.untilMs ?? [], open[0]?.wait?.untilMs ?? []])
       .flat();
     while (deadlines.some((at) => Math.abs(at - this.#nowMs) < marginMs)) await this.#machine.pass(0.1);
-    for (const lane of this.#lanes) if (lane.lease && lane.lease.untilMs < this.#nowMs) lane.lease = undefined;
+    for (const lane of this.#lanes)
+      if (lane.lease && lane.lease.untilMs < this.#nowMs) [lane.lease, lane.hasExpiredLease] = [undefined, true];
   }
 
   async #step(lane: Lane): Promise<void> {
@@ -115,6 +117,7 @@ export class JobsWorld {
     assert.equal(delivery.hasLog ?? false, job.entries.size > 0);
     if (job.wait) this.counts[job.events >= job.wait.events ? 'wokenByEvent' : 'wokenByTime']++;
     job.wait = undefined;
+    lane.hasExpiredLease = false;
     lane.lease = { job, delivery, untilMs: this.#nowMs + leaseMs };
     this.#leases.push(lane.lease);
   }
@@ -194,7 +197,8 @@ export class JobsWorld {
 
   /** Cuts the power during an event, which its sender then repeats. */
   async #cutPower(job: Job): Promise<void> {
-    // A restart extends a lease that expires during it.
+    // A restart extends a lease that has run out, unless another has followed it.
+    if (this.#lanes.some(({ hasExpiredLease }) => hasExpiredLease)) return;
     if (this.#lanes.some(({ lease }) => lease && lease.untilMs < this.#nowMs + 1000)) return;
     const name = `cut${this.history.length}`;
     let isConfirmed = false;
