@@ -31,12 +31,12 @@ export const importContacts = queue('imports').task(
     const summary = saved ?? { account, imported: 0, failed: 0 };
     for (let done = summary.imported + summary.failed; done < emails.length; done++) {
       job.progress({ done, total: emails.length });
-      const { final, state } = await (await rowJob(done)).ref.status();
+      const { final, succeeded } = await (await rowJob(done)).ref.status();
       if (!final) {
         await keys.put('import', 'summary', summary, { ttl: '1d' });
         throw new RetryLater(500);
       }
-      summary[state === 'completed' ? 'imported' : 'failed']++;
+      summary[succeeded ? 'imported' : 'failed']++;
     }
     await notify.enqueue(summary, { key: job.id });
     return summary;
@@ -53,7 +53,7 @@ export async function statusLink({ address: { queue, partition, key } }: JobRef)
 @Injectable()
 export class Jobs {
   @Inject(Database) private readonly database!: Database;
-  readonly #worker = new Worker(app);
+  readonly #worker = new Worker(app, { concurrency: 30 });
   #relay?: OutboxRelay;
   onModuleDestroy = () => Promise.all([this.#relay?.stop(), this.#worker.stop()]);
 

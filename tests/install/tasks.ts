@@ -1,15 +1,18 @@
 /** `lanemq/tasks` as installed: its types, the test runners, a bundler and a TypeScript loader. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { text as textOf } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { install, quiet } from '../runtimes/tools.ts';
 import { compile, whileRunning, withBroker } from './checks.ts';
-import { run } from './sandbox.ts';
+import { checkout, run } from './sandbox.ts';
 
-const tools = { jest: '30.5.2', tsx: '4.23.16', vitest: '4.1.12', zod: '4.6.7' };
+const tools = { '@sentry/node': '11.27.0', jest: '30.5.2', tsx: '4.23.16', vitest: '4.1.12', zod: '4.6.7' };
 const cache = join(homedir(), '.cache/lanemq-tasks');
 const toolPackage = (name: string): string => join(cache, 'node_modules', name);
 const tool = (name: string): string => toolPackage(`.bin/${name}`);
@@ -101,6 +104,47 @@ const files = {
     console.log(await jobs[0].result(), await app.job(jobs[1].id).result());`,
 };
 
+const withSentry = (hook: string) => `import * as Sentry from '@sentry/node';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { App, RetryLater, TimeoutError } from 'lanemq/tasks';
+import { startTestBroker } from 'lanemq/tasks/testing';
+Sentry.init({ dsn: process.env.SENTRY_DSN });
+export const app = new App({ logger: null });
+${hook}
+const task = (name, options, handler) => app.queue('docs').task({ name, retries: 0, ...options }, handler);
+const tasks = [
+  task('throws', { runIn: 'process' }, () => Promise.reject(new RangeError())),
+  task('crashes', { runIn: 'process' }, () => process.exit(1)),
+  task('slow', { timeout: 10 }, (_, { signal }) => sleep(60000, null, { signal })),
+  task('later', {}, (_, job) => job.attempt > 1 || Promise.reject(new RetryLater(1))),
+  task('cancelled', {}, async (_, { id, signal, progress }) => {
+    await app.job(id).cancel();
+    progress(1);
+    await sleep(60000, null, { signal });
+  }),
+];
+if (process.send === undefined) {
+  const broker = await startTestBroker(app);
+  for (const each of tasks) await each.enqueue();
+  await broker.drain({ module: import.meta.url, timeout: '2m' }).finally(() => broker.stop());
+}`;
+
+/** Runs the manual's hook with Sentry's SDK, which reports to a server of the test. */
+async function checkSentry(cwd: string): Promise<void> {
+  const manual = await readFile(join(checkout, 'docs/reference/tasks.md'), 'utf8');
+  await writeFile(join(cwd, 'sentry.mjs'), withSentry(/^app\.hook\(.*?^}\);/ms.exec(manual)[0]));
+  await symlink(toolPackage('@sentry'), join(cwd, 'node_modules/@sentry'));
+  const reported: string[] = [];
+  const server = createServer(async (request, response) => {
+    reported.push(...((await textOf(request)).match(/(?<="task":")\w+/g) ?? []));
+    response.end('{}');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const SENTRY_DSN = `http://key@127.0.0.1:${server.address().port}/1`;
+  await run(cwd, [process.execPath, 'sentry.mjs'], { ...quiet, SENTRY_DSN }).finally(() => server.close());
+  assert.deepEqual(reported.sort(), ['crashes', 'slow', 'throws']);
+}
+
 /** `project` has `lanemq` installed. */
 export async function checkTasks(project: string): Promise<void> {
   await install(cache, tools);
@@ -118,6 +162,8 @@ export async function checkTasks(project: string): Promise<void> {
   assert.match(await run(cwd, [tool('jest'), '--json', '--transform={}', 'jest.test'], quiet), /"numPassedTests":1/);
   const vitest = [tool('vitest'), 'run', '--globals', '--reporter=json', 'vitest.test'];
   assert.match(await run(cwd, vitest, quiet), /"numPassedTests":1/);
+
+  await checkSentry(cwd);
 
   // A bundle for browsers fails at any import of Node.
   const bundle = {

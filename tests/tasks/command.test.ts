@@ -67,6 +67,14 @@ test('children are reused, and replaced after a number of jobs or above a memory
   assert.deepEqual(pids.filter(isRunning), []);
 });
 
+test('progress that a finished job reports does not reach the next job of its child', async () => {
+  const { enqueue } = start();
+  await (await enqueue('chatty')).result();
+  const next = await enqueue('silent');
+  await next.result();
+  assert.equal((await next.status()).progress, null);
+});
+
 test('Prometheus accepts the metrics', { skip: without('promtool') }, async () => {
   const { worker, enqueue } = start(['--health-port', '0']);
   await (await enqueue('secret')).result();

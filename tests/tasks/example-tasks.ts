@@ -17,6 +17,8 @@ queue.task({ name: 'pid', ...inProcess }, ({ megabytes = 0 }, job) => {
   job.progress('started');
   return { pid: process.pid, id: job.id };
 });
+queue.task({ name: 'chatty', ...inProcess }, (_, job) => void setInterval(() => job.progress('of another job'), 5));
+queue.task({ name: 'silent', ...inProcess }, () => new Promise((resolve) => setTimeout(resolve, 100)));
 function spin(): never {
   say(`spinning in ${process.pid}`);
   for (;;);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { App, DeadLetter, JobFailed, RetryLater, TimeoutError, typed } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
@@ -184,9 +185,71 @@ test('an unusable result completes the job, and makes result() throw', async () 
   const large = await queue.task({ name: 'large' }, () => 'x'.repeat(70_000)).enqueue();
   const wrong = await queue.task({ name: 'wrong', output: v.number() }, () => 'one').enqueue();
   const none = await queue.task({ name: 'none', output: v.void() }, () => {}).enqueue();
-  assert.equal((await broker.drain()).completed, 3);
-  for (const ref of [large, wrong]) await assert.rejects(ref.result(), /its result was not stored/);
+  const deep = await queue.task({ name: 'deep' }, () => JSON.parse('['.repeat(995) + ']'.repeat(995))).enqueue();
+  assert.equal((await broker.drain()).completed, 4);
+  for (const ref of [large, wrong, deep]) await assert.rejects(ref.result(), /its result was not stored/);
   assert.equal(await none.result(), undefined);
+});
+
+test('only a job that a handler has completed has succeeded', async () => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'one' }, () => 1);
+  const done = await task.enqueue();
+  await broker.drain();
+  const skipped = await task.enqueue();
+  await app.client.admin.seekConsumerGroup('__QUEUE_MODE__', 'docs', { toEnd: true });
+  const { outcome, succeeded } = await skipped.status();
+  assert.deepEqual([outcome, succeeded, (await done.status()).succeeded], ['skipped', false, true]);
+  await assert.rejects(skipped.result(), /its outcome is skipped/);
+  await assert.rejects(queue.job('_:a', 'missing').result(), /it never arrived, or was forgotten/);
+  const inOutbox = await (await task.using(async () => {}).enqueue()).status();
+  assert.deepEqual([inOutbox.state, inOutbox.outcome], ['pending', null]);
+});
+
+test("Python's lists of unset fields reach no schema", async () => {
+  const { app, queue } = await fresh();
+  const patches = v.strictObject({ patches: v.array(v.strictObject({ name: v.null() })) });
+  queue.task({ name: 'patch', input: patches }, () => ({ patches: [{ name: null, 'lanemq-unset': ['name'] }] }));
+  const args = { patches: [{ name: null }] };
+  const value = { task: 'patch', args, unset: { '/patches/0': ['name'] } };
+  await app.client.queue('docs').partition('_:a').push(value, { transactionId: 'a' });
+  await broker.drain();
+  const ref = queue.job('_:a', 'a');
+  assert.deepEqual((await ref.status()).result, args);
+  assert.deepEqual(await queue.declare({ name: 'strict', output: patches }).job(ref.id).result(), args);
+});
+
+test('a dead letter names the cause of an AggregateError, which has no message', async () => {
+  const { queue } = await fresh();
+  await queue.task({ name: 'connect', retries: 0 }, fail(new AggregateError([new Error('ECONNREFUSED')]))).enqueue();
+  assert.match((await broker.drain()).errors[0], /Caused by: Error: ECONNREFUSED/);
+});
+
+test('queues share the slots of a worker, and one with a backlog starves no other', async (t) => {
+  const { app } = await fresh();
+  const { open, opened } = gate();
+  const runs = [];
+  let [running, most] = [0, 0];
+  const [busy, quiet] = ['busy', 'quiet'].map((name) =>
+    app.queue(name).task({ name, retries: 0 }, async () => {
+      most = Math.max(most, ++running);
+      runs.push(name);
+      await opened;
+      await sleep(20);
+      running -= 1;
+    }),
+  );
+  const refs = await app.enqueueMany(Array.from({ length: 20 }, () => busy.prepare()));
+  const worker = await start(t, app, { concurrency: 2 });
+  await until(async () => running === 2, 'both slots are in use');
+  const late = await quiet.enqueue();
+  await until(async () => (await late.status()).state === 'leased', 'it is delivered');
+  await until(async () => (await late.status()).state === 'pending', 'it is returned for other workers');
+  assert.equal((await late.status()).attempts, 0);
+  open();
+  for (const ref of [late, ...refs]) await ref.result();
+  assert.deepEqual([most, sample(worker, 'slots'), runs.length], [2, 2, 21]);
+  assert.ok(runs.indexOf('quiet') < 20, String(runs));
 });
 
 test('hooks see every failure, cannot hide one, and can replace one', async () => {
@@ -366,7 +429,8 @@ test('a worker outlasts a small body limit, and reports an outage', async (t) =>
   for (const n of [...Array(12).fill(900), 0, 5000, 1]) refs.push(await task.enqueue({ n }));
   const worker = await start(t, app);
   const results = await Promise.all(refs.map((ref) => ref.result().catch(() => 'dead')));
-  assert.deepEqual(results, [...Array(12).fill('x'.repeat(900)), 'dead', null, 'x']);
+  assert.deepEqual(results, [...Array(12).fill('x'.repeat(900)), 'dead', 'dead', 'x']);
+  await assert.rejects(refs[13].result(), /its result was not stored: it is over the body limit/);
   await small.kill();
   await until(async () => worker.problem === 'the broker is unavailable', 'it notices');
 });

@@ -1,5 +1,6 @@
 /** An application's queues, hooks and connection. */
 import { LaneClient, type LaneClientOptions, type PushEntry } from '@lanemq/client';
+import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { Queue, type QueueOptions } from './queue.ts';
@@ -14,9 +15,6 @@ export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>
 
 const pushItemsMax = 1000;
 
-const variable = (name: string): string | undefined =>
-  (globalThis as { process?: { env?: Record<string, string | undefined> } }).process?.env?.[name];
-
 /** Holds queues and their tasks. It reads its variables and connects only when it is first used. */
 export class App {
   /** @internal */
@@ -29,7 +27,7 @@ export class App {
   testConnection: Connection | null = null;
   #client: LaneClient | null = null;
 
-  /** Takes the URL or the options of `LaneClient`. The defaults are `LANEMQ_URL` and `LANEMQ_TOKEN`. */
+  /** Takes the URL or the options of `LaneClient`. The defaults are the CLI's variables, such as `LANEMQ_URL`. */
   constructor(options: string | LaneClientOptions = {}) {
     this.options = typeof options === 'string' ? { url: options } : { ...options };
   }
@@ -86,10 +84,16 @@ export class App {
 
   /** @internal */
   createClient(): LaneClient {
-    const { url, urls, bearerToken = variable('LANEMQ_TOKEN') || null, ...options } = this.options;
-    const connection = { urls: urls ?? [url ?? (variable('LANEMQ_URL') || 'http://127.0.0.1:6632')], bearerToken };
+    const { url, urls, bearerToken, ...options } = this.options;
     // The worker decides what a signal does.
-    return new LaneClient({ ...options, ...(this.testConnection ?? connection), handleSignals: false });
+    return new LaneClient({ ...options, ...(this.testConnection ?? this.#connection()), handleSignals: false });
+  }
+
+  #connection(): Connection {
+    const { url = variable('LANEMQ_URL') ?? 'http://127.0.0.1:6632', bearerToken = defaultToken() } = this.options;
+    const { urls = [url] } = this.options;
+    useTlsVariables(urls);
+    return { urls, bearerToken };
   }
 
   /** @internal The active span's context, for a job that does not go through the client. */

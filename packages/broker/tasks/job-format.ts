@@ -5,6 +5,8 @@ export const separator = ':';
 export const outboxHeader = 'lanemq-outbox-until';
 /** The only key of the result that stands for an unusable one. */
 export const resultErrorKey = 'lanemq-result-error';
+/** In a result of a Python task, lists the fields of a model that were not set. */
+export const unsetKey = 'lanemq-unset';
 export const forgetSecondsDefault = 3600;
 
 const noAccount = '_';
@@ -22,8 +24,10 @@ export interface JobAddress {
 export interface JobStatus {
   readonly state: DeliveryStatus['state'];
   readonly final: boolean;
-  /** How a final job ended, such as `succeeded` or `expired`; null if the broker does not say. */
-  readonly outcome: string | null;
+  /** A handler has completed it. `state` is also `completed` if it expired or was skipped, for example. */
+  readonly succeeded: boolean;
+  /** How it has ended; null until it is final, and from a broker before 0.7. */
+  readonly outcome: NonNullable<DeliveryStatus['outcome']> | null;
   readonly attempts: number;
   /** The error of the last failure. */
   readonly error: string | null;

@@ -1,7 +1,7 @@
 /** A job as the code that enqueued it sees it. */
 import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
 import { JobFailed, TimeoutError } from './errors.ts';
-import { accountOf, encodeId, type JobAddress, type JobStatus, resultErrorKey } from './job-format.ts';
+import { accountOf, encodeId, type JobAddress, type JobStatus, resultErrorKey, unsetKey } from './job-format.ts';
 import { checkOptions, type Duration, isLaneError, millis, sleep, startTimer, validate } from './values.ts';
 
 const resultPollMs = 20_000;
@@ -29,12 +29,18 @@ async function withController<T>(
 }
 
 /** Why a final job has no result; null if it succeeded. */
-function failureOf({ state, outcome, error, resultError }: JobStatus): string | null {
+function failureOf({ state, succeeded, outcome, error, resultError }: JobStatus): string | null {
   if (state === 'dead') return `was dead-lettered: ${error}`;
   if (state === 'cancelled') return 'was cancelled';
-  if (outcome !== null && outcome !== 'succeeded') return `did not succeed: its outcome is ${outcome}`;
-  if (state !== 'completed') return 'is unknown: it never arrived, or was forgotten';
+  if (state === 'unknown' && (outcome ?? state) === 'unknown') return 'is unknown: it never arrived, or was forgotten';
+  if (!succeeded) return `did not succeed: its outcome is ${outcome}`;
   return resultError === null ? null : `completed, but its result was not stored: ${resultError}`;
+}
+
+function removeUnsetKeys(value: unknown): void {
+  if (typeof value !== 'object' || value === null) return;
+  Reflect.deleteProperty(value, unsetKey);
+  for (const part of Object.values(value)) removeUnsetKeys(part);
 }
 
 /** Refers to an enqueued job. Store `id`, and get the reference back with `app.job(id)` or `task.job(id)`. */
@@ -128,10 +134,13 @@ export class JobRef<Result = unknown> {
     const row = await this.#lane().status(this.address.key, { wait: false, waitIfUnknown, ...options });
     const isInOutbox = waitIfUnknown && row.state === 'unknown';
     const resultError = Object(row.result)[resultErrorKey] ?? null;
+    const outcome = isInOutbox ? null : (row.outcome ?? null);
+    removeUnsetKeys(row.result);
     return {
       state: isInOutbox ? 'pending' : row.state,
       final: row.final && !isInOutbox,
-      outcome: row.outcome ?? null,
+      succeeded: outcome === null ? row.state === 'completed' : outcome === 'succeeded',
+      outcome,
       attempts: row.attempts ?? 0,
       error: row.lastError,
       progress: row.progress ?? null,

@@ -95,7 +95,7 @@ export interface EnqueueOptions {
 /** A checked job that has its ID, and is not enqueued yet. */
 export interface PreparedJob<Result = unknown> {
   readonly ref: JobRef<Result>;
-  /** The job as a message of the queue `ref.address.queue`. */
+  /** @internal The job as a message of the queue `ref.address.queue`. */
   readonly entry: PushEntry<unknown>;
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;

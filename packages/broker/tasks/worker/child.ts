@@ -30,12 +30,18 @@ async function serve(request: ChildRequest): Promise<void> {
   }
   const { message, traceHeaders } = request;
   const task = app.queues.get(message.queue)?.tasks.get(request.task)?.runnable as Runnable;
-  // An interruption kills the process, so the signal never aborts.
-  const job = new RunningJob(task.name, message, { signal: new AbortController().signal, progress });
+  let hasEnded = false;
+  const job = new RunningJob(task.name, message, {
+    // An interruption kills the process, so the signal never aborts.
+    signal: new AbortController().signal,
+    // The worker would take a late report for that of the next job.
+    progress: (value) => hasEnded || progress(value),
+  });
   const { tracing } = app.options;
   const start = () => run(task, job, app.hooks);
   const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);
   const outcome = await (tracing?.context.with(context, start) ?? start());
+  hasEnded = true;
   const sent = outcome.type === 'completed' ? outcome : { ...outcome, cause: undefined };
   send({ type: 'outcome', outcome: sent, rssBytes: process.memoryUsage.rss() });
 }

@@ -11,6 +11,7 @@ import { type RunResult, TaskMetrics } from './metrics.ts';
 import type { Child, ProcessPool } from './processes.ts';
 import { describe, type Outcome, run } from './run.ts';
 import { RunningJob } from './running-job.ts';
+import type { Share, Slots } from './slots.ts';
 import type { UnknownTasks } from './unknown-tasks.ts';
 
 export type Log = (level: 'info' | 'warn' | 'error', text: string) => void;
@@ -21,6 +22,7 @@ export interface RunnerContext {
   /** For requests that a stop may cut off. */
   readonly control: LaneClient;
   readonly concurrency: number;
+  readonly slots: Slots;
   readonly stopping: AbortSignal;
   readonly unknownTasks: UnknownTasks;
   /** Null: every task runs in the worker's own process. */
@@ -38,6 +40,7 @@ interface Nack extends AckContext {
   readonly error: string;
 }
 
+const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
 const startFailuresMax = 5;
 /** Fits the smallest body limit that a broker can have. */
 const shortErrorLength = 100;
@@ -61,6 +64,7 @@ export class QueueRunner {
   hasMaxDeliveries = false;
   readonly #context: RunnerContext;
   readonly #client: LaneClient;
+  readonly #share: Share;
   #startFailures = 0;
 
   constructor(context: RunnerContext, name: string, tasks: readonly Runnable[], isFailureQueue: boolean) {
@@ -69,6 +73,7 @@ export class QueueRunner {
     this.tasks = new Map(tasks.map((task) => [task.name, { task, metrics: new TaskMetrics(name, task.name) }]));
     this.#context = context;
     this.#client = context.app.client;
+    this.#share = context.slots.addQueue();
   }
 
   /** Resolves after a stop, once the running jobs are acked. */
@@ -99,7 +104,8 @@ export class QueueRunner {
     const known = this.tasks.get(name as string);
     if (known === undefined) return await this.#handleUnknown(name, message, lease);
     const { task, metrics } = known;
-    const { app, processes, onRun, log } = this.#context;
+    const { app, processes, slots, onRun, log } = this.#context;
+    if (!slots.take(this.#share) && !(await this.#waitForSlot(message, lease))) return undefined;
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
     const job = new RunningJob(task.name, message, lease);
     const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);
@@ -107,6 +113,7 @@ export class QueueRunner {
     if (child === null) this.recent.add(task.name);
     const outcome = await (child === null ? run(task, job, app.hooks) : this.#runInChild(child, task, job));
     this.running.delete(job);
+    slots.release(this.#share);
     if (timer !== undefined) clearTimeout(timer);
     metrics.observe((performance.now() - job.startedAtMs) / 1000);
     if (outcome.type === 'completed') {
@@ -149,9 +156,20 @@ export class QueueRunner {
     }, timeoutMs);
   }
 
+  /** Resolves false if the job was returned instead. */
+  async #waitForSlot(message: Message, lease: HandlerContext): Promise<boolean> {
+    const { slots } = this.#context;
+    const hasSlot = await slots.wait(this.#share);
+    if (hasSlot && !lease.signal.aborted) return true;
+    if (hasSlot) slots.release(this.#share);
+    await this.#nack(message, notStarted, lease);
+    await slots.waitForTurn(this.#share);
+    return false;
+  }
+
   /** A child that cannot start is not the job's fault. Repeated failures stop the worker. */
   async #acquire(processes: ProcessPool, message: Message, lease: HandlerContext): Promise<Child> {
-    const { stopping, log, onFatal } = this.#context;
+    const { slots, stopping, log, onFatal } = this.#context;
     try {
       const child = await processes.acquire();
       this.#startFailures = 0;
@@ -162,9 +180,9 @@ export class QueueRunner {
       if (!stopping.aborted) log('error', (error as Error).message);
       if (!stopping.aborted && this.#startFailures >= startFailuresMax) onFatal(error);
     }
-    const delayMs = stopping.aborted ? 0 : 1000;
-    await this.#nack(message, { status: 'retry', error: 'the job has not started', unhandled: true, delayMs }, lease);
-    throw new Settled('the job has not started');
+    slots.release(this.#share);
+    await this.#nack(message, { ...notStarted, delayMs: stopping.aborted ? 0 : 1000 }, lease);
+    throw new Settled(notStarted.error);
   }
 
   async #runInChild(child: Child, task: Runnable, job: RunningJob): Promise<Outcome> {

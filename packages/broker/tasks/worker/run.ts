@@ -18,12 +18,23 @@ export type Outcome =
 const withoutResult: Outcome = { type: 'completed' };
 const retryLaterBrand = Symbol.for('lanemq.RetryLater');
 const causesMax = 5;
+/** Well within the broker's limit, at which the client would drop a result without a trace. */
+const resultDepthMax = limits.jsonDepthMax / 2;
+
+/** A failed connection is an AggregateError without a message. */
+const causeOf = (error: unknown): unknown =>
+  Object(error).name === 'AggregateError' ? (Object(error).cause ?? Object(error).errors?.[0]) : Object(error).cause;
+
+const depthOf = (value: unknown): number =>
+  typeof value === 'object' && value !== null
+    ? 1 + Object.values(value).reduce((deepest: number, part) => Math.max(deepest, depthOf(part)), 0)
+    : 0;
 
 /** The error comes first, for lists of dead letters. Its other fields are left out, since they often hold secrets. */
 export function describe(error: unknown): string {
   try {
     const parts: string[] = [];
-    for (let each = error; each !== undefined && parts.length < causesMax; each = Object(each).cause) {
+    for (let each = error; each !== undefined && parts.length < causesMax; each = causeOf(each)) {
       const { stack, name, message } = Object(each);
       const head = message === undefined ? String(each) : `${name ?? 'Error'}: ${message}`;
       const frames = String(stack).match(/^\s+at .*/gm) ?? [];
@@ -63,6 +74,9 @@ async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Out
     const bytes = Buffer.byteLength(result);
     if (bytes > limits.resultBytesMax)
       throw new Error(`it has ${bytes} bytes, and the limit is ${limits.resultBytesMax}`);
+    if (bytes > 2 * resultDepthMax && depthOf(JSON.parse(result)) > resultDepthMax) {
+      throw new Error(`it has more than ${resultDepthMax} levels`);
+    }
     if (isValidator(output)) await validate(output, JSON.parse(result), 'invalid result');
     return { type: 'completed', result };
   } catch (error) {
@@ -71,7 +85,7 @@ async function outcomeOfValue({ output }: Runnable, value: unknown): Promise<Out
   }
 }
 
-export async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
+async function callHandler({ input, handler }: Runnable, job: RunningJob): Promise<unknown> {
   let { args = {} } = job.message.data as { readonly args?: unknown };
   if (typeof args !== 'object' || args === null || Array.isArray(args)) {
     throw new DeadLetter('invalid arguments: they must be an object');

@@ -14,7 +14,7 @@ import { Worker } from './worker.ts';
 export interface DrainOptions {
   /** Also runs the jobs that were enqueued with a delay. */
   readonly delayed?: boolean;
-  /** Jobs at a time, for each queue. Default: 1. */
+  /** Jobs at a time. Default: 1. */
   readonly concurrency?: number;
   /** Default: 30 s. */
   readonly timeout?: Duration;

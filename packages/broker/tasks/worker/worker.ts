@@ -16,13 +16,14 @@ import { metricsText } from './metrics.ts';
 import { ProcessPool } from './processes.ts';
 import { type Log, QueueRunner, type RunnerContext } from './queue-runner.ts';
 import type { RunningJob } from './running-job.ts';
+import { Slots } from './slots.ts';
 import { UnknownTasks } from './unknown-tasks.ts';
 import { within } from './within.ts';
 
 export { loadApp } from './load-app.ts';
 
 export interface WorkerOptions {
-  /** Jobs at a time, for each queue. Default: 10. */
+  /** Jobs at a time, of all queues together. Default: 10. */
   readonly concurrency?: number | undefined;
   /** Default: every queue that has a handler. */
   readonly queues?: readonly string[] | undefined;
@@ -152,7 +153,7 @@ export class Worker {
     if (this.#isInOutage) return 'the broker is unavailable';
     const blockedMs = Math.max(this.#blockedForMs, performance.now() - this.#tickedAtMs);
     if (blockedMs > unhealthyBlockMs) return 'its event loop is blocked';
-    const isStuck = this.runners.some(({ running }) => [...running].filter(isHung).length >= this.#concurrency);
+    const isStuck = this.#running().filter(isHung).length >= this.#concurrency;
     return isStuck ? 'all its slots are held by hung jobs' : null;
   }
 
@@ -165,7 +166,7 @@ export class Worker {
       }),
     );
     const unknown = this.runners.map(({ name, unknownJobs }) => [name, unknownJobs] as const);
-    const slots = this.#concurrency * this.runners.length;
+    const slots = this.#concurrency;
     return metricsText({ tasks, unknown, exits: this.#exits, slots, isHealthy: this.problem === null });
   }
 
@@ -187,7 +188,7 @@ export class Worker {
     this.#tickedAtMs = performance.now();
     this.#tick();
     const tasks = this.runners.map(({ name, tasks }) => `${name}: ${[...tasks.keys()].join(', ')}`);
-    this.#log('info', `the worker is ready, with ${this.#concurrency} slots for each queue (${tasks.join('; ')})`);
+    this.#log('info', `the worker is ready, with ${this.#concurrency} slots (${tasks.join('; ')})`);
   }
 
   #servedQueues(): Queue[] {
@@ -217,6 +218,7 @@ export class Worker {
       app: this.#app,
       control: this.#control,
       concurrency: this.#concurrency,
+      slots: new Slots(this.#concurrency, this.#stopping.signal),
       stopping: this.#stopping.signal,
       unknownTasks: this.#unknownTasks,
       processes: this.#processes,

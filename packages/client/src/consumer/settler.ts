@@ -45,6 +45,9 @@ interface Round {
 const againMillis = 500;
 /** Fits the smallest body limit that a broker can have. */
 const shortErrorLength = 100;
+const tooLarge = 'it is over the body limit of the broker or of a proxy';
+/** Stands for the result, which would otherwise look like null. The Python SDK stores the same key. */
+const tooLargeResult = `{"lanemq-result-error":"${tooLarge}"}`;
 
 export class Settler {
   readonly #context: ClientContext;
@@ -160,9 +163,10 @@ export class Settler {
     const half = batch.length >> 1;
     if (half > 0) return [batch.slice(0, half), batch.slice(half)];
     const [{ message, item }] = batch;
+    if (item.resultText === tooLargeResult) return [[{ message, item: ackItem(message, 'completed') }]];
     if (item.resultText !== undefined) {
-      logDropped(this.#context.log, item, 'it is over the body limit of the broker or of a proxy');
-      return [[{ message, item: ackItem(message, 'completed') }]];
+      logDropped(this.#context.log, item, tooLarge);
+      return [[{ message, item: { ...item, resultText: tooLargeResult } }]];
     }
     const error = item.error ?? '';
     if (error.length <= shortErrorLength) return [];

@@ -61,6 +61,13 @@ export function headerOf(fields: readonly HeaderField[], name: string): string |
   return found;
 }
 
+const tlsKey = Symbol.for('lanemq.tlsOptions.1');
+
+/** Gives options of `tls.connect`, if `lanemq/tasks` has a CA or a client certificate for the origin. */
+export function tlsOptionsOf(origin: string): (() => object) | undefined {
+  return (globalThis as { [tlsKey]?: Map<string, () => object> })[tlsKey]?.get(origin);
+}
+
 /** False outside Node, and when the application has replaced the global `fetch`. */
 export function hasNodeFetch(): boolean {
   if (inspectedFetch !== fetch) {

@@ -12,6 +12,7 @@ import {
   headerOf,
   mayBypassUndici,
   type ResponseHandler,
+  tlsOptionsOf,
 } from './dispatcher.ts';
 import type { FetchInit } from './host-fetch.ts';
 import type { RequestStop } from './request-stop.ts';
@@ -59,10 +60,12 @@ export function plainFetch(url: string, { stop, shard: _, ...init }: FetchInit):
  * must be in lower case.
  */
 export function fastFetch(url: string, init: FetchInit): Promise<HttpResponse> {
+  const hasTlsOptions = isProcess && url.startsWith('https:') && tlsOptionsOf(targetOf(url).origin) !== undefined;
   // `fetch` acts on these headers, or removes them.
-  if (!hasNodeFetch() || 'accept-encoding' in init.headers || 'host' in init.headers) return plainFetch(url, init);
+  const needsFetch = !hasNodeFetch() || 'accept-encoding' in init.headers || 'host' in init.headers;
+  if (needsFetch && !hasTlsOptions) return plainFetch(url, init);
   const { origin, path, hasCredentials } = targetOf(url);
-  const isDirect = !('connection' in init.headers) && mayBypassUndici();
+  const isDirect = hasTlsOptions || (!('connection' in init.headers) && mayBypassUndici());
   const dispatcher = isDirect ? socketDispatcher : globalDispatcher();
   if (dispatcher === undefined || hasCredentials) return plainFetch(url, init);
   const headers: Record<string, string> = { accept: '*/*', 'accept-encoding': 'identity', 'user-agent': 'node' };

@@ -4,7 +4,7 @@
  */
 import { afterTurn, buffers, builtinModule, type NodeBuffer } from '../host.ts';
 import { ConnectionPool, type Pooled } from './connection-pool.ts';
-import type { DispatchedRequest, Dispatcher, ResponseHandler } from './dispatcher.ts';
+import { type DispatchedRequest, type Dispatcher, type ResponseHandler, tlsOptionsOf } from './dispatcher.ts';
 import { ResponseReader } from './response-reader.ts';
 
 interface Socket {
@@ -67,6 +67,7 @@ class Connection implements Pooled {
       timeout: connectMillisMax,
       onread: { buffer: readBuffer, callback: (length: number, bytes: NodeBuffer) => this.#read(bytes, length) },
       ...(isSecure && { servername, ALPNProtocols: ['http/1.1'], session: origin.session }),
+      ...tlsOptionsOf(origin.url.origin)?.(),
     });
     this.#socket.setNoDelay(true);
     this.#socket.setKeepAlive(true, probeDelayMillis);

@@ -17,7 +17,7 @@ const operands: readonly OperandFacts[] = [
 ];
 const watchFlags = ['--watch', '--reload'];
 const flags: readonly FlagFacts[] = [
-  { flag: '--concurrency', value: 'count', meaning: 'Jobs at a time, for each queue. Default 10.' },
+  { flag: '--concurrency', value: 'count', meaning: 'Jobs at a time, of all queues together. Default 10.' },
   { flag: '--queues', value: 'names', meaning: 'Queues to serve, comma-separated. Default: all that have a handler.' },
   { flag: '--grace', value: 'time', meaning: 'How long running jobs may go on after a signal. Default 25s.' },
   {
