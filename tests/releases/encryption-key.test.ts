@@ -72,6 +72,18 @@ test('another key is refused, even after encryption was turned off', async (t) =
   assert.equal((await run(folder, keyA, [['GET pop/queue/q?batch=9']])).match(/hello/g)?.length, 3);
 });
 
+test('another key is refused if only the log of a message is encrypted', async (t) => {
+  const folder = await newDirectory(t);
+  const log = 'resources/queues/q/partitions/p/messages/a/log';
+  const items = [{ queue: 'q', partition: 'p', transactionId: 'a', payload: 1 }];
+  const event = (name: string) => [`POST ${log}`, { entries: [{ name, value: 'hello' }] }] as const;
+  await run(folder, keyA, [['POST push', { items }], event('clear'), encrypt(), event('encrypted')]);
+  await assertRefused(folder, keyB, /a log entry of queue q /);
+  for (const step of [[`GET ${log}`], event('more')] as const)
+    await assert.rejects(run(folder, null, [step]), /encryption_key_missing/);
+  assert.equal((await run(folder, keyA, [[`GET ${log}`]])).match(/hello/g)?.length, 2);
+});
+
 test('a lost key can be replaced once its queues and timers are deleted', async (t) => {
   const folder = await newDirectory(t);
   const timer = { op: 'schedule', queue: 'q', timerKey: 'k', txn: 'k', delayMs: 86_400_000, payload: 'MQ==' };

@@ -13,7 +13,7 @@ import { BrokerProcess, sized, soakTest } from '../e2e/broker-process.ts';
 import { eventually, passed } from '../e2e/clock.ts';
 import { assertHistory, pushRound } from './history.ts';
 
-const parts = ['payload', 'id', 'header', 'key', 'timer'];
+const parts = ['payload', 'id', 'header', 'key', 'timer', 'entry', 'event'];
 /** Each shard pads its stream with 10 MB eight times per period, which the soak's larger clusters cannot store in 8 s. */
 const periodMs = sized(8000, 40_000);
 const erasing = ['--segment-bytes', '64KiB', '--erase-within-ms', `${periodMs}`];
@@ -87,6 +87,13 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
     .of({ queue: 'orders', partition: 'customer' })
     .put('profile', 'name', 'secret-key', { forever: true });
   await client.timers.schedule(customer, 'renewal', 'secret-timer', { delay: '30d' });
+  const logOf = (partition: string, mark: string) =>
+    `/api/v1/resources/queues/orders/partitions/${partition}/messages/${mark}-id-0/log`;
+  const [secretLog, publicLog] = [logOf('customer', 'secret'), logOf('other', 'public')];
+  const sendEvent = async (path: string, name: string, value: string): Promise<void> =>
+    assert.equal((await brokers[0].client.request('POST', path, { json: { entries: [{ name, value }] } })).status, 200);
+  await sendEvent(secretLog, 'secret-entry', 'secret-event');
+  await sendEvent(publicLog, 'public-entry', 'public-event');
   await fill(0, 25);
   if (bucket) await until(async () => (await search([], bucket)).length >= 3, 'the origins are in the bucket');
 
@@ -117,6 +124,7 @@ async function assertErased(brokers: readonly BrokerProcess[], otherFolders: rea
   assert.deepEqual(await search(folders, bucket), []);
 
   await assertHistory(client, 'history', 50, 8000);
+  assert.equal((await brokers[0].client.request('GET', publicLog)).body.entries[0].value, 'public-event');
   for (const [queue, count] of [
     [live, 2],
     [late, 2],

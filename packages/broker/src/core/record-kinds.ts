@@ -14,6 +14,7 @@ import type {
   LogAwaitedRecord,
   NewLogRun,
   OutcomeRecord,
+  RecordedOutcome,
   RedriveEndedRecord,
   RedrivesForgottenRecord,
   StoredLogRun,
@@ -161,6 +162,8 @@ export interface AccountRecord {
 export interface CancelledGroup {
   readonly subscription: number;
   readonly state: 'completed' | 'dead' | 'leased';
+  /** Of a group that had passed the message without success. A later seek must not change it. */
+  readonly outcome?: RecordedOutcome;
 }
 
 /** Cancels a retained message, whether or not it is delayed. */

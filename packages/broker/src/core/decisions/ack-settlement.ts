@@ -53,7 +53,7 @@ export class Settlement {
   /** The message of that nack, the number of its delivery, and the partition with its payload if it is a link. */
   #nacked = { offset: 0, attempt: 0, originPid: 0 };
   /** Messages that are passed without success or a dead letter. */
-  readonly #passed: [from: number, to: number, outcome: 'conflated' | 'dropped'][] = [];
+  readonly #passed: [from: number, to: number, outcome: 'conflated' | 'dropped' | 'skipped'][] = [];
   /** A message failed and comes again. */
   #isCharged = false;
   /** The lease is returned whole, before a handler began. */
@@ -98,7 +98,9 @@ export class Settlement {
   /** There is no delivery to end early, so only the completed messages before the first nack count. */
   #commitWithoutLease(statuses: AckStatuses): void {
     const { cursor } = this;
-    this.#commit(statuses.lastCompletedBelow(statuses.firstNack));
+    const last = statuses.lastCompletedBelow(statuses.firstNack);
+    if (this.#subscription.conflation && !cursor.revisits) this.#passBefore(last, 'conflated');
+    this.#commit(last);
     // A message that was acked late does not wait for a retry any more.
     if (cursor.backoff && cursor.attemptOffset <= cursor.committed) forgetHead(cursor);
   }
@@ -191,7 +193,8 @@ export class Settlement {
   /** Gives up a message, then goes on through the lease up to the first message that must be delivered again. */
   #deadLetter(statuses: AckStatuses, offset: number, letter: PlannedLetter): void {
     const { cursor } = this;
-    this.#passConflated();
+    if (cursor.conflated) this.#passConflated();
+    else if (statuses.lastCompletedBelow(Number.POSITIVE_INFINITY) < offset) this.#passBefore(offset, 'skipped');
     this.#file(offset, letter);
     const next = cursor.conflated ? cursor.leaseEnd + 1 : this.#passAfter(statuses, offset, letter);
     this.#commit(next - 1);
@@ -291,8 +294,13 @@ export class Settlement {
   // The position and the lease
 
   #passConflated(): void {
-    const { conflated, committed, leaseEnd } = this.cursor;
-    if (conflated && leaseEnd > committed + 1) this.#passed.push([committed + 1, leaseEnd - 1, 'conflated']);
+    if (this.cursor.conflated) this.#passBefore(this.cursor.leaseEnd, 'conflated');
+  }
+
+  /** Gives the unacked messages before `offset` an outcome. */
+  #passBefore(offset: number, outcome: 'conflated' | 'skipped'): void {
+    const first = this.cursor.committed + 1;
+    if (first < offset) this.#passed.push([first, offset - 1, outcome]);
   }
 
   #isCancelled(offset: number): boolean {

@@ -39,6 +39,8 @@ export function keepRedriven(context: DecisionContext, message: GroupMessage): v
   const { state, journal, nowUs } = context;
   const { forgetUs } = state.queueOfSlot(state.slotOf(message.pid));
   if (forgetUs === 0 || !recordsJobs(context)) return;
-  const outcome = state.jobs.outcomes.at(message) ?? 'succeeded';
+  const group = state.subscriptions.get(message.subscription)?.group;
+  const hasFailed = state.deadLetters.rowsAt(message.pid, message.offset).some((letter) => letter.group === group);
+  const outcome = hasFailed ? 'unknown' : (state.jobs.outcomes.at(message) ?? 'succeeded');
   journal.redriveEnded({ ...message, outcome, untilUs: nowUs + forgetUs });
 }

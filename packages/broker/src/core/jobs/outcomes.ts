@@ -129,7 +129,8 @@ export function discardLetter(
 ): void {
   const { state, journal } = context;
   const { pid, offset, stampUs, index } = letter;
-  const subscription = state.queueOfSlot(state.slotOf(pid)).subscription(letter.group)?.number;
+  const slot = state.slotOf(pid);
+  const subscription = slot < 0 ? undefined : state.queueOfSlot(slot).subscription(letter.group)?.number;
   const row = subscription === undefined ? -1 : rowOf(state, { pid, subscription });
   journal.deadLetterRemoved({ stampUs, index, pid });
   // After a seek back, the group gets the message anyway.

@@ -25,8 +25,10 @@ export class RedrivenJobs extends MessageRows {
   }
 
   setOutcome({ pid, subscription, from, to, outcome }: OutcomeRecord): void {
+    // In a range, `succeeded` only says that the group gets the messages again. Retention may remove them first.
+    const index = outcomes.indexOf(outcome === 'succeeded' ? 'unknown' : outcome);
     for (const row of this.within(pid, from, to + 1)) {
-      if (this.subscription[row] === subscription) this.#outcome[row] = outcomes.indexOf(outcome);
+      if (this.subscription[row] === subscription) this.#outcome[row] = index;
     }
   }
 

@@ -6,6 +6,7 @@ import type { DecisionContext } from '../decisions/decision.ts';
 import { decideTryNow } from '../decisions/groups.ts';
 import { currentRecord, isFirstFrom } from '../decisions/next-record.ts';
 import { isLive } from '../decisions/retention.ts';
+import { discardLetter } from '../jobs/outcomes.ts';
 import type { CancelledGroup } from '../record-kinds.ts';
 import type { Queue } from '../state/queue.ts';
 import type { OriginPlace, PinRecord } from './link-records.ts';
@@ -52,9 +53,9 @@ export function linksInProgress(
 }
 
 /** Returns their number. */
-export function removeDeadLetters({ state, journal }: DecisionContext, { pid, offset }: Place): number {
-  const letters = state.deadLetters.rowsAt(pid, offset);
-  for (const { stampUs, index } of letters) journal.deadLetterRemoved({ stampUs, index, pid });
+export function removeDeadLetters(context: DecisionContext, { pid, offset }: Place): number {
+  const letters = context.state.deadLetters.rowsAt(pid, offset);
+  for (const letter of letters) discardLetter(context, letter, 'purged');
   return letters.length;
 }
 

@@ -46,6 +46,7 @@ export function readLog(session: Session, request: LogRequest, reply: Reply<LogV
       failure === null ? void readRuns(session, plan.runs).then(respond, failed) : reply.send(failure),
   };
   const read = new StatusRead(session, request, planned, {
+    readsLog: true,
     hasNews: (standing) => hasNews(session, request, standing),
     output: (standing) => planPage(session, request, standing),
   });

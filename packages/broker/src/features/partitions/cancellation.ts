@@ -13,6 +13,7 @@ import {
   type NeedsLoad,
   needsLoad,
   type OriginPlace,
+  outcomeOf,
   type Queue,
   type Refusal,
   removeDeadLetters,
@@ -95,7 +96,8 @@ function mayHaveOtherLinks({ state }: DecisionContext, { linkHolds, readers }: Q
 }
 
 /** The groups that have had the message at one place, or would get it. */
-function groupsAt({ state, nowUs }: DecisionContext, place: Located): Group[] {
+function groupsAt(context: DecisionContext, place: Located): Group[] {
+  const { state, nowUs } = context;
   const { cursors, partitions, deadLetters } = state;
   const { pid, offset } = place;
   const slot = state.slotOf(pid);
@@ -108,7 +110,10 @@ function groupsAt({ state, nowUs }: DecisionContext, place: Located): Group[] {
     const isLetter = deadLetters.rowsAt(pid, offset).some(({ group }) => group === each.group);
     if (isLetter || comesAgain(offset)) return { subscription, state: 'dead' };
     if (isBeforeStart(state, each, row, place)) return [];
-    return { subscription, state: row >= 0 && offset <= cursors.committed[row] ? 'completed' : 'pending' };
+    if (row < 0 || offset > cursors.committed[row]) return { subscription, state: 'pending' };
+    const message = { pid, subscription, offset };
+    const outcome = state.jobs.isKept(message) ? outcomeOf(context, message) : 'unknown';
+    return { subscription, state: 'completed', ...(outcome !== 'succeeded' && { outcome }) };
   });
 }
 

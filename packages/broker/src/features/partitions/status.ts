@@ -57,6 +57,8 @@ export interface Standing {
 interface Use<Output> {
   /** True ends the wait before the message is final. Without `status`, it only asks whether that may be so. */
   hasNews?(standing: Pick<Standing, 'logged'> & Partial<Standing>): boolean;
+  /** The broker's own entries come with a change of the cursor, so `hasNews` is asked then too. */
+  readonly readsLog?: true;
   /** Runs in the decision. */
   output(standing: Standing): Output | Refusal | NeedsLoad;
 }
@@ -131,6 +133,10 @@ export class StatusRead<Output extends object> implements WaitingStatus {
 
   mayHaveNews(): boolean {
     return this.#use.hasNews?.({ logged: this.#logged() }) === true;
+  }
+
+  hasNewEntries(): boolean {
+    return this.#use.readsLog === true && this.mayHaveNews();
   }
 
   /** The client has gone. */
@@ -292,8 +298,9 @@ export class StatusRead<Output extends object> implements WaitingStatus {
         ...state.due.groupsAt(message.pid, offset),
         ...state.due.groupsAt(origin.originPid, origin.originOffset),
       ];
-      const isCompleted = groups.some((each) => each.subscription === own && each.state === 'completed');
-      return { ...unknown, state: isCompleted ? 'completed' : 'cancelled', offset };
+      const passed = groups.find((each) => each.subscription === own && each.state === 'completed');
+      if (passed === undefined) return { ...unknown, state: 'cancelled', offset };
+      return { ...unknown, state: 'completed', outcome: passed.outcome ?? 'succeeded', offset };
     }
     if (copy === null) {
       const isToCome = queue.backfill !== null && queue.backfill.nextUs <= message.stampUs;

@@ -7,6 +7,7 @@ import type { Call } from '../call.ts';
 import { parseJson } from '../exchange/small-body.ts';
 
 const ackPaths: readonly string[] = ['/api/v1/ack', '/api/v1/ack/batch', '/api/v1/transaction'];
+const jobPaths = /^\/api\/v1\/(log|messages\/status|resources\/.*\/messages\/\*\/log(\/events)?)$/;
 
 const gates = {
   result: { feature: 'results', refusal: resultsNotUpgraded },
@@ -17,6 +18,11 @@ const gates = {
 export function olderMemberRefusal({ peers }: Call['services'], field: keyof typeof gates): Refusal | null {
   const { feature, refusal } = gates[field];
   return peers?.nodes().some((node) => !node.features?.includes(feature)) ? refusal : null;
+}
+
+/** An older leader would respond with a 404, which also means that a message does not exist. */
+export function forwardedRouteRefusal({ services }: Call, path: string): Refusal | null {
+  return jobPaths.test(path) ? olderMemberRefusal(services, 'suspend') : null;
 }
 
 /** A compressed or binary body is not searched. The response to it lacks `resultError`, which tells the client. */

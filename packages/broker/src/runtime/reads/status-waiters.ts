@@ -12,6 +12,8 @@ export interface WaitingStatus extends Operation {
   mayHaveNews(): boolean;
   /** Called in the middle of a state change, so it may only read columns. */
   mayBeFinal(): boolean;
+  /** The same holds for this. */
+  hasNewEntries(): boolean;
 }
 
 type Waits<Key> = Map<Key, Set<Wait<WaitingStatus>>>;
@@ -61,7 +63,8 @@ export class StatusWaiters extends ParkedRequests<WaitingStatus> {
   slotChanged(slot: number, isRemoved: boolean): void {
     const waiting = this.#bySlot.size === 0 ? undefined : this.#bySlot.get(slot);
     if (waiting === undefined) return;
-    for (const wait of [...waiting]) if (isRemoved || wait.request.mayBeFinal()) wait.wake();
+    for (const wait of [...waiting])
+      if (isRemoved || wait.request.mayBeFinal() || wait.request.hasNewEntries()) wait.wake();
   }
 }
 

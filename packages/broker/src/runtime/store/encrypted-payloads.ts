@@ -1,11 +1,11 @@
 /** Finds the encrypted payloads that a store retains. */
-import { type BlockReader, recordFlag } from '../../codec/mod.ts';
+import { type BlockReader, readLogEntries, recordFlag } from '../../codec/mod.ts';
 import type { Scheduler } from '../../platform/ports/mod.ts';
 import type { Store } from './store.ts';
 import { StoreAccess, StoreDamage } from './store-access.ts';
 
 export interface EncryptedPayload {
-  readonly kind: 'message' | 'dead letter' | 'timer';
+  readonly kind: 'message' | 'dead letter' | 'timer' | 'log entry';
   readonly queue: { readonly name: string; readonly tenant: number };
   readonly bytes: Uint8Array;
 }
@@ -44,6 +44,18 @@ export async function* encryptedPayloads(store: Store, scheduler: Scheduler): As
     if (slot < 0) continue;
     const bytes = ciphertextAt(await access.readBlock(slot, pid, offset).catch(skipDamage), offset);
     if (bytes !== null) yield { kind: 'dead letter', queue: state.queueOfSlot(slot), bytes };
+  }
+  // A log is encrypted by the option at the time of each append, whatever its message is.
+  const { logs, isLogLive } = state.jobs;
+  for (const row of [...logs.all()].filter(isLogLive)) {
+    const queue = state.queueOfSlot(state.slotOf(logs.pid[row])).base;
+    for (const run of logs.runsOf(row)) {
+      const bytes = new Uint8Array(run.length);
+      if (run.length === 0 || (await access.readValues([{ ...run, at: 0 }], bytes).catch(skipDamage)) === null)
+        continue;
+      const entry = readLogEntries(bytes).find(({ isEncrypted }) => isEncrypted);
+      if (entry !== undefined) yield { kind: 'log entry', queue, bytes: entry.value };
+    }
   }
 }
 

@@ -26,6 +26,10 @@ const notUpgraded = {
   message: 'a scoped token needs every member of the cluster to be upgraded',
 };
 
+/** How an older member refuses a call that its release does not have. */
+const unknownCallText = 'bad call: unknown operation';
+const callNotUpgraded = { ...notUpgraded, message: 'this request needs every member of the cluster to be upgraded' };
+
 export class PeerTransport implements HttpTransport {
   readonly kind = 'peer';
   readonly #client: PeerClient;
@@ -62,6 +66,7 @@ export class PeerTransport implements HttpTransport {
         if (status !== 200 && !Object.hasOwn(errorTable, value.code)) throw new Error('no error code');
         result = status === 200 ? value : { result: { ok: false, code: value.code, message: value.error } };
         if (sentName !== name && status === 400) result = { result: notUpgraded };
+        else if (status === 400 && value.error.startsWith(unknownCallText)) result = { result: callNotUpgraded };
       } catch {
         sink.failed('unknown', `${this.#url} sent an invalid response with status ${status}`);
         return;

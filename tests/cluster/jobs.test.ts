@@ -1,0 +1,67 @@
+/** Outcomes, logs and suspension through a rolling upgrade from 0.6, and through failovers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { brokerMain } from '../e2e/broker-process.ts';
+import { eventually, passed } from '../e2e/clock.ts';
+import { EventReader } from '../e2e/event-reader.ts';
+import { JobCalls, suspension } from '../e2e/job-calls.ts';
+import { buildRelease, mainOf } from '../install/release-build.ts';
+import { BrokerCluster } from './broker-cluster.ts';
+import { withoutNats } from './nats-servers.ts';
+
+test('jobs are refused during an upgrade, and survive a failover after it', { skip: withoutNats }, async (t) => {
+  const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease('cc8aaaff')), brokers: 1, shards: 2 });
+  t.after(() => cluster.dispose());
+  const [old] = cluster.brokers;
+  const upgraded = await cluster.addBroker(undefined, undefined, brokerMain);
+  await cluster.ready();
+  const jobs = new JobCalls(upgraded, 'waits');
+  const job = await jobs.start({ spread: true });
+  const entries = [{ queue: 'waits', partition: 'p', id: 'a' }];
+
+  for (const leader of [0, 1]) {
+    await cluster.arrange([leader, leader], {});
+    const responses = [
+      await jobs.sendAppend(job, { name: 'x' }),
+      await jobs.sendEvent('x'),
+      await jobs.sendAck(job, suspension),
+    ];
+    if (leader === 0) {
+      responses.push(await jobs.send('GET', `${jobs.path}/log`), await jobs.send('GET', `${jobs.path}/log/events`));
+      responses.push(await jobs.send('POST', 'messages/status', { entries }));
+    }
+    assert.deepEqual(
+      responses.map(({ status, body }) => `${status} ${/upgraded/.test(body.error)}`),
+      responses.map(() => '503 true'),
+    );
+  }
+  assert.equal((await new JobCalls(old, 'waits').sendAck(job, suspension)).status, 503);
+  const dropped = new JobCalls(upgraded, 'dropped');
+  const options = { retryLimit: 0, deadLetterQueue: false, dlqAfterMaxRetries: false };
+  await dropped.ack(await dropped.start(options), { status: 'failed', error: 'no' });
+  assert.equal((await dropped.status()).outcome, undefined);
+
+  old.main = brokerMain;
+  await old.restart();
+  await cluster.ready();
+  const isUpgraded = async () => (await dropped.status()).outcome !== undefined || passed(100).then(() => false);
+  await eventually(isUpgraded, 60_000, 'outcomes are recorded');
+  await jobs.append(job, { name: 'x', value: 1 });
+  await jobs.ack(job, suspension);
+  const failing = new JobCalls(upgraded, 'fails');
+  await failing.ack(await failing.start(), { status: 'failed', error: 'the bank is down' });
+  const reader = await EventReader.open(old, `/api/v1/${jobs.path}/log/events`);
+  assert.equal((await reader.next(1))[0].data.value, 1);
+
+  await upgraded.kill();
+  for (const shard of [0, 1]) await cluster.owner([old], shard);
+  assert.deepEqual(await reader.next(1), []);
+  assert.equal((await new JobCalls(old, 'fails').status()).lastError, 'the bank is down');
+  assert.equal((await new JobCalls(old, 'dropped').status()).outcome, 'dropped');
+  const moved = new JobCalls(old, 'waits');
+  assert.equal(await moved.take(), undefined);
+  const woken = moved.take('?wait=true&timeout=60000');
+  assert.equal((await moved.sendEvent('go', 2)).status, 200);
+  assert.deepEqual((await moved.append(await woken, { name: 'x', value: 3 })).stored, [false]);
+  assert.deepEqual(await moved.values(), [1, 2]);
+});
