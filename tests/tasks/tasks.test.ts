@@ -425,14 +425,37 @@ test('a worker outlasts a small body limit, and reports an outage', async (t) =>
     if (n === 0) throw new Error('é'.repeat(3000));
     return 'x'.repeat(n);
   });
-  const refs = [];
-  for (const n of [...Array(12).fill(900), 0, 5000, 1]) refs.push(await task.enqueue({ n }));
+  const sizes = [...Array(12).fill(900), 0, 5000, 1];
+  const refs = await app.enqueueMany(sizes.map((n) => task.prepare({ n, padding: 'x'.repeat(300) })));
+  await assert.rejects(app.enqueueMany([task.prepare({ padding: 'x'.repeat(3000) })]), { status: 413 });
   const worker = await start(t, app);
   const results = await Promise.all(refs.map((ref) => ref.result().catch(() => 'dead')));
   assert.deepEqual(results, [...Array(12).fill('x'.repeat(900)), 'dead', 'dead', 'x']);
   await assert.rejects(refs[13].result(), /its result was not stored: it is over the body limit/);
   await small.kill();
   await until(async () => worker.problem === 'the broker is unavailable', 'it notices');
+});
+
+test('an ack that a stopping consumer gives up is not overtaken, which would lose its result', async (t) => {
+  await fresh();
+  const { client } = new App({ url: broker.url, bearerToken: broker.token, logger, retryAttempts: 1 });
+  const lane = client.queue('docs').partition('a');
+  await lane.pushMany(['first', 'second'].map((value) => ({ value, transactionId: value })));
+  const send = fetch;
+  let isDown = true;
+  t.mock.method(globalThis, 'fetch', (url, init) =>
+    isDown && url.includes('/ack') ? Promise.reject(new TypeError('fetch failed')) : send(url, init),
+  );
+  const stop = new AbortController();
+  const handler = async ({ data }, { signal }) => {
+    if (data === 'first') return data;
+    stop.abort();
+    await once(signal, 'abort');
+    isDown = false;
+    return data;
+  };
+  await lane.batch(2).each().keepResults().consume(handler, { signal: stop.signal });
+  assert.equal((await lane.status('first', { wait: false })).state, 'leased');
 });
 
 test('each run on a worker that has the task restarts the wait of an unknown job', (t) => {

@@ -5,7 +5,7 @@ import { decodeId } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { Queue, type QueueOptions } from './queue.ts';
 import type { Job, PreparedJob } from './task.ts';
-import { shareClass } from './values.ts';
+import { isLaneError, shareClass } from './values.ts';
 
 /** Runs around a job, which runs in `next`. Catching its error changes nothing, and throwing another replaces it. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
@@ -70,7 +70,16 @@ export class App {
       const entries: PushEntry<unknown>[] = prepared.flatMap((job) =>
         job.ref.address.queue === queue ? job.entry : [],
       );
-      while (entries.length > 0) await this.client.queue(queue).pushMany(entries.splice(0, pushItemsMax));
+      for (let size = pushItemsMax; entries.length > 0; ) {
+        const batch = entries.slice(0, size);
+        try {
+          await this.client.queue(queue).pushMany(batch);
+          entries.splice(0, size);
+        } catch (error) {
+          if (!(isLaneError(error) && error.status === 413 && batch.length > 1)) throw error;
+          size = batch.length >> 1;
+        }
+      }
     }
     return prepared.map(({ ref }) => ref);
   }

@@ -4,6 +4,7 @@ import json
 import subprocess
 
 import pytest
+from pydantic import BaseModel
 from servers import PROGRAMS, WorkerProgram
 
 from lanemq import Failure, JobFailed
@@ -67,6 +68,31 @@ def test_each_follows_the_jobs_of_the_other(app, own, language):
     for job_id, text in zip(ids[1:], ["job 5 is poison", "was not stored"], strict=True):
         with pytest.raises(JobFailed, match=text):
             app.job(job_id).result(60)
+
+
+class Patch(BaseModel):
+    name: str | None = None
+
+
+def test_a_strict_schema_accepts_a_model_with_unset_fields(app, lanemq):
+    @app.queue("jobs").task
+    def echo(patch: Patch) -> list[Patch]:
+        return [patch]
+
+    in_python = echo.enqueue(Patch())
+    lanemq.drain(app)
+    in_typescript = echo.enqueue(Patch())
+    body = """
+        const [v, { Worker }] = await Promise.all([import('valibot'), import('lanemq/tasks/worker')]);
+        const patch = v.strictObject({ name: v.null() });
+        const schemas = { input: v.strictObject({ patch }), output: v.array(patch) };
+        const echo = jobs.task({ name: 'echo', ...schemas }, (args) => [args.patch]);
+        const worker = new Worker(app);
+        console.info = () => {};
+        await worker.start();
+        return await Promise.all(given.map((id) => echo.job(id).result())).finally(() => worker.stop());"""
+    assert typescript(body, [in_python.id, in_typescript.id]) == [[{"name": None}]] * 2
+    assert in_typescript.result(60) == [Patch()]
 
 
 def test_a_failure_handler_runs_once_among_both_languages(app, lanemq, own):

@@ -57,6 +57,8 @@ export class Settler {
   #waiting: Round | null = null;
   #sending: Round | null = null;
   #fatal: unknown = null;
+  /** Partitions in which an ack with a result was given up. A later `completed` would settle that message without it. */
+  readonly #withUnsentResult: string[] = [];
   /** When the broker last confirmed the lease, by the pop or by an ack. */
   confirmedAtMs = performance.now();
 
@@ -120,7 +122,11 @@ export class Settler {
     this.#sending = null;
   }
 
-  async #send(batch: readonly Entry[]): Promise<void> {
+  async #send(given: readonly Entry[]): Promise<void> {
+    const batch = given.filter(
+      ({ item }) => item.status !== 'completed' || !this.#withUnsentResult.includes(item.partitionId),
+    );
+    if (batch.length === 0) return;
     const sent = sentFor(batch);
     const entries = [...new Set(sent)];
     for (let isFirst = true; ; isFirst = false) {
@@ -151,6 +157,7 @@ export class Settler {
         // The outcome of these acks is unknown: the messages may come again when the lease ends, here or at other
         // workers.
         this.#tellFailed(batch, null);
+        this.#withUnsentResult.push(...partitionsOf(batch.filter(({ item }) => item.resultText !== undefined)));
         this.#lease.lose(partitionsOf(batch), 'an ack did not reach the broker');
         if (!isTransient && !isLaneError(error, 'closed')) this.#fatal ??= error;
         return;
