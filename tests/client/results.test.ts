@@ -159,7 +159,7 @@ test('JSON text keeps its digits, also in `lanemq message`', async () => {
   assert.ok((await broker.client.request('GET', statusPath(queue))).bytes.toString().endsWith(`"result":${text}}`));
   const words = [brokerMain, 'message', queue.name, 'a', '1', '--url', broker.url, '-o', 'table'];
   const { stdout } = await promisify(execFile)(process.execPath, words);
-  assert.match(stdout, /completed; progress: \{"percent":50\}; result: \{"id":9007199254740993\}/);
+  assert.match(stdout, /succeeded; progress: \{"percent":50\}; result: \{"id":9007199254740993\}/);
 });
 
 test('a transaction stores a result with its keys, or neither', async () => {
