@@ -85,6 +85,59 @@ def test_a_lane_waits_for_the_threads_of_a_coroutine(lanemq, app, options):
     assert writes == {name: [1, 2] for name in HAND_OFFS}
 
 
+@pytest.mark.parametrize("options", [{}, {"run_in": "thread"}], ids=["loop", "thread"])
+def test_a_failed_job_ends_the_coroutines_that_gather_has_left_running(lanemq, app, options):
+    events = {"error": [], "timeout": []}
+
+    @app.queue("docs").task(lane="{how}", timeout=0.5, retries=0, **options)
+    async def write(how: str, n: int):
+        async def sibling():
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await asyncio.sleep(0.2)
+                events[how].append("sibling")
+
+        async def nested():
+            await asyncio.gather(sibling(), asyncio.Event().wait())
+
+        async def first():
+            await asyncio.sleep(0.01 if how == "error" else 60)
+            raise ConnectionError
+
+        if n == 1:
+            await asyncio.gather(first(), asyncio.create_task(nested()))
+        events[how].append("next job")
+
+    app.enqueue_many(write.prepare(how, n) for n in (1, 2) for how in events)
+    assert lanemq.drain(app, concurrency=2).dead == 2
+    assert events == {how: ["sibling", "next job"] for how in events}
+
+
+def test_a_failed_job_leaves_its_background_tasks_and_shared_ones_running(lanemq, app):
+    started = []
+
+    async def maintain_pool():
+        await asyncio.gather(asyncio.Event().wait(), asyncio.Event().wait())
+
+    async def fail():
+        await asyncio.sleep(0.01)
+        raise ConnectionError
+
+    @app.queue("docs").task(retries=0)
+    async def connect():
+        started.append(asyncio.create_task(maintain_pool()))
+        await asyncio.gather(started[0], fail())
+
+    async def main():
+        started.append(asyncio.create_task(asyncio.Event().wait()))
+        await connect.aenqueue()
+        assert (await lanemq.adrain(app)).dead == 1
+        assert [task.done() for task in started] == [False, False]
+
+    asyncio.run(main())
+
+
 def test_a_thread_that_is_meant_to_outlive_a_successful_job_does_not_hold_it(lanemq, app):
     release = threading.Event()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
@@ -131,7 +132,6 @@ class Queue:
         self._crons: dict[str, tuple[str, str, dict[str, Any]]] = {}
         """The expression, time zone and arguments, by task."""
         self._account_priorities: dict[str, int] = {}
-        self._applied_priorities: set[str] = set()
 
     @overload
     def task(self, function: Callable[Concatenate[Job, P], Coroutine[Any, Any, R]], /) -> Task[P, R]: ...
@@ -235,9 +235,12 @@ class Queue:
         return {name: value for name, value in response["options"].items() if name in response["setOptions"]}
 
     async def _apply_priorities(self) -> None:
-        for account, priority in list(self._account_priorities.items()):
-            await self.aconfigure_account(account, priority=priority)
-            self._applied_priorities.add(account)
+        client, priorities = self.app.client, self._account_priorities
+        if priorities:
+            await client.aconfigure(self.name, accountSeparator=SEPARATOR)
+            await asyncio.gather(
+                *(client.aconfigure_account(self.name, name, priority=level) for name, level in priorities.items())
+            )
 
     async def _apply_crons(self) -> None:
         for name, (expression, tz, args) in self._crons.items():

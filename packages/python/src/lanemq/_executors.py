@@ -12,6 +12,7 @@ import traceback
 from collections.abc import Callable
 from typing import Protocol, TypeAlias
 
+from ._gather import track_tasks
 from ._message import THREAD_POLL_SECONDS, Ack, Handler, Message
 from ._runtime import Mailbox, log, runtime
 from ._threads import track_thread_calls
@@ -37,6 +38,7 @@ class LoopExecutor:
     def __init__(self, on_done: OnDone) -> None:
         self._loop = asyncio.get_running_loop()
         track_thread_calls(self._loop)
+        track_tasks(self._loop)
         self._thread_id = threading.get_ident()
         self._context = contextvars.copy_context()
         self._inbox = Mailbox(self._loop)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 from . import _orm
 from ._clock import EventLoop, is_frozen, monotonic
 from ._errors import DeadLetter, RetryLater
+from ._gather import current_tasks, end_leftovers, track_tasks
 from ._runtime import log
 from ._threads import ThreadCalls, current_calls, track_thread_calls
 from ._values import to_json, with_field
@@ -296,8 +297,14 @@ def _exit_without_suppressing(manager: AbstractContextManager[object], *exceptio
 async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:
     message._thread_calls = ThreadCalls()
     current_calls.set(message._thread_calls)
+    tasks: set[asyncio.Task[Any]] = set()
+    current_tasks.set(tasks)
     with _orm.coroutine_scope():
-        return await work
+        try:
+            return await work
+        except (Exception, asyncio.CancelledError):
+            await end_leftovers(tasks)
+            raise
 
 
 def _run_coroutine(work: Coroutine[Any, Any, Any], message: Message, runner: asyncio.Runner | None) -> Any:
@@ -305,6 +312,7 @@ def _run_coroutine(work: Coroutine[Any, Any, Any], message: Message, runner: asy
     with asyncio.Runner(loop_factory=loop_factory) if runner is None else nullcontext(runner) as runner:
         loop = runner.get_loop()
         track_thread_calls(loop)
+        track_tasks(loop)
         main = loop.create_task(_until_cancelled(_tracked(work, message), message))
         while not main.done():
             # These two leave the loop from any task. If that was the job's own, `main` raises it too.

@@ -12,7 +12,7 @@ import os
 import re
 import socket
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any, Literal
@@ -166,8 +166,6 @@ class Backend(BaseTaskBackend):
                 queue.tasks[task.module_path] = self._wrap(queue, task)
             if getattr(task, "account", None) is not None:
                 self.app.queue(name, options={"accountSeparator": SEPARATOR})
-        if level := _priority_level(task):
-            self._queue(task.queue_name)._account_priorities[_priority_account(level)] = level
         declared = _declared[task.module_path]
         if (cron := getattr(declared, "cron", None)) is not None and declared.backend == self.alias:
             args: dict[str, Any] = {"args": [], "kwargs": {}}
@@ -220,6 +218,8 @@ class Backend(BaseTaskBackend):
         for task in self._other_tasks:
             self._register(task, names)
         for queue in self.app.queues.values():
+            # Any caller can set any priority with `using(priority=...)`.
+            queue._account_priorities = {_priority_account(level): level for level in range(-10, 11) if level}
             for name in queue.tasks.keys() & _failure_handlers.keys():
                 queue.tasks[name]._on_failure = _with_django_failure(_declared[name], _failure_handlers[name])
 
@@ -256,9 +256,8 @@ class Backend(BaseTaskBackend):
         given = record["data"]["args"] if record else {"args": [], "kwargs": {}}
         is_lost = status.state == "completed" and not status.succeeded
         state = _STATUSES.get("dead" if is_lost or status.result_error else status.state, TaskResultStatus.READY)
-        result = self._result(
-            task, address, state, given["args"], given["kwargs"], record and _time(record["createdAt"])
-        )
+        enqueued_at = _time(record["createdAt"]) if record else self._outbox_time(address)
+        result = self._result(task, address, state, given["args"], given["kwargs"], enqueued_at)
         result.worker_ids.extend(["unknown"] * max(status.attempts, status.succeeded))
         if status.state not in ("pending", "delayed") and (run := self._last_run(address)):
             started_at, finished_at = _time(run["started_at"]), _time(run["finished_at"])
@@ -279,6 +278,13 @@ class Backend(BaseTaskBackend):
             result.errors.append(_task_error(status.error))
         object.__setattr__(result, "_return_value", status.result)
         return result
+
+    def _outbox_time(self, address: JobAddress) -> datetime | None:
+        """When a job was written to the outbox, to the second."""
+        if not address.outbox_until:
+            return None
+        written = address.outbox_until - self._queue(address.queue)._forget_seconds
+        return datetime.fromtimestamp(written, timezone.now().tzinfo)
 
     def _last_run(self, address: JobAddress) -> Any:
         return self.app.client.request("POST", "/api/v1/kv", _run_operation("get", address))["results"][0].get("value")
@@ -348,17 +354,7 @@ class _Run:
         self.context = [Context(task_result=self._result, job=job)] if task.takes_context else []
 
     def start(self) -> None:
-        self._apply_new_priority()
         task_started.send(type(self._backend), task_result=self._result)
-
-    def _apply_new_priority(self) -> None:
-        """Only its first job tells a worker of a priority that `using(priority=...)` has set."""
-        queue, account = self._backend._queue(self._job.queue), self._job.account or ""
-        level = re.fullmatch(f"{_PRIORITY_ACCOUNT}([+-](?:[1-9]|10))", account)
-        if level and account not in queue._applied_priorities:
-            queue._applied_priorities.add(account)
-            with _logging_errors(f"the priority of {self._job} was not applied"):
-                queue.configure_account(account, priority=int(level[1]))
 
     def succeed(self, value: Any) -> None:
         try:
@@ -394,17 +390,11 @@ class _Run:
         body = to_json(_run_operation("put", job._address, value=run, ttlSeconds=job._wire["resultTtlSeconds"]))
         # One try, so that an outage does not hold the job's slot.
         request = Request("POST", "/api/v1/kv", body, timeout=2, is_background=True)
-        with _logging_errors(f"the times of {job} were not stored"):
+        try:
             run_blocking(self._backend.app.client._transport.send(request))
+        except LaneError as error:
+            log.warning("the times of %s were not stored: %s", job, error)
         task_finished.send_robust(type(self._backend), task_result=result)
-
-
-@contextlib.contextmanager
-def _logging_errors(text: str) -> Iterator[None]:
-    try:
-        yield
-    except LaneError as error:
-        log.warning("%s: %s", text, error)
 
 
 def _run_operation(op: str, address: JobAddress, **fields: object) -> dict[str, Any]:

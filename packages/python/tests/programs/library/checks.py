@@ -85,6 +85,30 @@ def test_priorities_order_the_jobs(lanemq):
     assert all(len(each.id) < 64 and tasks.note.get_result(each.id).is_finished for each in results)
 
 
+def test_a_worker_knows_the_priorities_that_only_another_process_has_used(lanemq, settings):
+    for priority in (0, -9, 1, 60):
+        tasks.note.using(backend="direct", priority=priority).enqueue(priority)
+    # Other settings give another app, as a worker's process has.
+    settings.TASKS = settings.TASKS | {"direct": settings.TASKS["direct"] | {"OPTIONS": {"retries": 0}}}
+    tasks.ran.clear()
+    lanemq.drain(worker_app("direct"))
+    assert tasks.ran == [(60,), (1,), (0,), (-9,)]
+
+
+def test_a_result_keeps_the_time_of_its_enqueueing_in_the_outbox(lanemq):
+    result = tasks.count.enqueue()
+    enqueued_at = result.enqueued_at
+    result.refresh()
+    assert abs((result.enqueued_at - enqueued_at).total_seconds()) < 60
+
+
+def test_a_failure_stays_one_after_its_dead_letter_is_purged(lanemq):
+    result = finished(lanemq, tasks.fail.enqueue("value"))
+    lanemq.client.request("DELETE", "/api/v1/dlq?queue=default")
+    result.refresh()
+    assert (result.status, len(result.errors)) == (TaskResultStatus.FAILED, 1)
+
+
 def test_a_task_can_move_to_another_backend_and_queue(lanemq):
     result = finished(lanemq, tasks.own_id.using(backend="default", queue_name="any", priority=7).enqueue())
     assert result.return_value == result.id
