@@ -19,7 +19,7 @@ from asgiref.sync import sync_to_async
 from prometheus_client.parser import text_string_to_metric_families
 from servers import PROGRAMS, Broker, Process, beside, free_port, is_running, until
 
-from lanemq import App, Job, JobFailed, RetryLater, Worker, _worker
+from lanemq import App, Job, JobFailed, RetryLater, Worker, _processes, _worker
 from lanemq._unknown import UnknownJobs
 
 
@@ -172,6 +172,21 @@ def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(program, tmp_pat
     for bad in [{"max_tasks_per_child": 0}, {"max_memory_per_child": 200_000}, {"max_memory_per_child": "5 bananas"}]:
         with pytest.raises(ValueError, match="per_child"):
             Worker(tasks.app, **bad)
+
+
+def test_a_child_that_freezes_while_it_is_idle_is_replaced_and_fails_no_job(program, monkeypatch):
+    monkeypatch.setattr(_processes, "_BEGIN_SECONDS", 0.3)
+    tasks = program("children")
+
+    def test():
+        frozen = tasks.grow.enqueue(0).result(60)
+        os.kill(frozen, signal.SIGSTOP)
+        job = tasks.grow.enqueue(0)
+        assert job.result(15) != frozen
+        assert not is_running(frozen)
+        assert job.status().error is None
+
+    beside([Worker(tasks.app, grace=0)], test)
 
 
 def test_a_child_keeps_one_event_loop(lanemq, program):

@@ -27,6 +27,8 @@ from ._runtime import log, runtime
 _LINE_BYTES_MAX = 1024 * 1024
 # Time for a child's `atexit` handlers, which may flush logs or error reports.
 _EXIT_SECONDS = 2.0
+# A job's timeout counts from when it begins, so it cannot end a child that has frozen while it was idle.
+_BEGIN_SECONDS = 10.0
 
 
 def _module_of(function: Callable[..., Any]) -> tuple[str | None, str | None] | None:
@@ -74,6 +76,8 @@ class _Child:
         self._lifeline = lifeline
         self.jobs = 0
         """How many it has begun."""
+        self.handlers: set[Handler] = set()
+        """Those that it has imported."""
         self.memory = 0
         """Its resident size after the last job, in bytes."""
         self.ended = runtime().spawn(self._reap())
@@ -166,7 +170,17 @@ class ProcessExecutor:
         """An exception is a failure that the hooks in the child have not seen."""
         self._idle = [child for child in self._idle if not child.ended.done()]
         child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
-        outcome = await self._converse(child, handler, message) if message._stop_reason is None else None
+
+        def kill_if_frozen() -> None:
+            if message._began_at is None and handler in child.handlers:
+                log.warning("process %d does not respond, so it is replaced", child.process.pid)
+                child.kill()
+
+        watchdog = runtime().loop.call_later(_BEGIN_SECONDS, kill_if_frozen)
+        try:
+            outcome = await self._converse(child, handler, message) if message._stop_reason is None else None
+        finally:
+            watchdog.cancel()
         if outcome is not None and message._stop_reason is None:
             self._reuse_or_retire(child)
             return outcome
@@ -207,6 +221,7 @@ class ProcessExecutor:
                     case ["began"]:
                         message._began_at = monotonic()
                         child.jobs += 1
+                        child.handlers.add(handler)
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
                     case ["before_own_ack"]:
