@@ -1,4 +1,5 @@
 /** What logs and suspension cost: an append beside a push, a million suspended jobs, and the time from an event to its job. */
+import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { BenchOptions } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
@@ -110,12 +111,17 @@ async function appendCost(options: BenchOptions): Promise<PhaseFigures[]> {
   );
 }
 
-async function atRest(broker: BenchBroker): Promise<{ rssMb: number; cpuMsPerSecond: number }> {
+async function cpuMsPerSecond({ pid }: BenchBroker): Promise<number> {
+  const before = processUsage(pid).cpuUs;
   await delay(restMs);
-  const before = processUsage(broker.pid);
-  await delay(restMs);
-  const { cpuUs, rssBytes } = processUsage(broker.pid);
-  return { rssMb: rssBytes / 1024 ** 2, cpuMsPerSecond: (cpuUs - before.cpuUs) / restMs };
+  return (processUsage(pid).cpuUs - before) / restMs;
+}
+
+/** Measures once the broker has compacted what was written, or after five minutes. */
+async function atRest(broker: BenchBroker): Promise<{ rssMb: number; cpuMsPerSecond: number; settledMs: number }> {
+  let settledMs = 0;
+  while ((await cpuMsPerSecond(broker)) > 30 && settledMs < 300_000) settledMs += restMs;
+  return { cpuMsPerSecond: await cpuMsPerSecond(broker), rssMb: broker.rssBytes() / 1024 ** 2, settledMs };
 }
 
 /** One job at a time is pushed, popped and acked in the queue that has the suspended ones. Only the pop is timed. */
@@ -140,7 +146,7 @@ async function suspendedJobs(options: BenchOptions): Promise<Pick<CaseFigures, '
   await otherJobs(broker, 'warm-up');
   const alone = await otherJobs(broker, 'pop alone');
   const before = await atRest(broker);
-  const value = 'x'.repeat(10_000);
+  const value = randomBytes(7500).toString('base64');
   let next = 0;
   const filled = await broker.phase('suspend', async () => {
     await Promise.all(
@@ -161,6 +167,7 @@ async function suspendedJobs(options: BenchOptions): Promise<Pick<CaseFigures, '
   const facts = {
     'RSS without suspended jobs, MB': before.rssMb,
     'RSS with suspended jobs, MB': waiting.rssMb,
+    'background work after the last suspension, s': waiting.settledMs / 1000,
     'CPU of a second without suspended jobs, ms': before.cpuMsPerSecond,
     'CPU of a second with suspended jobs, ms': waiting.cpuMsPerSecond,
   };

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { limits } from '@lanemq/protocol';
-import { ascii, JsonError, JsonScanner, textOf } from '../../codec/mod.ts';
+import { ascii, fieldAt, JsonError, JsonScanner, textOf } from '../../codec/mod.ts';
 import { BadBody } from '../../http/exchange/bad-input.ts';
 import type { LeasedEntries, SentEntry } from './views.ts';
 
@@ -20,7 +20,10 @@ const raw: Reader<string> = (at) => {
   return textOf(scanner.bytes, at, after);
 };
 
-const parsed: Reader<unknown> = (at, path) => JSON.parse(raw(at, path));
+const parsed: Reader<unknown> = (at) => {
+  after = scanner.value(at, 5);
+  return fieldAt(scanner.bytes, at, after);
+};
 
 function object<Fields extends Record<string, unknown>>(
   readers: { readonly [Name in keyof Fields]: Reader<Fields[Name]> },
@@ -31,7 +34,7 @@ function object<Fields extends Record<string, unknown>>(
     let next = scanner.enter(at, ascii.braceClose);
     while (next >= 0) {
       const nameEnd = scanner.string(scanner.openName(next));
-      const name: string = JSON.parse(textOf(scanner.bytes, next, nameEnd));
+      const name = fieldAt(scanner.bytes, next, nameEnd) as string;
       if (!Object.hasOwn(readers, name)) throw new BadBody(`${path || 'the body'} has no field ${name.slice(0, 64)}`);
       fields[name as keyof Fields] = readers[name](scanner.colon(nameEnd), path === '' ? name : `${path}.${name}`);
       next = scanner.nextProperty(after);
