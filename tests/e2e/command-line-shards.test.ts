@@ -92,7 +92,7 @@ describe('the command line with three shards', { skip: isOverTls }, () => {
     await lane.partition('b').push(1, { transactionId: 't1' });
     await client.ack(await lane.batch(1).pop(), 'dlq', { error: 'declined' });
     assert.match(await lanemq('peek lanes a -o table'), /: dead /);
-    assert.match(await lanemq('message lanes a t1 --wait 1m -o table', 1), /t1 is dead; .*last error: declined/);
+    assert.match(await lanemq('message lanes a t1 --wait 1m -o table', 1), /t1 is dead; .*\nlast error: declined/);
     await lanemq('message lanes a none', 5);
 
     await lanemq('rate lanes a 0.5');

@@ -228,6 +228,7 @@ describe('the answer of a pop', () => {
             nameEnd: names.length,
             attempt: each.attempt,
             isRedriven: false,
+            withLogs: null,
             pieces,
           };
         });

@@ -2,7 +2,6 @@
 import type { ComponentChildren } from 'preact';
 import type { Place } from '../frame/place.ts';
 import { Heading } from '../parts/heading.tsx';
-import { FindView } from './find.tsx';
 import { LaneView } from './lane.tsx';
 import { Later, LaterKeys, LaterQueuesV1, LaterTenants } from './later.tsx';
 import { NowView } from './now.tsx';
@@ -103,7 +102,10 @@ export function viewOf({ path, query }: Place): ShownView {
     case 'broker':
       return { title: 'Broker', content: <Later show={({ BrokerView }) => <BrokerView />} /> };
     case 'find':
-      return { title: query['text'] ?? 'Search', content: <FindView text={query['text'] ?? ''} /> };
+      return {
+        title: query['text'] ?? 'Search',
+        content: <Later show={({ FindView }) => <FindView text={query['text'] ?? ''} />} />,
+      };
     default:
       return { title: 'Not found', content: <Heading title="Page not found" /> };
   }
