@@ -32,7 +32,8 @@ function start(flags: string[] = [], env = {}, module = tasks) {
   const QUEUE = `jobs-${queues++}`;
   const queue = new App(broker.url).queue(QUEUE);
   const worker = lanemq(['worker', module, ...flags], { LANEMQ_URL: broker.url, QUEUE, ...env });
-  const enqueue = (name: string, args = {}) => (queue.tasks.get(name) ?? queue.declare({ name })).enqueue(args);
+  const enqueue = (name: string, args = {}, options = {}) =>
+    (queue.tasks.get(name) ?? queue.declare({ name })).enqueue(args, options);
   return { worker, enqueue };
 }
 
@@ -73,6 +74,31 @@ test('progress that a finished job reports does not reach the next job of its ch
   const next = await enqueue('silent');
   await next.result();
   assert.equal((await next.status()).progress, null);
+});
+
+test('a child that crashes after its job fails no other job', async () => {
+  const { enqueue } = start();
+  const refs = await Promise.all(['careless', 'pid'].map((name) => enqueue(name, {}, { lane: 'a' })));
+  for (const ref of refs) await ref.result();
+});
+
+test('progress goes on while a child reports it from a busy loop', async () => {
+  const ref = await start().enqueue('counting');
+  await until(async () => (await ref.status()).progress > 100_000, 'a report after the burst has arrived');
+  await ref.cancel();
+});
+
+test('messages that jobs have buffered are sent when a child is replaced and when the worker stops', async () => {
+  const { worker, enqueue } = start(['--max-tasks-per-child', '1']);
+  const names = ['buffer', 'buffer-in-child'];
+  for (const name of names) await (await enqueue(name, { name })).result();
+  await worker.stop();
+  const { client } = new App(broker.url);
+  const popped = await Promise.all(names.map((name) => client.queue(name).wait(false).pop()));
+  assert.deepEqual(
+    popped.map(({ length }) => length),
+    [1, 1],
+  );
 });
 
 test('Prometheus accepts the metrics', { skip: without('promtool') }, async () => {

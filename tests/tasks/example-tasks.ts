@@ -14,6 +14,7 @@ const held: Buffer[] = [];
 
 queue.task({ name: 'pid', ...inProcess }, ({ megabytes = 0 }, job) => {
   held.push(Buffer.alloc(megabytes * 1024 ** 2, 1));
+  for (let n = 0; n < 20; n++) job.progress(n);
   job.progress('started');
   return { pid: process.pid, id: job.id };
 });
@@ -26,5 +27,18 @@ function spin(): never {
 queue.task({ name: 'spin', ...inProcess }, spin);
 queue.task({ name: 'limited', ...inProcess, timeout: 200 }, spin);
 queue.task({ name: 'exit', ...inProcess, retries: 1, backoff: 0, retryOn: ChildProcessError }, () => process.exit(3));
+queue.task({ name: 'careless', ...inProcess }, () => void Promise.reject(new Error('nobody awaits it')));
+queue.task({ name: 'counting', ...inProcess }, (_, job) => {
+  for (let n = 0; ; n++) {
+    job.progress(n);
+    // Sleeps without yielding to the event loop.
+    if (n > 100_000) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  }
+});
+async function buffer({ name }) {
+  await app.client.queue(name).buffer({ messageCount: 100, timeMillis: 60_000 }).push('buffered');
+}
+queue.task({ name: 'buffer' }, buffer);
+queue.task({ name: 'buffer-in-child', ...inProcess }, buffer);
 queue.task({ name: 'secret' }, () => process.env['JWT_SECRET']);
 queue.task({ name: 'deaf' }, () => new Promise(() => say('ignoring the signal')));

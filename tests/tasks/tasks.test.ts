@@ -410,6 +410,44 @@ test('a job completes and enqueues its successor in one transaction', async () =
   );
 });
 
+test('jobs of a lane keep the order of their calls, whether or not their tasks have a schema', async () => {
+  const { queue } = await fresh();
+  const runs = [];
+  const tasks = [v.object({}), undefined].map((input, n) =>
+    queue.task({ name: `task-${n}`, input, lane: () => 'a' }, () => void runs.push(n)),
+  );
+  await Promise.all(tasks.map((task) => task.enqueue({})));
+  await broker.drain();
+  assert.deepEqual(runs, [0, 1]);
+});
+
+test('a handler does not start after its job has timed out in a hook', async () => {
+  const { app, queue } = await fresh();
+  let runs = 0;
+  app.hook(({ signal }, next) => once(signal, 'abort').then(next));
+  await queue.task({ name: 'late', timeout: 10, retries: 0 }, () => ++runs).enqueue();
+  assert.match((await broker.drain()).errors[0], /^TimeoutError/);
+  assert.equal(runs, 0);
+});
+
+test("onFailure runs although the application's clock is ahead", async (t) => {
+  const { queue } = await fresh();
+  const nowMs = Date.now();
+  t.mock.method(Date, 'now', () => nowMs + 7 * 86_400_000);
+  let failures = 0;
+  const task = queue.task({ name: 'doomed', retries: 0 }, fail(new Error('no'))).onFailure(() => ++failures);
+  await task.enqueue();
+  await broker.drain();
+  assert.equal(failures, 1);
+});
+
+test('drain runs delayed jobs that become due while it moves them', async () => {
+  const { app, queue } = await fresh();
+  const task = queue.task({ name: 'soon' }, () => {});
+  await app.enqueueMany(Array.from({ length: 60 }, (_, n) => task.prepare({}, { delay: 50 + n * 4 })));
+  assert.equal((await broker.drain({ delayed: true })).completed, 60);
+});
+
 test('drain gives up on a job that never ends', async () => {
   const { queue } = await fresh();
   await queue.task({ name: 'endless' }, fail(new RetryLater(1))).enqueue();

@@ -7,7 +7,7 @@ import { Queue, type QueueOptions } from './queue.ts';
 import type { Job, PreparedJob } from './task.ts';
 import { isLaneError, shareClass } from './values.ts';
 
-/** Runs around a job, which runs in `next`. Catching its error changes nothing, and throwing another replaces it. */
+/** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
 
 /** @internal */

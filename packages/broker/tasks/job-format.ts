@@ -26,7 +26,7 @@ export interface JobStatus {
   readonly final: boolean;
   /** A handler has completed it. `state` is also `completed` if it expired or was skipped, for example. */
   readonly succeeded: boolean;
-  /** How it has ended; null until it is final, and from a broker before 0.7. */
+  /** How it has ended. Null until it is final, and always null if the broker is older than 0.7. */
   readonly outcome: NonNullable<DeliveryStatus['outcome']> | null;
   readonly attempts: number;
   /** The error of the last failure. */

@@ -160,7 +160,7 @@ export class JobRef<Result = unknown> {
     }
   }
 
-  /** The client's wait goes on after a progress report, so new progress aborts it. */
+  /** Waits for a change. The client's `status` keeps waiting after a progress report, so it is aborted on new progress. */
   #nextStatus(last: JobStatus, signal: AbortSignal | undefined): Promise<JobStatus> {
     let hasProgressed = false;
     return withController(signal, (controller) => {

@@ -18,6 +18,7 @@ import {
   millis,
   shareClass,
   toJson,
+  typed,
   validate,
   wholeNumber,
 } from './values.ts';
@@ -117,6 +118,8 @@ export interface Runnable {
 
 /** @internal */
 export type Declaration = TaskOptions<unknown> & { readonly output?: StandardSchema };
+
+const unchecked = typed();
 
 export const retriesDefault = 20;
 export const runOptionNames = ['retries', 'backoff', 'maxBackoff', 'retryOn', 'timeout', 'runIn'];
@@ -232,7 +235,8 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     if (!json.startsWith('{')) throw new TypeError(`${subject}: they must be an object`);
     // The schema gets a copy, as it will in the worker, and may change it.
     const copy = JSON.parse(json);
-    const args = await (isValidator(declaration.input) ? validate(declaration.input, copy, subject) : copy);
+    // Tasks without a schema take the same path, or their jobs would overtake those of earlier calls.
+    const args = await validate(declaration.input ?? unchecked, copy, subject);
     const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
     const laneName = this.#nameOf('lane', lane, args) ?? (await laneOfKey(key));
     const partition = `${escapeAccount(this.#nameOf('account', account, args))}${separator}${laneName}`;

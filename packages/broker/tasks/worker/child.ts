@@ -4,8 +4,10 @@ import type { App } from '../app.ts';
 import type { Runnable } from '../task.ts';
 import { childMark, loadApp } from './load-app.ts';
 import type { ChildEvent, ChildRequest } from './processes.ts';
+import { ProgressThrottle } from './progress-throttle.ts';
 import { describe, run } from './run.ts';
 import { RunningJob } from './running-job.ts';
+import { within } from './within.ts';
 
 const send = (event: ChildEvent): void => void process.send?.({ lanemq: event }, () => {});
 
@@ -20,6 +22,7 @@ function progress(value: unknown): void {
 let app: App;
 
 async function serve(request: ChildRequest): Promise<void> {
+  if (request.type === 'ping') return send({ type: 'ready' });
   if (request.type === 'load') {
     app = await loadApp(request.module);
     app.testConnection = request.testConnection;
@@ -30,18 +33,17 @@ async function serve(request: ChildRequest): Promise<void> {
   }
   const { message, traceHeaders } = request;
   const task = app.queues.get(message.queue)?.tasks.get(request.task)?.runnable as Runnable;
-  let hasEnded = false;
+  const throttle = new ProgressThrottle(progress);
   const job = new RunningJob(task.name, message, {
     // An interruption kills the process, so the signal never aborts.
     signal: new AbortController().signal,
-    // The worker would take a late report for that of the next job.
-    progress: (value) => hasEnded || progress(value),
+    progress: (value) => throttle.report(value),
   });
   const { tracing } = app.options;
   const start = () => run(task, job, app.hooks);
   const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);
   const outcome = await (tracing?.context.with(context, start) ?? start());
-  hasEnded = true;
+  throttle.close();
   const sent = outcome.type === 'completed' ? outcome : { ...outcome, cause: undefined };
   send({ type: 'outcome', outcome: sent, rssBytes: process.memoryUsage.rss() });
 }
@@ -49,7 +51,8 @@ async function serve(request: ChildRequest): Promise<void> {
 Reflect.set(globalThis, childMark, true);
 // A service manager signals every process, but only the worker knows when the grace time ends.
 process.on('SIGTERM', () => {}).on('SIGINT', () => {});
-process.on('disconnect', () => process.exit());
+// Closing the app sends the messages that jobs have buffered.
+process.on('disconnect', () => void within(1000, Promise.resolve(app?.close())).then(() => process.exit()));
 process.on('message', (request: ChildRequest) => {
   serve(request).catch((error: unknown) => send({ type: 'error', error: describe(error) }));
 });

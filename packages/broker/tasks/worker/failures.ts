@@ -2,7 +2,7 @@
  * Runs the handlers for final failures. A sweep reads the dead-letter queue, so it does not matter who ended a job, and
  * pushes a reference to each new dead letter to `QUEUE.on-failure`. The Python worker shares that queue and the cursors.
  */
-import type { DeadLetter, LaneClient } from '@lanemq/client';
+import type { DeadLetter, KvEntry, LaneClient } from '@lanemq/client';
 import { accountOf, addressOf, encodeId } from '../job-format.ts';
 import type { Queue } from '../queue.ts';
 import { type Runnable, runnableOf, type Task } from '../task.ts';
@@ -11,6 +11,7 @@ import { isValidator, validate } from '../values.ts';
 export const defaultGroup = '__QUEUE_MODE__';
 
 const namespace = 'lanemq-on-failure';
+const clockKey = 'lanemq:clock';
 const pageRows = 200;
 /** A new handler does not run for months of old dead letters. */
 const firstLookBackMs = 86_400_000;
@@ -49,7 +50,10 @@ export class FailureSweep {
     for (const task of this.#cursors.keys()) {
       let { value } = await keys.get<string>(namespace, task);
       if (value === undefined) {
-        value = new Date(Date.now() - firstLookBackMs).toISOString().replace('Z', '000Z');
+        // This machine's clock may be wrong, or faked by a test, so the broker's is read from a key.
+        await keys.put(namespace, clockKey, 0, { ttl: '1h' });
+        const { updatedAt } = (await keys.get(namespace, clockKey)) as KvEntry;
+        value = new Date(Date.parse(updatedAt) - firstLookBackMs).toISOString().replace('Z', '000Z');
         await keys.putIfAbsent(namespace, task, value, { forever: true });
       }
       this.#cursors.set(task, value);

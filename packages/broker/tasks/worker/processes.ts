@@ -8,6 +8,7 @@ import type { Outcome } from './run.ts';
 import type { RunningJob } from './running-job.ts';
 
 export type ChildRequest =
+  | { readonly type: 'ping' }
   | {
       readonly type: 'load';
       readonly module: string;
@@ -38,6 +39,7 @@ export interface ProcessSettings {
 export type ExitReason = 'max_tasks' | 'max_memory' | 'crashed' | 'killed';
 
 const startMsMax = 60_000;
+const pingMsMax = 5000;
 const exitMsMax = 2000;
 
 export class Child {
@@ -87,6 +89,14 @@ export class Child {
     });
   }
 
+  /** False if the child has crashed or frozen since its last job, as after an unhandled rejection. It has then ended. */
+  async responds(): Promise<boolean> {
+    const timer = setTimeout(() => this.kill(), pingMsMax);
+    const reply = await this.ask({ type: 'ping' }).catch(() => null);
+    clearTimeout(timer);
+    return reply !== null;
+  }
+
   kill(reason: ExitReason | 'stopped' = 'killed'): void {
     this.reason ??= reason;
     if (this.#process.kill('SIGKILL')) this.#killGroup();
@@ -126,8 +136,10 @@ export class ProcessPool {
 
   /** An idle child, or a new one that has loaded the tasks. Rejects if that fails. */
   async acquire(): Promise<Child> {
-    const idle = this.#idle.pop();
-    if (idle !== undefined) return idle;
+    for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
+      if (await idle.responds()) return idle;
+      if (idle.reason === 'stopped') throw new ChildProcessError('the worker has stopped');
+    }
     const child = new Child();
     this.#children.add(child);
     void child.exited.then(() => {
@@ -173,7 +185,7 @@ export class ProcessPool {
     return event.outcome;
   }
 
-  /** Ends all children: the idle ones in order, and the others at once. */
+  /** Ends all children: the idle ones with time for their exit handlers, and the others at once. */
   async close(): Promise<void> {
     for (const child of this.#children) {
       if (this.#idle.includes(child)) child.retire('stopped');

@@ -45,7 +45,7 @@ const startFailuresMax = 5;
 /** Fits the smallest body limit that a broker can have. */
 const shortErrorLength = 100;
 
-/** The client's consumer skips its own ack after ours. Throwing still marks the job's span as failed. */
+/** Thrown for a failed run that needs no ack from the client's consumer, so that the job's span is marked as failed. */
 class Settled extends Error {}
 
 const subjectOf = (task: unknown, { queue, partition, transactionId }: RunningJob['message']): string =>
@@ -60,7 +60,7 @@ export class QueueRunner {
   readonly recent = new Set<string>();
   unknownJobs = 0;
   resultSeconds = forgetSecondsDefault;
-  /** Whether the queue dead-letters by deliveries, which a stop must then not count. */
+  /** Whether the queue has `maxDeliveries`. If so, a delivery that a stop interrupts must not count towards it. */
   hasMaxDeliveries = false;
   readonly #context: RunnerContext;
   readonly #client: LaneClient;
@@ -197,7 +197,7 @@ export class QueueRunner {
     }
   }
 
-  /** No ack: the job was cancelled or its lease is lost, which the client's consumer settles. */
+  /** The nack is null if the job was cancelled or its lease is lost: the client's consumer handles both. */
   async #nackOf(
     task: Runnable,
     job: RunningJob,

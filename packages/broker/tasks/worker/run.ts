@@ -97,6 +97,9 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
       throw Object(error).code === 'bad_payload' ? new DeadLetter((error as Error).message) : error;
     }
   }
+  // After a slow hook or schema, another worker may have the job already.
+  const { interruption } = job;
+  if (interruption !== null) throw interruption.reason;
   let value: unknown;
   try {
     value = await handler(args, job);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { App } from '../app.ts';
 import { TimeoutError } from '../errors.ts';
-import { checkOptions, type Duration, millis, sleep } from '../values.ts';
+import { checkOptions, type Duration, isLaneError, millis, sleep } from '../values.ts';
 import { defaultGroup } from './failures.ts';
 import type { RelayRequest, Reply } from './test-broker.ts';
 import { within } from './within.ts';
@@ -129,7 +129,12 @@ export class TestBroker {
     const isQueueEmpty = async ({ name }: Worker['runners'][number]): Promise<boolean> => {
       const due = delayed ? (await client.queue(name).due()).messages : [];
       for (const { partition, transactionId } of due) {
-        await client.queue(name).partition(partition).moveDue(transactionId, { delayMs: 0 });
+        try {
+          await client.queue(name).partition(partition).moveDue(transactionId, { delayMs: 0 });
+        } catch (error) {
+          // The job has become due since it was listed, or was cancelled.
+          if (!(isLaneError(error) && error.code === 'not_waiting')) throw error;
+        }
       }
       const { ready, processing } = await client.admin.getQueueDepth(name, defaultGroup, { partitionsLimit: 1 });
       return due.length + ready + processing === 0;

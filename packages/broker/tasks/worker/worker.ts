@@ -49,8 +49,9 @@ const optionNames = [
 ];
 const tickMs = 1000;
 const sweepMs = 5000;
-/** Time for an interrupted job to end. */
+/** A job counts as hung if it still runs this long after its interruption. */
 const hungMs = 5000;
+const closeMs = 2000;
 const unhealthyBlockMs = 30_000;
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
@@ -129,8 +130,8 @@ export class Worker {
   }
 
   /**
-   * Runs until SIGTERM or SIGINT, and rejects if an error stops the worker. It exits the process after a second signal,
-   * or if a job cannot be stopped.
+   * Runs until SIGTERM or SIGINT, and then closes the app. Rejects if an error stops the worker. It exits the process
+   * after a second signal, or if a job cannot be stopped.
    */
   async run(): Promise<void> {
     const onSignal = (signal: (typeof signals)[number]): void => {
@@ -142,6 +143,8 @@ export class Worker {
     this.start().catch(() => {});
     const error = await this.stopped;
     if (this.#running().length > 0) await this.#exit(1);
+    // Sends the messages that jobs have buffered.
+    await within(closeMs, this.#app.close());
     for (const signal of signals) process.off(signal, onSignal);
     if (error !== null) throw error;
   }
