@@ -4,8 +4,10 @@ import asyncio
 import contextlib
 import gzip
 import re
+import signal
 import socket
 import threading
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -15,7 +17,12 @@ from lanemq import App, Client, LaneError
 
 OK = b"HTTP/1.1 200 OK\r\nCache-Control: no-store\r\n"
 WHOLE = OK + b"Content-Length: 7\r\n\r\n" + b'{"a":1}'
-ZIPPED = gzip.compress(b'{"a":1}')
+ENCODED = [
+    (b"gzip", gzip.compress(b'{"a":1}')),
+    (b"GZip", gzip.compress(b'{"a"') + gzip.compress(b":1}")),
+    (b"deflate", zlib.compress(b'{"a":1}')),
+    (b"deflate", zlib.compress(b'{"a":1}', wbits=-zlib.MAX_WBITS)),
+]
 
 
 class Server:
@@ -60,7 +67,7 @@ def test_each_form_of_response_is_read(own, call):
         WHOLE,
         b"HTTP/1.1 103 Early Hints\r\nContent-Encoding: gzip\r\n\r\n" + WHOLE,
         OK + b'Transfer-Encoding: chunked\r\n\r\n3\r\n{"a\r\n4\r\n":1}\r\n0\r\n\r\n',
-        OK + b"Content-Encoding: gzip\r\nContent-Length: %d\r\n\r\n%s" % (len(ZIPPED), ZIPPED),
+        *(OK + b"Content-Encoding: %s\r\nContent-Length: %d\r\n\r\n%s" % (n, len(b), b) for n, b in ENCODED),
         OK + b'\r\n{"a":1}',
     ]
     client = Client(own(Server(responses)).url, retry_for=0, timeout=10)
@@ -96,6 +103,34 @@ def test_a_silent_server_meets_the_timeout_of_a_request_or_of_a_result(own, call
         call(Client(url, timeout=0.05, retry_for=0), "push", "q", 1)
     with pytest.raises(TimeoutError):
         call(App(url, timeout="1h").queue("q").job("p", "k"), "result", 0)
+
+
+def test_the_timeout_error_of_a_signal_handler_ends_a_blocking_call(own):
+    def expire(*_):
+        raise TimeoutError("the alarm")
+
+    def interrupt():
+        until(lambda: server.heads)
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+
+    server = own(Server([b""], closes=False))
+    previous = signal.signal(signal.SIGUSR1, expire)
+    try:
+        with pytest.raises(TimeoutError, match="the alarm"):
+            threading.Thread(target=interrupt).start()
+            Client(server.url, timeout=3, retry_for=0).push("q", 1)
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+
+
+@pytest.mark.parametrize("kind", [KeyboardInterrupt, SystemExit, RuntimeError])
+def test_the_exception_of_a_signal_handler_passes_through_the_parser(own, monkeypatch, kind):
+    def interrupted(_):
+        raise kind
+
+    monkeypatch.setattr("lanemq._http._decode_headers", interrupted)
+    with pytest.raises(kind):
+        Client(own(Server([WHOLE])).url, retry_for=0).request("GET", "/x")
 
 
 def test_the_path_and_the_headers_of_a_client_are_sent(own, call):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
+import gzip
 import os
 import socket
 import ssl
@@ -23,6 +25,11 @@ _NEXT_IP_SECONDS = 2.0
 _IDLE_SECONDS = 15.0
 _ABANDON_CHECK_SECONDS = 0.25
 _READ_BYTES = 64 * 1024
+
+
+def is_from_signal_handler(error: OSError) -> bool:
+    """Programs limit a call with `signal.alarm` and a handler that raises TimeoutError. A network's has a number."""
+    return isinstance(error, TimeoutError) and error.errno is None
 
 
 class Origin(NamedTuple):
@@ -51,7 +58,7 @@ class Deadline(NamedTuple):
             timeout = self.at - monotonic()
         # The response may have arrived while the caller's event loop was blocked.
         if not await ready(sock, 0, is_writing=is_writing):
-            raise TimeoutError("timed out")
+            raise TimeoutError(errno.ETIMEDOUT, "timed out")
 
 
 @functools.lru_cache(maxsize=16)
@@ -84,6 +91,10 @@ class Response:
                 self._parser.feed_data(data)
             except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
                 self.keeps_alive = False
+                # httptools wraps what is raised in a callback, which may be a KeyboardInterrupt.
+                raised = error.__context__ if isinstance(error, httptools.HttpParserCallbackError) else None
+                if raised is not None and not isinstance(raised, ConnectionError):
+                    raise raised from None
                 if not self.is_complete:
                     raise ConnectionError(f"the response is not valid HTTP: {error}") from None
         elif self.status < 200 or "content-length" in self.headers or "transfer-encoding" in self.headers:
@@ -95,11 +106,15 @@ class Response:
             self.body = self._decoded(b"".join(self._chunks))
 
     def _decoded(self, body: bytes) -> bytes:
-        if not body or self.headers.get("content-encoding") not in ("gzip", "deflate"):
+        encoding = self.headers.get("content-encoding", "").lower()
+        if not body or encoding not in ("gzip", "deflate"):
             return body
         try:
-            return zlib.decompress(body, wbits=32 + zlib.MAX_WBITS)
-        except zlib.error as error:
+            if encoding == "gzip":
+                return gzip.decompress(body)
+            # Some servers leave out the header of the zlib format.
+            return zlib.decompress(body, zlib.MAX_WBITS if body[0] & 0x0F == zlib.DEFLATED else -zlib.MAX_WBITS)
+        except (zlib.error, gzip.BadGzipFile, EOFError) as error:
             raise ConnectionError(f"the response cannot be decompressed: {error}") from None
 
     def on_message_begin(self) -> None:
@@ -164,9 +179,12 @@ class Connection:
         host, port, context = self.origin
         *others, last = await _resolve(host, port, deadline)
         for candidate in others:
-            with contextlib.suppress(OSError):
+            try:
                 sock = await self._connect(candidate, deadline.within(_NEXT_IP_SECONDS))
                 break
+            except OSError as error:
+                if is_from_signal_handler(error):
+                    raise
         else:
             sock = await self._connect(last, deadline)
         if context is not None:
@@ -240,8 +258,14 @@ async def _resolve(host: str, port: int, deadline: Deadline) -> list[Any]:
 
     with contextlib.suppress(socket.gaierror):
         return look_up(socket.AI_NUMERICHOST)
-    async with driver().timeout(deadline.at - monotonic()):
-        return await driver().call(look_up)
+    try:
+        async with driver().timeout(deadline.at - monotonic()):
+            return await driver().call(look_up)
+    except TimeoutError as error:
+        # Only the timeout of an asynchronous call has a cause. A blocking one cannot interrupt the look-up.
+        if error.__cause__ is None:
+            raise
+        raise TimeoutError(errno.ETIMEDOUT, "the look-up of the host timed out") from None
 
 
 async def _shake_hands(sock: socket.socket, tls: _TLSStream, deadline: Deadline) -> None:

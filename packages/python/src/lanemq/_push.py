@@ -18,7 +18,7 @@ from ._values import Duration, check_names, timing, to_json
 _PUSH_ITEMS_MAX = 4096
 _PUSH_BYTES_MAX = 16 * 1024 * 1024
 
-_quote = json.JSONEncoder().encode
+_quote = json.encoder.encode_basestring_ascii
 _forks = 0
 
 

@@ -22,7 +22,7 @@ from ._clock import monotonic
 from ._credentials import TLS, TLSContext, Token, TokenSource, certificate_advice
 from ._drivers import Limit, driver
 from ._errors import LaneError
-from ._http import Deadline, Origin, connect
+from ._http import Deadline, Origin, connect, is_from_signal_handler
 from ._responses import fields_of, has_broker_header, is_shared_status, may_be_blocked, proves_broker, read
 from ._retry import Backoff, Failure, Policy, Step, next_step
 from ._runtime import log
@@ -34,6 +34,7 @@ _CONCURRENT_CALLS_MAX = 64
 _WARNINGS_MAX = 100
 # A long poll that fails after this time had been accepted, so its token was valid.
 _PARKED_SECONDS = 0.5
+_FIRST_STEP = Step()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -183,7 +184,7 @@ class _Sender:
             tries.release_turn = await driver().acquire(self._calls)
 
     async def _retry(self, request: Request, tries: _Tries) -> Any:
-        step, candidates = Step(), self._addresses.in_order()
+        step, candidates = _FIRST_STEP, self._addresses.in_order()
         while True:
             address, token, sent_at = candidates[0], None, math.inf
             try:
@@ -364,7 +365,9 @@ class _Sender:
             connection = await connect(Origin(address.host, address.port, context), deadline)
             response = await connection.exchange(encoded, deadline)
         except OSError as cause:
-            reason = str(cause) or "timed out"
+            if is_from_signal_handler(cause):
+                raise
+            reason = str(cause.strerror if isinstance(cause, TimeoutError) else cause)
             if context is not None and isinstance(cause, ssl.SSLCertVerificationError):
                 reason += f". {certificate_advice(context)}"
             error = LaneError(f"no response to {request} from {address.url}: {reason}", "network")
@@ -386,7 +389,9 @@ class _Sender:
             lines["idempotency-key"] = f"Idempotency-Key: {key}\r\n"
         if body or request.method not in ("GET", "HEAD"):
             lines["content-length"] = f"Content-Length: {len(body)}\r\n"
-        target = address.path_prefix + request.path.replace("{wait}", str(round(request.wait * 1000)))
+        target = address.path_prefix + request.path
+        if "{wait}" in target:
+            target = target.replace("{wait}", str(round(request.wait * 1000)))
         return f"{request.method} {target} HTTP/1.1\r\n{''.join(lines.values())}\r\n".encode() + body
 
 
