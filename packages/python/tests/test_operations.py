@@ -138,6 +138,59 @@ def test_a_failed_job_leaves_its_background_tasks_and_shared_ones_running(lanemq
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("wait", [lambda task: task, asyncio.shield, asyncio.gather], ids=["await", "shield", "gather"])
+def test_a_failed_job_does_not_cancel_a_task_that_another_job_waits_for(lanemq, app, wait):
+    queue, loads, is_shared = app.queue("docs"), [], asyncio.Event()
+
+    async def fail():
+        await is_shared.wait()
+        raise ConnectionError
+
+    @queue.task(retries=0)
+    async def first():
+        loads.append(asyncio.create_task(has_failed.wait()))
+        await second.aenqueue()
+        try:
+            await asyncio.gather(loads[0], fail())
+        finally:
+            asyncio.get_running_loop().call_soon(has_failed.set)
+
+    @queue.task(retries=0)
+    async def second():
+        is_shared.set()
+        await wait(loads[0])
+
+    has_failed = asyncio.Event()
+    first.enqueue()
+    drained = lanemq.drain(app, concurrency=2)
+    assert (drained.completed, drained.dead) == (1, 1)
+
+
+def test_a_failed_job_ends_a_coroutine_that_was_handling_its_own_timeout(lanemq, app):
+    is_expiring = asyncio.Event()
+
+    async def poll():
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0):
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    is_expiring.set()
+                    await asyncio.sleep(0.05)
+        await asyncio.sleep(10)
+
+    async def fail():
+        await is_expiring.wait()
+        raise ConnectionError
+
+    @app.queue("docs").task(retries=0)
+    async def both():
+        await asyncio.gather(poll(), fail())
+
+    both.enqueue()
+    assert lanemq.drain(app, timeout=5).dead == 1
+
+
 def test_a_thread_that_is_meant_to_outlive_a_successful_job_does_not_hold_it(lanemq, app):
     release = threading.Event()
 

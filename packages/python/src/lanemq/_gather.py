@@ -11,6 +11,11 @@ import inspect
 from contextvars import ContextVar
 from typing import Any
 
+_GATHER_CALLBACK = "gather.<locals>._done_callback"
+_SHIELD_CALLBACK = "shield.<locals>._inner_done_callback"
+# A task that was being cancelled by its own `asyncio.timeout` goes on afterwards.
+_CANCEL_AGAIN_SECONDS = 0.1
+
 current_tasks: ContextVar[set[asyncio.Task[Any]] | None] = ContextVar("current_tasks", default=None)
 """The unfinished asyncio tasks that a run has created."""
 
@@ -36,24 +41,32 @@ def track_tasks(loop: asyncio.AbstractEventLoop) -> None:
             loop.create_task = _CreateTask(loop)  # type: ignore[method-assign]
 
 
-def _has_outlived_its_gather(task: asyncio.Task[Any]) -> bool:
-    """asyncio has no public link from a task to its `gather`. The callback that `gather` adds is the only one."""
+def _is_left_over(task: asyncio.Task[Any]) -> bool:
+    """Its `gather` has ended, and nothing else waits for it, as another job may for a shared download.
+
+    asyncio has no public link from a task to those that wait for it. Their callbacks are the only one.
+    """
+    has_outlived_gather = False
     for callback, _ in getattr(task, "_callbacks", None) or ():
-        if getattr(callback, "__qualname__", None) == "gather.<locals>._done_callback":
-            gathering = inspect.getclosurevars(callback).nonlocals.get("outer")
-            if gathering is not None and gathering.done():
-                return True
-    return False
+        name = getattr(callback, "__qualname__", None)
+        if name in (_GATHER_CALLBACK, _SHIELD_CALLBACK):
+            outer = inspect.getclosurevars(callback).nonlocals.get("outer")
+            if outer is None or not outer.done():
+                return False
+            has_outlived_gather |= name == _GATHER_CALLBACK
+        elif isinstance(getattr(callback, "__self__", None), asyncio.Task):
+            return False
+    return has_outlived_gather
 
 
 async def end_leftovers(tasks: set[asyncio.Task[Any]]) -> None:
     """Cancels them, as a `TaskGroup` does. One that is left to finish could wait forever for the one that failed."""
     # One that ends may leave those of its own `gather` behind.
-    while leftovers := [task for task in tasks if _has_outlived_its_gather(task)]:
+    while leftovers := [task for task in tasks if _is_left_over(task)]:
         for task in leftovers:
             # A second cancellation would interrupt its clean-up.
             if not task.cancelling():
                 task.cancel()
         # A timeout of the job must not free its lane early.
         with contextlib.suppress(asyncio.CancelledError):
-            await asyncio.wait(leftovers)
+            await asyncio.wait(leftovers, timeout=_CANCEL_AGAIN_SECONDS)
