@@ -93,3 +93,19 @@ def test_the_command_explains_bad_arguments(arguments, reason, monkeypatch, caps
     with pytest.raises(SystemExit, match="2"):
         main()
     assert reason in capsys.readouterr().err
+
+
+def test_retry_on_does_not_apply_to_a_process_that_could_not_start(lanemq, tmp_path, monkeypatch):
+    (tmp_path / "picky.py").write_text("""if True:
+        import lanemq
+        app = lanemq.App()
+
+        @app.queue("docs").task(run_in="process", retry_on=KeyError, retries=2)
+        def work(): ...
+    """)
+    monkeypatch.syspath_prepend(tmp_path)
+    picky = importlib.import_module("picky")
+    monkeypatch.setattr("sys.executable", str(tmp_path / "missing"))
+    picky.work.enqueue()
+    drained = lanemq.drain(picky.app)
+    assert (drained.retried, drained.dead) == (2, 1)

@@ -164,6 +164,8 @@ class ProcessExecutor:
                 outcome = await asyncio.to_thread(handler.fail, message, outcome)
             except RuntimeError as error:
                 outcome = Ack.of(error)
+            # `retry_on` describes the task's errors, not those of a process that could not start or import it.
+            outcome.is_retriable |= message._began_at is None
         self._on_done(message, outcome)
 
     async def _run_in_child(self, handler: Handler, message: Message) -> Ack | Exception:
