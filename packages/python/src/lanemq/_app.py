@@ -13,8 +13,9 @@ from ._client import Client, ClientOptions
 from ._drivers import blocking, run_blocking
 from ._jobs import SEPARATOR, Job, JobAddress, JobRef, escape_account
 from ._message import Hook
+from ._runtime import log
 from ._task import DEFAULT_RETRIES, PreparedJob, Task, TaskOptions
-from ._values import Duration, whole_seconds
+from ._values import Duration, path, whole_seconds
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -234,13 +235,25 @@ class Queue:
             response = await client.aconfigure(self.name, **defaults)
         return {name: value for name, value in response["options"].items() if name in response["setOptions"]}
 
-    async def _apply_priorities(self) -> None:
-        client, priorities = self.app.client, self._account_priorities
-        if priorities:
-            await client.aconfigure(self.name, accountSeparator=SEPARATOR)
-            await asyncio.gather(
-                *(client.aconfigure_account(self.name, name, priority=level) for name, level in priorities.items())
+    async def _apply_priorities(self, separator: str | None) -> None:
+        """Keeps what an operator has set. So a worker needs `manage` only if something is missing."""
+        if not self._account_priorities:
+            return
+        if separator and separator != SEPARATOR:
+            log.warning(
+                "queue %r ignores the priorities of tasks: its accountSeparator is not %r", self.name, SEPARATOR
             )
+            return
+        client = self.app.client
+        if not separator:
+            await client.aconfigure(self.name, accountSeparator=SEPARATOR)
+
+        async def apply(account: str, priority: int) -> None:
+            found = await client.arequest("GET", path("resources/queues/{}/accounts/{}", self.name, account))
+            if "priority" not in found["overridden"]:
+                await client.aconfigure_account(self.name, account, priority=priority)
+
+        await asyncio.gather(*(apply(*each) for each in self._account_priorities.items()))
 
     async def _apply_crons(self) -> None:
         for name, (expression, tz, args) in self._crons.items():

@@ -161,7 +161,8 @@ class Worker(Consumer):
         options = await self._apply(f"the options of queue {queue.name!r}", queue._apply_options)
         if options is None:
             return
-        await self._apply(f"the priorities of queue {queue.name!r}", queue._apply_priorities)
+        separator = options.get("accountSeparator")
+        await self._apply(f"the priorities of queue {queue.name!r}", lambda: queue._apply_priorities(separator))
         self._result_ttls[queue.name] = int(options.get("forgetAfterSeconds") or FORGET_SECONDS_DEFAULT)
         if options.get("maxDeliveries"):
             self._limited_deliveries.add(queue.name)

@@ -95,6 +95,23 @@ def test_a_worker_knows_the_priorities_that_only_another_process_has_used(lanemq
     assert tasks.ran == [(60,), (1,), (0,), (-9,)]
 
 
+def test_a_worker_keeps_the_priority_that_an_operator_has_set(lanemq):
+    lanemq.drain(worker_app("direct"))
+    lanemq.client.configure_account("default", "lanemq-priority-1", priority=5)
+    for priority in (1, -1):
+        tasks.note.using(backend="direct", priority=priority).enqueue(priority)
+    tasks.ran.clear()
+    lanemq.drain(worker_app("direct"))
+    assert tasks.ran == [(-1,), (1,)]
+
+
+def test_a_worker_keeps_the_separator_that_an_operator_has_set(lanemq, caplog):
+    lanemq.client.configure("default", accountSeparator="/")
+    lanemq.drain(worker_app("direct"))
+    assert lanemq.client.configure("default")["options"]["accountSeparator"] == "/"
+    assert "ignores the priorities" in caplog.text
+
+
 def test_a_result_keeps_the_time_of_its_enqueueing_in_the_outbox(lanemq):
     result = tasks.count.enqueue()
     enqueued_at = result.enqueued_at
