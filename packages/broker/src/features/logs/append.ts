@@ -189,9 +189,9 @@ export function decideEvents(
   }
   const queue = state.queueOfSlot(state.slotOf(place.pid));
   if (queue.subscription(group) === undefined) {
-    // A producer must not create groups that the queue's consumers have not chosen.
-    if (group !== defaultGroup && context.scope?.grants.allows('consume', name) === false) {
-      return refusal('not_found', `queue ${name} has no group ${group} yet`);
+    // The first pop of a named group chooses its filter, and with it the partitions that have its logs.
+    if (group !== defaultGroup) {
+      return refusal('not_found', `queue ${name} has no group ${group} yet: start its consumer first`);
     }
     const tooMany = tooManyRefusal(state.tenants, context.tenant, { groups: 1 });
     if (tooMany !== null) return tooMany;

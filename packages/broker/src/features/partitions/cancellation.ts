@@ -109,7 +109,7 @@ function groupsAt(context: DecisionContext, place: Located): Group[] {
     if (lease !== null && offset >= lease.from && offset <= lease.end) return { subscription, state: 'leased' };
     const isLetter = deadLetters.rowsAt(pid, offset).some(({ group }) => group === each.group);
     if (isLetter || comesAgain(offset)) return { subscription, state: 'dead' };
-    if (isBeforeStart(state, each, row, place)) return [];
+    if (isBeforeStart(context, each, row, place)) return [];
     if (row < 0 || offset > cursors.committed[row]) return { subscription, state: 'pending' };
     const message = { pid, subscription, offset };
     const outcome = state.jobs.isKept(message) ? outcomeOf(context, message) : 'unknown';

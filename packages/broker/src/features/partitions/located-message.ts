@@ -1,12 +1,12 @@
 /** Finds a message by its ID, and its links in filtered groups and reading queues. */
 import {
-  type BrokerState,
   type DecisionContext,
   findQueue,
   idLookup,
   isLive,
   namesakeIn,
   type OriginPlace,
+  outcomeOf,
   type Place,
   type Queue,
   type Subscription,
@@ -85,10 +85,19 @@ export function originOf({ ids, state }: DecisionContext, { pid, offset }: Place
 }
 
 /** True for a message from before the group's start, unless the group has consumed that far back after a seek. */
-export function isBeforeStart(state: BrokerState, subscription: Subscription, row: number, message: Located): boolean {
-  const { committed, totalConsumed } = state.cursors;
+export function isBeforeStart(
+  context: DecisionContext,
+  subscription: Subscription,
+  row: number,
+  message: Located,
+): boolean {
+  const { cursors, jobs } = context.state;
   if (!subscription.registered || message.stampUs >= subscription.sinceUs) return false;
-  return row < 0 || message.offset <= committed[row] - totalConsumed[row];
+  if (row < 0) return true;
+  if (message.offset > cursors.committed[row] - cursors.totalConsumed[row]) return false;
+  // A later seek forward moves the cursor without counting, so the count alone does not tell.
+  const inGroup = { pid: message.pid, subscription: subscription.number, offset: message.offset };
+  return message.offset < jobs.logStartOf(message.pid) || outcomeOf(context, inGroup) === 'skipped';
 }
 
 export function isSameOrigin(a: OriginPlace, b: OriginPlace): boolean {

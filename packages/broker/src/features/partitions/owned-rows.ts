@@ -1,6 +1,7 @@
 /** The dead letters and other rows that are deleted with partitions, and the results of the links to their messages. */
 import {
   type DecisionContext,
+  discardLetter,
   dutiesOf,
   LinkRelease,
   type PartitionSelection,
@@ -36,12 +37,13 @@ export class OwnedRows {
 
   /** Deletes a bounded number of rows. True if none are left. */
   delete(context: DecisionContext, selection: PartitionSelection): boolean {
-    const { state, journal } = context;
+    const { state } = context;
     const { pids } = selection;
     let letters = 0;
     for (let i = 0; i < pids.length && letters < rowsPerSlice; i++) {
-      for (const { stampUs, index, pid } of state.deadLetters.someOfPid(pids[i], rowsPerSlice)) {
-        journal.deadLetterRemoved({ stampUs, index, pid });
+      for (const letter of state.deadLetters.someOfPid(pids[i], rowsPerSlice)) {
+        // The partition goes in a later slice, or stays after a crash.
+        discardLetter(context, letter, 'purged');
         letters++;
       }
     }

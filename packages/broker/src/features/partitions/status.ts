@@ -332,7 +332,7 @@ export class StatusRead<Output extends object> implements WaitingStatus {
     if (!standing.comesAgain(offset)) {
       const letter = state.deadLetters.rowsAt(pid, offset).find(({ group }) => group === this.#request.group);
       if (letter !== undefined && isPassed) return deadView(letter);
-      if (subscription && !this.#wasAhead && isBeforeStart(state, subscription, row, message)) {
+      if (subscription && !this.#wasAhead && isBeforeStart(context, subscription, row, message)) {
         return { ...unknown, outcome: 'skipped' };
       }
       if (offset <= position) return { ...unknown, state: 'completed' };

@@ -95,6 +95,7 @@ it('a read that waits gets a failure at once', async (t) => {
 
 it('a redriven job is suspended and woken, also after retention has passed it', async (t) => {
   const machine = await JobMachine.with(t, 1, { maxWaitTimeSeconds: 5 });
+  await machine.pop('q');
   await machine.push('a');
   await machine.sendEvent('a', 'early');
   await machine.run(dlq);
@@ -105,14 +106,6 @@ it('a redriven job is suspended and woken, also after retention has passed it', 
   assert.equal(await machine.take(), undefined);
   await machine.sendEvent('a', 'late');
   assert.deepEqual([(await machine.take()).hasLog, await machine.names('a')], [true, 'early failure late']);
-});
-
-it('an early event creates its group without a filter, so a filtered pop is refused and loses no event', async (t) => {
-  const machine = await JobMachine.with(t, 1);
-  await machine.push('a');
-  await machine.sendEvent('a', 'early');
-  const { body } = await machine.send('GET', 'pop/queue/q?consumerGroup=g&where=data.n%3D1');
-  assert.deepEqual([body.code, await machine.names('a')], ['where_mismatch', 'early']);
 });
 
 it('a repair loses only the damaged entries, and the job goes on', async (t) => {

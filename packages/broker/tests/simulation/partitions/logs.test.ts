@@ -124,6 +124,7 @@ for (const shards of [1, 3]) {
 
 it('an idle log is merged, and keeps its entries and names through compaction', async (t) => {
   const machine = await JobMachine.with(t, 1);
+  await machine.pop('q');
   await machine.push('a');
   const names = Array.from({ length: 300 }, (_, n) => `e${n}`);
   for (const name of names) await machine.sendEvent('a', name, name.repeat(20));
