@@ -10,7 +10,7 @@ import { App } from 'lanemq/tasks';
 import { killPrograms, lanemq, Program } from '../connectors/command.ts';
 import { without } from '../deploy/programs.ts';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { until } from '../e2e/clock.ts';
+import { eventually, until } from '../e2e/clock.ts';
 
 const tasks = fileURLToPath(new URL('./example-tasks.js', import.meta.url));
 let broker: BrokerProcess;
@@ -148,6 +148,21 @@ test('a child that cannot start stops the worker, and costs the job nothing', as
   assert.match(next.stderr, /could not load its tasks: Error: the deploy is broken/);
 });
 
+test('a frozen idle child is replaced, and a stop returns a job whose child is still starting', async (t) => {
+  const SLOW = join(directory, 'slow');
+  const { worker, enqueue } = start(['--grace', '1h'], { SLOW });
+  const { pid } = await (await enqueue('pid')).result();
+  process.kill(pid, 'SIGSTOP');
+  t.after(() => isRunning(pid) && process.kill(pid, 'SIGKILL'));
+  await writeFile(SLOW, '');
+  const ref = await enqueue('pid');
+  await worker.printed(/loading/);
+  assert.equal(isRunning(pid), false);
+  worker.child.kill('SIGTERM');
+  await eventually(async () => (await ref.status()).state === 'pending', 30_000, 'it is returned');
+  assert.deepEqual([await worker.exitCode, (await ref.status()).attempts], [0, 0]);
+});
+
 test('a job that cannot be stopped is returned at the exit, also after a second signal', async () => {
   const stop = async (grace: string, signals: number): Promise<number> => {
     const { worker, enqueue } = start(['--grace', grace]);
@@ -157,7 +172,8 @@ test('a job that cannot be stopped is returned at the exit, also after a second 
     await worker.printed(/the worker stops within/);
     if (signals === 2) worker.child.kill('SIGTERM');
     const code = await worker.exitCode;
-    assert.equal((await ref.status()).state, 'retrying');
+    // The worker may exit before a slow broker has stored the ack.
+    await eventually(async () => (await ref.status()).state === 'retrying', 30_000, 'it is returned within its lease');
     return code;
   };
   assert.deepEqual(await Promise.all([stop('0s', 1), stop('1h', 2)]), [1, 143]);

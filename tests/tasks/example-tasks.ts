@@ -4,6 +4,7 @@ import { App, ChildProcessError } from 'lanemq/tasks';
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 if (process.send !== undefined && existsSync(process.env['BROKEN'] ?? '')) throw new Error('the deploy is broken');
+if (process.send !== undefined && existsSync(process.env['SLOW'] ?? '')) await new Promise(() => say('loading'));
 
 export const app = new App();
 const queue = app.queue(process.env['QUEUE'] ?? 'jobs');

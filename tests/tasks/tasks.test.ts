@@ -7,9 +7,10 @@ import { App, DeadLetter, JobFailed, RetryLater, TimeoutError, typed } from 'lan
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker, type WorkerOptions } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
+import { CallOrder } from '../../../packages/broker/dist/tasks/call-order.js';
 import { UnknownTasks } from '../../../packages/broker/dist/tasks/worker/unknown-tasks.js';
 import { BrokerProcess } from '../e2e/broker-process.ts';
-import { until } from '../e2e/clock.ts';
+import { eventually, until } from '../e2e/clock.ts';
 
 let broker: TestBroker;
 let logged: string[];
@@ -100,6 +101,9 @@ test('what would arrive changed is refused at the call', async () => {
   const dated = queue.declare({ name: 'dated', input: v.object({ at: v.date() }) });
   await assert.rejects(dated.enqueue({ at: new Date() }), { code: 'bad_payload', message: /task dated: at: / });
   await assert.rejects(queue.declare({ name: 'lost', lane: (a) => a.doc }).enqueue({}), /lane must be a string/);
+  // Python would name them `True`.
+  for (const option of ['lane', 'account'])
+    await assert.rejects(plain.enqueue({}, { [option]: true }), /must be a string or a number, got true/);
   assert.throws(() => queue.declare({ name: 'plain' }), /already has a task/);
   assert.throws(() => queue.task({ name: 'a', attempts: 3 }, () => {}), /no option attempts/);
   assert.throws(() => plain.handler(() => {}).handler(() => {}), /already has a handler/);
@@ -235,7 +239,8 @@ test('queues share the slots of a worker, and one with a backlog starves no othe
       most = Math.max(most, ++running);
       runs.push(name);
       await opened;
-      await sleep(20);
+      // The backlog must last until a slow machine has popped the other queue.
+      await sleep(runs.length > 2 && !runs.includes('quiet') ? 500 : 20);
       running -= 1;
     }),
   );
@@ -421,6 +426,37 @@ test('jobs of a lane keep the order of their calls, whether or not their tasks h
   assert.deepEqual(runs, [0, 1]);
 });
 
+test('an asynchronous schema keeps the order of a lane, and delays no job without one', async () => {
+  const { queue } = await fresh();
+  const { open, opened } = gate();
+  const runs = [];
+  const input = v.pipeAsync(
+    v.object({ n: v.number() }),
+    v.checkAsync(async ({ n }) => n !== 2 && (n !== 1 || (await opened.then(() => true)))),
+  );
+  const [slow, plain] = [input, undefined].map((input, n) =>
+    queue.task({ name: `task-${n}`, input }, ({ n }) => void runs.push(n)),
+  );
+  const calls = Promise.allSettled(
+    [slow, slow, slow, plain].map((task, n) => task.enqueue({ n: n + 1 }, { lane: 'a' })),
+  );
+  await plain.enqueue({ n: 0 });
+  open();
+  assert.equal((await calls)[1].reason.code, 'bad_payload');
+  await broker.drain();
+  assert.deepEqual(runs.filter(Boolean), [1, 3, 4]);
+});
+
+test('a schema that never ends holds back later jobs only for a while', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const order = new CallOrder();
+  void order.keep(new Promise(() => {}));
+  const next = order.keep('next');
+  t.mock.timers.tick(10_000);
+  assert.equal(await next, 'next');
+  assert.equal(order.keep('at once'), 'at once');
+});
+
 test('a handler does not start after its job has timed out in a hook', async () => {
   const { app, queue } = await fresh();
   let runs = 0;
@@ -466,10 +502,15 @@ test('a worker outlasts a small body limit, and reports an outage', async (t) =>
   const sizes = [...Array(12).fill(900), 0, 5000, 1];
   const refs = await app.enqueueMany(sizes.map((n) => task.prepare({ n, padding: 'x'.repeat(300) })));
   await assert.rejects(app.enqueueMany([task.prepare({ padding: 'x'.repeat(3000) })]), { status: 413 });
-  const worker = await start(t, app);
+  let failures = 0;
+  const doomed = app.queue('docs').declare({ name: 'doomed' });
+  doomed.onFailure(() => ++failures);
+  await app.enqueueMany(Array.from({ length: 30 }, () => doomed.prepare()));
+  const worker = await start(t, app, { unknownTaskWait: 0 });
   const results = await Promise.all(refs.map((ref) => ref.result().catch(() => 'dead')));
   assert.deepEqual(results, [...Array(12).fill('x'.repeat(900)), 'dead', 'dead', 'x']);
   await assert.rejects(refs[13].result(), /its result was not stored: it is over the body limit/);
+  await eventually(async () => failures === 30, 30_000, 'each failure is handled');
   await small.kill();
   await until(async () => worker.problem === 'the broker is unavailable', 'it notices');
 });

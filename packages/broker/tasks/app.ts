@@ -3,17 +3,16 @@ import { LaneClient, type LaneClientOptions, type PushEntry } from '@lanemq/clie
 import { defaultToken, useTlsVariables, variable } from './environment.ts';
 import { decodeId } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
+import { pushInBatches } from './push-in-batches.ts';
 import { Queue, type QueueOptions } from './queue.ts';
 import type { Job, PreparedJob } from './task.ts';
-import { isLaneError, shareClass } from './values.ts';
+import { shareClass } from './values.ts';
 
 /** Wraps each run of a job: call `next` to run it. A hook cannot suppress the job's error, but can throw another. */
 export type Hook = (job: Job, next: () => Promise<unknown>) => unknown;
 
 /** @internal */
 export type Connection = Pick<LaneClientOptions, 'url' | 'urls' | 'bearerToken'>;
-
-const pushItemsMax = 1000;
 
 /** Holds queues and their tasks. It reads its variables and connects only when it is first used. */
 export class App {
@@ -70,16 +69,7 @@ export class App {
       const entries: PushEntry<unknown>[] = prepared.flatMap((job) =>
         job.ref.address.queue === queue ? job.entry : [],
       );
-      for (let size = pushItemsMax; entries.length > 0; ) {
-        const batch = entries.slice(0, size);
-        try {
-          await this.client.queue(queue).pushMany(batch);
-          entries.splice(0, size);
-        } catch (error) {
-          if (!(isLaneError(error) && error.status === 413 && batch.length > 1)) throw error;
-          size = batch.length >> 1;
-        }
-      }
+      await pushInBatches(this.client, queue, entries);
     }
     return prepared.map(({ ref }) => ref);
   }

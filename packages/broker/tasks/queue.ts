@@ -1,6 +1,7 @@
 /** A queue of tasks, with the options that a worker applies. */
 import type { QueueOptionChanges, StandardSchema } from '@lanemq/client';
 import type { App } from './app.ts';
+import { CallOrder } from './call-order.ts';
 import { escapeAccount, forgetSecondsDefault, separator } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { type Declaration, type Handler, type RunOptions, Task, type TaskOptions } from './task.ts';
@@ -52,6 +53,8 @@ export class Queue {
   readonly crons = new Map<string, { readonly cron: string; readonly timeZone: string }>();
   /** @internal */
   readonly options: QueueOptionChanges = {};
+  /** @internal Shared by all lanes, because a job's lane is known only after its schema has run. */
+  readonly callOrder = new CallOrder();
 
   /** @internal */
   constructor(app: App, name: string) {

@@ -12,6 +12,7 @@ import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
 import type { Queue } from './queue.ts';
 import {
+  checkedValue,
   checkOptions,
   type Duration,
   isValidator,
@@ -19,7 +20,6 @@ import {
   shareClass,
   toJson,
   typed,
-  validate,
   wholeNumber,
 } from './values.ts';
 
@@ -235,8 +235,9 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     if (!json.startsWith('{')) throw new TypeError(`${subject}: they must be an object`);
     // The schema gets a copy, as it will in the worker, and may change it.
     const copy = JSON.parse(json);
-    // Tasks without a schema take the same path, or their jobs would overtake those of earlier calls.
-    const args = await validate(declaration.input ?? unchecked, copy, subject);
+    const check = (declaration.input ?? unchecked)['~standard'].validate(copy);
+    const hasLane = (lane ?? declaration.lane) !== undefined;
+    const args = checkedValue(await (hasLane ? queue.callOrder.keep(check) : check), subject);
     const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
     const laneName = this.#nameOf('lane', lane, args) ?? (await laneOfKey(key));
     const partition = `${escapeAccount(this.#nameOf('account', account, args))}${separator}${laneName}`;

@@ -61,7 +61,13 @@ export const isValidator = (schema: StandardSchema | undefined): schema is Stand
 
 /** @throws LaneError `bad_payload`, with the schema's issues. */
 export async function validate(schema: StandardSchema, value: unknown, subject: string): Promise<unknown> {
-  const result = await schema['~standard'].validate(value);
+  return checkedValue(await schema['~standard'].validate(value), subject);
+}
+
+type SchemaResult = Awaited<ReturnType<StandardSchema['~standard']['validate']>>;
+
+/** @throws LaneError `bad_payload` if the result has issues. */
+export function checkedValue(result: SchemaResult, subject: string): unknown {
   if (result.issues === undefined) return result.value;
   const texts = result.issues.map(({ message, path = [] }) => {
     const place = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');

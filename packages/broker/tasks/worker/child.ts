@@ -2,12 +2,12 @@
 import { Worker as Thread } from 'node:worker_threads';
 import type { App } from '../app.ts';
 import type { Runnable } from '../task.ts';
+import { within } from '../within.ts';
 import { childMark, loadApp } from './load-app.ts';
 import type { ChildEvent, ChildRequest } from './processes.ts';
 import { ProgressThrottle } from './progress-throttle.ts';
 import { describe, run } from './run.ts';
 import { RunningJob } from './running-job.ts';
-import { within } from './within.ts';
 
 const send = (event: ChildEvent): void => void process.send?.({ lanemq: event }, () => {});
 
@@ -51,8 +51,8 @@ async function serve(request: ChildRequest): Promise<void> {
 Reflect.set(globalThis, childMark, true);
 // A service manager signals every process, but only the worker knows when the grace time ends.
 process.on('SIGTERM', () => {}).on('SIGINT', () => {});
-// Closing the app sends the messages that jobs have buffered.
-process.on('disconnect', () => void within(1000, Promise.resolve(app?.close())).then(() => process.exit()));
+// Closing the app sends the messages that jobs have buffered. The worker kills the child after two seconds.
+process.on('disconnect', () => void within(1750, Promise.resolve(app?.close())).then(() => process.exit()));
 process.on('message', (request: ChildRequest) => {
   serve(request).catch((error: unknown) => send({ type: 'error', error: describe(error) }));
 });

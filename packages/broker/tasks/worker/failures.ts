@@ -4,6 +4,7 @@
  */
 import type { DeadLetter, KvEntry, LaneClient } from '@lanemq/client';
 import { accountOf, addressOf, encodeId } from '../job-format.ts';
+import { pushInBatches } from '../push-in-batches.ts';
 import type { Queue } from '../queue.ts';
 import { type Runnable, runnableOf, type Task } from '../task.ts';
 import { isValidator, validate } from '../values.ts';
@@ -99,7 +100,7 @@ export class FailureSweep {
       const args: Reference = { id, partition, failed_at: failedAt };
       return { partition: `_:${id}`, transactionId: id, value: { task: `${task}.on_failure`, args } };
     });
-    if (entries.length > 0) await this.#client.queue(this.queueName).pushMany(entries);
+    await pushInBatches(this.#client, this.queueName, entries);
   }
 
   /** Undefined if it was redriven, purged or erased. */

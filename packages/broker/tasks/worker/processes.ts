@@ -126,7 +126,10 @@ export class ProcessPool {
   readonly #settings: ProcessSettings;
   readonly #onExit: (reason: ExitReason) => void;
   readonly #children = new Set<Child>();
+  /** Children that a job is waiting for, because they are starting or being pinged. */
+  readonly #awaited = new Set<Child>();
   #idle: Child[] = [];
+  #isStopping = false;
 
   constructor(app: App, settings: ProcessSettings, onExit: (reason: ExitReason) => void) {
     this.#app = app;
@@ -137,9 +140,9 @@ export class ProcessPool {
   /** An idle child, or a new one that has loaded the tasks. Rejects if that fails. */
   async acquire(): Promise<Child> {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
-      if (await idle.responds()) return idle;
-      if (idle.reason === 'stopped') throw new ChildProcessError('the worker has stopped');
+      if (await this.#waitFor(idle, idle.responds())) return idle;
     }
+    if (this.#isStopping) throw new ChildProcessError('the worker has stopped');
     const child = new Child();
     this.#children.add(child);
     void child.exited.then(() => {
@@ -150,10 +153,21 @@ export class ProcessPool {
     const { module, tasks } = this.#settings;
     const timer = setTimeout(() => child.kill(), startMsMax);
     const loaded = child.ask({ type: 'load', module, tasks, testConnection: this.#app.testConnection });
-    const event = await loaded.finally(() => clearTimeout(timer));
+    const event = await this.#waitFor(child, loaded).finally(() => clearTimeout(timer));
     if (event.type !== 'error') return child;
     child.kill('crashed');
     throw new ChildProcessError(`the task's process could not load its tasks: ${event.error}`);
+  }
+
+  #waitFor<T>(child: Child, reply: Promise<T>): Promise<T> {
+    this.#awaited.add(child);
+    return reply.finally(() => this.#awaited.delete(child));
+  }
+
+  /** Fails the pending calls of `acquire`, so that their jobs are returned before the grace time ends. */
+  stopAcquiring(): void {
+    this.#isStopping = true;
+    for (const child of [...this.#awaited, ...this.#idle.splice(0)]) child.retire('stopped');
   }
 
   release(child: Child, rssBytes = 0): void {

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import type { App } from '../app.ts';
 import { TimeoutError } from '../errors.ts';
 import { checkOptions, type Duration, isLaneError, millis, sleep } from '../values.ts';
+import { within } from '../within.ts';
 import { defaultGroup } from './failures.ts';
 import type { RelayRequest, Reply } from './test-broker.ts';
-import { within } from './within.ts';
 import { Worker } from './worker.ts';
 
 export interface DrainOptions {

@@ -9,6 +9,7 @@ import type { App } from '../app.ts';
 import type { Queue } from '../queue.ts';
 import type { Runnable } from '../task.ts';
 import { checkOptions, type Duration, isLaneError, millis, sleep, wholeNumber } from '../values.ts';
+import { within } from '../within.ts';
 import { applyCrons, applyOptions } from './declarations.ts';
 import { FailureSweep } from './failures.ts';
 import { childMark, moduleUrl } from './load-app.ts';
@@ -18,7 +19,6 @@ import { type Log, QueueRunner, type RunnerContext } from './queue-runner.ts';
 import type { RunningJob } from './running-job.ts';
 import { Slots } from './slots.ts';
 import { UnknownTasks } from './unknown-tasks.ts';
-import { within } from './within.ts';
 
 export { loadApp } from './load-app.ts';
 
@@ -351,6 +351,7 @@ export class Worker {
   };
 
   async #shutDown(): Promise<Error | null> {
+    this.#processes?.stopAcquiring();
     if (!(await within(this.#graceMs, this.#consumers))) {
       const reason = new LaneError({ code: 'closed', message: 'the grace time of the worker has ended' });
       for (const job of this.#running()) job.interrupt(reason);

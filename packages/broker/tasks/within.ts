@@ -1,4 +1,4 @@
-import { startTimer } from '../values.ts';
+import { startTimer } from './values.ts';
 
 /** Resolves true if the work settles in time. */
 export async function within(limitMs: number, work: Promise<unknown>): Promise<boolean> {
