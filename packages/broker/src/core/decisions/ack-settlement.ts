@@ -11,7 +11,7 @@ import { assert } from '../assert.ts';
 import { keepsFailures, logFailure, storeLastError } from '../jobs/failures.ts';
 import type { GroupMessage } from '../jobs/job-records.ts';
 import { recordsJobs } from '../jobs/job-state.ts';
-import { recordPassed } from '../jobs/outcomes.ts';
+import { recordFailed, recordPassed } from '../jobs/outcomes.ts';
 import { awaitEvents, suspend } from '../jobs/suspension.ts';
 import { assumedRunUs } from '../readiness/expiry.ts';
 import { refundRates } from '../readiness/rates.ts';
@@ -399,6 +399,7 @@ export class Settlement {
       const place = { stampUs, index: index++, queueNumber: queue.base.number, pid, group, offset };
       const { idHigh, idLow } = message;
       fileDeadLetter(state, journal, { ...place, error, retryCount, partition, idHigh, idLow }, origin);
+      recordFailed(this.#context, { pid, subscription: this.#subscription.number, offset });
     }
   }
 

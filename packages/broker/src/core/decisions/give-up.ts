@@ -1,7 +1,7 @@
 /** Giving a record up: it becomes a dead letter, and its group goes on behind it. A pop does so by rule, an operator by hand. */
 
 import { assert } from '../assert.ts';
-import { recordPassed } from '../jobs/outcomes.ts';
+import { recordFailed, recordPassed } from '../jobs/outcomes.ts';
 import { CursorRecord } from '../record-kinds.ts';
 import type { Subscription } from '../state/queue.ts';
 import { type DecisionContext, type NeedsLoad, needsLoad } from './decision.ts';
@@ -45,6 +45,7 @@ export function fileRecord(
     },
     view,
   );
+  recordFailed(context, { pid, subscription: subscription.number, offset });
 }
 
 /** Moves a cursor behind a record that is given up. `before`: position of the group until now. */

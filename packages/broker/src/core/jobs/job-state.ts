@@ -2,6 +2,8 @@
 
 import type { DecisionContext } from '../decisions/decision.ts';
 import type { BrokerState } from '../state/broker-state.ts';
+import { claimBit } from '../state/cursor-table.ts';
+import type { Queue } from '../state/queue.ts';
 import type { CursorName, EndMarkRecord, GroupMessage } from './job-records.ts';
 import { LogTable } from './log-table.ts';
 import { OutcomeTable } from './outcome-table.ts';
@@ -72,6 +74,36 @@ export class JobState {
       if (logs.namedIn(row) > 0) offsets = (offsets ?? new Set<number>()).add(logs.offset[row]);
     }
     return offsets;
+  }
+
+  /**
+   * When the `ttl` of a cursor's next message has ended at the latest. The message's own stamp may be on disk, so the
+   * partition's last one stands in.
+   */
+  expiredByUs({ pid, subscription }: CursorName, isRevisit: boolean): number {
+    const state = this.#state;
+    const slot = state.slotOf(pid);
+    const { lifetimeUs } = state.queueOfSlot(slot);
+    const isRedriven = isRevisit && state.revisits.isLetter(state.revisits.next(subscription, pid));
+    if (lifetimeUs === 0 || isRedriven) return Number.POSITIVE_INFINITY;
+    return state.timeline.expiresAt(state.partitions.lastStampUs[slot], lifetimeUs);
+  }
+
+  /** Limits the queue's suspensions to its new `ttl`. True when one was shortened. */
+  shortenSuspensions({ subscriptions }: Queue): boolean {
+    const { cursors, partitions } = this.#state;
+    const numbers = new Set(subscriptions.map(({ number }) => number));
+    let isChanged = false;
+    for (let claim = 0; claim < cursors.claimLimit; claim++) {
+      const row = cursors.isSuspension(claim) ? cursors.rowOfClaim(claim) : -1;
+      if (row < 0 || !numbers.has(cursors.subscription[row])) continue;
+      const cursor = { pid: partitions.pid[cursors.slot[row]], subscription: cursors.subscription[row] };
+      const untilUs = this.expiredByUs(cursor, (cursors.claimFlags[claim] & claimBit.revisits) !== 0);
+      if (untilUs >= cursors.heldUntilUs[claim]) continue;
+      cursors.heldUntilUs[claim] = untilUs;
+      isChanged = true;
+    }
+    return isChanged;
   }
 
   /** Messages of the partition from `offset` on may not be kept any more. */

@@ -108,8 +108,17 @@ export function recordPassed(
 export function clearOutcomes(context: DecisionContext, cursor: CursorName, from: number, to: number): void {
   if (from > to) return;
   recordStart(context, cursor, 0);
-  if (context.state.jobs.outcomes.next(cursor, from) >= 0 || hasRecords(context, cursor))
+  const { jobs, deadLetters } = context.state;
+  // The range also tells `discardLetter` that the dead letters in it belong to an earlier run.
+  const hasLetters = deadLetters.refersTo(cursor.pid, from, to + 1);
+  if (hasLetters || jobs.outcomes.next(cursor, from) >= 0 || hasRecords(context, cursor))
     write(context, cursor, from, to, 'succeeded');
+}
+
+/** For a message that becomes a dead letter: takes it out of a range of `clearOutcomes`. Status says `failed` until the letter goes. */
+export function recordFailed(context: DecisionContext, message: GroupMessage): void {
+  if (context.state.jobs.outcomes.at(message) === 'succeeded' || context.schedule.deferredOutcomes.has(message))
+    recordPassed(context, message, message.offset, message.offset, 'purged');
 }
 
 /** Before a seek gives a cursor the position `committed`. */
@@ -135,7 +144,9 @@ export function discardLetter(
   journal.deadLetterRemoved({ stampUs, index, pid });
   // After a seek back, the group gets the message anyway.
   if (subscription === undefined || row < 0 || offset > state.cursors.committed[row]) return;
-  if (!state.revisits.holds(subscription, pid, offset))
+  const hasRunAgain =
+    offset >= state.jobs.logStartOf(pid) && state.jobs.outcomes.at({ pid, subscription, offset }) === 'succeeded';
+  if (!hasRunAgain && !state.revisits.holds(subscription, pid, offset))
     recordPassed(context, { pid, subscription }, offset, offset, outcome);
 }
 

@@ -33,16 +33,8 @@ export function suspend(context: DecisionContext, cursor: CursorRecord, offset: 
   // Under `backoff`, a wait ends when its message is removed.
   cursor.backoff = true;
   cursor.attemptOffset = offset;
-  cursor.heldUntilUs = Math.min(context.nowUs + until.delayMs * usPerMs, expiredByUs(context.state, cursor));
-}
-
-/** When the `ttl` has ended at the latest. The message's own stamp may be on disk, so the partition's last one stands in. */
-function expiredByUs(state: BrokerState, { pid, subscription, revisits }: CursorRecord): number {
-  const slot = state.slotOf(pid);
-  const { lifetimeUs } = state.queueOfSlot(slot);
-  const isRedriven = revisits && state.revisits.isLetter(state.revisits.next(subscription, pid));
-  if (lifetimeUs === 0 || isRedriven) return Number.POSITIVE_INFINITY;
-  return state.timeline.expiresAt(state.partitions.lastStampUs[slot], lifetimeUs);
+  const expiredByUs = context.state.jobs.expiredByUs(cursor, cursor.revisits);
+  cursor.heldUntilUs = Math.min(context.nowUs + until.delayMs * usPerMs, expiredByUs);
 }
 
 export function awaitEvents(

@@ -281,8 +281,9 @@ export class BrokerState extends KindHandlers implements RecordHandlers {
     const existing = this.queueByNumber.get(record.number);
     if (existing !== undefined) {
       const wasPaused = existing.pausedAtUs !== 0;
-      const { leasedMax, perSecondMax, namespace, task, options } = existing;
+      const { leasedMax, perSecondMax, namespace, task, options, lifetimeUs } = existing;
       const changed = existing.set(record);
+      if (existing.lifetimeUs !== lifetimeUs && this.jobs.shortenSuspensions(existing)) changed.holds = true;
       const differs = (name: keyof typeof options): boolean => options[name] !== record.options[name];
       if (differs('accountSeparator') || accountLimitOptions.some(differs)) {
         this.observer?.accountOptionsChanged(existing);
