@@ -24,10 +24,11 @@ async function readEntries(
   from: number,
 ): Promise<LogEntry[]> {
   const entries: LogEntry[] = [];
-  for (;;) {
-    const page = await admin.getMessageLog(queue, lane, id, { group, from: from + entries.length });
-    entries.push(...page.entries.slice(0, pageSize - entries.length));
-    if (entries.length === pageSize || page.next >= page.length) return entries;
+  for (let next = from; ; ) {
+    const page = await admin.getMessageLog(queue, lane, id, { group, from: next });
+    entries.push(...page.entries.filter(({ position }) => position < from + pageSize));
+    next = page.next;
+    if (next >= Math.min(page.length, from + pageSize)) return entries;
   }
 }
 
