@@ -19,17 +19,25 @@ const steps = 300;
 
 type MachineClass = new (shards: number) => Machine;
 
-/** The channel between shards delays random messages. Builds send different numbers of them, so their clocks would drift apart. */
-const steadyChannel: Plugin = {
-  name: 'steady-channel',
-  setup: ({ onLoad }) =>
-    onLoad({ filter: /simulated-channel\.ts$/ }, async ({ path }) => {
-      const source = await readFile(path, 'utf8');
-      const contents = source.replace('random.chance(busyShare)', 'false');
-      assert.notEqual(contents, source);
-      return { contents, loader: 'ts' };
-    }),
-};
+function replacing(filter: RegExp, text: string, replacement: string): Plugin {
+  return {
+    name: 'replacing',
+    setup: ({ onLoad }) =>
+      onLoad({ filter }, async ({ path }) => {
+        const source = await readFile(path, 'utf8');
+        assert.ok(source.includes(text), `${path} has ${text}`);
+        return { contents: source.replace(text, replacement), loader: 'ts' };
+      }),
+  };
+}
+
+const steadyHost = [
+  // The channel between shards delays random messages. Builds send different numbers of them, so their clocks would drift apart.
+  replacing(/simulated-channel\.ts$/, 'random.chance(busyShare)', 'false'),
+  // The order of ready partitions depends on which blocks are in memory, and on where the last snapshot is. Builds write logs of different sizes.
+  replacing(/sharded-broker\.ts$/, 'tailBytes: 65_536', 'tailBytes: 2 ** 22'),
+  replacing(/http-machine\.ts$/, '16_384, snapshotLogBytes: 32_768', '2 ** 21, snapshotLogBytes: 2 ** 22'),
+];
 
 /** Compiles the simulated host of a checkout against its built sources. A release is built without its tests. */
 async function machineOf(root: string): Promise<MachineClass> {
@@ -51,7 +59,7 @@ async function machineOf(root: string): Promise<MachineClass> {
       bundle: true,
       format: 'esm',
       platform: 'node',
-      plugins: [builtSources, steadyChannel],
+      plugins: [builtSources, ...steadyHost],
     });
     return (await import(pathToFileURL(outfile).href)).HttpMachine;
   } finally {
