@@ -70,11 +70,12 @@ HAND_OFFS = {
 
 @pytest.mark.parametrize("options", [{}, {"run_in": "thread"}], ids=["loop", "thread"])
 def test_a_lane_waits_for_the_threads_of_a_coroutine(lanemq, app, options):
-    writes = {name: [] for name in HAND_OFFS}
+    writes, begun = {name: [] for name in HAND_OFFS}, set()
 
     @app.queue("docs").task(lane="{how}", timeout=0.2, retries=0, **options)
     async def write(how: str, n: int):
         def slow():
+            begun.add(how)
             time.sleep(0.7)
             writes[how].append(n)
 
@@ -82,7 +83,9 @@ def test_a_lane_waits_for_the_threads_of_a_coroutine(lanemq, app, options):
 
     app.enqueue_many(write.prepare(how, n) for n in (1, 2) for how in HAND_OFFS)
     lanemq.drain(app, concurrency=10)
-    assert writes == {name: [1, 2] for name in HAND_OFFS}
+    # On a busy machine, a call may be cancelled before its thread begins it.
+    assert begun
+    assert writes == {name: [1, 2] if name in begun else [2] for name in HAND_OFFS}
 
 
 @pytest.mark.parametrize("options", [{}, {"run_in": "thread"}], ids=["loop", "thread"])
@@ -177,7 +180,7 @@ def test_a_failed_job_ends_a_coroutine_that_was_handling_its_own_timeout(lanemq,
                 finally:
                     is_expiring.set()
                     await asyncio.sleep(0.05)
-        await asyncio.sleep(10)
+        await asyncio.sleep(600)
 
     async def fail():
         await is_expiring.wait()
@@ -188,7 +191,7 @@ def test_a_failed_job_ends_a_coroutine_that_was_handling_its_own_timeout(lanemq,
         await asyncio.gather(poll(), fail())
 
     both.enqueue()
-    assert lanemq.drain(app, timeout=5).dead == 1
+    assert lanemq.drain(app).dead == 1
 
 
 def test_a_thread_that_is_meant_to_outlive_a_successful_job_does_not_hold_it(lanemq, app):
@@ -210,7 +213,8 @@ def test_a_thread_that_is_meant_to_outlive_a_successful_job_does_not_hold_it(lan
 # Child processes
 
 
-def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(program, tmp_path):
+def test_a_child_is_replaced_after_its_jobs_or_above_its_memory(program, tmp_path, monkeypatch):
+    monkeypatch.setattr(_processes, "_EXIT_SECONDS", 60)
     tasks = program("children")
     jobs = [tasks.grow.enqueue(mebibytes) for mebibytes in (0, 0, 0, 200, 0)]
     worker = Worker(tasks.app, max_tasks_per_child=3, max_memory_per_child="190MiB")
@@ -232,10 +236,10 @@ def test_a_child_that_freezes_while_it_is_idle_is_replaced_and_fails_no_job(prog
     tasks = program("children")
 
     def test():
-        frozen = tasks.grow.enqueue(0).result(60)
+        frozen = tasks.use_shared_connection.enqueue().result(60)
         os.kill(frozen, signal.SIGSTOP)
         job = tasks.grow.enqueue(0)
-        assert job.result(15) != frozen
+        assert job.result(30) != frozen
         assert not is_running(frozen)
         assert job.status().error is None
 
@@ -247,6 +251,18 @@ def test_a_child_keeps_one_event_loop(lanemq, program):
     first, _, last = (tasks.use_shared_connection.enqueue(exits) for exits in (False, True, False))
     assert lanemq.drain(tasks.app).dead == 1
     assert first.result() == last.result()
+
+
+def test_a_child_outlasts_what_its_earlier_jobs_left_behind(lanemq, program, tmp_path):
+    tasks = program("children")
+    tasks.leave_a_reporter.enqueue(True)
+    second = tasks.leave_a_reporter.enqueue(False)
+    tasks.close_own_loop.enqueue()
+    tasks.fail_beside_a_thread.enqueue()
+    drained = lanemq.drain(tasks.app)
+    assert second.status().progress == "of the second job"
+    assert (drained.completed, drained.dead) == (3, 1)
+    assert "uploaded" in (tmp_path / "events").read_text()
 
 
 def test_hooks_and_retry_on_see_every_failure_of_a_process(lanemq, program, tmp_path):

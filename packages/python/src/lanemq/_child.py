@@ -20,7 +20,7 @@ from typing import Any
 
 from ._consumer import flush_output, handling_signals
 from ._jobs import Job
-from ._message import Ack, Handler
+from ._message import Ack, Handler, Message
 from ._processes import handler_in
 from ._worker import LOG_FORMAT, Worker
 
@@ -80,23 +80,36 @@ def main(settings: dict[str, int]) -> None:
 def _serve(connection: socket.socket, log_level: int) -> None:
     connection.set_inheritable(False)
     lines = connection.makefile("rb")
-    lock = threading.Lock()
+    lock = threading.RLock()
+    running: Message | None = None
 
     def send(*event: Any) -> None:
         with lock:
             connection.sendall(json.dumps(event).encode() + b"\n")
 
+    def send_for(job: Message, *event: Any) -> bool:
+        """The worker takes each event for one of the running job, but an earlier job may have left a thread or task."""
+        with lock:
+            if job is running:
+                send(*event)
+            return job is running
+
+    def report_progress(job: Message, value: bytes) -> None:
+        send_for(job, "progress", value.decode())
+
     class ChildJob(Job):
         async def _before_own_ack(self) -> None:
-            send("before_own_ack")
-            lines.readline()
+            if send_for(self, "before_own_ack"):
+                lines.readline()
 
         def _after_own_ack(self, is_applied: bool) -> None:
-            send("after_own_ack", is_applied)
+            send_for(self, "after_own_ack", is_applied)
 
     # One event loop serves all jobs, because clients that they share, such as connection pools, are bound to it.
-    runner = asyncio.Runner()
+    # With a factory, it is not the thread's current loop, which a synchronous task might close.
+    runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
     for line in lines:
+        send("received")
         request = json.loads(line)
         try:
             handler = _find_handler(request["task"])
@@ -105,8 +118,10 @@ def _serve(connection: socket.socket, log_level: int) -> None:
             continue
         logging.basicConfig(level=log_level, format=LOG_FORMAT)
         send("began")
-        job = ChildJob(request["queue"], request["message"], lambda _, value: send("progress", value.decode()))
-        ack = handler.run(job, runner)
+        running = ChildJob(request["queue"], request["message"], report_progress)
+        ack = handler.run(running, runner)
+        with lock:
+            running = None
         flush_output()
         error_text = ack.error and ack.error[:4096]
         fields = {"status": ack.status, "error": error_text, "delay": ack.delay, "is_retriable": ack.is_retriable}

@@ -150,7 +150,9 @@ class Sweeper:
                 has_failed = True
             await asyncio.sleep(_SWEEP_SECONDS_MIN)
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._wanted.wait(), _SWEEP_SECONDS - _SWEEP_SECONDS_MIN)
+                # On Python 3.11, `wait_for` can lose the cancellation of a stop.
+                async with asyncio.timeout(_SWEEP_SECONDS - _SWEEP_SECONDS_MIN):
+                    await self._wanted.wait()
 
     async def sweep(self) -> None:
         if not self._cursors:

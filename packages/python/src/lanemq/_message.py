@@ -229,7 +229,12 @@ class Handler:
         else:
             ack = self._completed(message, value)
         while message._has_busy_threads(ack):
-            time.sleep(THREAD_POLL_SECONDS)
+            if runner is None:
+                time.sleep(THREAD_POLL_SECONDS)
+            else:
+                # The thread may be waiting for a coroutine in that loop.
+                with contextlib.suppress(SystemExit, KeyboardInterrupt):
+                    runner.get_loop().run_until_complete(asyncio.sleep(THREAD_POLL_SECONDS))
         return ack
 
     async def arun(self, message: Message) -> Ack:

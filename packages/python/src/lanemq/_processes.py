@@ -76,8 +76,8 @@ class _Child:
         self._lifeline = lifeline
         self.jobs = 0
         """How many it has begun."""
-        self.handlers: set[Handler] = set()
-        """Those that it has imported."""
+        self.has_received = False
+        """Whether it has read the latest job."""
         self.memory = 0
         """Its resident size after the last job, in bytes."""
         self.ended = runtime().spawn(self._reap())
@@ -166,7 +166,8 @@ class ProcessExecutor:
                 outcome = Ack.of(error)
             # `retry_on` describes the task's errors, not those of a process that could not start or import it.
             outcome.is_retriable |= message._began_at is None
-        self._on_done(message, outcome)
+        # The job's last progress is still in the mailbox, and must come first.
+        runtime().mailbox.post(self._on_done, message, outcome)
 
     async def _run_in_child(self, handler: Handler, message: Message) -> Ack | Exception:
         """An exception is a failure that the hooks in the child have not seen."""
@@ -174,7 +175,7 @@ class ProcessExecutor:
         child = self._busy[message] = self._idle.pop() if self._idle else await _Child.start()
 
         def kill_if_frozen() -> None:
-            if message._began_at is None and handler in child.handlers:
+            if child.jobs > 0 and not child.has_received:
                 log.warning("process %d does not respond, so it is replaced", child.process.pid)
                 child.kill()
 
@@ -216,14 +217,16 @@ class ProcessExecutor:
             line = json.dumps(request).encode()
         except (TypeError, RecursionError):
             return DeadLetter("invalid arguments: they are nested too deeply, or hold too long a number")
+        child.has_received = False
         child.writer.write(line + b"\n")
         with contextlib.suppress(ConnectionError):
             while (line := await child.reader.readline()).endswith(b"\n"):
                 match json.loads(line):
+                    case ["received"]:
+                        child.has_received = True
                     case ["began"]:
                         message._began_at = monotonic()
                         child.jobs += 1
-                        child.handlers.add(handler)
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
                     case ["before_own_ack"]:

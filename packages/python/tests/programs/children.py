@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from lanemq import App, RetryLater
+from lanemq import App, DeadLetter, Job, RetryLater
 
 app = App()
 queue = app.queue("children")
@@ -71,3 +71,40 @@ def crash_once(marker: str) -> None:
     if not os.path.exists(marker):
         os.mkdir(marker)
         os._exit(7)
+
+
+@queue.task(run_in="process", lane="a", retries=0)
+async def leave_a_reporter(job: Job, leaves: bool) -> None:
+    async def report(release):
+        await release.wait()
+        job.progress("of the first job")
+
+    if leaves:
+        kept.extend([release := asyncio.Event(), asyncio.create_task(report(release))])
+    else:
+        job.progress("of the second job")
+        kept[0].set()
+        await kept[1]
+
+
+@queue.task(run_in="process", lane="a", retries=0)
+async def fail_beside_a_thread() -> None:
+    loop, has_begun = asyncio.get_running_loop(), asyncio.Event()
+
+    def upload():
+        loop.call_soon_threadsafe(has_begun.set)
+        asyncio.run_coroutine_threadsafe(asyncio.sleep(0.2), loop).result()
+        record("uploaded")
+
+    loop.run_in_executor(None, upload)
+    await has_begun.wait()
+    raise DeadLetter("it gave up")
+
+
+@queue.task(run_in="process", lane="a", retries=0)
+def close_own_loop() -> None:
+    try:
+        loop = asyncio.get_event_loop()
+    except RuntimeError:
+        loop = asyncio.new_event_loop()
+    loop.close()
