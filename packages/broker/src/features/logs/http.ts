@@ -15,8 +15,8 @@ const body = { name: 'bad log body', bytesMax: limits.logAppendBytesMax };
 
 function appendJson(view: AppendView, times: Times): object {
   if (!view.success) return view;
-  const { nowUs, ...rest } = view;
-  return { ...rest, now: times.text(nowUs) };
+  const { success, stored, length, events, nowUs, cancelled } = view;
+  return { success, stored, length, events, now: times.text(nowUs), cancelled };
 }
 
 /** POST /api/v1/log */
