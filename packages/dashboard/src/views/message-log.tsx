@@ -73,7 +73,7 @@ export function MessageLog({ facts, length }: { readonly facts: LogFacts; readon
   );
 }
 
-function Entry({ at, kind, name, value }: LogEntry) {
+export function Entry({ at, kind, name, value }: LogEntry) {
   if (kind === 'failure') {
     const { attempt, error } = value as { readonly attempt: number; readonly error: string | null };
     return (

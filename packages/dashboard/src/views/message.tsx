@@ -17,6 +17,7 @@ import { messageState } from '../parts/message-state.ts';
 import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { groupName } from '../parts/words.ts';
+import { ParentLink } from './job.tsx';
 import { askToCancel } from './lane-controls.tsx';
 import { Results } from './results.tsx';
 
@@ -211,7 +212,7 @@ function Record({ record, groups }: { readonly record: PeekRecord; readonly grou
         <div key={name}>
           <dt>{name}</dt>
           <dd>
-            {name === 'traceparent' ? <TraceLink traceId={value.split('-')[1]} text={value} /> : <code>{value}</code>}
+            <HeaderValue name={name} value={value} />
           </dd>
         </div>
       ))}
@@ -236,6 +237,11 @@ function Record({ record, groups }: { readonly record: PeekRecord; readonly grou
       })}
     </dl>
   );
+}
+
+function HeaderValue({ name, value }: { readonly name: string; readonly value: string }) {
+  if (name === 'traceparent') return <TraceLink traceId={value.split('-')[1]} text={value} />;
+  return name === 'lanemq-parent' ? <ParentLink header={value} /> : <code>{value}</code>;
 }
 
 /** `traceId`: 32 hexadecimal digits, as tracing systems have them. A link only where the broker knows where traces are shown. */

@@ -12,6 +12,7 @@ export { LaneControls } from './lane-controls.tsx';
 export { LaneHelp } from './lane-help.tsx';
 export { MatchesView } from './matches.tsx';
 export { MessageDrawer } from './message.tsx';
+export { MessageById } from './message-by-id.tsx';
 export { MoreView } from './more.tsx';
 export { QueueView } from './queue.tsx';
 export { QueuesView } from './queues.tsx';

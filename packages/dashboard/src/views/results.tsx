@@ -9,7 +9,8 @@ import { ErrorText } from '../parts/error-text.tsx';
 import { Time } from '../parts/time.tsx';
 import { Value } from '../parts/value.tsx';
 import { counted, groupName } from '../parts/words.ts';
-import { type LogFacts, MessageLog } from './message-log.tsx';
+import { JobLog } from './job.tsx';
+import type { LogFacts } from './message-log.tsx';
 
 /** Its statuses have both values as JSON text, so that large numbers keep their digits. */
 const textClient = computed(() => {
@@ -39,7 +40,7 @@ export function Results(facts: LogFacts) {
       {lastError !== null && state !== 'dead' && (
         <ErrorText text={lastError}>Last error ({groupName(group)})</ErrorText>
       )}
-      {log !== undefined && <MessageLog facts={facts} length={log.length} />}
+      {log !== undefined && <JobLog facts={facts} length={log.length} isFinal={status.final} />}
       {typeof progress === 'string' && <Value title={`Progress (${groupName(group)})`} text={progress} />}
       {typeof result === 'string' && <Value title={`Result (${groupName(group)})`} text={result} />}
     </>

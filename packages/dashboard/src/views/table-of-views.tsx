@@ -36,9 +36,14 @@ function ofQueue([, queue, part, lane, offset]: readonly string[], query: Place[
   }
   const key = JSON.stringify([queue, lane]);
   const from = wholeNumber(query['from']);
+  const id = query['id'];
   return {
     title: `${lane} in ${queue}`,
-    content: <LaneView key={key} {...{ queue, lane, group: query['group'], from, open: wholeNumber(offset) }} />,
+    content: id ? (
+      <Later show={({ MessageById }) => <MessageById {...{ queue, lane, id }} />} />
+    ) : (
+      <LaneView key={key} {...{ queue, lane, group: query['group'], from, open: wholeNumber(offset) }} />
+    ),
   };
 }
 

@@ -1,0 +1,117 @@
+/** The steps and output of a job, built from the entries that the SDKs write to its log. Any client can append others. */
+import type { OperatorClient } from '@lanemq/client/operator';
+import type { LogEntry } from '@lanemq/protocol';
+import type { LogFacts } from './message-log.tsx';
+
+const valueLengthMax = 10_000;
+
+export type Address = readonly [queue: string, lane: string, id: string];
+
+export const isAddress = (value: unknown): value is Address =>
+  Array.isArray(value) && value.length === 3 && value.every((part) => typeof part === 'string' && part !== '');
+
+export interface Step {
+  /** `step`, `sleep`, `wait` or `gather`; `event` or `timeout` once a wait is over. */
+  readonly kind: string;
+  readonly name: string;
+  readonly at: string;
+  /** How long a step ran. */
+  readonly ms?: number;
+  /** When a wait ends at the latest. */
+  readonly until?: string | null;
+  /** As JSON, which may be cut. */
+  readonly value?: string | undefined;
+  /** The number of a gather's children, the first of them, and the known outcomes by index. */
+  readonly count?: number;
+  children?: readonly Address[];
+  readonly outcomes?: Map<number, string>;
+}
+
+export interface Job {
+  readonly logId: string | null;
+  next: number;
+  /** False for a log that was not written by the calls of a task. */
+  isTask: boolean;
+  /** Steps and failed attempts, in the order of the log. */
+  readonly rows: Map<string, Step | LogEntry>;
+  /** The `outcomes` of each gather, by its ID. */
+  readonly gathers: Map<string, Map<number, string>>;
+  output: { readonly step: unknown; readonly text: string }[];
+}
+
+const listOf = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
+
+function cutJson(value: unknown): string | undefined {
+  const json: string | undefined = JSON.stringify(value);
+  return json?.length > valueLengthMax ? `${json.slice(0, valueLengthMax)}…` : json;
+}
+
+function addCheckpoint(job: Job, entry: LogEntry): void {
+  const [, kind, name] = /^(\w+):(.+)/s.exec(entry.name) ?? [];
+  const { at } = entry;
+  const { value, ms, until, id, count, children } = Object(entry.value);
+  const add = (fields: Partial<Step>): void => {
+    job.isTask = true;
+    // An event may be stored just before its wait.
+    if (!job.rows.has(entry.name)) job.rows.set(entry.name, { kind, name, at, ...fields });
+  };
+  const end = new Date(until ?? Date.parse(at) + ms).toJSON();
+  if (kind === 'step') add({ ms: Number(ms) || 0, value: cutJson(value) });
+  else if (kind === 'sleep' || kind === 'wait') add({ until: end });
+  else if (kind === 'gather') {
+    const outcomes = new Map<number, string>();
+    job.gathers.set(id, outcomes);
+    add({ until: end, count: Number(count) || 0, outcomes });
+  } else if (kind === 'enqueued') {
+    const gather = job.rows.get(`gather:${name}`) as Step | undefined;
+    if (gather !== undefined) gather.children = listOf(children).filter(isAddress);
+  } else if (kind === 'children') {
+    const outcomes = job.gathers.get(name.split(':')[0]);
+    for (const [index, outcome] of listOf(entry.value).map(listOf)) outcomes?.set(Number(index), String(outcome));
+  }
+}
+
+function addEvent(job: Job, { name, at, outside, value }: LogEntry): void {
+  const [, outcome, id, index] = /^lanemq:(succeeded|failed):(\w+):(\d+)$/.exec(name) ?? [];
+  if (outcome === undefined) {
+    const fields = outside ? { kind: 'event', value: cutJson(value) } : { kind: 'timeout' };
+    job.rows.set(`wait:${name}`, { name, at, ...fields });
+    return;
+  }
+  // A child that has failed can still succeed, after a redrive.
+  const outcomes = job.gathers.get(id);
+  if ((outcomes?.get(Number(index)) ?? 'failed') === 'failed') outcomes?.set(Number(index), outcome);
+}
+
+function addOutput(job: Job, { value }: LogEntry): void {
+  const { step, chunks, keep } = Object(value);
+  if (!Array.isArray(chunks)) return;
+  job.isTask = true;
+  let seen = 0;
+  if (keep !== undefined) job.output = job.output.filter((chunk) => chunk.step !== step || seen++ < keep);
+  for (const chunk of chunks) {
+    job.output.push({ step, text: typeof chunk === 'string' ? chunk : `${JSON.stringify(chunk)}\n` });
+  }
+}
+
+/** Reads only the entries that `known` lacks, and returns `known` itself if there are none. */
+export async function readJob(
+  { admin }: OperatorClient,
+  { queue, lane, group, id }: LogFacts,
+  known: Job | undefined,
+): Promise<Job> {
+  for (let job = known; ; ) {
+    const position = job?.logId ? { from: job.next, logId: job.logId } : {};
+    const { entries, logId, next, length } = await admin.getMessageLog(queue, lane, id, { group, ...position });
+    if (job?.logId !== logId) job = { logId, next: 0, isTask: false, rows: new Map(), gathers: new Map(), output: [] };
+    if (job.next === next) return job;
+    for (const entry of entries) {
+      if (entry.kind === 'checkpoint') addCheckpoint(job, entry);
+      else if (entry.kind === 'event') addEvent(job, entry);
+      else if (entry.kind === 'output') addOutput(job, entry);
+      else job.rows.set(String(entry.position), entry);
+    }
+    job.next = next;
+    if (next >= length) return { ...job };
+  }
+}

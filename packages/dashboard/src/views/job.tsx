@@ -1,0 +1,136 @@
+/** The steps, waits, children and output of a job. Its raw log is shown on request, or if it has none of them. */
+import { useMemo, useState } from 'preact/hooks';
+import { linkTo } from '../frame/place.ts';
+import { type Live, useLive } from '../live/poller.ts';
+import { indented } from '../parts/json-text.ts';
+import { Time } from '../parts/time.tsx';
+import { count, counted, duration } from '../parts/words.ts';
+import { type Address, isAddress, type Job, readJob, type Step } from './job-model.ts';
+import { Entry, type LogFacts, MessageLog } from './message-log.tsx';
+
+const rowsMax = 200;
+const outputLengthMax = 20_000;
+
+interface Facts {
+  readonly facts: LogFacts;
+  readonly length: number;
+  readonly isFinal: boolean;
+}
+
+export function JobLog({ facts, length, isFinal }: Facts) {
+  const [showsLog, showLog] = useState(false);
+  const live: Live<Job> = useLive(JSON.stringify(['job', facts]), (client) =>
+    readJob(client, facts, live.value.peek()),
+  );
+  const job = live.value.value;
+  const output = useMemo(() => job?.output.map(({ text }) => text).join('') ?? '', [job]);
+  if (job === undefined && live.failure.value === null) return null;
+  if (!job?.isTask) return <MessageLog facts={facts} length={length} />;
+  const rows = [...job.rows];
+  return (
+    <>
+      {rows.length > 0 && (
+        <section>
+          <h3>Steps</h3>
+          {rows.length > rowsMax && <p class="quiet">The log has {count(rows.length - rowsMax)} earlier ones.</p>}
+          <ul class="traces steps">
+            {rows.slice(-rowsMax).map(([key, row]) => (
+              <li key={key}>{'position' in row ? <Entry {...row} /> : <Row step={row} isFinal={isFinal} />}</li>
+            ))}
+          </ul>
+        </section>
+      )}
+      {output !== '' && (
+        <section>
+          <h3>Output</h3>
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a text that is higher than its box is scrolled by keys */}
+          <pre tabIndex={0} class="output">
+            {output.length > outputLengthMax ? `…${output.slice(-outputLengthMax)}` : output}
+          </pre>
+        </section>
+      )}
+      <div class="buttons">
+        <button type="button" aria-expanded={showsLog} onClick={() => showLog(!showsLog)}>
+          Log: {counted(length, 'entry', 'entries')}
+        </button>
+      </div>
+      {showsLog && <MessageLog facts={facts} length={length} />}
+    </>
+  );
+}
+
+function summaryOf({ kind, ms = 0, count: total = 0, outcomes }: Step): string {
+  if (kind === 'step') return `Ran for ${ms < 10_000 ? `${count(ms)} ms` : duration(ms / 1000)}`;
+  if (outcomes === undefined) {
+    return { sleep: 'Sleep', event: 'Event received', timeout: 'Timed out' }[kind] ?? 'No event yet';
+  }
+  const totals = new Map<string, number>();
+  for (const outcome of outcomes.values()) totals.set(outcome, (totals.get(outcome) ?? 0) + 1);
+  if (outcomes.size < total) totals.set('outstanding', total - outcomes.size);
+  const parts = [...totals].map(([outcome, number]) => `${count(number)} ${outcome}`);
+  return [counted(total, 'child', 'children'), ...parts].join(', ');
+}
+
+function Row({ step, isFinal }: { readonly step: Step; readonly isFinal: boolean }) {
+  const { kind, name, at, until, value, children = [], outcomes, count: total = 0 } = step;
+  const isWaiting = !isFinal && (kind === 'wait' || (outcomes?.size ?? 0) < total);
+  return (
+    <>
+      <header>
+        <strong>{name}</strong> <Time at={at} />
+      </header>
+      <p>
+        {summaryOf(step)}
+        {(isWaiting || kind === 'sleep') && (
+          <>
+            {isWaiting ? '; times out' : ' ends:'} <Time at={until} />
+          </>
+        )}
+      </p>
+      {value !== undefined && value !== 'null' && <StepValue json={value} />}
+      {children.length > 0 && (
+        <details>
+          <summary>{children.length < total ? `First ${children.length} children` : 'Children'}</summary>
+          {children.map((child, index) => (
+            <p key={index}>
+              <JobLink address={child} /> {outcomes?.get(index)}
+            </p>
+          ))}
+        </details>
+      )}
+    </>
+  );
+}
+
+const lineLength = 50;
+
+function StepValue({ json }: { readonly json: string }) {
+  if (json.length <= lineLength) return <code>{json}</code>;
+  return (
+    <details>
+      <summary>
+        <code>{json.slice(0, lineLength)}…</code>
+      </summary>
+      <pre class="output">{json.endsWith('…') ? json : indented(json)}</pre>
+    </details>
+  );
+}
+
+function JobLink({ address: [queue, lane, id] }: { readonly address: Address }) {
+  return (
+    <a href={linkTo(['queues', queue, 'lanes', lane], { id })}>
+      {lane} in {queue}
+    </a>
+  );
+}
+
+/** The value of the header `lanemq-parent`. */
+export function ParentLink({ header }: { readonly header: string }) {
+  try {
+    const address: unknown = JSON.parse(header);
+    if (isAddress(address)) return <JobLink address={address} />;
+  } catch {
+    // Any producer can set the header.
+  }
+  return <code>{header}</code>;
+}
