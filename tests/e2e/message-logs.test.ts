@@ -71,6 +71,18 @@ it('a stream may begin before its message, and delivers a log of several pages',
   assert.deepEqual(await next(await reader, 9), [...values, 'end']);
 });
 
+it('only a token that may consume pushes beyond maxSize', async () => {
+  await new JobCalls(broker, 'full', admin).start({ maxSize: 1 });
+  const items = [{ queue: 'full', partition: 'child', payload: 1 }];
+  const statuses: number[] = [];
+  for (const grants of [['push:full'], ['push:full', 'consume:other']]) {
+    const jobs = new JobCalls(broker, 'full', await tokenFor(grants));
+    for (const ignoreMaxSize of [true, false])
+      statuses.push((await jobs.send('POST', 'push', { items, ignoreMaxSize })).status);
+  }
+  assert.deepEqual(statuses, [403, 429, 201, 429]);
+});
+
 it('a read token sees only output, and appends nothing', async () => {
   const jobs = new JobCalls(broker, 'guarded', admin);
   const job = await jobs.start();

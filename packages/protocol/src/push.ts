@@ -27,6 +27,8 @@ export interface NewMessage {
 export interface PushBody {
   /** The items of one partition are stored atomically. */
   readonly items: readonly NewMessage[];
+  /** For jobs that a running job waits for: no `maxSize` applies. It needs the right to consume. */
+  readonly ignoreMaxSize?: boolean;
 }
 
 /**

@@ -82,10 +82,6 @@ export interface Push {
   /** Stores messages. */
   push: {
     route: 'POST push';
-    query: {
-      /** For jobs that a running job waits for: no `maxSize` applies. It needs the right to consume. */
-      ignoreMaxSize?: boolean;
-    };
     body: P.PushBody;
     201: P.PushResult[];
     binary: typeof P.binaryForms.pushed;

@@ -29,7 +29,7 @@ const keptItemsMax = 16_384;
 
 const defaultPartition = asciiBytes('Default');
 
-const bodyNames = new PropertyNames(['items'] satisfies (keyof PushBody)[]);
+const bodyNames = new PropertyNames(['items', 'ignoreMaxSize'] satisfies (keyof PushBody)[]);
 /** Fields of an item that are read. */
 export const pushFields = [
   'queue',
@@ -71,6 +71,7 @@ export class PushScan {
   /** Only the items of a transaction keep their traceId. */
   private keepsTraceIds = false;
   private traceIds: Uint8Array[] | null = null;
+  private ignoresMaxSize = false;
   private readTime: TimeReader = noTimes;
   private readonly unread = new NotedTexts();
 
@@ -106,6 +107,7 @@ export class PushScan {
     this.due = null;
     this.keepsTraceIds = false;
     this.traceIds = null;
+    this.ignoresMaxSize = false;
     this.count = 0;
     this.field.appended.reset();
     this.defaultAt = -1;
@@ -143,6 +145,7 @@ export class PushScan {
       due: this.due === null || this.due.length >= count ? this.due : withRoom(this.due, count),
       subject: null,
       traceIds: this.traceIds,
+      ...(this.ignoresMaxSize && { ignoresMaxSize: true }),
     };
   }
 
@@ -156,19 +159,26 @@ export class PushScan {
     let p = scanner.enter(at, ascii.braceClose);
     if (p < 0) return -1 - p;
     let seen = 0;
+    let isFlagValid = true;
     for (;;) {
       const nameAt = scanner.openName(p);
       const name = bodyNames.find(scanner, nameAt);
       if (name < 0) this.unread.note(bytes, nameAt, bodyNames.after - 1);
       seen = bodyNames.note(seen, name, p);
       p = scanner.colon(bodyNames.after);
+      if (name === 1) {
+        this.ignoresMaxSize = bytes[p] === ascii.lowerT;
+        isFlagValid = this.ignoresMaxSize || bytes[p] === ascii.lowerF || bytes[p] === ascii.lowerN;
+      }
       if (name === 0) {
         this.refusal = null;
         p = this.list(p);
       } else p = scanner.value(p, 1);
       p = scanner.nextProperty(p);
-      if (p < 0) return -1 - p;
+      if (p < 0) break;
     }
+    if (!isFlagValid) this.refusal ??= '"ignoreMaxSize" is not a boolean';
+    return -1 - p;
   }
 
   /** Adds the items of the array at `at`. Returns the position behind it. Throws JsonError. */

@@ -22,7 +22,6 @@ export const queryParameters: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/pop/queue/*': ['consumerGroup', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues'],
   'GET /api/v1/pop/queue/*/partition/*': ['consumerGroup', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues'],
   'GET /api/v1/pop': ['consumerGroup', 'batch', 'partitions', 'perPartition', 'wait', 'timeout', 'leaseSeconds', 'subscriptionMode', 'subscriptionFrom', 'where', 'autoAck', 'commitOnDelivery', 'conflation', 'retryPolicy', 'autopilot', 'consumer', 'tellLease', 'each', 'frames', 'continues', 'namespace', 'task'],
-  'POST /api/v1/push': ['ignoreMaxSize'],
   'POST /api/v1/resources/queues/*/partitions/*/messages/*/log': ['group'],
   'DELETE /api/v1/resources/queues/*/partitions/*': ['dryRun', 'force'],
   'POST /queue/v1/namespaces/*/queues/*/messages': ['longs'],

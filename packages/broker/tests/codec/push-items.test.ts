@@ -285,6 +285,7 @@ describe('a refusal says', () => {
     ['[]', 'it is not an object'],
     ['{}', 'it has no "items"'],
     ['{"items":null}', '"items" is not an array'],
+    ['{"ignoreMaxSize":"true","items":[]}', '"ignoreMaxSize" is not a boolean'],
     ['{"items":[{"queue":"q","payload":1},7]}', 'item 1 (at byte 36) is not an object'],
     ['{"items":[{"payload":1}]}', 'item 0 (at byte 10) has no "queue"'],
     ['{"items":[{"queue":null,"payload":1}]}', 'item 0 (at byte 10) has no "queue"'],

@@ -48,7 +48,7 @@ export interface PushItems {
   readonly due?: Float64Array | null;
   /** UTF-8 of the producer's name, stored with every item; absent or null = not known. Set after the body was parsed. */
   subject?: Uint8Array | null;
-  /** No `maxSize` of a queue or an account applies. Set after the body was parsed. */
+  /** No `maxSize` of a queue or an account applies. */
   ignoresMaxSize?: boolean;
   /**
    * Ids that messages have before they are stored, `messageIdBytes` for each item; zeros = it gets one then. Absent or null = no

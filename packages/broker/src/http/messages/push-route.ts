@@ -91,7 +91,7 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
       return;
     }
     if (!this.authorize(scanned.items)) return;
-    if (this.call.query !== '' && !this.#readQuery(scanned.items)) return;
+    if (scanned.items.ignoresMaxSize && !this.#authorizeIgnoreMaxSize()) return;
     const { placement, supervisor, traffic } = this.services;
     placement?.describePush(this.call, scanned.items);
     if (body !== undefined && placement?.passesPush(scanned.items, this.#read(body))) return;
@@ -109,15 +109,12 @@ class PushExchange extends BodyExchange implements Reply<PushOutcome> {
   }
 
   /** Jobs that wait for their children may have filled the backlog, so workers may exceed it. False: refused. */
-  #readQuery(items: PushItems): boolean {
-    const { identity, query } = this.call;
-    if (!query.split('&').includes('ignoreMaxSize=true')) return true;
-    items.ignoresMaxSize = mayUse(identity, 'read-write') || identity.grants?.missingAny('consume') === null;
-    if (!items.ignoresMaxSize) {
-      this.releaseBody();
-      refuseAccess(this, scopeDenied('a consume grant, for ignoreMaxSize'));
-    }
-    return items.ignoresMaxSize;
+  #authorizeIgnoreMaxSize(): boolean {
+    const { identity } = this.call;
+    if (mayUse(identity, 'read-write') || identity.grants?.missingAny('consume') === null) return true;
+    this.releaseBody();
+    refuseAccess(this, scopeDenied('a consume grant, for ignoreMaxSize'));
+    return false;
   }
 
   encode(outcome: PushOutcome): void {

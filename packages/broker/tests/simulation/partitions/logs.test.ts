@@ -188,7 +188,7 @@ for (const shards of [1, 3]) {
       const items = accounts.map((account) => ({ queue: 'q', partition: `${account}:child`, payload: 1 }));
       if (accounts[0] === 'acme') assert.equal((await machine.send('POST', 'push', { items })).status, 429);
       assert.equal(
-        (await machine.send('POST', 'push?ignoreMaxSize=true', { items: [...items, ...items] })).status,
+        (await machine.send('POST', 'push', { items: [...items, ...items], ignoreMaxSize: true })).status,
         201,
       );
     }
