@@ -1,14 +1,26 @@
 """A fair, ordered task queue on the LaneMQ broker. Start with `App`."""
 
 from ._app import App, Limits, Queue
+from ._children import ChildOutcome
 from ._client import Client, ClientOptions, Entry, Status
 from ._consumer import Consumer
 from ._credentials import TLS
-from ._errors import ConversionWarning, DeadLetter, JobFailed, LaneError, RetryLater
+from ._errors import (
+    ChildrenFailed,
+    ConversionWarning,
+    DeadLetter,
+    EventTimeout,
+    JobFailed,
+    LaneError,
+    RetryLater,
+    Suspended,
+)
 from ._failures import Failure
 from ._jobs import Job, JobRef, Updates
 from ._message import Message
+from ._output import Output, OutputUpdate
 from ._push import Push, Pushed
+from ._step_calls import SyncSteps
 from ._task import Enqueuer, PreparedJob, RunOptions, Task, TaskOptions
 from ._transaction import Transaction
 from ._values import Duration
@@ -17,6 +29,8 @@ from ._worker import Worker
 __all__ = [
     "TLS",
     "App",
+    "ChildOutcome",
+    "ChildrenFailed",
     "Client",
     "ClientOptions",
     "Consumer",
@@ -25,6 +39,7 @@ __all__ = [
     "Duration",
     "Enqueuer",
     "Entry",
+    "EventTimeout",
     "Failure",
     "Job",
     "JobFailed",
@@ -32,6 +47,8 @@ __all__ = [
     "LaneError",
     "Limits",
     "Message",
+    "Output",
+    "OutputUpdate",
     "PreparedJob",
     "Push",
     "Pushed",
@@ -39,6 +56,8 @@ __all__ = [
     "RetryLater",
     "RunOptions",
     "Status",
+    "Suspended",
+    "SyncSteps",
     "Task",
     "TaskOptions",
     "Transaction",
@@ -47,5 +66,14 @@ __all__ = [
 ]
 
 # Dead letters and tracebacks name an exception by its module.
-for _exception in (ConversionWarning, DeadLetter, JobFailed, LaneError, RetryLater):
+for _exception in (
+    ChildrenFailed,
+    ConversionWarning,
+    DeadLetter,
+    EventTimeout,
+    JobFailed,
+    LaneError,
+    RetryLater,
+    Suspended,
+):
     _exception.__module__ = __name__

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -35,10 +35,16 @@ class _Entry(NamedTuple):
 
 class Acks:
     def __init__(
-        self, transport: Transport, group: str, on_sent: Callable[[], None], on_dead_letter: Callable[[Message], None]
+        self,
+        transport: Transport,
+        group: str,
+        before_send: Callable[[Iterable[tuple[Message, Ack]]], Awaitable[None]],
+        on_sent: Callable[[], None],
+        on_dead_letter: Callable[[Message], None],
     ) -> None:
         self._transport = transport
         self._group = group
+        self._before_send = before_send
         self._on_sent = on_sent
         self._on_dead_letter = on_dead_letter
         self._request_bytes_max = _REQUEST_BYTES_MAX
@@ -79,6 +85,7 @@ class Acks:
                     if size > self._request_bytes_max and batch:
                         break
                     batch.append(entry)
+                await self._before_send((entry.message, entry.ack) for entry in batch)
                 for entry, row in zip(batch, await self._send(batch), strict=True):
                     self._entries.popleft()
                     _report(entry.message, entry.ack, row)
@@ -127,7 +134,7 @@ def _shortened(entry: _Entry) -> _Entry:
 
 
 def _report(message: Message, ack: Ack, row: dict[str, Any]) -> None:
-    if not row["success"] and ack.status != "retry":
+    if not row["success"] and (ack.status != "retry" or ack.waits):
         log.warning("the ack of %s failed, so it may run again: %s", message, row["error"])
     # Brokers before 0.7 report a cancellation only in the text.
     if not row.get("cancelled") and row.get("resultError") not in (None, "the message was cancelled"):

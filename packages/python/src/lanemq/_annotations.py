@@ -30,9 +30,18 @@ def type_hints(function: Callable[..., Any]) -> dict[str, Any]:
     """Runs those imports under `if TYPE_CHECKING` that the annotations need. By now, their modules can be imported."""
     with contextlib.suppress(NameError):
         return get_type_hints(function, include_extras=True)
-    namespace = dict(inspect.unwrap(function).__globals__)
+    return {name: evaluate_in(function, annotation) for name, annotation in _annotations_of(function).items()}
+
+
+def return_annotation(function: Callable[..., Any]) -> Any:
+    """It may still be a string."""
+    return _annotations_of(getattr(function, "__func__", function)).get("return", Any)
+
+
+def evaluate_in(function: Callable[..., Any] | None, annotation: Any) -> Any:
+    namespace = dict(_globals_of(function))
     namespace |= {each.__name__: each for each in getattr(function, "__type_params__", ())}
-    return {name: _evaluate(annotation, namespace) for name, annotation in _annotations_of(function).items()}
+    return _evaluate(annotation, namespace)
 
 
 def names_for_fields(kind: Any) -> dict[str, Any]:
@@ -55,6 +64,10 @@ def names_for_fields(kind: Any) -> dict[str, Any]:
                     pending.append(_evaluate(annotation, namespace))
             names |= {name: value for name, value in namespace.items() if name not in defined}
     return names
+
+
+def _globals_of(function: Callable[..., Any] | None) -> dict[str, Any]:
+    return {} if function is None else getattr(inspect.unwrap(function), "__globals__", {})
 
 
 def _annotations_of(owner: Any) -> dict[str, Any]:
@@ -110,7 +123,7 @@ def _defined_by(statement: ast.stmt) -> set[str]:
 
 
 @contextlib.contextmanager
-def real_date_classes(function: Callable[..., Any]) -> Iterator[None]:
+def real_date_classes(function: Callable[..., Any] | None) -> Iterator[None]:
     """Pydantic cannot build a validator for dates while freezegun has replaced their classes."""
     freezegun = sys.modules.get("freezegun.api")
     if freezegun is None:
@@ -118,7 +131,7 @@ def real_date_classes(function: Callable[..., Any]) -> Iterator[None]:
         return
     real = {id(freezegun.FakeDate): freezegun.real_date, id(freezegun.FakeDatetime): freezegun.real_datetime}
     with _unfreezing:
-        namespaces = [vars(datetime), getattr(inspect.unwrap(function), "__globals__", {})]
+        namespaces = [vars(datetime), _globals_of(function)]
         fakes = [(each, name, fake) for each in namespaces for name, fake in list(each.items()) if id(fake) in real]
         for namespace, name, fake in fakes:
             namespace[name] = real[id(fake)]

@@ -96,8 +96,8 @@ class App:
     def hook(self, function: Callable[[Job], Iterator[None]]) -> Callable[[Job], Iterator[None]]:
         """Decorates a generator that runs around every job, in the job's own thread or process.
 
-        The job runs at its `yield`, which raises what the job raises, or TimeoutError. If the job's process is killed
-        or crashes, the hook runs again in the worker. A hook can raise another exception, but not suppress one.
+        The job runs at its `yield`, which raises what the job raises, TimeoutError, or Suspended. If the job's process
+        is killed or crashes, the hook runs again in the worker. A hook can replace an exception, but not suppress it.
         """
         if not inspect.isgeneratorfunction(function):
             raise TypeError("a hook must be a plain def with one yield")

@@ -20,8 +20,10 @@ from typing import Any
 
 from ._consumer import flush_output, handling_signals
 from ._jobs import Job
-from ._message import Ack, Handler, Message
+from ._log import Appender
+from ._message import Ack, Handler, Message, StopReason
 from ._processes import handler_in
+from ._task import TaskHandler
 from ._worker import LOG_FORMAT, Worker
 
 IMPORT_NAME = "__lanemq_main__"
@@ -81,7 +83,7 @@ def _serve(connection: socket.socket, log_level: int) -> None:
     connection.set_inheritable(False)
     lines = connection.makefile("rb")
     lock = threading.RLock()
-    running: Message | None = None
+    running: Job | None = None
 
     def send(*event: Any) -> None:
         with lock:
@@ -98,16 +100,24 @@ def _serve(connection: socket.socket, log_level: int) -> None:
         send_for(job, "progress", value.decode())
 
     class ChildJob(Job):
+        def _stop(self, reason: StopReason) -> None:
+            # The worker kills this process, unless the job's own ack has ended the lease.
+            if send_for(self, "stop", reason) and not self._is_in_transaction:
+                self._stop_reason = reason
+
         async def _before_own_ack(self) -> None:
+            await super()._before_own_ack()
             if send_for(self, "before_own_ack"):
                 lines.readline()
 
         def _after_own_ack(self, is_applied: bool) -> None:
+            super()._after_own_ack(is_applied)
             send_for(self, "after_own_ack", is_applied)
 
     # One event loop serves all jobs, because clients that they share, such as connection pools, are bound to it.
     # With a factory, it is not the thread's current loop, which a synchronous task might close.
     runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+    appender_of = functools.cache(Appender)
     for line in lines:
         send("received")
         request = json.loads(line)
@@ -119,11 +129,13 @@ def _serve(connection: socket.socket, log_level: int) -> None:
         logging.basicConfig(level=log_level, format=LOG_FORMAT)
         send("began")
         running = ChildJob(request["queue"], request["message"], report_progress)
+        assert isinstance(handler, TaskHandler)
+        running._appender = appender_of(handler.task.queue.app.client)
         ack = handler.run(running, runner)
         with lock:
             running = None
         flush_output()
         error_text = ack.error and ack.error[:4096]
         fields = {"status": ack.status, "error": error_text, "delay": ack.delay, "is_retriable": ack.is_retriable}
-        send("ack", fields, ack.result and ack.result.decode(), _resident_bytes())
+        send("ack", fields, ack.result and ack.result.decode(), ack.waits, _resident_bytes())
     runner.close()

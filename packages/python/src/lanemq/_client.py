@@ -94,11 +94,13 @@ class Client:
             )
         )
         self._send_span: Callable[[set[str]], AbstractContextManager[Mapping[str, str]]] = lambda _: nullcontext({})
+        self._step_span: Callable[[str], AbstractContextManager[object]] = nullcontext
         self._hooks: list[Hook] = []
         if options.get("tracing"):
             from . import _tracing
 
             self._send_span = _tracing.send_span
+            self._step_span = _tracing.step_span
             self._hooks.append(_tracing.process_span)
 
     async def arequest(self, method: str, path: str, body: Any = None) -> Any:

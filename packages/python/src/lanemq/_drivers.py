@@ -26,7 +26,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from ._clock import is_frozen, monotonic
-from ._runtime import DaemonThreads, on_io_thread, refuse_on_io_thread, wait_for
+from ._runtime import DaemonThreads, Mailbox, on_io_thread, refuse_on_io_thread, wait_for
 
 P = ParamSpec("P")
 S = TypeVar("S")
@@ -78,6 +78,41 @@ class AsyncDriver:
         semaphore = limit.of_loop(asyncio.get_running_loop())
         await semaphore.acquire()
         return semaphore.release
+
+    def signal(self) -> _AsyncSignal:
+        """Any thread may `set` it, once, which ends the caller's `wait`."""
+        return _AsyncSignal()
+
+
+# Signals that are set together wake their loop once.
+_mailbox_of = functools.lru_cache(maxsize=16)(Mailbox)
+
+
+class _AsyncSignal:
+    def __init__(self) -> None:
+        loop = asyncio.get_running_loop()
+        self._mailbox = _mailbox_of(loop)
+        self._future: asyncio.Future[bool] = loop.create_future()
+
+    def set(self) -> None:
+        # The loop may be closed by now.
+        with contextlib.suppress(RuntimeError):
+            self._mailbox.post(_resolve, self._future, True)
+
+    async def wait(self) -> None:
+        await self._future
+
+
+class _BlockingSignal:
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._lock.acquire()
+
+    def set(self) -> None:
+        self._lock.release()
+
+    async def wait(self) -> None:
+        self._lock.acquire()
 
 
 def _resolve(future: asyncio.Future[bool], value: bool) -> None:
@@ -143,6 +178,9 @@ class BlockingDriver:
             while not limit.wait(self._capped(_PERMIT_CHECK_SECONDS)):
                 pass
         return limit.release
+
+    def signal(self) -> _BlockingSignal:
+        return _BlockingSignal()
 
 
 class Limit:

@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING, Any
 from ._values import Duration, seconds
 
 if TYPE_CHECKING:
+    from ._children import ChildOutcome
     from ._client import Status
+    from ._message import Wait
     from ._push import Pushed
 
 # The 5xx codes that promise that the request had no effect.
-_NOT_APPLIED = frozenset(
+NOT_APPLIED = frozenset(
     {"retry", "stopping", "memory_pressure", "tier_unavailable", "storage_full", "no_leader", "owner_moved", "standby"}
 )
 
@@ -26,7 +28,7 @@ class LaneError(Exception):
         self.body = body or {}
         self.retry_after: float | None = None
         self.retriable = status == 429 or status >= 500 or code in ("network", "no_token")
-        self.outcome_unknown = status >= 500 and code not in _NOT_APPLIED
+        self.outcome_unknown = status >= 500 and code not in NOT_APPLIED
         """The request may have taken effect."""
         self._is_foreign = False
         self.stored: list[Pushed | None] = []
@@ -56,3 +58,23 @@ class RetryLater(Exception):
 
 class DeadLetter(Exception):
     """Raise it to move the job to the dead-letter queue at once, without retries."""
+
+
+class EventTimeout(DeadLetter):
+    """The event of `job.wait_for` did not arrive in time. Unless the task catches it, it dead-letters the job."""
+
+
+class ChildrenFailed(DeadLetter):
+    """A child of `job.gather` did not succeed. `outcomes` has those of all children, in order."""
+
+    def __init__(self, message: str, outcomes: list[ChildOutcome[Any]]) -> None:
+        super().__init__(message)
+        self.outcomes = outcomes
+
+
+class Suspended(BaseException):
+    """Ends a run whose job has to wait. It is not a failure, and catching it does not keep the job from suspending."""
+
+    def __init__(self, waits: list[Wait]) -> None:
+        super().__init__(f"the job waits for {', '.join(repr(wait.name) for wait in waits)}")
+        self._waits = waits

@@ -6,7 +6,8 @@ import base64
 import json
 import math
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any, Generic, NamedTuple, TypeVar
 from urllib.parse import unquote
@@ -14,11 +15,17 @@ from urllib.parse import unquote
 from ._client import Client, Status
 from ._clock import monotonic
 from ._drivers import blocking, driver, run_blocking
-from ._errors import JobFailed, LaneError
-from ._message import Message
+from ._errors import DeadLetter, JobFailed, LaneError
+from ._log import encode_entry, log_route
+from ._output import Output
+from ._parents import blocked_lanes, lane_digest
 from ._runtime import log
-from ._values import Duration, seconds
+from ._step_calls import StepCalls
+from ._steps import check_name
+from ._transport import Request
+from ._values import Duration, seconds, to_json
 
+T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
 
 SEPARATOR = ":"
@@ -27,6 +34,9 @@ _NO_ACCOUNT = "_"
 _RESULT_POLL_SECONDS = 20.0
 # The broker ends a wait for progress or a final state, but not for another change of state.
 _UPDATE_POLL_SECONDS = 1.0
+_RELAY_SECONDS = 10.0
+
+current_job: ContextVar[Job | None] = ContextVar("lanemq_job", default=None)
 
 
 def escape_account(account: str | None) -> str:
@@ -65,7 +75,7 @@ class JobAddress(NamedTuple):
         raise ValueError(f"{job_id[:100]!r} is not a job ID")
 
 
-class Job(Message):
+class Job(StepCalls):
     """The job that is running. A task receives it if its first parameter has this type."""
 
     @property
@@ -112,12 +122,16 @@ class JobRef(Generic[R_co]):
     def __repr__(self) -> str:
         return f"JobRef({self._address.queue!r}, {self._address.partition!r}, {self._address.key!r})"
 
+    @property
+    def _may_be_in_outbox(self) -> bool:
+        return time.time() < self._address.outbox_until
+
     async def astatus(self) -> Status:
         return await self._poll(0)
 
     async def _poll(self, wait: float, progress_after: int | None = None) -> Status:
         address = self._address
-        may_be_in_outbox = time.time() < address.outbox_until
+        may_be_in_outbox = self._may_be_in_outbox
         status = await self._client.astatus(
             address.queue,
             address.partition,
@@ -131,9 +145,12 @@ class JobRef(Generic[R_co]):
         return status
 
     async def _poll_through_outage(self, wait: float, progress_after: int | None = None) -> Status:
+        return await self._through_outage(lambda: self._poll(wait, progress_after))
+
+    async def _through_outage(self, call: Callable[[], Awaitable[T]]) -> T:
         while True:
             try:
-                return await self._poll(wait, progress_after)
+                return await call()
             except LaneError as error:
                 if not error.retriable:
                     raise
@@ -146,12 +163,23 @@ class JobRef(Generic[R_co]):
         deadline = monotonic() + limit
         # The margin lets the last request end; the limit applies if the broker is unreachable.
         async with driver().timeout(limit + 2):
+            await self._refuse_deadlock()
             while True:
                 status = await self._poll_through_outage(max(0, min(_RESULT_POLL_SECONDS, deadline - monotonic())))
                 if status.final:
                     break
                 if monotonic() >= deadline:
                     raise TimeoutError(f"the job is still {status.state} after {limit:g} s")
+        self._check_success(status)
+        if status.result_error:
+            raise JobFailed(f"the job completed, but its result was not stored: {status.result_error}", status)
+        try:
+            return self._decode(status.result)
+        except ValueError as error:
+            reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
+            raise JobFailed(f"the job completed, but its result {reason}", status) from error
+
+    def _check_success(self, status: Status) -> None:
         if status.state == "dead":
             raise JobFailed(f"the job was dead-lettered: {status.error}", status)
         if status.state != "completed":
@@ -161,13 +189,47 @@ class JobRef(Generic[R_co]):
             raise JobFailed(f"the job {reason}", status)
         if not status.succeeded:
             raise JobFailed(f"the job did not succeed: its outcome is {status.outcome}", status)
-        if status.result_error:
-            raise JobFailed(f"the job completed, but its result was not stored: {status.result_error}", status)
-        try:
-            return self._decode(status.result)
-        except ValueError as error:
-            reason = "was not stored or has expired" if status.result is None else f"has another type: {error}"
-            raise JobFailed(f"the job completed, but its result {reason}", status) from error
+
+    async def _refuse_deadlock(self) -> None:
+        job, (queue, partition, _, _) = current_job.get(), self._address
+        if job is None or job._has_ended or lane_digest(queue, partition) not in blocked_lanes(job):
+            return
+        if not (await self._poll_through_outage(0)).final:
+            raise DeadLetter(
+                f"the job waits for {self}, which cannot end first: that is its own lane, or the lane of a job that "
+                "waits for it. Use another lane"
+            )
+
+    def output(self) -> Output:
+        """What the job writes, from the first chunk until the job ends. Use it with `for` or `async for`.
+
+        Raises JobFailed at the end, unless the job has succeeded.
+        """
+        return Output(self)
+
+    async def asend(self, name: str, value: Any = None) -> bool:
+        """Sends the event for `job.wait_for(name)`, also before the job waits.
+
+        False if the name already has an event, the wait has timed out, or the job has ended.
+        """
+        check_name(name, ValueError)
+        body = b'{"entries":[%s]}' % encode_entry("event", name, to_json(value))
+        deadline = monotonic() + _RELAY_SECONDS
+        while True:
+            try:
+                response = await self._client._transport.send(Request("POST", log_route(*self._address[:3]), body))
+                return bool(response["stored"][0])
+            except LaneError as error:
+                if error.code == "conflict":
+                    return False
+                if not self._note_outbox(error) or monotonic() > deadline:
+                    raise
+            await driver().sleep(0.1)
+
+    def _note_outbox(self, error: LaneError) -> bool:
+        if may_arrive := error.code == "not_found" and self._may_be_in_outbox:
+            error.add_note("The job may still be in the outbox: try again once it has been relayed.")
+        return may_arrive
 
     def updates(self) -> Updates:
         """The current status, and then each change up to the final one. Use it with `for` or `async for`."""
@@ -179,8 +241,7 @@ class JobRef(Generic[R_co]):
         try:
             return await self._client.acancel(address.queue, address.partition, address.key)
         except LaneError as error:
-            if error.code == "not_found" and time.time() < address.outbox_until:
-                error.add_note("The job may still be in the outbox: try again once it has been relayed.")
+            self._note_outbox(error)
             raise
 
     def result(self, timeout: Duration | None = None) -> R_co:
@@ -189,6 +250,7 @@ class JobRef(Generic[R_co]):
 
     status = blocking(astatus)
     cancel = blocking(acancel)
+    send = blocking(asend)
 
 
 class Updates:

@@ -10,11 +10,11 @@ import traceback
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 
 from . import _orm
 from ._clock import EventLoop, is_frozen, monotonic
-from ._errors import DeadLetter, RetryLater
+from ._errors import DeadLetter, RetryLater, Suspended
 from ._gather import current_tasks, end_leftovers, track_tasks
 from ._runtime import log
 from ._threads import ThreadCalls, current_calls, track_thread_calls
@@ -47,6 +47,8 @@ class Message:
     _acks: Acks | None = None
     _is_in_transaction = False
     _is_acked_by_handler = False
+    _has_ended = False
+    _on_stop: Callable[[Message, StopReason], None] | None = None
 
     def __init__(self, queue: str, wire: dict[str, Any], on_progress: Callable[[Message, bytes], None]) -> None:
         self.queue = queue
@@ -89,6 +91,15 @@ class Message:
         except Exception as error:
             log.warning("the progress of %s was not stored: %s", self, error)
 
+    def _stop(self, reason: StopReason) -> None:
+        """Interrupts the run after a response that tells of a cancellation or a lost lease. On the I/O thread."""
+        if self._on_stop is not None:
+            self._on_stop(self, reason)
+
+    def _raise_if_stopped(self) -> None:
+        if self.cancelled:
+            raise asyncio.CancelledError(self._stop_reason)
+
     async def _before_own_ack(self) -> None:
         """A transaction is about to ack the message. That ends its lease, which must not interrupt the handler."""
         if self._acks is not None:
@@ -113,6 +124,18 @@ def within(text: bytes, limit: int) -> bytes:
     return text
 
 
+class Wait(NamedTuple):
+    """A `sleep`, `event` or `gather` that is not over."""
+
+    kind: str
+    name: str
+    ends_at: float
+    """In Unix time, by the broker's clock."""
+    wake_at: float
+    """By the monotonic clock. A gather wakes before its end, to look at its children."""
+    until_events: int | None
+
+
 @dataclass(slots=True)
 class Ack:
     status: Literal["completed", "failed", "retry", "dlq"]
@@ -126,11 +149,16 @@ class Ack:
     """False: the task's `retry_on` does not name the exception."""
     is_interrupted: bool = False
     """A cancellation, a lost lease or the worker's stop has ended the run."""
+    waits: Sequence[Wait] = ()
+    """A `retry` with any of them suspends the job."""
 
     @staticmethod
     def of(error: BaseException) -> Ack:
         """Never raises, or the job would keep its slot and its lane forever."""
         try:
+            if isinstance(error, Suspended):
+                delay = min(wait.wake_at for wait in error._waits) - monotonic()
+                return Ack("retry", delay=max(0, delay), waits=error._waits)
             causes = leaves(error)
             delays = [each.delay for each in causes if isinstance(each, RetryLater)]
             if len(delays) == len(causes):
@@ -156,6 +184,10 @@ class Ack:
             item["delayMs"] = round(min(self.delay, _DELAY_SECONDS_MAX) * 1000)
         if self.is_unhandled:
             item["unhandled"] = True
+        if self.waits:
+            item["suspend"] = True
+            if counts := [wait.until_events for wait in self.waits if wait.until_events is not None]:
+                item["untilEvents"] = min(counts)
         if self.result is not None:
             item["resultTtlSeconds"] = result_ttl or wire["resultTtlSeconds"]
         return with_field(item, "result", self.result)
@@ -307,7 +339,7 @@ async def _tracked(work: Coroutine[Any, Any, Any], message: Message) -> Any:
     with _orm.coroutine_scope():
         try:
             return await work
-        except (Exception, asyncio.CancelledError):
+        except (Exception, asyncio.CancelledError, Suspended):
             await end_leftovers(tasks)
             raise
 

@@ -12,7 +12,7 @@ TaskKey: TypeAlias = tuple[str, str]
 """The names of the queue and the task."""
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-_OUTCOMES = ("succeeded", "failed", "dead", "retry_later", "interrupted")
+_OUTCOMES = ("succeeded", "failed", "dead", "retry_later", "interrupted", "suspended")
 _EXIT_REASONS = ("max_tasks", "max_memory", "crashed", "killed")
 _BUCKETS = (0.005, 0.025, 0.1, 0.5, 1, 5, 15, 60, 300, 900, 3600)
 

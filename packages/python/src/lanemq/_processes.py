@@ -21,7 +21,7 @@ from . import _orm
 from ._clock import monotonic
 from ._errors import DeadLetter
 from ._executors import OnDone
-from ._message import Ack, Handler, Message
+from ._message import Ack, Handler, Message, Wait
 from ._runtime import log, runtime
 
 _LINE_BYTES_MAX = 1024 * 1024
@@ -229,6 +229,8 @@ class ProcessExecutor:
                         child.jobs += 1
                     case ["progress", value]:
                         message._on_progress(message, value.encode())
+                    case ["stop", reason]:
+                        message._stop(reason)
                     case ["before_own_ack"]:
                         await message._before_own_ack()
                         child.writer.write(b"\n")
@@ -236,9 +238,9 @@ class ProcessExecutor:
                         message._after_own_ack(is_applied)
                     case ["not_loaded", error]:
                         return ImportError(f"the task's process could not load it: {error}")
-                    case ["ack", fields, result, memory]:
+                    case ["ack", fields, result, waits, memory]:
                         child.memory = memory
-                        return Ack(**fields, result=result and result.encode())
+                        return Ack(**fields, result=result and result.encode(), waits=[Wait(*each) for each in waits])
         # The exit code is lost if the child is killed while it exits.
         await asyncio.wait([child.ended], timeout=1)
         return None

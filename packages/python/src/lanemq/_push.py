@@ -92,7 +92,10 @@ class Pushed:
     is_duplicate: bool
 
 
-async def push_all(transport: Transport, pushes: list[Push], trace_headers: Mapping[str, str]) -> list[Pushed]:
+async def push_all(
+    transport: Transport, pushes: list[Push], trace_headers: Mapping[str, str], *, ignore_max_size: bool = False
+) -> list[Pushed]:
+    options = b'"ignoreMaxSize":true,' if ignore_max_size else b""
     items: list[bytes] = []
     is_new: list[bool] = []
     for push in pushes:
@@ -101,7 +104,7 @@ async def push_all(transport: Transport, pushes: list[Push], trace_headers: Mapp
     stored: list[Pushed | None] = [None] * len(items)
     try:
         for indexes in _requests_for(items):
-            await _push_items(transport, items, is_new, indexes, stored)
+            await _push_items(transport, options, items, is_new, indexes, stored)
     except LaneError as error:
         error.stored = stored
         if any(stored):
@@ -111,12 +114,17 @@ async def push_all(transport: Transport, pushes: list[Push], trace_headers: Mapp
 
 
 async def _push_items(
-    transport: Transport, items: list[bytes], is_new: list[bool], indexes: list[int], stored: list[Pushed | None]
+    transport: Transport,
+    options: bytes,
+    items: list[bytes],
+    is_new: list[bool],
+    indexes: list[int],
+    stored: list[Pushed | None],
 ) -> None:
     """Each round stores some of the items, or raises."""
     has_lost_response = False
     while indexes:
-        body = b'{"items":[%s]}' % b",".join([items[index] for index in indexes])
+        body = b'{%s"items":[%s]}' % (options, b",".join([items[index] for index in indexes]))
         request = Request("POST", "/api/v1/push", body)
         try:
             rows = await transport.send(request)

@@ -32,6 +32,13 @@ _ROUTES = (
     ),
     _Route(re.compile(r"/api/v1/(kv|timers)$"), ("results", "ok"), has_payloads=True),
     _Route(re.compile(r"/api/v1/resources/queues/[^?]+/messages/[^/?]+/status(\?|$)"), ("state", "final")),
+    _Route(re.compile(r"/api/v1/log$"), ("results",), has_payloads=True),
+    _Route(re.compile(r"/api/v1/messages/status$"), ("statuses",)),
+    _Route(
+        re.compile(r"/api/v1/resources/queues/[^?]+/messages/[^/?]+/log(\?|$)"),
+        ("entries", "stored"),
+        has_payloads=True,
+    ),
 )
 
 

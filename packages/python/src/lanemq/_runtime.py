@@ -6,6 +6,7 @@ It has an event loop of its own, so that leases are renewed while the applicatio
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import logging
 import os
 import sys
@@ -89,7 +90,8 @@ class Mailbox:
         self._calls.append((call, args))
         if not self._is_scheduled:
             self._is_scheduled = True
-            self._loop.call_soon_threadsafe(self._deliver)
+            # The context of the first caller must not reach the others' calls: it may have a blocking driver.
+            self._loop.call_soon_threadsafe(self._deliver, context=contextvars.Context())
 
     def _deliver(self) -> None:
         self._is_scheduled = False

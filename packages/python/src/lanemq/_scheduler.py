@@ -10,7 +10,7 @@ import math
 import os
 import socket
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -57,7 +57,7 @@ class Scheduler:
         self._result_ttls = dict.fromkeys(queues, result_ttl)
         self._limited_deliveries: set[str] = set()
         """The queues that are known to have `maxDeliveries`."""
-        self._acks = Acks(transport, group, self._schedule, self._dead_lettered)
+        self._acks = Acks(transport, group, self._before_acks, self._schedule, self._dead_lettered)
         self._fetcher = Fetcher(
             transport,
             queues,
@@ -185,13 +185,16 @@ class Scheduler:
         if isinstance(handler, Ack):
             self._ack_and_end(lane, message, handler)
             return
-        message._acks = self._acks
+        message._acks, message._on_stop = self._acks, self._stop_message
         lane.message, lane.handler, lane.started_at = message, handler, now
         self._running[lane.partition_id] = lane
         self._fetcher.occupied[message.queue] += 1
         self._redeliveries += message._wire["deliveryAttempt"] > 1
+        self._start_handler(lane, message)
+
+    def _start_handler(self, lane: Lane, message: Message) -> None:
         try:
-            self._executors[handler.run_in].start(handler, message)
+            self._executors[lane.handler.run_in].start(lane.handler, message)
         except RuntimeError as error:
             # The application's loop is closed, or the system has no more threads.
             self._fail(error)
@@ -208,6 +211,11 @@ class Scheduler:
         log.log(logging.INFO if reason == "cancelled" else logging.WARNING, "interrupting %s: %s", message, reason)
         with contextlib.suppress(RuntimeError):
             self._executors[lane.handler.run_in].interrupt(message)
+
+    def _stop_message(self, message: Message, reason: StopReason) -> None:
+        lane = self._running.get(message._wire["partitionId"])
+        if lane is not None and lane.message is message:
+            self._interrupt(lane, reason)
 
     def _post_progress(self, message: Message, value: bytes) -> None:
         self._io.mailbox.post(self._report_progress, message, value)
@@ -313,6 +321,9 @@ class Scheduler:
 
     def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
         """A run has ended."""
+
+    async def _before_acks(self, acks: Iterable[tuple[Message, Ack]]) -> None:
+        """A request with these acks is about to leave."""
 
     def _dead_lettered(self, message: Message) -> None:
         """The broker has confirmed that an ack dead-lettered the message."""

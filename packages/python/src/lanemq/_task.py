@@ -32,7 +32,7 @@ from pydantic import PydanticUserError
 from . import _outbox
 from ._errors import DeadLetter, LaneError, RetryLater
 from ._failures import Failure
-from ._jobs import OUTBOX_HEADER, SEPARATOR, JobAddress, JobRef, escape_account
+from ._jobs import OUTBOX_HEADER, SEPARATOR, Job, JobAddress, JobRef, current_job, escape_account
 from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn, leaves
 from ._push import EncodedJson, Push, new_key
 from ._runtime import log
@@ -195,7 +195,7 @@ class Task(Generic[P, R]):
         return await self._without_options.aenqueue(*args, **kwargs)
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> PreparedJob[R]:
-        """Builds a job for `app.enqueue_many` or a broker transaction."""
+        """Builds a job for `app.enqueue_many`, `job.gather` or a broker transaction."""
         return self._without_options.prepare(*args, **kwargs)
 
     def job(self, job_id: str) -> JobRef[R]:
@@ -212,6 +212,15 @@ class Task(Generic[P, R]):
 
 class PreparedJob(Push, Generic[R]):
     ref: JobRef[R]
+    _random_key: str | None
+    _forget_seconds: int
+
+    def _as_child(self, key: str) -> JobAddress:
+        """Every run of a parent must name the same child, so `key` replaces a random key, also as the lane."""
+        if self.key != self._random_key:
+            return JobAddress(self.queue, self.partition, self.key)
+        account = self.partition.removesuffix(self.key)
+        return JobAddress(self.queue, self.partition if account == self.partition else account + key, key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,6 +279,8 @@ class Enqueuer(Generic[P, R]):
             headers={OUTBOX_HEADER: str(until)} if until else None,
         )
         job.ref = task._ref(address)
+        job._random_key = key if self._key is None else None
+        job._forget_seconds = task.queue._forget_seconds
         return job
 
 
@@ -341,7 +352,9 @@ class TaskHandler(Handler):
         if self.function is not self.task.function:
             # The declaration has the defaults, as it has the types.
             named = signature.defaults | named
-        return self.function(message, **named) if self._takes_job else self.function(**named)
+        assert isinstance(message, Job)
+        current_job.set(message)
+        return message._run_to_end(functools.partial(self.function, *[message] * self._takes_job, **named))
 
     def encode_result(self, value: Any) -> bytes:
         return self.task._signature.encode_result(value)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
 from opentelemetry import context, propagate, trace
 
@@ -11,21 +11,28 @@ from ._errors import RetryLater
 from ._message import Message
 
 
-@contextmanager
-def _span(operation: str, queue: str | None, kind: trace.SpanKind, links: list[trace.Link]) -> Iterator[trace.Span]:
+def _span(
+    operation: str, queue: str | None, kind: trace.SpanKind, links: list[trace.Link]
+) -> AbstractContextManager[trace.Span]:
     attributes = {
         "messaging.system": "lanemq",
         "messaging.operation.name": operation,
         "messaging.operation.type": operation,
         **({"messaging.destination.name": queue} if queue else {}),
     }
+    return _recording_errors(f"{operation} {queue}" if queue else operation, kind, attributes, links)
+
+
+def step_span(name: str) -> AbstractContextManager[trace.Span]:
+    return _recording_errors(f"step {name}", trace.SpanKind.INTERNAL, {"lanemq.step": name}, [])
+
+
+@contextmanager
+def _recording_errors(
+    name: str, kind: trace.SpanKind, attributes: dict[str, str], links: list[trace.Link]
+) -> Iterator[trace.Span]:
     with trace.get_tracer("lanemq").start_as_current_span(
-        f"{operation} {queue}" if queue else operation,
-        kind=kind,
-        attributes=attributes,
-        links=links,
-        record_exception=False,
-        set_status_on_exception=False,
+        name, kind=kind, attributes=attributes, links=links, record_exception=False, set_status_on_exception=False
     ) as span:
         try:
             yield span

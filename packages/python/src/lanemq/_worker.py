@@ -7,7 +7,7 @@ import contextlib
 import math
 import re
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._app import FORGET_SECONDS_DEFAULT, App, Queue
@@ -17,8 +17,11 @@ from ._errors import LaneError
 from ._executors import Executor
 from ._failures import QUEUE_SUFFIX, TASK_SUFFIX, Sweeper, failure_task
 from ._jobs import Job
+from ._leases import Lane
+from ._log import Appender
 from ._message import DEFAULT_GROUP, Ack, Handler, Message, RunIn
 from ._metrics import CONTENT_TYPE, Metrics, TaskKey
+from ._parents import PARENT_HEADER, Parents
 from ._processes import ProcessExecutor, import_path
 from ._runtime import log
 from ._task import Task
@@ -80,6 +83,8 @@ class Worker(Consumer):
         super().__init__(
             transport, list(self._queues), self._find_task, group=DEFAULT_GROUP, concurrency=concurrency, grace=grace
         )
+        self._appender = Appender(app.client)
+        self._parents = Parents(app.client)
         self._unknown_jobs = UnknownJobs(seconds(unknown_task_wait))
         self._health_address = (health_host, health_port)
         self._health_server: web.BaseRunner | None = None
@@ -123,18 +128,38 @@ class Worker(Consumer):
             return Ack("dlq", 'not a job: the payload must be {"task": NAME, "args": {...}}')
         task = self._queues[message.queue].tasks.get(name)
         if task is not None and task._has_handler:
+            message._appender = self._appender
             return task._handler
         self._metrics.unknown_jobs[message.queue] += 1
         # An on_failure handler runs at least once, however long its workers are away.
         may_dead_letter = message.queue not in self._failure_queues
         return self._unknown_jobs.decide(message, monotonic(), may_dead_letter=may_dead_letter)
 
+    def _start_handler(self, lane: Lane, message: Message) -> None:
+        if PARENT_HEADER in message.headers:
+            self._io.spawn(self._start_child(lane, message))
+        else:
+            super()._start_handler(lane, message)
+
+    async def _start_child(self, lane: Lane, message: Message) -> None:
+        ack = await self._parents.check(message)
+        if ack is None and message._stop_reason is None:
+            super()._start_handler(lane, message)
+        else:
+            self._handler_ended(message, ack or Ack("retry", is_unhandled=True))
+
+    async def _before_acks(self, acks: Iterable[tuple[Message, Ack]]) -> None:
+        await self._parents.before_acks(acks)
+
     def _observe(self, handler: Handler, message: Message, ack: Ack, seconds: float) -> None:
         outcome = "interrupted" if ack.is_interrupted or ack.is_unhandled else _OUTCOMES[ack.status]
+        if ack.waits:
+            outcome = "suspended"
         has_timed_out = message._stop_reason == "timeout" and outcome != "succeeded"
         self._metrics.observe((message.queue, handler.name), outcome, seconds, has_timed_out=has_timed_out)
 
     def _dead_lettered(self, message: Message) -> None:
+        self._parents.dead_lettered(message)
         if message.queue in self._sweepers:
             self._sweepers[message.queue].wake()
 

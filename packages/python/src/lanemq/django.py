@@ -34,14 +34,16 @@ from pydantic import AfterValidator
 from ._app import App, Queue
 from ._client import ClientOptions
 from ._drivers import run_blocking
-from ._errors import LaneError, RetryLater
+from ._errors import LaneError, RetryLater, Suspended
 from ._failures import Failure
-from ._jobs import SEPARATOR, Job, JobAddress, escape_account
+from ._jobs import SEPARATOR, Job, JobAddress, JobRef, escape_account
 from ._message import RESULT_BYTES_MAX, Ack, Handler, within
 from ._runtime import log
 from ._signature import parameters_of
 from ._task import (
+    Enqueuer,
     FailureHandler,
+    PreparedJob,
     RetryOn,
     RunOptions,
     Task,
@@ -103,10 +105,26 @@ class DjangoTask(tasks.Task):  # type: ignore[type-arg]
         _failure_handlers[self.module_path] = function
         return function
 
+    def prepare(self, /, *args: Any, **kwargs: Any) -> PreparedJob[Any]:
+        """Builds a child for `context.job.gather`."""
+        given = _plain_json(args), _plain_json(kwargs)
+        return self._backend()._enqueuer(self, None, *given).prepare(*given)
+
+    def job(self, result_id: str) -> JobRef[Any]:
+        """The job behind the ID of a result, for `send` and `output`."""
+        backend = self._backend()
+        return backend.app.job(backend._parse_id(result_id)[1].encode())
+
+    def _backend(self) -> Backend:
+        backend = self.get_backend()
+        if not isinstance(backend, Backend):
+            raise InvalidTask(f"The backend of {self.module_path} is not lanemq.django.Backend.")
+        return backend
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Context(TaskContext):  # type: ignore[type-arg, misc]
-    """What a task with `takes_context=True` receives. `job` has `progress` and `cancelled`."""
+    """What a task with `takes_context=True` receives. `job` has `progress`, `cancelled` and the steps."""
 
     job: Job
 
@@ -186,7 +204,7 @@ class Backend(BaseTaskBackend):
             run = _Run(self, task, job, args, kwargs)
             run.start()
             try:
-                value = task.call(*run.context, *args, **kwargs)
+                value = job._run_to_end(lambda: task.call(*run.context, *args, **kwargs))
             except BaseException as error:
                 run.fail(error)
                 raise
@@ -197,7 +215,7 @@ class Backend(BaseTaskBackend):
             run = _Run(self, task, job, args, kwargs)
             await sync_to_async(run.start)()
             try:
-                value = await task.acall(*run.context, *args, **kwargs)
+                value = await job._await_to_end(task.acall(*run.context, *args, **kwargs))
             except BaseException as error:
                 await sync_to_async(run.fail)(error)
                 raise
@@ -224,8 +242,14 @@ class Backend(BaseTaskBackend):
                 queue.tasks[name]._on_failure = _with_django_failure(_declared[name], _failure_handlers[name])
 
     def enqueue(self, task: tasks.Task[Any, Any], args: Any, kwargs: Any) -> TaskResult[Any, Any]:
-        self.validate_task(task)
         args, kwargs = _plain_json(args), _plain_json(kwargs)
+        job = self._enqueuer(task, self.options.get("database"), args, kwargs).enqueue(args, kwargs)
+        result = self._result(task, job._address, TaskResultStatus.READY, args, kwargs, timezone.now())
+        task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def _enqueuer(self, task: tasks.Task[Any, Any], database: object, args: Any, kwargs: Any) -> Enqueuer[..., Any]:
+        self.validate_task(task)
         named = _bind(task, args, kwargs)
         account, lane = (format_template(getattr(task, name, None), named) for name in ("account", "lane"))
         if level := _priority_level(task):
@@ -233,12 +257,7 @@ class Backend(BaseTaskBackend):
         # Without USE_TZ it is in local time.
         run_after = task.run_after and task.run_after.astimezone()
         ours = self.app.queues[task.queue_name].tasks[task.module_path]
-        job = ours.using(self.options.get("database"), delay=run_after, account=account, lane=lane).enqueue(
-            args, kwargs
-        )
-        result = self._result(task, job._address, TaskResultStatus.READY, args, kwargs, timezone.now())
-        task_enqueued.send(type(self), task_result=result)
-        return result
+        return ours.using(database, delay=run_after, account=account, lane=lane)
 
     def get_result(self, result_id: str) -> TaskResult[Any, Any]:
         self._import_tasks()
@@ -373,7 +392,7 @@ class _Run:
         if reason == "timeout":
             error = TimeoutError("the task has exceeded its timeout")
         # A task that was deferred, or interrupted by its worker, has not finished.
-        if not isinstance(error, RetryLater) and reason not in ("shutdown", "lease_lost"):
+        if not isinstance(error, RetryLater | Suspended) and reason not in ("shutdown", "lease_lost"):
             self._result.errors.append(_task_error(str(Ack.of(error).error)))
             self._finish(TaskResultStatus.FAILED, None)
 

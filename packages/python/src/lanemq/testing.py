@@ -18,7 +18,7 @@ import shutil
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlencode
@@ -31,9 +31,11 @@ from ._client import Client
 from ._clock import EventLoop, is_frozen, monotonic
 from ._django_tests import SharedConnections, write_to_outbox
 from ._drivers import driver
+from ._errors import LaneError
 from ._executors import Executor
 from ._leases import Lane
-from ._message import DEFAULT_GROUP, Ack, Message, RunIn
+from ._log import JobLog
+from ._message import DEFAULT_GROUP, Ack, Message, RunIn, Wait
 from ._runtime import on_io_thread
 from ._transport import TEST_BROKER
 from ._values import Duration, path, seconds
@@ -42,6 +44,7 @@ from ._worker import Worker
 __all__ = ["Drained", "LaneMQ", "broker_command"]
 
 _START_SECONDS = 120
+_SIMULTANEOUS_SECONDS = 1.0
 
 
 def broker_command() -> list[str]:
@@ -105,11 +108,63 @@ class Drained:
     errors: list[str]
 
 
+@dataclass
+class _Suspension:
+    message_id: str
+    waits: Sequence[Wait]
+
+
+class _Suspensions:
+    """The suspended jobs of a test, over all its drains."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._jobs: dict[tuple[str, str], _Suspension] = {}
+        """By queue and partition."""
+        self._has_news = False
+        """A child may have ended since the parents were last woken."""
+        self.skipped: dict[str, list[str]] = {}
+        """The names of the waits that count as over in a job's next run, by message ID."""
+
+    def changed(self) -> None:
+        self._has_news = True
+
+    def record(self, message: Message, ack: Ack) -> None:
+        if ack.waits:
+            self._jobs[message.queue, message.partition] = _Suspension(message._wire["id"], ack.waits)
+        else:
+            self._jobs.pop((message.queue, message.partition), None)
+            self.changed()
+
+    async def wake(self, queues: list[str], skipped_kinds: set[str]) -> bool:
+        """Wakes the parents, or else the jobs whose waits end first. False if there are none."""
+        jobs = {lane: job for lane, job in self._jobs.items() if lane[0] in queues}
+        lanes = [lane for lane, job in jobs.items() if self._has_news and any(w.kind == "gather" for w in job.waits)]
+        self._has_news = False
+        waits = [(lane, wait) for lane, job in jobs.items() for wait in job.waits if wait.kind in skipped_kinds]
+        if waits and not lanes:
+            first_end = min(wait.ends_at for _, wait in waits)
+            for lane, wait in waits:
+                if wait.ends_at <= first_end + _SIMULTANEOUS_SECONDS:
+                    self.skipped.setdefault(jobs[lane].message_id, []).append(wait.name)
+                    lanes.append(lane)
+        for lane in dict.fromkeys(lanes):
+            self._jobs.pop(lane, None)
+            try:
+                route = path("consumer-groups/{}/queues/{}/partitions/{}/try-now", DEFAULT_GROUP, *lane)
+                await self._client.arequest("POST", route)
+            except LaneError as error:
+                if error.status != 404:
+                    raise
+        return bool(lanes)
+
+
 class _DrainingWorker(Worker):
-    def __init__(self, app: App, concurrency: int, *, shares_connections: bool) -> None:
+    def __init__(self, app: App, concurrency: int, suspensions: _Suspensions, *, shares_connections: bool) -> None:
         super().__init__(app, concurrency=1 if shares_connections else concurrency, grace=0, unknown_task_wait=0)
         self._fetcher.long_poll_seconds = 0.02
         self._shares_connections = shares_connections
+        self._suspensions = suspensions
         self._runs = 0
         self.counts: Counter[str] = Counter()
         self.errors: list[str] = []
@@ -130,9 +185,29 @@ class _DrainingWorker(Worker):
         for sweeper in self._sweepers.values():
             await sweeper.sweep()
 
+    def _start_handler(self, lane: Lane, message: Message) -> None:
+        start = super()._start_handler
+
+        async def skip(names: list[str]) -> None:
+            try:
+                for name in names:
+                    await JobLog(message, self._appender).put(f"skipped:{name}", b"null")
+            finally:
+                start(lane, message)
+
+        if names := self._suspensions.skipped.pop(message._wire["id"], None):
+            self._io.spawn(skip(names))
+        else:
+            start(lane, message)
+
     def _ack(self, lane: Lane, message: Message, ack: Ack) -> None:
         is_handler = message.queue in self._failure_queues
-        self._runs += not ack.is_unhandled
+        if not ack.is_unhandled:
+            self._runs += 1
+            self._suspensions.record(message, ack)
+        if ack.waits:
+            super()._ack(lane, message, ack)
+            return
         if not ack.is_unhandled and (ack.status == "dlq" or not is_handler):
             self.counts[ack.status] += 1
         if ack.status == "dlq":
@@ -153,30 +228,60 @@ class LaneMQ:
         self.client = Client()
         self._directory = broker.directory
         self._stack = stack
+        self._suspensions = _Suspensions(self.client)
         self._relays: dict[str, tuple[subprocess.Popen[bytes], Path]] = {}
 
-    def drain(self, app: App, *, delayed: bool = False, concurrency: int = 1, timeout: Duration = 30) -> Drained:
+    def drain(
+        self,
+        app: App,
+        *,
+        delayed: bool = False,
+        skip_sleeps: bool = False,
+        skip_timeouts: bool = False,
+        concurrency: int = 1,
+        timeout: Duration = 30,
+    ) -> Drained:
         """Runs the app's jobs, and those that they enqueue, until none is left. Retries do not wait for their backoff.
 
-        Jobs that were enqueued with a delay run only with `delayed`. Raises TimeoutError after `timeout`.
+        Jobs that were enqueued with a delay run only with `delayed`. Suspended jobs are left, unless `skip_sleeps` ends
+        their sleeps, or `skip_timeouts` lets their `wait_for` time out. Raises TimeoutError after `timeout`.
         """
         # Inside an event loop, Django would give this thread other connections.
         shared = SharedConnections()
         shared.relay()
         # Unlike `asyncio.run`, this does not unset the thread's event loop, which pytest-asyncio may share among tests.
         with shared.lent(), asyncio.Runner(loop_factory=EventLoop if is_frozen() else asyncio.new_event_loop) as runner:
-            work = self._drain(app, delayed, concurrency, timeout, shared)
+            work = self._drain(app, delayed, _kinds(skip_sleeps, skip_timeouts), concurrency, timeout, shared)
             return runner.run(work, context=contextvars.copy_context())
 
-    async def adrain(self, app: App, *, delayed: bool = False, concurrency: int = 1, timeout: Duration = 30) -> Drained:
+    async def adrain(
+        self,
+        app: App,
+        *,
+        delayed: bool = False,
+        skip_sleeps: bool = False,
+        skip_timeouts: bool = False,
+        concurrency: int = 1,
+        timeout: Duration = 30,
+    ) -> Drained:
         """Like `drain`, but runs coroutine tasks in the test's own event loop."""
-        return await self._drain(app, delayed, concurrency, timeout, None)
+        return await self._drain(app, delayed, _kinds(skip_sleeps, skip_timeouts), concurrency, timeout, None)
 
     async def _drain(
-        self, app: App, delayed: bool, concurrency: int, timeout: Duration, shared: SharedConnections | None
+        self,
+        app: App,
+        delayed: bool,
+        skipped_kinds: set[str],
+        concurrency: int,
+        timeout: Duration,
+        shared: SharedConnections | None,
     ) -> Drained:
         deadline = monotonic() + seconds(timeout)
-        async with _DrainingWorker(app, concurrency, shares_connections=bool(shared and shared.connections)) as worker:
+        self._suspensions.changed()
+        shares_connections = bool(shared and shared.connections)
+        async with _DrainingWorker(
+            app, concurrency, self._suspensions, shares_connections=shares_connections
+        ) as worker:
             while not worker._is_stopping:
                 before = await on_io_thread(worker.activity())
                 if before is not None:
@@ -184,7 +289,8 @@ class LaneMQ:
                         shared.relay()
                     await on_io_thread(worker.sweep())
                 is_idle = before is not None and await self._is_empty(list(worker._queues), delayed)
-                if is_idle and before == await on_io_thread(worker.activity()):
+                is_idle = is_idle and before == await on_io_thread(worker.activity())
+                if is_idle and not await on_io_thread(self._suspensions.wake(list(worker._queues), skipped_kinds)):
                     break
                 if monotonic() > deadline:
                     raise TimeoutError(f"jobs are left after {seconds(timeout):g} s; so far: {dict(worker.counts)}")
@@ -229,6 +335,10 @@ class LaneMQ:
             log_file = self._directory / f"relay-{secrets.token_hex(4)}.log"
             relay = self._stack.enter_context(_running(["outbox", "relay"], environment, log_file))
             self._relays[database_url] = (relay, log_file)
+
+
+def _kinds(skip_sleeps: bool, skip_timeouts: bool) -> set[str]:
+    return {kind for kind, is_skipped in (("sleep", skip_sleeps), ("event", skip_timeouts)) if is_skipped}
 
 
 def _cli(*arguments: str, **variables: str) -> str:

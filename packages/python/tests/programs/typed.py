@@ -2,7 +2,7 @@
 
 from typing import assert_type
 
-from lanemq import App, Failure, Job, JobRef, Status
+from lanemq import App, ChildOutcome, Failure, Job, JobRef, Status
 
 app = App()
 docs = app.queue("docs")
@@ -30,6 +30,33 @@ async def run_ocr(job: Job, doc: int) -> str:
 
 @ocr.on_failure
 def mark_failed(failure: Failure) -> None: ...
+
+
+def split(doc: int) -> list[int]:
+    return [doc]
+
+
+async def draft(text: str) -> bytes:
+    return text.encode()
+
+
+@docs.task
+async def with_steps(job: Job) -> None:
+    assert_type(await job.step("split", split, 7), list[int])
+    assert_type(await job.step("draft", draft, text="a"), bytes)
+    assert_type(await job.wait_for("pages", list[int], timeout="1d"), list[int])
+    assert_type(await job.gather("ocr", [ocr.prepare(7)]), list[str])
+    assert_type(await job.gather("ocr", [ocr.prepare(7)], return_outcomes=True), list[ChildOutcome[str]])
+    await job.step("split", split, "seven")  # type: ignore[call-overload]
+    await job.wait_for("review")  # type: ignore[call-overload]
+    job.sleep("embargo", "1h")  # type: ignore[unused-coroutine]
+
+
+@docs.task
+def with_blocking_steps(job: Job) -> None:
+    assert_type(job.sync.step("split", split, 7), list[int])
+    assert_type(job.sync.wait_for("review", bool, timeout="1d"), bool)
+    assert_type(job.sync.gather("ocr", [ocr.prepare(7)]), list[str])
 
 
 async def use() -> None:

@@ -135,3 +135,22 @@ def test_a_task_can_move_to_another_backend_and_queue(lanemq):
 def test_a_timeout_cancels_a_coroutine(lanemq):
     result = tasks.ahang.enqueue()
     assert finished(lanemq, result).errors[0].exception_class is TimeoutError
+
+
+@pytest.mark.parametrize("task", [tasks.catalogue, tasks.acatalogue])
+def test_a_task_with_steps_finishes_only_once(lanemq, task):
+    signalled = []
+
+    def receive(task_result, **_):
+        if task_result.id == result.id:
+            signalled.append(task_result.status)
+
+    result = task.enqueue("Emma")
+    task_finished.connect(receive)
+    assert lanemq.drain(worker_app()).completed == 2
+    assert task.get_result(result.id).status == TaskResultStatus.READY
+    assert task.job(result.id).send("shelf", 7)
+    assert finished(lanemq, result).return_value == [1, {"a": 2}, 7]
+    task_finished.disconnect(receive)
+    assert signalled == [TaskResultStatus.SUCCESSFUL]
+    assert [update.chunks for update in task.job(result.id).output()] == [["Emma"]]

@@ -1,4 +1,5 @@
 import asyncio
+import contextlib
 import os
 import time
 
@@ -73,3 +74,21 @@ async def ahang():
 @task(backend="direct", run_in="process", takes_context=True, queue_name="scheduled", cron="* * * * * *")
 def tick(context):
     print("tick", context.task_result.id, os.getpid(), flush=True)
+
+
+@task(takes_context=True)
+def catalogue(context, title):
+    job = context.job
+    job.write(job.sync.step("create", lambda: Book.objects.create(title=title).title))
+    counts = job.sync.gather("count", [count.prepare(), note.prepare(1, a=2)])
+    with contextlib.suppress(BaseException):
+        return [*counts, job.sync.wait_for("shelf", int, timeout="1d")]
+
+
+@task(takes_context=True)
+async def acatalogue(context, title):
+    job = context.job
+    job.write(await job.step("create", lambda: Book.objects.create(title=title).title))
+    counts = await job.gather("count", [count.prepare(), note.prepare(1, a=2)])
+    with contextlib.suppress(BaseException):
+        return [*counts, await job.wait_for("shelf", int, timeout="1d")]

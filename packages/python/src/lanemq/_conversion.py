@@ -1,0 +1,147 @@
+"""Converts a value to JSON and back by its type: a task's result, a step's value or an event."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import json
+import sys
+import warnings
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from types import NoneType
+from typing import Any, get_args, get_origin
+
+import pydantic_core
+from pydantic import BaseModel, PydanticUserError, TypeAdapter, ValidationError
+from typing_extensions import TypeAliasType
+
+from . import _unset
+from ._annotations import evaluate_in, names_for_fields, real_date_classes, return_annotation
+from ._differences import Difference, differences
+from ._errors import ConversionWarning, DeadLetter
+from ._values import JSON_CONFIG, to_json
+
+# JSON keeps every string, boolean and finite number, but Python's parsers refuse a number with more digits.
+DIGITS_MAX = 4000
+_SCALARS = (NoneType, bool, int, str)
+_CONVERTERS_MAX = 1024
+
+
+class Converter:
+    def __init__(self, kind: Any, function: Callable[..., Any] | None = None) -> None:
+        self.adapter = adapter_for(kind, function)
+        self._unchanged = tuple(each for each in _SCALARS if kind in (Any, each))
+        """The types whose values need no conversion and no check."""
+
+    def encode(self, value: Any, owner: str, *, bytes_max: int, must_decode: bool = False) -> bytes:
+        if type(value) in self._unchanged and len(text := pydantic_core.to_json(value)) < DIGITS_MAX:
+            return text
+        value = self.adapter.validate_python(value)
+        text = to_json(value, self.adapter)
+        try:
+            received = decode_json(self.adapter, text)
+        except Exception:
+            if must_decode:
+                raise
+            return text  # A typed reference raises this error too, and others can still read the JSON.
+        found = list(differences(value, received, "result"))
+        if any(each.kind == "unset" for each in found):
+            marked = _with_unset_fields(value, received, text)
+            if len(marked) <= bytes_max:
+                text, found = marked, list(differences(value, received, "result"))
+        # A secret or an excluded field is how a model keeps a value from those who read it.
+        report(owner, found, refused=("changed",))
+        return text
+
+    def decode(self, data: Any) -> Any:
+        if type(data) in self._unchanged:
+            return data
+        data = _unset.without_result_keys(data)
+        result = decode_json(self.adapter, pydantic_core.to_json(data))
+        for each in _unset.models_in(result, data):
+            _unset.restore(each.model, getattr(each.data, "unset", None))
+        return result
+
+
+_converters: dict[tuple[Any, ...], Converter] = {}
+
+
+def converter_of(function: Callable[..., Any]) -> Converter:
+    """For what a function returns. Without an annotation, that is plain JSON."""
+    function = inspect.unwrap(function)
+    if isinstance(function, functools.partial):
+        return converter_of(function.func)
+    if isinstance(function, type):
+        return converter_for(function)
+    if not inspect.isroutine(function):
+        return converter_of(function.__call__)
+    return converter_for(return_annotation(function), function)
+
+
+def converter_for(annotation: Any, function: Callable[..., Any] | None = None) -> Converter:
+    # A closure is a new function in each run, with the same code.
+    key = (annotation, getattr(function, "__code__", None), getattr(function, "__module__", None))
+    with contextlib.suppress(KeyError, TypeError):
+        return _converters[key]
+    try:
+        with real_date_classes(function):
+            kind = evaluate_in(function, annotation)
+        if get_origin(kind) in (Awaitable, Coroutine):
+            kind = get_args(kind)[-1]
+        converter = Converter(kind, function)
+        converter.adapter.rebuild()
+    except (NameError, TypeError, PydanticUserError) as error:
+        raise DeadLetter(f"a value of the type {annotation!r} cannot be stored as JSON: {error}") from error
+    if len(_converters) >= _CONVERTERS_MAX:
+        _converters.clear()
+    # An annotation may not be hashable.
+    with contextlib.suppress(TypeError):
+        _converters[key] = converter
+    return converter
+
+
+def report(owner: str, found: Iterable[Difference], refused: tuple[str, ...]) -> None:
+    for each in sorted(set(found), key=lambda each: (each.kind not in refused, each.place)):
+        if each.kind in refused:
+            raise ValueError(f"{owner}: {each}")
+        warnings.warn(f"{owner}: {each}", ConversionWarning, stacklevel=1)
+
+
+def adapter_for(kind: Any, function: Callable[..., Any] | None) -> TypeAdapter[Any]:
+    """Pydantic takes a configuration for a model, dataclass or TypedDict only behind an alias."""
+    alias: Callable[[str, Any], Any] = TypeAliasType
+    with real_date_classes(function):
+        adapter: TypeAdapter[Any] = TypeAdapter(alias("Value", kind), config=JSON_CONFIG)
+        if not adapter.pydantic_complete:
+            adapter.rebuild(raise_errors=False, _types_namespace=names_for_fields(kind))
+    return adapter
+
+
+def decode_json(adapter: TypeAdapter[Any], text: bytes) -> Any:
+    """Strict types accept a string for a datetime or UUID only if the input is JSON text."""
+    value = adapter.validate_json(text, by_name=True)
+    if "sqlmodel" in sys.modules:
+        for each in _unset.models_in(value, json.loads(text)):
+            if each.model.model_config.get("table"):
+                _convert_fields(each.model, each.data)
+    return value
+
+
+def _convert_fields(row: BaseModel, data: dict[str, Any]) -> None:
+    """SQLModel does not validate a table model that is inside another value, so its dates would stay strings."""
+    with contextlib.suppress(ValidationError):
+        converted = type(row).model_validate(data)
+        for name in row.model_fields_set & type(row).model_fields.keys():
+            setattr(row, name, getattr(converted, name))
+
+
+def _with_unset_fields(sent: Any, received: Any, text: bytes) -> bytes:
+    """Returns the JSON of a result with the names of its unset fields, and unsets those in `received`."""
+    data = json.loads(text)
+    for located, names in list(_unset.find(sent, received, data)):
+        # Release 0.6 would refuse the key in such a model.
+        if located.model.model_config.get("extra") != "forbid":
+            located.data[_unset.RESULT_KEY] = names
+            _unset.restore(located.model, names)
+    return pydantic_core.to_json(data)

@@ -1,0 +1,305 @@
+"""One run of a job with steps: which calls are in progress, what they store, and when the job suspends."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import functools
+import inspect
+import os
+import threading
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import Any, NoReturn, TypeVar
+
+from . import _orm
+from ._clock import monotonic
+from ._conversion import Converter, converter_of
+from ._drivers import BlockingDriver, driver
+from ._errors import DeadLetter, EventTimeout, Suspended
+from ._log import VALUE_BYTES_MAX, Appender, JobLog
+from ._message import Message, Wait, within
+from ._output import CHUNK_BYTES_MAX, OutputWriter
+from ._values import to_json
+
+T = TypeVar("T")
+
+_NAME_BYTES_MAX = 200
+_THREADS_MAX = 256
+# Before a job suspends, its other branches get this many turns of the loop, or this time, to reach their next call.
+_SETTLE_TURNS = 20
+_SETTLE_SECONDS = 0.005
+
+
+def check_name(name: str, error: type[Exception] = DeadLetter) -> None:
+    with contextlib.suppress(UnicodeError):
+        if isinstance(name, str) and 0 < len(name.encode()) <= _NAME_BYTES_MAX and not name.startswith("lanemq:"):
+            return
+    raise error(f"a name must be a string of 1 to {_NAME_BYTES_MAX} bytes, not starting with 'lanemq:': {name!r:.300}")
+
+
+@dataclass(slots=True)
+class _Step:
+    steps: Steps
+    name: str
+    outer: _Step | None
+    is_running: bool = True
+    inner_names: list[str] = field(default_factory=list)
+
+
+_current_step: contextvars.ContextVar[_Step | None] = contextvars.ContextVar("lanemq_step", default=None)
+
+
+class Steps:
+    """The job's coroutines and threads share it. It waits only through `driver()`, so each call has both forms."""
+
+    def __init__(self, job: Message, appender: Appender) -> None:
+        self.log = JobLog(job, appender)
+        self._job = job
+        self._lock = threading.Lock()
+        self._names: set[str] = set()
+        self._busy = 0
+        """The calls in progress, apart from waits that are blocked."""
+        self._finished = 0
+        self._on_idle: list[Callable[[], None]] = []
+        self._waits: dict[str, Wait] = {}
+        self._is_suspended = False
+        self._is_ending = False
+        self._output: OutputWriter | None = None
+        self._steps_with_output: set[str | None] = set()
+
+    # Steps and output
+
+    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any) -> Any:
+        converter = converter_of(function)
+        step = _Step(self, name, self._running_step())
+        self._begin(name, step.outer)
+        try:
+            await self.log.load()
+            entry = self.log.get(f"step:{name}")
+            if entry is None:
+                value = await self._run(step, functools.partial(function, *args, **kwargs), converter)
+                await self.flush()
+                entry = await self.log.put(f"step:{name}", value)
+        except BaseException:
+            self._names.difference_update([name, *step.inner_names])
+            raise
+        finally:
+            self._leave()
+        if step.outer is not None:
+            step.outer.inner_names += [name, *step.inner_names]
+        try:
+            return converter.decode(entry.value.get("value"))
+        except ValueError as error:
+            cure = "Restore the type, or rename the step so that it runs again"
+            raise DeadLetter(f"the stored value of step {name!r} does not fit its type. {cure}: {error}") from None
+
+    async def _run(self, step: _Step, call: functools.partial[Any], converter: Converter) -> bytes:
+        """Returns the value of the step's checkpoint."""
+        self._job._raise_if_stopped()
+        if step.name in self._steps_with_output or self.log.earlier_output.get(step.name):
+            self._writer().add(step.name, None)
+        token, began_at = _current_step.set(step), monotonic()
+        try:
+            with self.log.client._step_span(step.name):
+                value = await _call(call)
+        finally:
+            step.is_running = False
+            _current_step.reset(token)
+        milliseconds = round((monotonic() - began_at) * 1000)
+        # A function that has noticed the interruption may have returned early.
+        if self._job._has_seen_stop:
+            self._job._raise_if_stopped()
+        if self._job._has_ended:
+            raise asyncio.CancelledError("the job's run has ended")
+        try:
+            text = converter.encode(value, f"step {step.name!r}", bytes_max=VALUE_BYTES_MAX, must_decode=True)
+            return within(b'{"value":%s,"ms":%d}' % (text, milliseconds), VALUE_BYTES_MAX)
+        except Exception as error:
+            cure = "Return up to 1 MiB of the type that its function declares"
+            raise DeadLetter(f"the value of step {step.name!r} cannot be stored. {cure}: {error}") from error
+
+    def write(self, chunk: Any) -> None:
+        if self._is_suspended:
+            return
+        try:
+            text = within(to_json(chunk), CHUNK_BYTES_MAX)
+        except ValueError as error:
+            raise DeadLetter(f"a chunk of output must be JSON of under 1 MiB: {error}") from error
+        step = self._running_step()
+        name = None if step is None else step.name
+        self._steps_with_output.add(name)
+        self._writer().add(name, text)
+
+    async def flush(self) -> None:
+        if self._output is not None:
+            await self._output.flush()
+
+    def _writer(self) -> OutputWriter:
+        with self._lock:
+            self._output = self._output or OutputWriter(self.log)
+            return self._output
+
+    def _running_step(self) -> _Step | None:
+        """An asyncio task can outlive the step that created it."""
+        step = _current_step.get()
+        while step is not None and not (step.is_running and step.steps is self):
+            step = step.outer
+        return step
+
+    # Waits
+
+    async def sleep(self, name: str, length: dict[str, int]) -> None:
+        async def check() -> Wait | None:
+            entry = await self.log.put(f"sleep:{name}", to_json(length))
+            ends_at = entry.value["until"] / 1000 if "until" in entry.value else entry.time + entry.value["ms"] / 1000
+            return self._unless_over("sleep", name, ends_at, None)
+
+        await self.wait(name, check)
+
+    async def wait_for(self, name: str, converter: Converter, milliseconds: int) -> Any:
+        async def check() -> Any:
+            events = self.log.events
+            event = self.log.get(name, "event")
+            if event is None:
+                entry = await self.log.put(f"wait:{name}", b'{"ms":%d}' % milliseconds)
+                if wait := self._unless_over("event", name, entry.time + entry.value["ms"] / 1000, events + 1):
+                    return wait
+                # The first entry of a name wins, so the broker decides between the timeout and a late event.
+                event = await self.log.put(name, b"null", "event")
+            if not event.is_outside:
+                raise EventTimeout(f"the event {name!r} did not arrive in time")
+            try:
+                return converter.decode(event.value)
+            except ValueError as error:
+                raise DeadLetter(f"the event {name!r} does not fit the type that wait_for names: {error}") from None
+
+        return await self.wait(name, check)
+
+    def _unless_over(self, kind: str, name: str, ends_at: float, until_events: int | None) -> Wait | None:
+        left = ends_at - self.log.now()
+        if left <= 0 or self.log.get(f"skipped:{name}"):
+            return None
+        return Wait(kind, name, ends_at, monotonic() + left, until_events)
+
+    async def wait(self, name: str, check: Callable[[], Awaitable[T | Wait]]) -> T:
+        """Returns what `check` returns, unless that is a wait which is not over."""
+        if step := self._running_step():
+            raise DeadLetter(f"the wait {name!r} is inside the step {step.name!r}: move it out of the step")
+        self._begin(name, None)
+        try:
+            await self.log.load()
+            outcome = await check()
+            if not isinstance(outcome, Wait):
+                return outcome
+            self._waits[name] = outcome
+        finally:
+            self._leave()
+        try:
+            await self._suspend()
+        finally:
+            if not self._is_suspended:
+                del self._waits[name]
+
+    async def _suspend(self) -> NoReturn:
+        while True:
+            await self._until_idle()
+            finished = self._finished
+            if isinstance(driver(), BlockingDriver):
+                await driver().sleep(_SETTLE_SECONDS)
+            else:
+                for _ in range(_SETTLE_TURNS):
+                    await asyncio.sleep(0)
+            with self._lock:
+                self._check_running(None)
+                if self._busy == 0 and self._finished == finished:
+                    self._is_suspended = True
+                    raise Suspended(list(self._waits.values()))
+
+    # The calls in progress
+
+    def _begin(self, name: str, outer: _Step | None) -> None:
+        check_name(name)
+        with self._lock:
+            self._check_running(outer)
+            if name in self._names:
+                raise DeadLetter(f"the name {name!r} is used twice in one run: in a loop, add the index to it")
+            self._names.add(name)
+            self._busy += 1
+
+    def _check_running(self, outer: _Step | None) -> None:
+        if self._is_suspended:
+            raise Suspended(list(self._waits.values()))
+        self._job._raise_if_stopped()
+        # A step that is running may finish, with the steps inside it.
+        if self._job._has_ended or (self._is_ending and outer is None):
+            raise asyncio.CancelledError("the job's run has ended")
+
+    def _leave(self) -> None:
+        with self._lock:
+            self._busy -= 1
+            self._finished += 1
+            while self._on_idle and self._busy == 0:
+                self._on_idle.pop()()
+
+    async def _until_idle(self) -> None:
+        with self._lock:
+            if self._busy == 0:
+                return
+            signal = driver().signal()
+            self._on_idle.append(signal.set)
+        await signal.wait()
+
+    async def end(self, *, has_succeeded: bool) -> None:
+        """Stores the running steps and the output. Raises Suspended even if the task has swallowed it."""
+        self._is_ending = True
+        if self._job._stop_reason is None:
+            await self._until_idle()
+        self._job._has_ended = True
+        is_failure = not (has_succeeded or self._is_suspended)
+        # The task's own error comes first.
+        with contextlib.suppress(Exception) if is_failure else contextlib.nullcontext():
+            if has_succeeded and not self._is_suspended:
+                await self.log.load()
+                if self.log.earlier_output.get(None):
+                    self._writer().add(None, None)
+            await self.flush()
+        if self._is_suspended:
+            raise Suspended(list(self._waits.values())) from None
+
+
+async def _call(call: functools.partial[Any]) -> Any:
+    if isinstance(current := driver(), BlockingDriver):
+        value = await current.call(call)
+        return await current.call(lambda: asyncio.run(_awaited(value))) if inspect.isawaitable(value) else value
+    if inspect.iscoroutinefunction(call.func):
+        return await call()
+    value = await _in_thread(call)
+    return await value if inspect.isawaitable(value) else value
+
+
+async def _awaited(work: Awaitable[T]) -> T:
+    return await work
+
+
+def _in_thread(call: Callable[[], T]) -> Awaitable[T]:
+    if _orm.test_scope.get() is not None:
+        from asgiref.sync import sync_to_async
+
+        # Only this thread has the connection of a Django test.
+        return sync_to_async(call)()
+    scope = _orm.pool_scope()
+
+    def run() -> T:
+        with scope():
+            return call()
+
+    return asyncio.get_running_loop().run_in_executor(_pool(os.getpid()), contextvars.copy_context().run, run)
+
+
+@functools.cache
+def _pool(pid: int) -> ThreadPoolExecutor:
+    """The loop's default pool has a few threads per core, which would limit the worker's concurrency."""
+    return ThreadPoolExecutor(_THREADS_MAX, "lanemq-step")

@@ -1,0 +1,279 @@
+"""`job.gather`."""
+
+import asyncio
+
+import pytest
+from servers import beside, until
+
+from lanemq import ChildrenFailed, DeadLetter, Job, LaneError, Limits, Worker, _children
+from lanemq._log import log_route
+from lanemq._parents import Parents
+from lanemq._transport import Transport
+
+
+def checkpoints(ref):
+    page = ref._client.request("GET", f"{log_route(*ref._address[:3])}?kind=checkpoint")
+    return {entry["name"]: entry["value"] for entry in page["entries"]}
+
+
+def children(app, ref):
+    listed = checkpoints(ref)["enqueued:all"]["children"]
+    return [app.queue(queue).job(partition, key) for queue, partition, key in listed]
+
+
+def declare_parent(app, prepare, **options):
+    @app.queue("parents").task
+    async def parent(job: Job) -> list:
+        outcomes = await job.gather("all", prepare(), return_outcomes=True, **options)
+        return [each.result if each.succeeded else each.outcome for each in outcomes]
+
+    return parent
+
+
+@pytest.fixture
+def absent(app):
+    """A task that no worker of the app runs."""
+
+    @app.queue("elsewhere").declare
+    def absent(n: int) -> int: ...
+
+    return absent
+
+
+def test_a_parent_raises_once_all_have_ended_and_goes_on_after_a_redrive(lanemq, app):
+    queue, seen, broken = app.queue("jobs"), [], {1, 2}
+
+    @queue.task
+    def child(n: int) -> int | None:
+        if n == 1 and n in broken:
+            raise DeadLetter("page 1 is torn")
+        return "not a number" if n == 9 else n or None
+
+    @queue.task
+    async def parent(job: Job, numbers: list[int]) -> list[int | None]:
+        assert await job.gather("none", []) == []
+        try:
+            return await job.gather("all", (child.prepare(n) for n in numbers))
+        except ChildrenFailed as error:
+            seen.append(error.outcomes)
+            raise
+
+    ref = parent.enqueue([0, 1, 2])
+    assert "1 of 3 children of gather 'all' did not succeed (failed: " in lanemq.drain(app).errors[-1]
+    [outcomes] = seen
+    assert [(each.succeeded, each.outcome, each.result) for each in outcomes] == [
+        (True, "succeeded", None),
+        (False, "failed", None),
+        (True, "succeeded", 2),
+    ]
+    assert "page 1 is torn" in outcomes[1].error
+    assert [each.id for each in outcomes] == [each.id for each in children(app, ref)]
+    broken.clear()
+    lanemq.client.request("POST", "/api/v1/dlq/redrive", {"queue": "jobs"})
+    assert (lanemq.drain(app).completed, ref.result(0)) == (2, [None, 1, 2])
+
+    parent.enqueue([9])
+    lanemq.drain(app)
+    assert (seen[-1][0].succeeded, seen[-1][0].outcome) == (False, "succeeded")
+    assert "validation error" in seen[-1][0].error
+
+
+def test_a_parent_learns_of_children_that_end_without_a_worker(lanemq, app, absent, monkeypatch):
+    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 0.1)
+    client = lanemq.client
+
+    def declare(queue, **options):
+        client.configure(queue, **options)
+        return app.queue(queue).declare(name="child")(lambda: None)
+
+    expiring, crashing, foreign = declare("expiring", ttl=1), declare("crashing", maxDeliveries=1), declare("foreign")
+    jobs = [absent.prepare(0), absent.prepare(1), expiring.prepare(), crashing.prepare(), foreign.prepare()]
+    ref = declare_parent(app, lambda: jobs).enqueue()
+    lanemq.drain(app)
+    cancelled, erased, _, crashed, _ = children(app, ref)
+    cancelled.cancel()
+    client.request("DELETE", f"/api/v1/resources/queues/elsewhere/partitions/{erased._address.partition}")
+    client.request("GET", "/api/v1/pop/queue/crashing?leaseSeconds=1")
+
+    def test():
+        until(lambda: client.request("GET", "/api/v1/pop/queue/crashing") or crashed.status().final)
+        # The broker applies a ttl when a group pops.
+        assert client.request("GET", "/api/v1/pop/queue/expiring") is None
+        ref.result(60)
+
+    # A consumer that knows nothing of parents sends no event.
+    beside([Worker(app), client.consume("foreign", lambda _: 4)], test)
+    assert ref.result(0) == ["cancelled", "unknown", "expired", "failed", 4]
+
+
+def test_a_result_outlives_its_child(lanemq, app, absent):
+    @app.queue("jobs").task
+    def child() -> int:
+        return 7
+
+    ref = declare_parent(app, lambda: [child.prepare(), absent.prepare(1)]).enqueue()
+
+    def forget():
+        first, second = children(app, until(lambda: ref.status().state == "delayed" and ref))
+        first.result(60)
+        lanemq.client.request("DELETE", f"/api/v1/resources/queues/jobs/partitions/{first._address.partition}")
+        assert first.status().state == "unknown"
+        second.cancel()
+
+    beside([Worker(app)], forget)
+    lanemq.client.request(
+        "POST", f"/api/v1/consumer-groups/__QUEUE_MODE__/queues/parents/partitions/{ref._address.partition}/try-now"
+    )
+    lanemq.drain(app)
+    assert ref.result(0) == [7, "cancelled"]
+
+
+def test_a_timeout_cancels_the_unfinished_children(lanemq, app, absent):
+    ref = declare_parent(app, lambda: [absent.prepare(0)], timeout=0.1).enqueue()
+    assert beside([Worker(app)], lambda: ref.result(60)) == ["timed_out"]
+    assert children(app, ref)[0].status().state == "cancelled"
+
+
+def test_parents_that_fill_every_limit_leave_room_for_their_children(lanemq, app):
+    queue = app.queue("jobs", limits=Limits(backlog=3), per_account=Limits(concurrency=1, backlog=3))
+
+    @queue.task(account="acme")
+    async def tree(job: Job, depth: int) -> int:
+        return sum(await job.gather("all", [tree.prepare(depth - 1)] * 2)) if depth else 1
+
+    lanemq.drain(app)
+    refs = [tree.enqueue(2) for _ in range(3)]
+    assert beside([Worker(app, concurrency=1)], lambda: [ref.result(60) for ref in refs]) == [4] * 3
+
+
+def test_a_job_cannot_wait_for_its_own_lane_or_an_ancestors(lanemq, app):
+    @app.queue("jobs").task(lane="{lanes[0]}")
+    async def chain(job: Job, lanes: str, awaited: str = "") -> None:
+        if len(lanes) > 1:
+            await job.gather("all", [chain.prepare(lanes[1:], awaited)])
+        elif awaited:
+            await app.job(awaited).aresult()
+
+    finished, behind = chain.enqueue("e"), chain.prepare("g")
+    refs = [chain.enqueue("aa"), chain.enqueue("bcb"), chain.enqueue("ef", finished.id)]
+    refs += app.enqueue_many([chain.prepare("gh", behind.ref.id), behind])
+    assert lanemq.drain(app).retried == 0
+    for ref in refs[:2]:
+        assert "could never run" in ref.status().error
+    assert refs[2].status().succeeded
+    assert "cannot end first" in refs[3].status().error
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_many_children_wake_their_parent_once(lanemq, app, monkeypatch, fails):
+    monkeypatch.setattr(_children, "_POLL_SECONDS_MIN", 300)
+    runs = []
+
+    @app.queue("jobs").task
+    async def child(n: int) -> int:
+        if fails and n == 7:
+            raise DeadLetter
+        return n
+
+    ref = declare_parent(app, lambda: runs.append(1) or map(child.prepare, range(1100))).enqueue()
+    results = beside([Worker(app, concurrency=50)], lambda: ref.result(60))
+    assert (results, len(runs)) == (["failed" if fails and n == 7 else n for n in range(1100)], 2)
+
+
+def test_a_parent_finds_the_results_without_events(lanemq, app, monkeypatch):
+    monkeypatch.setattr(Parents, "_notify", lambda *_: asyncio.sleep(0))
+
+    @app.queue("jobs").task
+    def child(n: int) -> str:
+        return str(n) * 60_000
+
+    @app.queue("jobs").task
+    async def parent(job: Job) -> str:
+        texts = await job.gather("all", [child.prepare(n % 10) for n in range(20)])
+        await job.sleep("nap", "1h")
+        return "".join(text[-1] for text in texts)
+
+    ref = parent.enqueue()
+    lanemq.drain(app)
+    for each in children(app, ref):
+        lanemq.client.request("DELETE", f"/api/v1/resources/queues/jobs/partitions/{each._address.partition}")
+    lanemq.drain(app, skip_sleeps=True)
+    assert ref.result(0) == "0123456789" * 2
+
+
+def test_a_parent_that_fails_halfway_enqueues_each_child_once(lanemq, app, monkeypatch):
+    ran, pushes, send = [], [], Transport.send
+
+    async def fail_once(self, request):
+        if b"ignoreMaxSize" in (request.body or b""):
+            pushes.append(request.body.count(b'"queue"'))
+            if len(pushes) == 2:
+                raise LaneError("refused", "forbidden", 403)
+        return await send(self, request)
+
+    monkeypatch.setattr(Transport, "send", fail_once)
+    monkeypatch.setattr(_children, "_PUSHES_MAX", 2)
+
+    @app.queue("jobs").task
+    def child(n: int) -> int:
+        ran.append(n)
+        return n
+
+    def prepare():
+        return [child.prepare(0), child.using(key="own").prepare(1), child.using(lane="own").prepare(2)]
+
+    ref = declare_parent(app, prepare).enqueue()
+    assert lanemq.drain(app).retried == 1
+    assert (ref.result(0), sorted(ran), pushes) == ([0, 1, 2], [0, 1, 2], [2, 1, 1])
+    prefix = checkpoints(ref)["gather:all"]["id"]
+    assert [each._address[1:3] for each in children(app, ref)] == [
+        (f"_:{prefix}-0", f"{prefix}-0"),
+        ("_:child:own", "child:own"),
+        ("_:own", f"{prefix}-2"),
+    ]
+
+
+@pytest.mark.parametrize("later", [[[12]], [[21], [21]], [], [[3, 21]]])
+def test_other_children_in_a_later_run_are_refused(lanemq, app, later):
+    runs = [later, [[21, 3]]]
+
+    @app.queue("jobs").task
+    def child(pages: list[int]) -> None: ...
+
+    declare_parent(app, lambda: map(child.prepare, runs.pop())).enqueue()
+    errors = lanemq.drain(app).errors
+    # The members of a set come in another order in each process.
+    assert errors == [] if later == [[3, 21]] else "other children" in errors[0]
+
+
+@pytest.mark.parametrize("how", ["cancel", "erase"])
+def test_the_children_of_a_parent_that_is_gone_do_not_start(lanemq, app, absent, how):
+    ran, ref = [], declare_parent(app, lambda: map(absent.prepare, range(3))).enqueue()
+    lanemq.drain(app)
+    waiting = children(app, ref)
+    if how == "cancel":
+        ref.cancel()
+    else:
+        lanemq.client.request("DELETE", f"/api/v1/resources/queues/parents/partitions/{ref._address.partition}")
+    absent.handler(lambda n: ran.append(n))
+    lanemq.drain(app)
+    assert (ran, [each.status().state for each in waiting]) == ([], ["cancelled"] * 3)
+
+
+def test_a_child_that_acks_itself_gives_its_result(lanemq, app):
+    @app.queue("jobs").task
+    def child(job: Job) -> int:
+        app.client.transaction().ack(job, 7).commit()
+        return 0
+
+    ref = declare_parent(app, lambda: [child.prepare()]).enqueue()
+    lanemq.drain(app)
+    assert ref.result(0) == [7]
+
+
+def test_a_job_with_malformed_headers_runs(lanemq, app):
+    app.queue("jobs").task(name="child")(lambda: None)
+    for parent in ("[", "7", '["","",""]'):
+        headers = {"lanemq-parent": parent, "lanemq-parent-event": "x"}
+        lanemq.client.push("jobs", {"task": "child"}, headers=headers)
+    assert lanemq.drain(app).completed == 3
