@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BrokerProcess, brokerMain, soakTest } from '../e2e/broker-process.ts';
+import { until } from '../e2e/clock.ts';
 import { variablesOf } from '../fuzz/route-fuzzer.ts';
 import { buildRelease, latestRelease, mainOf } from '../install/release-build.ts';
 import { compare } from '../parity/compare.ts';
@@ -43,6 +44,21 @@ const unreached = [
   'shareLimits',
 ];
 
+/**
+ * An ephemeral queue's owner asks the leader for its definition. Owners are hashed from addresses, which differ in each run, so the leader
+ * may own all queues of the scenario.
+ */
+async function placeEphemeralQueue({ client }: BrokerProcess): Promise<void> {
+  const held = async () => (await client.request('GET', '/metrics', { headers: admin })).body.ephemeralQueues;
+  const before = await held();
+  let count = 0;
+  await until(async () => {
+    const json = { queue: `placed-${count++}`, messages: [{ payload: 1 }] };
+    assert.equal((await client.request('POST', '/api/v1/ephemeral/push', { json, headers: admin })).status, 201);
+    return (await held()) > before;
+  }, 'the follower of shard 0 owns an ephemeral queue');
+}
+
 for (const [name, mains, declare] of [
   ['the release', [releaseMain, brokerMain], test],
   ['this build', [brokerMain, releaseMain], soakTest],
@@ -76,6 +92,7 @@ for (const [name, mains, declare] of [
       });
       findings.push(...found.map((text) => `round ${round}: ${text}`));
     }
+    await placeEphemeralQueue(brokers[1]);
     const calls = received.map((text) => new Set(text().match(/(?<=\{"name":")\w+(?=","argument")/g)));
     const uncalled = Object.values(peerCalls)
       .flat()
