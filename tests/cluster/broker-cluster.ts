@@ -231,7 +231,7 @@ export class BrokerCluster {
     return found as BrokerProcess;
   }
 
-  /** Hands each shard over to the broker with the given index, and waits until all are healthy. */
+  /** Hands each shard over to the broker with the given index, and waits until all are healthy. Balancing undoes an uneven placement. */
   async arrange(leaders: readonly number[], headers: Record<string, string>): Promise<void> {
     const { brokers } = this;
     const isArranged = async (): Promise<boolean> => {

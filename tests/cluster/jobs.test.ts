@@ -9,18 +9,24 @@ import { buildRelease, mainOf } from '../install/release-build.ts';
 import { BrokerCluster } from './broker-cluster.ts';
 import { withoutNats } from './nats-servers.ts';
 
-test('jobs are refused during an upgrade, and survive a failover after it', { skip: withoutNats }, async (t) => {
+/** The timeout only guards against a hang, such as on an event stream that should have been refused or ended. */
+const settings = { skip: withoutNats, timeout: 300_000 };
+
+/** The partition `p` of a spread queue is in shard 0. Each broker leads one shard, so that balancing moves none. */
+const ledBy = (leader: number) => [leader, 1 - leader];
+
+test('jobs are refused during an upgrade, and survive a failover after it', settings, async (t) => {
   const cluster = await BrokerCluster.start({ main: mainOf(await buildRelease('cc8aaaff')), brokers: 1, shards: 2 });
   t.after(() => cluster.dispose());
   const [old] = cluster.brokers;
   const upgraded = await cluster.addBroker(undefined, undefined, brokerMain);
   await cluster.ready();
   const jobs = new JobCalls(upgraded, 'waits');
-  const job = await jobs.start({ spread: true });
+  const job = await jobs.start({ spread: true, leaseTime: 3600 });
   const entries = [{ queue: 'waits', partition: 'p', id: 'a' }];
 
   for (const leader of [0, 1]) {
-    await cluster.arrange([leader, leader], {});
+    await cluster.arrange(ledBy(leader), {});
     const responses = [
       await jobs.sendAppend(job, { name: 'x' }),
       await jobs.sendEvent('x'),
@@ -43,7 +49,8 @@ test('jobs are refused during an upgrade, and survive a failover after it', { sk
 
   old.main = brokerMain;
   await old.restart();
-  await cluster.ready();
+  // The stream below ends only if its shard loses its leader.
+  await cluster.arrange(ledBy(1), {});
   const isUpgraded = async () => (await dropped.status()).outcome !== undefined || passed(100).then(() => false);
   await eventually(isUpgraded, 60_000, 'outcomes are recorded');
   await jobs.append(job, { name: 'x', value: 1 });
