@@ -120,6 +120,19 @@ it('a read token sees only output, and appends nothing', async () => {
   assert.deepEqual(await next(await stream(browser), 9), ['shown', 'end']);
 });
 
+it('a search reads encrypted payloads, and only those that the token may read', async () => {
+  for (const queue of ['sealed', 'foreign']) {
+    const jobs = new JobCalls(broker, queue, admin);
+    await jobs.ack(await jobs.start({ encryptionEnabled: true }), { status: 'dlq' });
+  }
+  const reader = new JobCalls(broker, 'sealed', await tokenFor(['read:sealed']));
+  for (const route of ['messages', 'dlq']) {
+    const queuesWith = async (data: number) =>
+      (await reader.call('GET', `${route}?where=data%3D${data}`)).messages.map(({ queue }) => queue);
+    assert.deepEqual([await queuesWith(1), await queuesWith(2)], [['sealed'], []], route);
+  }
+});
+
 it('a log belongs to its tenant, and counts towards its quotas', async () => {
   const operator = new JobCalls(broker, 'own', admin);
   const jobs = new JobCalls(broker, 'own', await tokenFor('admin', 'acme'));
