@@ -69,7 +69,7 @@ export class App {
       const entries: PushEntry<unknown>[] = prepared.flatMap((job) =>
         job.ref.address.queue === queue ? job.entry : [],
       );
-      await pushInBatches(this.client, queue, entries);
+      await pushInBatches(entries, (batch) => this.client.queue(queue).pushMany(batch));
     }
     return prepared.map(({ ref }) => ref);
   }

@@ -1,5 +1,7 @@
 /** The errors of tasks. */
+import { RetryLater } from '@lanemq/client';
 import type { JobStatus } from './job-format.ts';
+import type { ChildOutcome } from './steps.ts';
 import { shareClass } from './values.ts';
 
 /** Throw it to dead-letter the job at once, without retries. */
@@ -31,3 +33,26 @@ export class JobFailed extends Error {
   }
 }
 shareClass(JobFailed, 'JobFailed');
+
+/** No event came before the timeout of `waitFor`. A retry would find the same, so uncaught it dead-letters the job. */
+export class EventTimeout extends DeadLetter {
+  override readonly name = 'EventTimeout';
+}
+shareClass(EventTimeout, 'EventTimeout');
+
+/** All children of `gather` have ended, and some without a result. Uncaught, it dead-letters the job. */
+export class ChildrenFailed extends DeadLetter {
+  override readonly name = 'ChildrenFailed';
+  /** Of every child, in order. */
+  readonly outcomes: readonly ChildOutcome[];
+
+  constructor(message: string, outcomes: readonly ChildOutcome[]) {
+    super(message);
+    this.outcomes = outcomes;
+  }
+}
+shareClass(ChildrenFailed, 'ChildrenFailed');
+
+/** What a hook gets from `next()` when the job is suspended. It is no failure. */
+export class Suspended extends RetryLater {}
+shareClass(Suspended, 'Suspended');

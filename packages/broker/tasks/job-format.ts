@@ -57,6 +57,15 @@ export async function laneOfKey(key: string): Promise<string> {
   return Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
+/** Checks the name of a step, wait or event. */
+export function checkName(name: string): void {
+  const isShort = typeof name === 'string' && (name.length <= 50 || new TextEncoder().encode(name).length <= 200);
+  if (isShort && name !== '' && !name.startsWith('lanemq:') && !/\p{Cs}/u.test(name)) return;
+  throw new TypeError(
+    `a name must be text of 1 to 200 bytes that does not start with lanemq:, got ${String(name).slice(0, 100)}`,
+  );
+}
+
 export function addressOf(message: {
   readonly queue: string;
   readonly partition: string;

@@ -1,14 +1,48 @@
 /** A job as the code that enqueued it sees it. */
-import { type LaneClient, LaneError, type StandardSchema, type StatusOptions } from '@lanemq/client';
+import { type LaneClient, LaneError, type MessageName, type StandardSchema, type StatusOptions } from '@lanemq/client';
+import type { LogPage } from '@lanemq/protocol';
+import { holdsLane, ownLaneError } from './current-job.ts';
 import { JobFailed, TimeoutError } from './errors.ts';
-import { accountOf, encodeId, type JobAddress, type JobStatus, resultErrorKey, unsetKey } from './job-format.ts';
-import { checkOptions, type Duration, isLaneError, millis, sleep, startTimer, validate } from './values.ts';
+import {
+  accountOf,
+  checkName,
+  encodeId,
+  type JobAddress,
+  type JobStatus,
+  resultErrorKey,
+  unsetKey,
+} from './job-format.ts';
+import { Output, type OutputEntry, type OutputUpdate } from './output.ts';
+import {
+  checkOptions,
+  type Duration,
+  isLaneError,
+  millis,
+  sleep,
+  startTimer,
+  toJson,
+  validateStored,
+} from './values.ts';
 
 const resultPollMs = 20_000;
 /** The broker ends a wait for progress or a final state, but not for another change of state. */
 const updatePollMs = 1000;
 /** Lets the last request of `result` end; the limit applies if the broker is unreachable. */
 const timeoutMarginMs = 2000;
+
+/** How long `send` waits for a job that may be in the outbox. */
+const outboxWaitMs = 10_000;
+
+async function throughOutage<T>(signal: AbortSignal | undefined, request: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (signal?.aborted || !(isLaneError(error) && error.retriable)) throw error;
+      await sleep(1000);
+    }
+  }
+}
 
 /** Runs `work` with a controller that also aborts with `signal`. Rejects with the reason of an abort. */
 async function withController<T>(
@@ -35,6 +69,11 @@ function failureOf({ state, succeeded, outcome, error, resultError }: JobStatus)
   if (state === 'unknown' && (outcome ?? state) === 'unknown') return 'is unknown: it never arrived, or was forgotten';
   if (!succeeded) return `did not succeed: its outcome is ${outcome}`;
   return resultError === null ? null : `completed, but its result was not stored: ${resultError}`;
+}
+
+function inOutbox(cause: LaneError): LaneError {
+  const message = 'the job may still be in the outbox: try again once it has been relayed';
+  return new LaneError({ code: cause.code, status: cause.status, message, cause });
 }
 
 function removeUnsetKeys(value: unknown): void {
@@ -79,6 +118,7 @@ export class JobRef<Result = unknown> {
     checkOptions('result()', options, ['timeout', 'signal']);
     const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : millis('timeout', options.timeout);
     const endMs = performance.now() + limitMs;
+    if (holdsLane(this.address)) await this.#refuseOwnLane();
     const late = (state: string): Error => new TimeoutError(`the job is still ${state} after ${limitMs / 1000} s`);
     const status = await withController(options.signal, async (controller) => {
       for (;;) {
@@ -92,7 +132,72 @@ export class JobRef<Result = unknown> {
     });
     const failure = failureOf(status);
     if (failure !== null) throw new JobFailed(`the job ${failure}`, status);
-    return (await this.#decode(status)) as Result;
+    return await this.decode(status.result).catch((cause: Error) => {
+      throw new JobFailed(status.result === null ? cause.message.split(':')[0] : cause.message, status, { cause });
+    });
+  }
+
+  /**
+   * Yields what the job has written, from the start and until it ends, also through an outage of the broker.
+   *
+   * @throws JobFailed after the last update if the job did not succeed, or the reason of `signal`.
+   */
+  async *output<Chunk = unknown>({
+    signal,
+  }: {
+    readonly signal?: AbortSignal;
+  } = {}): AsyncGenerator<OutputUpdate<Chunk>, void, undefined> {
+    if (holdsLane(this.address)) await this.#refuseOwnLane();
+    const output = new Output();
+    for (let from = 0, logId: string | null = null; ; ) {
+      const options = {
+        kind: 'output',
+        from,
+        logId,
+        waitMs: resultPollMs,
+        waitIfUnknown: this.#mayBeInOutbox(),
+        signal,
+      } as const;
+      const askedAtMs = performance.now();
+      const page: LogPage = await throughOutage(signal, () =>
+        this.#app.client.jobs.readLog(this.#name(), options),
+      ).catch((error: unknown) => Promise.reject(signal?.aborted ? signal.reason : error));
+      const isForgotten = logId !== null && page.logId === null && page.final;
+      // A seek has started the job again.
+      if (page.logId !== logId && !isForgotten) output.clear();
+      for (const { value } of page.entries) output.add(value as OutputEntry);
+      // A reader that is behind skips the chunks that a later page voids.
+      const update = page.next < page.length ? null : output.takeUpdate();
+      if (update !== null) yield update as OutputUpdate<Chunk>;
+      if (page.final && page.outcome === 'succeeded' && page.state !== 'unknown' && !isForgotten) return;
+      if (page.final) {
+        const status = await this.status();
+        throw new JobFailed(`the job ${failureOf(status) ?? 'has been forgotten, with its output'}`, status);
+      }
+      // A broker that is stopping ends polls at once.
+      if (page.next === from && performance.now() - askedAtMs < 100) await sleep(100);
+      ({ next: from, logId } = page);
+    }
+  }
+
+  /**
+   * Sends the event that `job.waitFor(name)` receives, also before the job waits for it. False if the job will not get it:
+   * it has an event of this name, its wait has timed out, or it has ended.
+   *
+   * @throws LaneError `not_found` if the job is unknown, or stays in the outbox for ten seconds.
+   */
+  async send(name: string, value: unknown = null): Promise<boolean> {
+    checkName(name);
+    const copy: unknown = JSON.parse(toJson(value, true, `invalid event ${name}`));
+    for (const endMs = performance.now() + outboxWaitMs; ; await sleep(250)) {
+      try {
+        return await this.#app.client.jobs.sendEvent(this.#name(), name, copy);
+      } catch (error) {
+        if (isLaneError(error) && error.code === 'conflict') return false;
+        if (!this.#isInOutbox(error)) throw error;
+        if (performance.now() >= endMs) throw inOutbox(error);
+      }
+    }
   }
 
   /** Yields the current status, and then each change up to the final one. */
@@ -115,10 +220,12 @@ export class JobRef<Result = unknown> {
     try {
       return (await this.#lane().cancel(this.address.key)).changed;
     } catch (cause) {
-      if (!(isLaneError(cause) && cause.code === 'not_found' && this.#mayBeInOutbox())) throw cause;
-      const message = 'the job may still be in the outbox: try again once it has been relayed';
-      throw new LaneError({ code: cause.code, status: cause.status, message, cause });
+      throw this.#isInOutbox(cause) ? inOutbox(cause) : cause;
     }
+  }
+
+  #isInOutbox(error: unknown): error is LaneError {
+    return isLaneError(error) && error.code === 'not_found' && this.#mayBeInOutbox();
   }
 
   #lane() {
@@ -149,15 +256,8 @@ export class JobRef<Result = unknown> {
     };
   }
 
-  async #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
-    for (;;) {
-      try {
-        return await this.#poll(options);
-      } catch (error) {
-        if (options.signal?.aborted || !(isLaneError(error) && error.retriable)) throw error;
-        await sleep(1000);
-      }
-    }
+  #pollThroughOutage(options: StatusOptions): Promise<JobStatus> {
+    return throughOutage(options.signal, () => this.#poll(options));
   }
 
   /** Waits for a change. The client's `status` keeps waiting after a progress report, so it is aborted on new progress. */
@@ -176,14 +276,19 @@ export class JobRef<Result = unknown> {
     });
   }
 
-  async #decode(status: JobStatus): Promise<unknown> {
-    const output = this.#output;
-    if (output === undefined) return status.result;
-    const isMissing = status.result === null;
-    const subject = `the job completed, but its result ${isMissing ? 'was not stored or has expired' : 'has another type'}`;
-    // The broker stores neither null nor undefined, so a schema may accept either.
-    return await validate(output, status.result, subject)
-      .catch((error: unknown) => (isMissing ? validate(output, undefined, subject) : Promise.reject(error)))
-      .catch((cause: Error) => Promise.reject(new JobFailed(isMissing ? subject : cause.message, status, { cause })));
+  /** @internal A stored result, with the type of the task's `output`. */
+  async decode(result: unknown): Promise<Result> {
+    const subject = `the job completed, but its result ${result === null ? 'was not stored or has expired' : 'has another type'}`;
+    removeUnsetKeys(result);
+    return (this.#output === undefined ? result : await validateStored(this.#output, result, subject)) as Result;
+  }
+
+  async #refuseOwnLane(): Promise<void> {
+    if (!(await this.status()).final) throw ownLaneError(this.address);
+  }
+
+  #name(): MessageName {
+    const { queue, partition, key } = this.address;
+    return { queue, partition, id: key };
   }
 }

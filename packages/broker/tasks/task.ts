@@ -7,10 +7,11 @@ import {
   type StandardSchema,
   type Transaction,
 } from '@lanemq/client';
-import { escapeAccount, laneOfKey, outboxHeader, separator } from './job-format.ts';
+import { escapeAccount, type JobAddress, laneOfKey, outboxHeader, separator } from './job-format.ts';
 import { JobRef } from './job-ref.ts';
 import { checkConnection, type OutboxConnection, writeToOutbox } from './outbox.ts';
 import type { Queue } from './queue.ts';
+import type { Steps } from './steps.ts';
 import {
   checkedValue,
   checkOptions,
@@ -24,7 +25,7 @@ import {
 } from './values.ts';
 
 /** The job that is running. */
-export interface Job {
+export interface Job extends Steps {
   /** The same as that of the reference that `enqueue` returned. */
   readonly id: string;
   /** The name of the task. */
@@ -33,7 +34,7 @@ export interface Job {
   /** Counts deliveries from 1, including those after `RetryLater` or a lost lease. */
   readonly attempt: number;
   readonly headers: MessageHeaders;
-  /** Aborts after a cancellation, a timeout, a lost lease or the end of the grace time. */
+  /** Aborts after a cancellation, a timeout, a lost lease, a suspension or the end of the grace time. */
   readonly signal: AbortSignal;
   /** Reports progress as JSON of up to 8 KiB. It never blocks or throws, and the latest value wins. */
   readonly progress: (value: unknown) => void;
@@ -98,6 +99,10 @@ export interface PreparedJob<Result = unknown> {
   readonly ref: JobRef<Result>;
   /** @internal The job as a message of the queue `ref.address.queue`. */
   readonly entry: PushEntry<unknown>;
+  /** @internal */
+  readonly forgetSeconds: number;
+  /** @internal Its address if `key` takes the place of a generated key. */
+  addressWith(key: string): JobAddress;
   /** Makes the job a push of a broker transaction. */
   addTo(transaction: Transaction): Transaction;
 }
@@ -212,7 +217,7 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     };
   }
 
-  /** Builds a job for `app.enqueueMany` or a broker transaction. */
+  /** Builds a job for `job.gather`, `app.enqueueMany` or a broker transaction. */
   prepare(input: Input, options: EnqueueOptions = {}): Promise<PreparedJob<Result>> {
     return this.#prepare(input, options, 0);
   }
@@ -240,11 +245,16 @@ export class Task<Input = unknown, Result = unknown, Args = Input, Returned = Re
     const args = checkedValue(await (hasLane ? queue.callOrder.keep(check) : check), subject);
     const key = given === undefined ? newTransactionId() : `${this.name}${separator}${given}`;
     const laneName = this.#nameOf('lane', lane, args) ?? (await laneOfKey(key));
-    const partition = `${escapeAccount(this.#nameOf('account', account, args))}${separator}${laneName}`;
+    const prefix = escapeAccount(this.#nameOf('account', account, args)) + separator;
+    const partition = prefix + laneName;
+    const address = { queue: queue.name, partition, key, outboxUntil };
     const value = { task: this.name, args: JSON.parse(json) };
     const message = { partition, transactionId: key, ...timing };
     return {
-      ref: new JobRef(queue.app, { queue: queue.name, partition, key, outboxUntil }, declaration.output),
+      ref: new JobRef(queue.app, address, declaration.output),
+      forgetSeconds: queue.forgetSeconds,
+      addressWith: (other) =>
+        given === undefined ? { ...address, key: other, partition: hasLane ? partition : prefix + other } : address,
       entry: { value, ...message },
       addTo: (transaction) => transaction.push(queue.app.client.queue(queue.name), value, message),
     };

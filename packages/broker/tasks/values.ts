@@ -64,6 +64,13 @@ export async function validate(schema: StandardSchema, value: unknown, subject: 
   return checkedValue(await schema['~standard'].validate(value), subject);
 }
 
+/** Like `validate`, for a value that is stored as null also if it was undefined. */
+export function validateStored(schema: StandardSchema, value: unknown, subject: string): Promise<unknown> {
+  return validate(schema, value, subject).catch((error: unknown) =>
+    value === null ? validate(schema, undefined, subject) : Promise.reject(error),
+  );
+}
+
 type SchemaResult = Awaited<ReturnType<StandardSchema['~standard']['validate']>>;
 
 /** @throws LaneError `bad_payload` if the result has issues. */

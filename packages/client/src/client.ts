@@ -5,6 +5,7 @@ import * as signatures from './arguments/signatures.ts';
 import { BrokerClient } from './broker-client.ts';
 import { type LaneClientConfig, type LaneClientOptions, optionsOf } from './client-options.ts';
 import { laneConventions } from './conventions.ts';
+import { JobCalls } from './job-calls.ts';
 import { warnOfUnknownOptions } from './option-warnings.ts';
 import { QueueBuilder } from './queues/queue-builder.ts';
 import type { StandardSchema } from './queues/schema.ts';
@@ -22,6 +23,8 @@ import { Transaction } from './transactions/transaction.ts';
 export class LaneClient extends BrokerClient {
   /** Messages that the broker pushes later. */
   readonly timers: Timers;
+  /** The calls under the steps of `lanemq/tasks`. */
+  readonly jobs: JobCalls;
 
   /**
    * @param config the broker's address, several, or all options.
@@ -32,6 +35,7 @@ export class LaneClient extends BrokerClient {
     const further = readArgument('the client', 'options', options, signatures.LaneClientOptionsShape);
     super({ ...optionsOf(config), ...further }, laneConventions);
     this.timers = new Timers(this.context.transport);
+    this.jobs = new JobCalls(this.context);
   }
 
   /**

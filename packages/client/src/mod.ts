@@ -14,6 +14,7 @@ export type {
   Activity,
   ActivityEvent,
   AnalyticsPage,
+  Appended,
   AuditEntry,
   AuditPage,
   ChangedPartition,
@@ -86,6 +87,7 @@ export type {
   MessageRow,
   MessageState,
   NamespaceList,
+  NewLogEntry,
   Overview,
   ParkedPops,
   PartitionBacklogPage,
@@ -186,6 +188,7 @@ export {
   type LaneErrorFacts,
   LOCK_NOT_HELD,
 } from './errors.ts';
+export { JobCalls, type MessageName, type ReadLogOptions } from './job-calls.ts';
 export {
   KeyValue,
   type KvBounds,

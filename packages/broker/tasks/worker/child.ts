@@ -34,7 +34,7 @@ async function serve(request: ChildRequest): Promise<void> {
   const { message, traceHeaders } = request;
   const task = app.queues.get(message.queue)?.tasks.get(request.task)?.runnable as Runnable;
   const throttle = new ProgressThrottle(progress);
-  const job = new RunningJob(task.name, message, {
+  const job = new RunningJob(app, task.name, message, {
     // An interruption kills the process, so the signal never aborts.
     signal: new AbortController().signal,
     progress: (value) => throttle.report(value),
@@ -44,7 +44,7 @@ async function serve(request: ChildRequest): Promise<void> {
   const context = tracing?.propagation.extract(tracing.context.active(), traceHeaders);
   const outcome = await (tracing?.context.with(context, start) ?? start());
   throttle.close();
-  const sent = outcome.type === 'completed' ? outcome : { ...outcome, cause: undefined };
+  const sent = !('cause' in outcome) ? outcome : { ...outcome, cause: undefined };
   send({ type: 'outcome', outcome: sent, rssBytes: process.memoryUsage.rss() });
 }
 

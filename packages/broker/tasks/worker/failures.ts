@@ -100,7 +100,7 @@ export class FailureSweep {
       const args: Reference = { id, partition, failed_at: failedAt };
       return { partition: `_:${id}`, transactionId: id, value: { task: `${task}.on_failure`, args } };
     });
-    await pushInBatches(this.#client, this.queueName, entries);
+    await pushInBatches(entries, (batch) => this.#client.queue(this.queueName).pushMany(batch));
   }
 
   /** Undefined if it was redriven, purged or erased. */

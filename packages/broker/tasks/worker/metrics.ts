@@ -1,7 +1,7 @@
 /** The worker's metrics in the text format of Prometheus. The Python worker has the same. */
 import type { ExitReason } from './processes.ts';
 
-export type RunResult = 'succeeded' | 'failed' | 'dead' | 'retry_later' | 'interrupted';
+export type RunResult = 'succeeded' | 'failed' | 'dead' | 'retry_later' | 'interrupted' | 'suspended';
 
 const bucketSeconds = [0.005, 0.025, 0.1, 0.5, 1, 5, 15, 60, 300, 900, 3600, Number.POSITIVE_INFINITY];
 
@@ -10,7 +10,14 @@ const label = (name: string, value: string): string =>
 
 export class TaskMetrics {
   readonly labels: string;
-  readonly runs: Record<RunResult, number> = { succeeded: 0, failed: 0, dead: 0, retry_later: 0, interrupted: 0 };
+  readonly runs: Record<RunResult, number> = {
+    succeeded: 0,
+    failed: 0,
+    dead: 0,
+    retry_later: 0,
+    interrupted: 0,
+    suspended: 0,
+  };
   timeouts = 0;
   readonly #buckets = bucketSeconds.map(() => 0);
   #seconds = 0;

@@ -12,6 +12,9 @@ import type { Child, ProcessPool } from './processes.ts';
 import { describe, type Outcome, run } from './run.ts';
 import { RunningJob } from './running-job.ts';
 import type { Share, Slots } from './slots.ts';
+import { Parents, parentHeader } from './steps/parents.ts';
+import type { Suspension } from './steps/step-runner.ts';
+import type { WaitingJobs } from './steps/waiting-jobs.ts';
 import type { UnknownTasks } from './unknown-tasks.ts';
 
 export type Log = (level: 'info' | 'warn' | 'error', text: string) => void;
@@ -29,6 +32,8 @@ export interface RunnerContext {
   readonly processes: ProcessPool | null;
   /** True in tests, where no job waits for its retry. */
   readonly skipsDelays: boolean;
+  /** Null except in tests. */
+  readonly waitingJobs: WaitingJobs | null;
   readonly log: Log;
   readonly onOutage: (error: unknown) => void;
   readonly onFatal: (error: unknown) => void;
@@ -37,8 +42,10 @@ export interface RunnerContext {
 
 interface Nack extends AckContext {
   readonly status: AckStatus;
-  readonly error: string;
+  readonly error?: string;
 }
+
+type Failed = Exclude<Outcome, { type: 'completed' | 'suspended' }>;
 
 const notStarted = { status: 'retry', error: 'the job has not started', unhandled: true } as const;
 const startFailuresMax = 5;
@@ -59,12 +66,15 @@ export class QueueRunner {
   /** The names of the tasks that have run in the event loop since the worker last cleared it. */
   readonly recent = new Set<string>();
   unknownJobs = 0;
+  /** Failed runs whose ack may have taken effect, but which are not reported yet. */
+  settling = 0;
   resultSeconds = forgetSecondsDefault;
   /** Whether the queue has `maxDeliveries`. If so, a delivery that a stop interrupts must not count towards it. */
   hasMaxDeliveries = false;
   readonly #context: RunnerContext;
   readonly #client: LaneClient;
   readonly #share: Share;
+  readonly #parents: Parents;
   #startFailures = 0;
 
   constructor(context: RunnerContext, name: string, tasks: readonly Runnable[], isFailureQueue: boolean) {
@@ -74,6 +84,7 @@ export class QueueRunner {
     this.#context = context;
     this.#client = context.app.client;
     this.#share = context.slots.addQueue();
+    this.#parents = new Parents(this.#client, (text) => context.log('warn', `queue ${name}: ${text}`));
   }
 
   /** Resolves after a stop, once the running jobs are acked. */
@@ -104,10 +115,16 @@ export class QueueRunner {
     const known = this.tasks.get(name as string);
     if (known === undefined) return await this.#handleUnknown(name, message, lease);
     const { task, metrics } = known;
-    const { app, processes, slots, onRun, log } = this.#context;
+    const { app, processes, slots, waitingJobs, onRun, log } = this.#context;
+    const isChild = message.headers?.[parentHeader] !== undefined;
     if (!slots.take(this.#share) && !(await this.#waitForSlot(message, lease))) return undefined;
+    if (isChild && !(await this.#isAwaited(message, lease))) {
+      slots.release(this.#share);
+      return undefined;
+    }
+    if (waitingJobs !== null) await waitingJobs.beforeRun(this.#client, message).catch(() => {});
     const child = task.isInProcess && processes !== null ? await this.#acquire(processes, message, lease) : null;
-    const job = new RunningJob(task.name, message, lease);
+    const job = new RunningJob(app, task.name, message, lease);
     const timer = task.timeoutMs === null ? undefined : this.#limit(job, task.timeoutMs, metrics);
     this.running.add(job);
     if (child === null) this.recent.add(task.name);
@@ -119,17 +136,56 @@ export class QueueRunner {
     if (outcome.type === 'completed') {
       const { result, resultError } = outcome;
       if (resultError) log('error', `the result of ${subjectOf(name, message)} was not stored: ${resultError}`);
+      // Before the ack, after which the job could be forgotten.
+      if (isChild) await this.#parents.notify(message, 'succeeded', result);
       metrics.runs.succeeded += 1;
       onRun(this, 'succeeded', null);
       return result;
     }
-    return await this.#settleFailure(task, job, outcome, lease, metrics);
+    if (outcome.type === 'suspended') return await this.#suspend(message, outcome, lease, metrics);
+    this.settling += 1;
+    return await this.#settleFailure(task, job, outcome, lease, metrics).finally(() => {
+      this.settling -= 1;
+    });
+  }
+
+  /** Resolves false if the child must not run now, and has been settled. */
+  async #isAwaited(message: Message, lease: HandlerContext): Promise<boolean> {
+    try {
+      const outcome = await this.#parents.abandonment(message);
+      if (outcome === null) return true;
+      const error = `its parent has ended with the outcome ${outcome}`;
+      const cancelling = this.#client.queue(this.name).partition(message.partition).cancel(message.id);
+      const isDenied = await cancelling.then(
+        () => false,
+        (cause) => cause.status === 403 || Promise.reject(cause),
+      );
+      await this.#nack(message, { status: isDenied ? 'dlq' : 'retry', error }, lease);
+    } catch (error) {
+      this.#context.onOutage(error);
+      await this.#nack(message, { ...notStarted, delayMs: 1000 }, lease);
+    }
+    return false;
+  }
+
+  async #suspend(
+    message: Message,
+    suspension: Suspension,
+    lease: HandlerContext,
+    metrics: TaskMetrics,
+  ): Promise<undefined> {
+    const { delayMs, untilEvents, waits } = suspension;
+    this.#context.waitingJobs?.add(message, waits);
+    await this.#nack(message, { status: 'retry', suspend: true, delayMs, untilEvents }, lease);
+    metrics.runs.suspended += 1;
+    this.#context.onRun(this, 'suspended', null);
+    return undefined;
   }
 
   async #settleFailure(
     task: Runnable,
     job: RunningJob,
-    outcome: Exclude<Outcome, { type: 'completed' }>,
+    outcome: Failed,
     lease: HandlerContext,
     metrics: TaskMetrics,
   ): Promise<undefined> {
@@ -139,6 +195,7 @@ export class QueueRunner {
     const isDead = nack !== null && (await this.#nack(message, nack, lease));
     const result = isDead ? 'dead' : intended;
     metrics.runs[result] += 1;
+    if (isDead || lease.signal.aborted) await this.#parents.notify(message, 'failed');
     const subject = `${subjectOf(name, message)}, attempt ${job.attempt},`;
     if (result === 'dead') log('error', `${subject} was dead-lettered: ${outcome.error}`);
     if (result === 'failed') log('warn', `${subject} failed and will be retried: ${outcome.error}`);
@@ -201,7 +258,7 @@ export class QueueRunner {
   async #nackOf(
     task: Runnable,
     job: RunningJob,
-    outcome: Exclude<Outcome, { type: 'completed' }>,
+    outcome: Failed,
     lease: HandlerContext,
   ): Promise<[RunResult, Nack | null]> {
     const { error } = outcome;
@@ -244,7 +301,10 @@ export class QueueRunner {
       }
       error = `no worker knows the task '${name}'`;
     }
+    this.settling += 1;
     await this.#nack(message, { status: 'dlq', error }, lease);
+    await this.#parents.notify(message, 'failed');
+    this.settling -= 1;
     log('error', `${subjectOf(name, message)} was dead-lettered: ${error}`);
     onRun(this, 'dead', error);
     return undefined;
@@ -253,7 +313,8 @@ export class QueueRunner {
   /** Resolves true if the job is a dead letter now. Outlasts an outage for as long as the lease may. */
   async #nack(message: Ackable, { status, delayMs, ...rest }: Nack, lease: HandlerContext): Promise<boolean> {
     const { stopping, skipsDelays, log, onOutage } = this.#context;
-    const delay = skipsDelays && !rest.unhandled ? 0 : Math.min(Math.round(delayMs ?? 0), limits.dueDelayMsMax);
+    const delay =
+      skipsDelays && !rest.unhandled && !rest.suspend ? 0 : Math.min(Math.round(delayMs ?? 0), limits.dueDelayMsMax);
     for (;;) {
       try {
         const ack = await this.#client.ack(message, status, status === 'dlq' ? rest : { ...rest, delayMs: delay });
@@ -261,7 +322,7 @@ export class QueueRunner {
       } catch (error) {
         const isOutage = isLaneError(error) && error.retriable;
         if (isOutage) onOutage(error);
-        if (isLaneError(error) && error.status === 413 && rest.error.length > shortErrorLength) {
+        if (isLaneError(error) && error.status === 413 && rest.error && rest.error.length > shortErrorLength) {
           return await this.#nack(
             message,
             { status, ...rest, delayMs: delay, error: rest.error.slice(0, shortErrorLength) },

@@ -2,21 +2,24 @@
 import type { RetryLater } from '@lanemq/client';
 import { limits } from '@lanemq/protocol';
 import type { Hook } from '../app.ts';
-import { DeadLetter, TimeoutError } from '../errors.ts';
+import { DeadLetter, Suspended, TimeoutError } from '../errors.ts';
 import { resultErrorKey } from '../job-format.ts';
 import type { Runnable } from '../task.ts';
 import { isValidator, toJson, validate } from '../values.ts';
 import type { RunningJob } from './running-job.ts';
+import { current, type Suspension } from './steps/step-runner.ts';
 
 /** Apart from `cause`, which stays in its process, an outcome is JSON. */
 export type Outcome =
   | { readonly type: 'completed'; readonly result?: string; readonly resultError?: string }
+  | ({ readonly type: 'suspended' } & Suspension)
   | { readonly type: 'retry_later'; readonly error: string; readonly delayMs: number; readonly cause?: unknown }
   | { readonly type: 'failed'; readonly error: string; readonly isRetried: boolean; readonly cause?: unknown }
   | { readonly type: 'dead'; readonly error: string; readonly cause?: unknown };
 
 const withoutResult: Outcome = { type: 'completed' };
 const retryLaterBrand = Symbol.for('lanemq.RetryLater');
+const noSteps: readonly string[] = [];
 const causesMax = 5;
 /** Well within the broker's limit, at which the client would drop a result without a trace. */
 const resultDepthMax = limits.jsonDepthMax / 2;
@@ -98,16 +101,23 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
     }
   }
   // After a slow hook or schema, another worker may have the job already.
-  const { interruption } = job;
-  if (interruption !== null) throw interruption.reason;
+  job.throwIfInterrupted();
   let value: unknown;
   try {
-    value = await handler(args, job);
+    value = await new Promise((resolve, reject) => {
+      job.onSuspend = reject;
+      Promise.resolve(current.run({ job, steps: noSteps }, handler, args, job)).then(resolve, reject);
+    });
   } catch (cause) {
+    // A job whose output is incomplete must not be suspended, but another failure comes first.
+    await job.end(false)?.catch((error: unknown) => (cause instanceof Suspended ? Promise.reject(error) : null));
     const reason = job.interruption?.reason;
     throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
   }
-  if (job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped) throw job.interruption?.reason;
+  const hasStopped = job.interruption?.reason instanceof TimeoutError || job.mayHaveStopped;
+  const ending = job.end(!hasStopped);
+  if (ending !== undefined) await ending;
+  if (hasStopped) job.throwIfInterrupted();
   return value;
 }
 
@@ -152,6 +162,7 @@ export async function run(
     const value = await callHooks(hooks, 0, task, job, call);
     return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
   } catch (error) {
-    return outcomeOfError(task, error);
+    const suspension = error instanceof Suspended ? job.steps?.suspension : null;
+    return suspension ? { type: 'suspended', ...suspension } : outcomeOfError(task, error);
   }
 }

@@ -1,7 +1,11 @@
 /** The `Job` that a handler gets, in the worker or in a child process. */
+import { createHash } from 'node:crypto';
 import type { MessageHeaders } from '@lanemq/client';
-import { accountOf, addressOf, encodeId } from '../job-format.ts';
+import type { App } from '../app.ts';
+import { accountOf, addressOf, encodeId, type JobAddress } from '../job-format.ts';
 import type { Job } from '../task.ts';
+import { heldLanes, laneHash } from './steps/parents.ts';
+import { StepRunner } from './steps/step-runner.ts';
 
 /** What a job needs from the holder of its lease. In a child process, it sends messages to the worker. */
 export interface JobHost {
@@ -18,11 +22,18 @@ export class RunningJob implements Job {
   /** Why and when the job was told to stop. */
   interruption: { readonly reason: unknown; readonly atMs: number } | null = null;
   onInterrupt: (() => void) | null = null;
+  /** Called when the handler will never settle. */
+  onSuspend: ((reason: Error) => void) | null = null;
+  /** Null until the job uses steps. */
+  steps: StepRunner | null = null;
+  hasEnded = false;
+  readonly #app: App;
   readonly #host: JobHost;
   #controller: AbortController | null = null;
   #isWatching = false;
 
-  constructor(task: string, message: Job['message'], host: JobHost) {
+  constructor(app: App, task: string, message: Job['message'], host: JobHost) {
+    this.#app = app;
     this.task = task;
     this.message = message;
     this.#host = host;
@@ -48,6 +59,30 @@ export class RunningJob implements Job {
     return (value) => void this.#host.progress(value);
   }
 
+  get step(): Job['step'] {
+    return this.#runner().step.bind(this.steps) as Job['step'];
+  }
+
+  get sleep(): Job['sleep'] {
+    return this.#runner().sleep.bind(this.steps) as Job['sleep'];
+  }
+
+  get waitFor(): Job['waitFor'] {
+    return this.#runner().waitFor.bind(this.steps) as Job['waitFor'];
+  }
+
+  get gather(): Job['gather'] {
+    return this.#runner().gather.bind(this.steps) as Job['gather'];
+  }
+
+  get write(): Job['write'] {
+    return this.#runner().write.bind(this.steps);
+  }
+
+  get stepKey(): Job['stepKey'] {
+    return (name) => createHash('sha256').update(`${this.message.id}:${name}`).digest('hex').slice(0, 32);
+  }
+
   get signal(): AbortSignal {
     if (this.#controller === null) {
       this.watchLease();
@@ -69,6 +104,36 @@ export class RunningJob implements Job {
     const { signal } = this.#host;
     if (signal.aborted) this.interrupt(signal.reason);
     else signal.addEventListener('abort', () => this.interrupt(signal.reason));
+  }
+
+  throwIfInterrupted(): void {
+    if (this.interruption !== null) throw this.interruption.reason;
+  }
+
+  holdsLane(address: JobAddress): boolean {
+    return !this.hasEnded && heldLanes(this.message).includes(laneHash(address));
+  }
+
+  /** Stores what is left of the run's steps and output. Undefined if there is nothing. */
+  end(hasSucceeded: boolean): Promise<void> | undefined {
+    this.hasEnded = this.steps === null;
+    if (this.steps === null && !(hasSucceeded && this.message.hasLog)) return undefined;
+    return this.#runner(false)
+      .end(hasSucceeded)
+      .finally(() => {
+        this.hasEnded = true;
+      });
+  }
+
+  suspend(reason: Error): void {
+    this.onSuspend?.(reason);
+    this.#controller?.abort(reason);
+  }
+
+  #runner(isNew = this.steps === null): StepRunner {
+    this.steps ??= new StepRunner(this.#app, this);
+    if (isNew && this.hasEnded) void this.steps.end(false);
+    return this.steps;
   }
 
   interrupt(reason: unknown): void {

@@ -8,12 +8,17 @@ import { TimeoutError } from '../errors.ts';
 import { checkOptions, type Duration, isLaneError, millis, sleep } from '../values.ts';
 import { within } from '../within.ts';
 import { defaultGroup } from './failures.ts';
+import { WaitingJobs } from './steps/waiting-jobs.ts';
 import type { RelayRequest, Reply } from './test-broker.ts';
 import { Worker } from './worker.ts';
 
 export interface DrainOptions {
   /** Also runs the jobs that were enqueued with a delay. */
   readonly delayed?: boolean;
+  /** Ends each `sleep` once nothing else can run. */
+  readonly skipSleeps?: boolean;
+  /** Lets each `waitFor` time out once nothing else can run. */
+  readonly skipTimeouts?: boolean;
   /** Jobs at a time. Default: 1. */
   readonly concurrency?: number;
   /** Default: 30 s. */
@@ -64,6 +69,7 @@ export class TestBroker {
   readonly #app: App;
   readonly #child: ChildProcess;
   readonly #secret: string;
+  #waitingJobs = new WaitingJobs();
 
   /** @internal */
   constructor(app: App, child: ChildProcess, url: string, secret: string) {
@@ -80,19 +86,37 @@ export class TestBroker {
     const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
     this.token = `${signed}.${createHmac('sha256', this.#secret).update(signed).digest('base64url')}`;
     this.#app.testConnection = { url: this.url, bearerToken: this.token };
+    this.#waitingJobs = new WaitingJobs();
     await this.#app.close();
   }
 
-  /** Runs the app's jobs, and those that they enqueue, until none is left. Retries do not wait for their backoff. */
+  /** Runs the app's jobs, and those that they enqueue, until each has ended or is waiting. Retries do not wait for their backoff. */
   async drain(options: DrainOptions = {}): Promise<Drained> {
-    checkOptions('drain()', options, ['delayed', 'concurrency', 'timeout', 'outbox', 'module']);
+    checkOptions('drain()', options, [
+      'delayed',
+      'skipSleeps',
+      'skipTimeouts',
+      'concurrency',
+      'timeout',
+      'outbox',
+      'module',
+    ]);
     const { concurrency = 1, timeout = '30s', module } = options;
     const timeoutMs = millis('timeout', timeout);
     const worker = new Worker(this.#app, { concurrency, module, grace: 0, unknownTaskWait: 0 });
     const drained = { completed: 0, retried: 0, dead: 0, errors: [] as string[] };
     let runs = 0;
+    const waitingJobs = this.#waitingJobs;
+    const skipped = [
+      ...(options.skipSleeps ? (['sleep'] as const) : []),
+      ...(options.skipTimeouts ? (['event'] as const) : []),
+    ];
+    waitingJobs.noteChange();
+    worker.waitingJobs = waitingJobs;
     worker.observer = ({ isFailureQueue }, result, error) => {
       runs += 1;
+      if (result === 'suspended') return;
+      waitingJobs.noteChange();
       if (result === 'dead') drained.dead = drained.errors.push(String(error));
       else if (!isFailureQueue && result !== 'interrupted') drained[result === 'succeeded' ? 'completed' : 'retried']++;
     };
@@ -100,7 +124,9 @@ export class TestBroker {
       await worker.start();
       while (worker.problem !== 'it has stopped') {
         const before = runs;
-        if ((await this.#isEmpty(worker, options)) && runs === before) return;
+        const isEmpty = await this.#isEmpty(worker, options);
+        const isIdle = isEmpty && runs === before && worker.runners.every(({ settling }) => settling === 0);
+        if (isIdle && !(await waitingJobs.wakeNext(this.#app.client, skipped)) && runs === before) return;
         await sleep(10);
       }
     };

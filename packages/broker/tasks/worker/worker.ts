@@ -73,6 +73,8 @@ export class Worker {
   readonly sweeps: FailureSweep[] = [];
   /** @internal Set by the test broker. Its worker skips retry delays and cron jobs. */
   observer: RunnerContext['onRun'] | null = null;
+  /** @internal Set by the test broker. */
+  waitingJobs: RunnerContext['waitingJobs'] = null;
   /** Resolves once the worker has stopped, with the error that stopped it or null. */
   readonly stopped: Promise<Error | null>;
   readonly #app: App;
@@ -226,6 +228,7 @@ export class Worker {
       unknownTasks: this.#unknownTasks,
       processes: this.#processes,
       skipsDelays: this.observer !== null,
+      waitingJobs: this.waitingJobs,
       log: this.#log,
       onOutage: (error) => void this.#watchOutage(error),
       onFatal: this.#fail,

@@ -23,6 +23,8 @@ export const EphemeralPushOptionsShape: Shape = { fields: { partition: 'string',
 export const EphemeralPopOptionsShape: Shape = { fields: { partition: 'string', group: 'string', batch: 'number', wait: 'boolean', timeoutMillis: 'number', timeout: 'number', commitOnDelivery: 'boolean', autoAck: 'boolean', signal: { has: ['addEventListener'] } } };
 export const EphemeralAckOptionsShape: Shape = { fields: { group: 'string', status: 'boolean string', error: 'string' } };
 export const EphemeralFollowOptionsShape: Shape = { fields: { partition: 'string', from: 'string', onMissed: 'function', signal: { has: ['addEventListener'] } } };
+export const NewLogEntryShape: Shape = { fields: { name: 'string', kind: 'string', value: 'any' } };
+export const ReadLogOptionsShape: Shape = { fields: { from: 'number', logId: 'string', kind: 'string', waitMs: 'number', waitIfUnknown: 'boolean', signal: { has: ['addEventListener'] } } };
 export const KvScopeShape: Shape = { fields: { queue: 'string', partition: 'string' } };
 export const KvConditionShape: Shape = { fields: { expect: 'number' } };
 export const KvOperationBodyShape: Shape = { fields: { op: 'string', ns: { or: 'string', fields: { name: 'string', queue: 'string', partition: 'string' } }, key: 'string', keys: { list: 'string' }, prefix: 'string', after: 'string', limit: 'number', keysOnly: 'boolean', value: 'any', ttlSeconds: 'number', forever: 'boolean', expect: 'number', required: 'boolean', delta: 'number', min: 'number', max: 'number' } };
@@ -34,7 +36,7 @@ export const LockOperationBodyShape: Shape = { fields: { op: 'string', name: 'st
 export const CallOptionsShape: Shape = { fields: { signal: { has: ['addEventListener'] } } };
 export const PushItemShape: Shape = { fields: { payload: 'any', data: 'any', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const BufferOptionsShape: Shape = { fields: { messageCount: 'Infinity number', timeMillis: 'Infinity number', maxSize: 'Infinity number', retryDelayMillis: 'number' } };
-export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', result: 'any', resultTtl: 'string' } };
+export const QueenAckContextShape: Shape = { fields: { consumerGroup: 'string', group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } };
 export const PushOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', signal: { has: ['addEventListener'] } } };
 export const PushEntryShape: Shape = { fields: { value: 'any', partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const ReadFromOptionsShape: Shape = { fields: { partitionBy: 'string', start: 'string' } };
@@ -54,7 +56,7 @@ export const ConsumeV1OptionsShape: Shape = { fields: { signal: { has: ['addEven
 export const JoinOptionsShape: Shape = { fields: { within: 'number', idleFlushMs: 'number' } };
 export const RunOptionsShape: Shape = { fields: { queryId: 'string', batchSize: 'number', maxPartitions: 'number', maxWaitMillis: 'number', subscriptionMode: 'string', subscriptionFrom: 'string', conflation: 'boolean', reset: 'boolean', consumerGroup: 'string', onError: 'function', abortSignal: { has: ['addEventListener'] }, url: 'string', bearerToken: 'string' } };
 export const SinkOptionsShape: Shape = { fields: { partition: 'function string' } };
-export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', result: 'any', resultTtl: 'string' } };
+export const AckContextShape: Shape = { fields: { group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } };
 export const MessageOptionsShape: Shape = { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string' } };
 export const CommitOptionsShape: Shape = { fields: { onDuplicate: 'string', signal: { has: ['addEventListener'] } } };
 
@@ -140,7 +142,7 @@ export const BrokerClient = {
   v1: [{ namespace: 'string' }],
   lock: [{ name: 'string', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
   semaphore: [{ name: 'string', limit: 'number', options: { fields: { ttl: 'string', owner: 'string', autoRenew: 'boolean', renewEvery: 'string', retryMinMs: 'number', retryMaxMs: 'number', ttlSeconds: 'number' } } }],
-  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', result: 'any', resultTtl: 'string' } } }, 'Promise', ['dryRun']],
+  ack: [{ message: { list: AckableShape, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'status?': 'boolean string', 'context?': { fields: { group: 'string', error: 'Error string', delayMs: 'number', unhandled: 'boolean', suspend: 'boolean', untilEvents: 'number', result: 'any', resultTtl: 'string' } } }, 'Promise', ['dryRun']],
   renew: [{ lease: { or: 'string', list: { or: 'string', fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, fields: { partitionId: 'string', transactionId: 'string', id: 'string', leaseId: 'string', consumerGroup: 'string', offset: 'number', _status: 'boolean string', _error: 'Error string', _result: 'any' } }, 'seconds?': 'number' }, 'Promise'],
   deleteConsumerGroup: [{ group: 'string', 'deleteMetadata?': 'boolean' }, 'Promise', narrowing],
   updateConsumerGroupTimestamp: [{ group: 'string', timestamp: 'string' }, 'Promise', narrowing],
@@ -178,6 +180,14 @@ export const Ephemeral = {
   ack: [{ queue: 'string', messages: { or: 'string', list: { or: 'string', fields: { id: 'string', status: 'boolean string', error: 'string' } }, fields: { id: 'string', status: 'boolean string', error: 'string' } }, 'options?': EphemeralAckOptionsShape }, 'Promise', ['dryRun']],
   depth: [{ queue: 'string', 'options?': { fields: { group: 'string' } } }, 'Promise'],
   follow: [{ queue: 'string', 'options?': EphemeralFollowOptionsShape }, 'AsyncGenerator'],
+} satisfies Signatures;
+
+export const JobCalls = {
+  append: [{ message: { fields: { leaseId: 'string', partitionId: 'string', offset: 'number' } }, entry: NewLogEntryShape }, 'Promise'],
+  sendEvent: [{ message: { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } }, name: 'string', value: 'any' }, 'Promise'],
+  readLog: [{ message: { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } }, 'options?': ReadLogOptionsShape }, 'Promise'],
+  statuses: [{ messages: { list: { fields: { queue: 'string', partition: 'string', id: 'string', group: 'string' } } } }, 'Promise'],
+  pushAwaited: [{ queue: 'string', entries: { list: { fields: { partition: 'string', transactionId: 'string', traceId: 'string', headers: { fields: {}, values: 'string' }, delayMs: 'number', dueAt: 'number string', value: 'any' } } } }, 'Promise'],
 } satisfies Signatures;
 
 export const KeyValue = {

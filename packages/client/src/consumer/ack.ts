@@ -39,6 +39,10 @@ export interface AckContext {
   readonly delayMs?: number;
   /** With `retry`: the delivery is not counted, because no handler has worked on the message. */
   readonly unhandled?: boolean;
+  /** With `retry`: suspends the message for `delayMs`, or until its log has `untilEvents` events. */
+  readonly suspend?: boolean;
+  /** With `suspend`: a number of entries from outside, counting those that the log has already. */
+  readonly untilEvents?: number | undefined;
   /** With `completed`: JSON of at most 64 KiB, which `status()` shows. If it cannot be stored, that is logged. */
   readonly result?: unknown;
   /** How long the result is kept, such as `'10m'`. Default `'1h'`. */
@@ -175,7 +179,7 @@ export function ackItems(
   log: Log,
   messages: readonly Ackable[],
   status: AckStatus | boolean,
-  { error, delayMs, unhandled, result, resultTtl }: AckContext,
+  { error, delayMs, unhandled, suspend, untilEvents, result, resultTtl }: AckContext,
 ): OutgoingAck[] {
   const settings = resultSettings(resultTtl === undefined ? {} : { ttl: resultTtl });
   const items = messages.map((message) => {
@@ -184,6 +188,8 @@ export function ackItems(
       statusWord(message._status ?? status),
       (message._error ?? error) as string | undefined,
     );
+    if (suspend && item.status === 'retry')
+      return { ...item, suspend, ...(untilEvents !== undefined && { untilEvents }) };
     if (unhandled && item.status === 'retry') return { ...item, unhandled };
     return item.status === 'completed' ? withResult(log, item, message._result ?? result, settings) : item;
   });

@@ -47,6 +47,8 @@ export class Message<T = unknown> {
   readonly deliveryAttempt: number;
   /** Position in the partition, from 0, without gaps. */
   readonly offset: number;
+  /** Present if a client has appended to the message's log. */
+  declare readonly hasLog?: true;
   readonly #context: ClientContext;
   readonly #queue: string;
   readonly #payloadText: string | null;
@@ -69,6 +71,7 @@ export class Message<T = unknown> {
     this.consumerGroup = wire.consumerGroup;
     this.deliveryAttempt = wire.deliveryAttempt;
     this.offset = wire.offset;
+    if (wire.hasLog) this.hasLog = true;
   }
 
   /**

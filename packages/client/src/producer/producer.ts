@@ -169,8 +169,9 @@ export class Producer {
     const path = '/api/v1/push';
     // The broker that gets items of several shards passes the others on.
     const shard = this.#shardOf(items[0]);
-    const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]}`;
-    const bodyBytes = this.#usesBinary && items.length >= binaryItemsMin ? binaryPush(items) : null;
+    const more = items[0].ignoresMaxSize ? ',"ignoreMaxSize":true' : '';
+    const json = () => `{"items":[${items.map((item) => itemText(item, null)).join(',')}]${more}}`;
+    const bodyBytes = this.#usesBinary && more === '' && items.length >= binaryItemsMin ? binaryPush(items) : null;
     const call = { method: 'POST', path, affinityKey, shard, signal, retriesRefusal, callerRepeats, identity } as const;
     const accepts = { type: binaryForms.pushed, read: (bytes: Uint8Array) => readPushed(bytes, items) };
     const binary = bodyBytes && { bodyBytes, accepts, headers: { 'content-type': binaryForms.push } };

@@ -159,6 +159,8 @@ export interface OutgoingItem {
   readonly payloadText: string;
   /** True when the client generated the transactionId, so that no other item has it. */
   readonly hasGeneratedId?: boolean;
+  /** The same for all items of a request. */
+  readonly ignoresMaxSize?: boolean;
   /** The item that this one is a copy of, with trace headers added. */
   readonly original?: OutgoingItem;
 }

@@ -27,6 +27,13 @@ const routes: readonly Route[] = [
   { path: /^\/api\/v1\/ephemeral\/push$/, fields: ['pushed'], isOptional: true },
   { path: /^\/api\/v1\/ephemeral\/pop\b/, fields: ['messages', '204'], isOptional: true },
   { path: /^\/api\/v1\/resources\/queues\/[^?]+\/messages\/[^/?]+\/status(\?|$)/, fields: ['state', 'final'] },
+  { path: /^\/api\/v1\/log$/, fields: ['results'], hasPayloads: true },
+  { path: /^\/api\/v1\/messages\/status$/, fields: ['statuses'] },
+  {
+    path: /^\/api\/v1\/resources\/queues\/[^?]+\/messages\/[^/?]+\/log(\?|$)/,
+    fields: ['entries', 'stored'],
+    hasPayloads: true,
+  },
   { path: /^\/queue\/v1\/[^?]+\/partitions\/\d+\/(poll|messages)(\?|$)/, fields: ['messages', 'committed'] },
   {
     path: /^\/queue\/v1\/namespaces\/[^/]+\/queues\/[^/]+\/messages$/,

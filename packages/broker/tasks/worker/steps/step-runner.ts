@@ -1,0 +1,249 @@
+/** The steps and waits of one run, and the decision to suspend it. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { StandardSchema, TracingApi } from '@lanemq/client';
+import { limits } from '@lanemq/protocol';
+import type { App } from '../../app.ts';
+import { storageKey } from '../../current-job.ts';
+import { DeadLetter, EventTimeout, Suspended } from '../../errors.ts';
+import { checkName } from '../../job-format.ts';
+import type { Child, GatherOptions } from '../../steps.ts';
+import { checkOptions, type Duration, isValidator, millis, validate, validateStored } from '../../values.ts';
+import type { RunningJob } from '../running-job.ts';
+import { Gather } from './gather.ts';
+import { JobLog } from './job-log.ts';
+import { OutputWriter, storable } from './output-writer.ts';
+
+/** A wait that is not over. */
+export interface Wait {
+  readonly kind: 'sleep' | 'event' | 'children';
+  readonly name: string;
+  /** By the broker's clock. */
+  readonly endMs: number;
+  readonly untilEvents?: number;
+}
+
+export interface Suspension {
+  readonly waits: readonly Wait[];
+  readonly delayMs: number;
+  readonly untilEvents: number | undefined;
+}
+
+interface Place {
+  readonly job: RunningJob;
+  /** The steps that the code is in, the innermost first. */
+  readonly steps: readonly string[];
+}
+
+export const current: AsyncLocalStorage<Place> = Reflect.get(globalThis, storageKey) ?? new AsyncLocalStorage();
+Reflect.set(globalThis, storageKey, current);
+
+/** What a call returns in place of its value when it has to wait. */
+const blocked = Symbol('blocked');
+const never = (): Promise<never> => new Promise(() => {});
+
+/** A retry would find the same mistake. */
+function checked<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (cause) {
+    throw cause instanceof TypeError ? new DeadLetter(cause.message, { cause }) : cause;
+  }
+}
+
+async function decoded(decoding: Promise<unknown>): Promise<unknown> {
+  try {
+    return await decoding;
+  } catch (cause) {
+    throw Object(cause).code === 'bad_payload' ? new DeadLetter((cause as Error).message, { cause }) : cause;
+  }
+}
+
+async function inSpan(tracing: TracingApi, name: string, work: () => Promise<unknown>): Promise<unknown> {
+  const { trace, context } = tracing;
+  const options = { kind: 0, attributes: { 'lanemq.step': name }, links: [] };
+  const span = trace.getTracer('@lanemq/client').startSpan(`step ${name}`, options, context.active());
+  try {
+    return await context.with(trace.setSpan(context.active(), span), work);
+  } catch (error) {
+    if (error instanceof Error) span.recordException(error);
+    span.setStatus({ code: 2 });
+    throw error;
+  } finally {
+    span.end();
+  }
+}
+
+export class StepRunner {
+  /** Set once the run is suspended. */
+  suspension: Suspension | null = null;
+  readonly #app: App;
+  readonly #job: RunningJob;
+  readonly #log: JobLog;
+  /** Each name in use, with the steps around its call. */
+  readonly #names = new Map<string, readonly string[]>();
+  readonly #waits: Wait[] = [];
+  #output: OutputWriter | null = null;
+  #calls = 0;
+  #onIdle: (() => void) | null = null;
+  #isEnding = false;
+  #hasEnded = false;
+
+  constructor(app: App, job: RunningJob) {
+    this.#app = app;
+    this.#job = job;
+    this.#log = new JobLog(app.client, job);
+  }
+
+  step(name: string, work: () => unknown, options: { readonly schema?: StandardSchema } = {}): Promise<unknown> {
+    const steps = [name, ...this.#steps()];
+    return this.#call(name, false, async () => {
+      checked(() => checkOptions('step()', options, ['schema']));
+      if (typeof work !== 'function') throw new DeadLetter(`step ${name} needs a function, not its result`);
+      const { schema } = options;
+      const { tracing } = this.#app.options;
+      if (this.#log.get(`step:${name}`) === undefined) {
+        const run = (): Promise<void> => this.#runStep(steps, work, schema);
+        await (tracing ? inSpan(tracing, name, run) : run());
+      }
+      const { value } = Object(this.#log.get(`step:${name}`)?.value);
+      return isValidator(schema) ? decoded(validateStored(schema, value, `step ${name} has another type`)) : value;
+    });
+  }
+
+  sleep(name: string, until: Duration | Date): Promise<unknown> {
+    return this.#call(name, true, async () => {
+      const isDate = typeof until === 'object' && Number.isFinite(until?.getTime?.());
+      const time = isDate ? { until: until.getTime() } : { ms: checked(() => millis('a sleep', until as Duration)) };
+      const { at, value } = await this.#log.store(`sleep:${name}`, time);
+      const endMs = Object(value).until ?? Date.parse(at) + Object(value).ms;
+      return this.#isOver(name, endMs) ? undefined : this.#block({ kind: 'sleep', name, endMs });
+    });
+  }
+
+  waitFor(name: string, options: { readonly timeout: Duration; readonly schema?: StandardSchema }): Promise<unknown> {
+    return this.#call(name, true, async () => {
+      const ms = checked(() => millis('the timeout of waitFor()', options?.timeout));
+      checked(() => checkOptions('waitFor()', options, ['timeout', 'schema']));
+      if (this.#log.get(name, 'event') === undefined) {
+        // An event that arrives from now on makes the broker end the suspension at once.
+        const untilEvents = this.#log.events + 1;
+        const { at, value } = await this.#log.store(`wait:${name}`, { ms });
+        const endMs = Date.parse(at) + Object(value).ms;
+        if (!this.#isOver(name, endMs)) return this.#block({ kind: 'event', name, endMs, untilEvents });
+      }
+      // The timeout takes the event's name, so the broker decides which of them came first.
+      const { outside, value } = await this.#log.store(name, null, 'event');
+      if (!outside) throw new EventTimeout(`the event ${name} did not come in time`);
+      const { schema } = options;
+      return isValidator(schema) ? decoded(validate(schema, value, `the event ${name} has another type`)) : value;
+    });
+  }
+
+  gather(
+    name: string,
+    children: Iterable<Child>,
+    options: GatherOptions & { readonly returnOutcomes?: boolean } = {},
+  ): Promise<unknown> {
+    const prepared = Promise.all(children);
+    // It is awaited only after the log has been read.
+    prepared.catch(() => {});
+    return this.#call(name, true, async () => {
+      checked(() => checkOptions('gather()', options, ['timeout', 'returnOutcomes']));
+      const timeoutMs = checked(() => millis('the timeout of gather()', options.timeout ?? '30d'));
+      const jobs = await prepared;
+      if (!jobs.every((job) => job?.addressWith)) throw new DeadLetter(`gather ${name} needs jobs from task.prepare()`);
+      const gather = await Gather.start(this.#log, this.#job.message, name, jobs, timeoutMs);
+      const wait = await gather.wait();
+      if (wait !== null) return this.#block({ kind: 'children', name, ...wait });
+      return await gather.results(options.returnOutcomes === true);
+    });
+  }
+
+  write(chunk: unknown): void {
+    if (this.#hasEnded || this.suspension !== null) return;
+    // A step that has failed may have left work behind.
+    const steps = this.#steps();
+    if (steps.length === 0 || this.#names.get(steps[0]) === steps) this.#writer().write(steps[0] ?? null, chunk);
+  }
+
+  /** Waits for the calls in progress, and stores the output. No call starts from now on. */
+  async end(hasSucceeded: boolean): Promise<void> {
+    this.#isEnding = true;
+    if (this.#calls > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    this.#hasEnded = true;
+    if (hasSucceeded && this.#job.message.hasLog) await this.#writer().finish();
+    await this.#output?.flush();
+  }
+
+  #steps(): readonly string[] {
+    const place = current.getStore();
+    return place?.job === this.#job ? place.steps : [];
+  }
+
+  #writer(): OutputWriter {
+    this.#output ??= new OutputWriter(this.#log);
+    return this.#output;
+  }
+
+  async #call(name: string, isWait: boolean, work: () => Promise<unknown>): Promise<unknown> {
+    const outer = this.#steps();
+    // A step that is still running needs its inner steps to finish.
+    if (this.#hasEnded || (this.#isEnding && outer.length === 0)) return await never();
+    checked(() => checkName(name));
+    if (isWait && outer.length > 0) throw new DeadLetter(`${name} cannot wait inside the step ${outer[0]}`);
+    if (this.#names.has(name)) throw new DeadLetter(`the name ${name} is used twice in one run: add an index to it`);
+    this.#job.throwIfInterrupted();
+    this.#names.set(name, outer);
+    this.#calls += 1;
+    try {
+      await this.#log.load();
+      const value = await work();
+      if (value !== blocked) return value;
+    } finally {
+      this.#calls -= 1;
+      if (this.#calls === 0) this.#onIdle?.();
+      // The code after this call gets its turn first, and may start another.
+      if (this.#calls === 0 && this.#waits.length > 0) setImmediate(() => this.#suspendIfIdle());
+    }
+    return await never();
+  }
+
+  async #runStep(steps: readonly string[], work: () => unknown, schema: StandardSchema | undefined): Promise<void> {
+    const [name] = steps;
+    this.#job.throwIfInterrupted();
+    this.#names.set(name, steps);
+    if (this.#output !== null || this.#log.output.parts.length > 0) this.#writer().startStep(name);
+    const startMs = performance.now();
+    try {
+      const returned = await current.run({ job: this.#job, steps }, work);
+      if (this.#job.mayHaveStopped) this.#job.throwIfInterrupted();
+      const ms = Math.round(performance.now() - startMs);
+      const text = storable(returned, schema === undefined || isValidator(schema), `the value of step ${name}`);
+      if (this.#output !== null) await this.#output.flush();
+      await this.#log.store(`step:${name}`, { value: JSON.parse(text), ms });
+    } catch (error) {
+      for (const [each, around] of this.#names) if (around.includes(name)) this.#names.delete(each);
+      throw error;
+    }
+  }
+
+  #isOver(name: string, endMs: number): boolean {
+    return this.#log.nowMs >= endMs || this.#log.get(`skipped:${name}`) !== undefined;
+  }
+
+  #block(wait: Wait): typeof blocked {
+    this.#waits.push(wait);
+    return blocked;
+  }
+
+  #suspendIfIdle(): void {
+    if (this.#calls > 0 || this.#isEnding) return;
+    const waits = this.#waits;
+    const endMs = waits.reduce((first, wait) => Math.min(first, wait.endMs), Number.POSITIVE_INFINITY);
+    const delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(endMs - this.#log.nowMs)));
+    const [untilEvents] = waits.flatMap((wait) => wait.untilEvents ?? []).sort((a, b) => a - b);
+    this.#isEnding = true;
+    this.suspension = { waits, delayMs, untilEvents };
+    this.#job.suspend(new Suspended(delayMs, `the job waits for ${waits[0].name}`));
+  }
+}

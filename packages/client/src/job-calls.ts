@@ -1,0 +1,178 @@
+/** The routes that jobs with steps are built on: message logs, many statuses, and pushes beyond `maxSize`. */
+import {
+  type Appended,
+  type AppendRefused,
+  type DeliveryStatus,
+  type LogEntryKind,
+  type LogPage,
+  limits,
+  type NewLogEntry,
+  type PushResult,
+  type Statuses,
+  type StatusesBody,
+} from '@lanemq/protocol';
+import { checkMethods } from './arguments/check-methods.ts';
+import * as signatures from './arguments/signatures.ts';
+import type { ClientContext } from './context.ts';
+import { LaneError } from './errors.ts';
+import { type MessageOptions, outgoingItem } from './producer/push.ts';
+import { sendIfSupported } from './queues/partition-calls.ts';
+import { pathSegment, queryOf } from './transport/answers.ts';
+import { waitInQuery } from './transport/long-poll.ts';
+import { Merger } from './transport/merger.ts';
+import { jsonOf } from './transport/snapshot.ts';
+
+/** A message in one group. */
+export type MessageName = StatusesBody['entries'][number];
+
+/** Options of `jobs.readLog`. */
+export interface ReadLogOptions {
+  /** The `next` of the previous page. Default 0. */
+  readonly from?: number;
+  /** The `logId` of the previous page. */
+  readonly logId?: string | null;
+  /** Default: all kinds. */
+  readonly kind?: LogEntryKind;
+  /** Waits up to this long, at most a minute, for an entry or for the end of the message. */
+  readonly waitMs?: number;
+  /** Also waits for a message that has not been pushed yet. */
+  readonly waitIfUnknown?: boolean;
+  /** Ends the call. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Time that a response may take beyond its wait. */
+const graceMillis = 10_000;
+const entriesPerRequestMax = 1000;
+const feature = 'message logs';
+
+const logPath = ({ queue, partition, id }: MessageName): string =>
+  `/api/v1/resources/queues/${pathSegment(queue)}/partitions/${pathSegment(partition)}/messages/${pathSegment(id)}/log`;
+
+/**
+ * The calls under the steps of `lanemq/tasks`.
+ *
+ * @example
+ * const { entries } = await client.jobs.readLog({ queue: 'orders', partition: 'customer-42', id: 'order-9137' });
+ */
+export class JobCalls {
+  readonly #context: ClientContext;
+  /** Items are JSON. */
+  readonly #appends = new Merger<string, Appended | AppendRefused>({
+    itemsMax: entriesPerRequestMax,
+    requestsMax: 8,
+    isPipelined: true,
+    send: async (appends, options) => {
+      const bodyText = `{"appends":[${appends.join()}]}`;
+      const call = { method: 'POST', path: '/api/v1/log', bodyText, hasKey: false, ...options } as const;
+      return (await sendIfSupported<{ results: Appended[] }>(this.#context, feature, call)).results;
+    },
+  });
+  readonly #events = new Merger<{ readonly path: string; readonly text: string }, { readonly isStored: boolean }>({
+    itemsMax: entriesPerRequestMax,
+    requestsMax: 4,
+    isPipelined: true,
+    send: async (events, options) => {
+      const bodyText = `{"entries":[${events.map(({ text }) => text).join()}]}`;
+      const call = { method: 'POST', path: events[0].path, bodyText, ...options } as const;
+      const { stored } = await sendIfSupported<Appended>(this.#context, feature, call);
+      return stored.map((isStored) => ({ isStored }));
+    },
+  });
+
+  /** @internal */
+  constructor(context: ClientContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Appends one entry to the log of a leased message. Concurrent calls share requests.
+   *
+   * @throws LaneError `conflict` if the lease has ended, `log_full` or `body_too_large`.
+   * @example
+   * await client.jobs.append(message, { name: 'charged', value: 5 });
+   */
+  async append(
+    message: { readonly leaseId: string; readonly partitionId: string; readonly offset: number },
+    entry: NewLogEntry,
+  ): Promise<Appended> {
+    const { leaseId, partitionId, offset } = message;
+    const text = jsonOf({ leaseId, partitionId, offset, entries: [entry] }) as string;
+    const shard = this.#context.transport.shards.ofLease(leaseId);
+    const [result] = await this.#appends.send('', { items: [text], size: text.length, shard });
+    if (result.success) return result;
+    throw new LaneError({ code: result.code, message: result.error });
+  }
+
+  /**
+   * Appends an event to a message's log, without its lease. False if the log already has an event of this name.
+   *
+   * @throws LaneError `not_found`, or `conflict` if the message has ended.
+   * @example
+   * await client.queue('orders').partition('customer-7').push({}, { transactionId: 'order-1' });
+   * await client.jobs.sendEvent({ queue: 'orders', partition: 'customer-7', id: 'order-1' }, 'approved', true);
+   */
+  async sendEvent(message: MessageName, name: string, value: unknown): Promise<boolean> {
+    const path = logPath(message) + queryOf({ group: message.group });
+    const text = jsonOf({ name, value }) as string;
+    const [{ isStored }] = await this.#events.send(path, { items: [{ path, text }], size: text.length });
+    return isStored;
+  }
+
+  /**
+   * Returns about 1 MiB of a message's log.
+   *
+   * @example
+   * const { entries, next } = await client.jobs.readLog({ queue: 'orders', partition: 'customer-42', id: 'order-9137' });
+   */
+  readLog(message: MessageName, options: ReadLogOptions = {}): Promise<LogPage> {
+    const { from, logId, kind, waitMs = 0, waitIfUnknown, signal } = options;
+    const query = { group: message.group, from, logId, kind, waitMs, waitIfUnknown: waitIfUnknown || null };
+    const path = logPath(message) + queryOf(query);
+    const longPoll = { waitMillis: waitMs, shortened: waitInQuery(path, 'waitMs') };
+    const waiting = waitMs > 0 && { waiting: true, longPoll, timeoutMillis: waitMs + graceMillis };
+    return sendIfSupported(this.#context, feature, { method: 'GET', path, signal, ...waiting });
+  }
+
+  /**
+   * Returns the statuses of any number of messages, in order.
+   *
+   * @example
+   * const [{ outcome }] = await client.jobs.statuses([{ queue: 'orders', partition: 'customer-42', id: 'order-9137' }]);
+   */
+  async statuses(messages: readonly MessageName[]): Promise<DeliveryStatus[]> {
+    const all: DeliveryStatus[] = [];
+    for (let size: number = limits.readEntriesMax; all.length < messages.length; ) {
+      const entries = messages.slice(all.length, all.length + size);
+      const call = { method: 'POST', path: '/api/v1/messages/status', body: { entries }, hasKey: false } as const;
+      try {
+        all.push(...(await sendIfSupported<Statuses>(this.#context, 'many statuses in one request', call)).statuses);
+      } catch (error) {
+        if (!(error instanceof LaneError && error.status === 413 && entries.length > 1)) throw error;
+        size = entries.length >> 1;
+      }
+    }
+    return all;
+  }
+
+  /**
+   * Pushes messages that a worker will wait for, in one request. They are accepted beyond `maxSize`, which the waiting
+   * messages may have filled. After a failure, push them again with the same IDs.
+   *
+   * @example
+   * await client.jobs.pushAwaited('pages', [{ partition: 'page-1', transactionId: 'page-1', value: {} }]);
+   */
+  async pushAwaited(
+    queue: string,
+    entries: readonly (MessageOptions & { readonly value: unknown })[],
+  ): Promise<PushResult[]> {
+    const items = entries.map((entry) => ({
+      ...outgoingItem(queue, entry.partition ?? 'Default', entry.value, entry),
+      ignoresMaxSize: true,
+    }));
+    const results = await this.#context.producer.sendBatch(items, undefined);
+    if (results.every(({ status }) => status !== 'error')) return results;
+    throw new LaneError({ code: 'retry', message: 'some of the messages were not stored: see results', results });
+  }
+}
+checkMethods(JobCalls, signatures.JobCalls);
