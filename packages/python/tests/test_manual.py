@@ -74,3 +74,34 @@ def test_the_fastapi_example(lanemq, database, own):
         lanemq.relay(database)
         *_, last = events
     assert last == {"state": "completed", "final": True, "progress": {"percent": 100}, "summary": "One. Two."}
+
+
+def test_the_example_with_steps_repeats_no_finished_step(lanemq, own):
+    def start(*arguments):
+        return own(Process([sys.executable, "-m", *arguments], cwd=ROOT / "examples/python"))
+
+    def post(route, body):
+        request = urllib.request.Request(url + route, json.dumps(body).encode(), {"Content-Type": "application/json"})
+        with fetch(request) as response:
+            return json.load(response)
+
+    workers = [start("lanemq", "worker", "steps:tasks")]
+    url = start("uvicorn", "steps:web", "--port", "0").wait_for(r"running on (\S+) ")[1]
+    fetch = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
+    with fetch(url) as page:
+        assert b"EventSource" in page.read()
+    job = post("/jobs", {"text": "One two three. More.\nFour five six. More."})
+    with fetch(f"{url}/jobs/{job}/draft", timeout=60) as stream:
+        events = (json.loads(line.removeprefix(b"data:")) for line in stream if line.strip())
+        text = next(events)["text"]
+        workers[0].kill()
+        workers.append(start("lanemq", "worker", "steps:tasks"))
+        assert post(f"/jobs/{job}/review", {"approved": True}) is True
+        *updates, last = events
+    for update in updates:
+        text = ("" if update["reset"] else text) + update["text"]
+    assert (text, last) == ("One two three. Four five six. ", {"outcome": "Published"})
+    printed = "".join(worker.output() for worker in workers)
+    assert [printed.count(line) for line in ("splitting", "reading a page", "publishing with")] == [1, 2, 1]
+    # On a loaded machine, the draft may be stored before the kill.
+    assert printed.count("drafting") == 1 + any(update["reset"] for update in updates)
