@@ -26,6 +26,7 @@ import { scaling } from './cases/scaling.ts';
 import { distance, sdkComparison, sdkOnCluster, tasks } from './cases/sdk-comparison.ts';
 import { singlePushes } from './cases/single-pushes.ts';
 import { soak } from './cases/soak.ts';
+import { steps } from './cases/steps.ts';
 import { streams } from './cases/streams.ts';
 import { syncedBatches, syncedScatter } from './cases/synced-streams.ts';
 import { tieredHistory } from './cases/tiered-history.ts';
@@ -38,6 +39,7 @@ export const cases: readonly (BenchCase & { readonly name: string; readonly summ
   { ...tasks, name: 'tasks', summary: 'an empty TypeScript task beside a plain consumer and BullMQ' },
   { ...python, name: 'python', summary: 'the Python worker beside Celery, Dramatiq, Taskiq and Procrastinate' },
   { ...pythonEnqueue, name: 'python-enqueue', summary: 'one job at a time, beside Dramatiq, Celery and Taskiq' },
+  { ...steps, name: 'steps', summary: "jobs with steps, children and output, beside DBOS and BullMQ's flows" },
   { ...singlePushes, name: 'single-push', summary: 'one message per push, 64 connections' },
   { ...waitingPop, name: 'long-poll', summary: 'latency from a push to a waiting consumer, 100 per second' },
   { ...isolation, name: 'isolation', summary: 'latency beside failing, throttled, flooding and deleted partitions' },

@@ -4,33 +4,14 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Postgres } from '../../scripts/lib/postgres.ts';
 import { median } from '../fairness/target.ts';
 import { type BenchOptions, chosen } from '../options.ts';
 import { BenchBroker } from '../support/bench-broker.ts';
 import { processUsage } from '../support/process-usage.ts';
-import { RedisServer } from '../support/redis-server.ts';
+import { installPython, pythonVariables } from '../support/python-environment.ts';
+import { postgres, redis, type Server } from '../support/url-servers.ts';
 import type { BenchCase } from './case.ts';
-
-const root = fileURLToPath(new URL('../../../', import.meta.url));
-const programs = join(root, 'benchmarks/python');
-
-interface Server {
-  readonly url: string;
-  end(): Promise<void>;
-}
-
-async function redis({ folder }: BenchOptions): Promise<Server> {
-  const server = await RedisServer.start(mkdtempSync(join(folder, 'redis-')));
-  return { url: `redis://127.0.0.1:${server.port}`, end: () => server.end() };
-}
-
-async function postgres(): Promise<Server> {
-  const server = await Postgres.start();
-  return { url: server.url(), end: () => server.dispose() };
-}
 
 interface System {
   /** Defines the task, and enqueues the jobs when it is run. */
@@ -91,16 +72,7 @@ function residentMb(pid: number): number {
 
 function environment(url: string, jobs: number, taskMs: number, counter: string): NodeJS.ProcessEnv {
   const settings = { BENCH_URL: url, BENCH_JOBS: `${jobs}`, BENCH_TASK_MS: `${taskMs}`, BENCH_COUNTER: counter };
-  return { ...process.env, ...settings, PYTHONPATH: programs, PYTHONDONTWRITEBYTECODE: '1', C_FORCE_ROOT: '1' };
-}
-
-/** Creates a virtual environment with the SDK and the other task queues, and returns its interpreter. */
-function install(folder: string): string {
-  const interpreter = join(folder, 'venv/bin/python');
-  execFileSync('python3', ['-m', 'venv', join(folder, 'venv')]);
-  const packages = [join(root, 'packages/python'), '--requirement', join(programs, 'requirements.txt')];
-  execFileSync(interpreter, ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', ...packages]);
-  return interpreter;
+  return { ...process.env, ...settings, ...pythonVariables, C_FORCE_ROOT: '1' };
 }
 
 function versionOf(interpreter: string): string {
@@ -155,7 +127,7 @@ export const python: BenchCase = {
   id: 'python',
   async run(given) {
     const options = { ...given, folder: mkdtempSync(join(given.folder, 'python-')) };
-    const interpreter = install(options.folder);
+    const interpreter = installPython(options.folder);
     const table: Record<string, string | number>[] = [];
     for (const workload of chosen(Object.keys(workloads), options.only)) {
       for (const system of chosen(Object.keys(systems), options.only)) {
@@ -183,7 +155,7 @@ export const pythonEnqueue: BenchCase = {
   id: 'python-enqueue',
   async run(given) {
     const options = { ...given, folder: mkdtempSync(join(given.folder, 'python-')) };
-    const interpreter = install(options.folder);
+    const interpreter = installPython(options.folder);
     const jobs = options.messages ?? 3000;
     const runs = [];
     for (const producer of producers) {
