@@ -22,6 +22,7 @@ const entryPoints: readonly string[] = [
   'tests/fuzz/main.ts',
   'tests/conformance/queen-rust.ts',
   'examples/saas/main.ts',
+  'examples/steps/server.ts',
   'benchmarks/chart.ts',
   'benchmarks/main.ts',
   'tests/browser/foreign-page.ts',
