@@ -5,9 +5,11 @@ import subprocess
 
 import pytest
 from pydantic import BaseModel
-from servers import PROGRAMS, WorkerProgram
+from servers import PROGRAMS, Process, WorkerProgram, beside
 
-from lanemq import Failure, JobFailed
+from lanemq import Failure, Job, JobFailed, Worker
+from lanemq._log import log_route
+from lanemq.testing import broker_command
 
 
 def typescript(body: str, given: object = None):
@@ -115,3 +117,55 @@ def test_a_failure_handler_runs_once_among_both_languages(app, lanemq, own):
     assert worker.wait() == 0
     lanemq.drain(app)
     assert (handled, [event["id"] for event in worker.events("failure")]) == ([first.id], [second.id])
+
+
+def test_children_events_and_output_cross_between_the_languages(app, own):
+    here, there = app.queue("python"), app.queue("typescript")
+
+    @there.declare(name="child")
+    def child_there(n: int) -> dict[str, int]: ...
+
+    @there.declare(name="parent")
+    def parent_there() -> list: ...
+
+    @here.task
+    def child(n: int) -> dict[str, int]:
+        return {"n": n}
+
+    @here.task(backoff=0.01)
+    async def parent(job: Job) -> tuple[list[dict[str, int]], Patch]:
+        def draft() -> None:
+            job.write(f"draft {job.attempt}")
+            if job.attempt == 1:
+                raise ValueError("the first draft fails")
+
+        results = await job.gather("all", [child_there.prepare(n) for n in (1, 2)])
+        job.write("title")
+        await job.step("draft", draft)
+        return results, await job.wait_for("review", Patch, timeout="1h")
+
+    # Each reader sends the event once it has seen the second draft.
+    def follow_in_python(ref):
+        chunks = []
+        for update in ref.output():
+            chunks = ([] if update.reset else chunks) + update.chunks
+            if "draft 2" in update.chunks:
+                assert ref.send("review", Patch(name="é"))
+        return [chunks, ref.result(60)]
+
+    follow_in_typescript = """
+        app.queue('python');
+        const ref = app.job(given);
+        let chunks = [];
+        for await (const update of ref.output()) {
+          chunks = [...(update.reset ? [] : chunks), ...update.chunks];
+          if (update.chunks.includes('draft 2')) await ref.send('review', { name: 'é' });
+        }
+        return [chunks, await ref.result()];"""
+    own(Process([*broker_command(), "worker", "steps.mjs"], cwd=PROGRAMS))
+    refs = [parent_there.enqueue(), parent.enqueue()]
+    seen = beside([Worker(app)], lambda: [follow_in_python(refs[0]), typescript(follow_in_typescript, refs[1].id)])
+    assert seen == [[["title", "draft 2"], [[{"n": 1}, {"n": 2}], {"name": "é"}]]] * 2
+    for ref in refs:
+        events = app.client.request("GET", f"{log_route(*ref._address[:3])}?kind=event")["entries"]
+        assert sum(event["name"].startswith("lanemq:succeeded:") for event in events) == 2
