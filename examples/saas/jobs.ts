@@ -1,7 +1,7 @@
 /** The tasks of the service, and the provider that runs them. */
 import { Inject, Injectable } from '@nestjs/common';
 import { OutboxRelay } from 'lanemq/postgres';
-import { App, type JobRef, RetryLater, typed } from 'lanemq/tasks';
+import { App, type JobRef, typed } from 'lanemq/tasks';
 import { Worker } from 'lanemq/tasks/worker';
 import { Database } from './database.ts';
 
@@ -20,23 +20,17 @@ const notify = queue('notifications').task({ name: 'mail', input: typed<Summary>
   console.log(`mail to ${summary.account}: ${summary.imported} imported, ${summary.failed} failed`);
 });
 
-/** Enqueues a job for each row, then comes back until all are completed or dead-lettered. */
+/** Enqueues a job for each row, a tenth at a time, and waits until all are completed or dead-lettered. */
 export const importContacts = queue('imports').task(
   { name: 'import', input: typed<{ account: string; emails: string[] }>(), account },
   async ({ account, emails }, job) => {
-    const rowJob = (n: number) => addContact.prepare({ account, email: emails[n] }, { key: `${job.id}-${n}` });
-    const keys = app.client.kv.of(job.message);
-    const { value: saved } = await keys.get<Summary>('import', 'summary');
-    if (!saved) await app.enqueueMany(emails.map((_, n) => rowJob(n)));
-    const summary = saved ?? { account, imported: 0, failed: 0 };
-    for (let done = summary.imported + summary.failed; done < emails.length; done++) {
-      job.progress({ done, total: emails.length });
-      const { final, succeeded } = await (await rowJob(done)).ref.status();
-      if (!final) {
-        await keys.put('import', 'summary', summary, { ttl: '1d' });
-        throw new RetryLater(500);
-      }
-      summary[succeeded ? 'imported' : 'failed']++;
+    const summary = { account, imported: 0, failed: 0 };
+    const size = Math.ceil(emails.length / 10);
+    for (let done = 0; done < emails.length; done += size) {
+      await job.step(`progress ${done}`, () => job.progress({ done, total: emails.length }));
+      const rows = emails.slice(done, done + size).map((email) => addContact.prepare({ account, email }));
+      const outcomes = await job.gather(`rows ${done}`, rows, { returnOutcomes: true });
+      for (const { succeeded } of outcomes) summary[succeeded ? 'imported' : 'failed']++;
     }
     await notify.enqueue(summary, { key: job.id });
     return summary;
