@@ -38,7 +38,7 @@ const optionNames = {
   pop: ['signal'],
   consume: ['signal', 'onTrouble'],
   accounts: ['sort', 'limit', 'after', 'overridden'],
-  ack: ['group', 'error', 'delayMs', 'unhandled', 'result', 'resultTtl'],
+  ack: ['group', 'error', 'delayMs', 'unhandled', 'suspend', 'untilEvents', 'result', 'resultTtl'],
   keepResults: ['ttl', 'asText'],
   status: ['wait', 'waitIfUnknown', 'signal', 'onProgress'],
   commit: ['signal', 'onDuplicate'],

@@ -111,6 +111,7 @@ async function callHandler({ input, handler }: Runnable, job: RunningJob): Promi
   } catch (cause) {
     // A job whose output is incomplete must not be suspended, but another failure comes first.
     await job.end(false)?.catch((error: unknown) => (cause instanceof Suspended ? Promise.reject(error) : null));
+    if (cause instanceof Suspended) job.suspension = job.steps?.suspension ?? null;
     const reason = job.interruption?.reason;
     throw reason instanceof TimeoutError && cause !== reason ? new TimeoutError(reason.message, { cause }) : cause;
   }
@@ -162,7 +163,8 @@ export async function run(
     const value = await callHooks(hooks, 0, task, job, call);
     return value === undefined || value === null ? withoutResult : await outcomeOfValue(task, value);
   } catch (error) {
-    const suspension = error instanceof Suspended ? job.steps?.suspension : null;
+    // A hook may have wrapped the error.
+    const { suspension } = job;
     return suspension ? { type: 'suspended', ...suspension } : outcomeOfError(task, error);
   }
 }

@@ -5,7 +5,7 @@ import type { App } from '../app.ts';
 import { accountOf, addressOf, encodeId, type JobAddress } from '../job-format.ts';
 import type { Job } from '../task.ts';
 import { heldLanes, laneHash } from './steps/parents.ts';
-import { StepRunner } from './steps/step-runner.ts';
+import { StepRunner, type Suspension } from './steps/step-runner.ts';
 
 /** What a job needs from the holder of its lease. In a child process, it sends messages to the worker. */
 export interface JobHost {
@@ -26,6 +26,8 @@ export class RunningJob implements Job {
   onSuspend: ((reason: Error) => void) | null = null;
   /** Null until the job uses steps. */
   steps: StepRunner | null = null;
+  /** Set once the handler is suspended and its output is stored. */
+  suspension: Suspension | null = null;
   hasEnded = false;
   readonly #app: App;
   readonly #host: JobHost;

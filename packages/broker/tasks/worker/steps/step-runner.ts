@@ -7,7 +7,7 @@ import { storageKey } from '../../current-job.ts';
 import { DeadLetter, EventTimeout, Suspended } from '../../errors.ts';
 import { checkName } from '../../job-format.ts';
 import type { Child, GatherOptions } from '../../steps.ts';
-import { checkOptions, type Duration, isValidator, millis, validate, validateStored } from '../../values.ts';
+import { checkOptions, type Duration, isValidator, millis, sleep, validate, validateStored } from '../../values.ts';
 import type { RunningJob } from '../running-job.ts';
 import { Gather } from './gather.ts';
 import { JobLog } from './job-log.ts';
@@ -38,7 +38,16 @@ export const current: AsyncLocalStorage<Place> = Reflect.get(globalThis, storage
 Reflect.set(globalThis, storageKey, current);
 
 /** What a call returns in place of its value when it has to wait. */
-const blocked = Symbol('blocked');
+class Blocked {
+  /** Resolves only if the wait ends in this run. */
+  readonly resumed: Promise<void>;
+
+  constructor(resumed: Promise<void>) {
+    this.resumed = resumed;
+  }
+}
+
+const watchMs = 500;
 const never = (): Promise<never> => new Promise(() => {});
 
 /** A retry would find the same mistake. */
@@ -81,10 +90,12 @@ export class StepRunner {
   readonly #log: JobLog;
   /** Each name in use, with the steps around its call. */
   readonly #names = new Map<string, readonly string[]>();
-  readonly #waits: Wait[] = [];
+  /** Each with the function that resumes its call. */
+  readonly #waits = new Map<Wait, () => void>();
   #output: OutputWriter | null = null;
   #calls = 0;
   #onIdle: (() => void) | null = null;
+  #isWatching = false;
   #isEnding = false;
   #hasEnded = false;
 
@@ -185,27 +196,42 @@ export class StepRunner {
     return this.#output;
   }
 
-  async #call(name: string, isWait: boolean, work: () => Promise<unknown>): Promise<unknown> {
+  #call(name: string, isWait: boolean, work: () => Promise<unknown>): Promise<unknown> {
+    const result = this.#run(name, isWait, work);
+    // A wait may be awaited long after its call, and a late call never. An unhandled rejection would end the worker.
+    if (isWait || this.#isEnding) result.catch(() => {});
+    return result;
+  }
+
+  async #run(name: string, isWait: boolean, work: () => Promise<unknown>): Promise<unknown> {
     const outer = this.#steps();
     // A step that is still running needs its inner steps to finish.
-    if (this.#hasEnded || (this.#isEnding && outer.length === 0)) return await never();
+    if (this.#hasEnded || (this.#isEnding && outer.length === 0)) {
+      if (this.suspension !== null && current.getStore()?.job === this.#job) return await never();
+      // The caller may hold a lock that other jobs need, so the call has to settle.
+      throw new DeadLetter(`${name} cannot start after the handler has ended`);
+    }
     checked(() => checkName(name));
     if (isWait && outer.length > 0) throw new DeadLetter(`${name} cannot wait inside the step ${outer[0]}`);
+    if (isWait && this.#job.onSuspend === null) throw new DeadLetter(`${name} cannot wait in a hook`);
     if (this.#names.has(name)) throw new DeadLetter(`the name ${name} is used twice in one run: add an index to it`);
-    this.#job.throwIfInterrupted();
     this.#names.set(name, outer);
-    this.#calls += 1;
-    try {
-      await this.#log.load();
-      const value = await work();
-      if (value !== blocked) return value;
-    } finally {
-      this.#calls -= 1;
-      if (this.#calls === 0) this.#onIdle?.();
-      // The code after this call gets its turn first, and may start another.
-      if (this.#calls === 0 && this.#waits.length > 0) setImmediate(() => this.#suspendIfIdle());
+    for (;;) {
+      this.#job.throwIfInterrupted();
+      this.#calls += 1;
+      let value: unknown;
+      try {
+        await this.#log.load();
+        value = await work();
+        if (!(value instanceof Blocked)) return value;
+      } finally {
+        this.#calls -= 1;
+        if (this.#calls === 0) this.#onIdle?.();
+        // The code after this call gets its turn first, and may start another.
+        if (this.#waits.size > 0) setImmediate(() => this.#suspendIfIdle());
+      }
+      await value.resumed;
     }
-    return await never();
   }
 
   async #runStep(steps: readonly string[], work: () => unknown, schema: StandardSchema | undefined): Promise<void> {
@@ -231,14 +257,31 @@ export class StepRunner {
     return this.#log.nowMs >= endMs || this.#log.get(`skipped:${name}`) !== undefined;
   }
 
-  #block(wait: Wait): typeof blocked {
-    this.#waits.push(wait);
-    return blocked;
+  #block(wait: Wait): Blocked {
+    return new Blocked(new Promise((resume) => this.#waits.set(wait, resume)));
+  }
+
+  /** Resumes the waits that end while steps are running, since such a step may need one of them to finish. */
+  async #watchWaits(): Promise<void> {
+    this.#isWatching = true;
+    while (this.#calls > 0 && this.#waits.size > 0) {
+      await sleep(watchMs);
+      if (this.#calls > 0) await this.#log.refresh().catch(() => {});
+      if (this.#calls === 0) break;
+      for (const [wait, resume] of this.#waits) {
+        const isOver = this.#log.nowMs >= wait.endMs || this.#log.events >= (wait.untilEvents ?? Infinity);
+        if (!isOver && this.#job.interruption === null) continue;
+        this.#waits.delete(wait);
+        resume();
+      }
+    }
+    this.#isWatching = false;
   }
 
   #suspendIfIdle(): void {
-    if (this.#calls > 0 || this.#isEnding) return;
-    const waits = this.#waits;
+    if (this.#calls > 0 && !this.#isWatching) void this.#watchWaits();
+    if (this.#calls > 0 || this.#isEnding || this.#waits.size === 0) return;
+    const waits = [...this.#waits.keys()];
     const endMs = waits.reduce((first, wait) => Math.min(first, wait.endMs), Number.POSITIVE_INFINITY);
     const delayMs = Math.min(limits.dueDelayMsMax, Math.max(0, Math.ceil(endMs - this.#log.nowMs)));
     const [untilEvents] = waits.flatMap((wait) => wait.untilEvents ?? []).sort((a, b) => a - b);

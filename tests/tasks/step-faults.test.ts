@@ -1,0 +1,191 @@
+/** Steps beside the rest of an application: hooks, limiters, processes and deploys. */
+import assert from 'node:assert/strict';
+import { after, before, type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { App, EventTimeout, type Job, TimeoutError } from 'lanemq/tasks';
+import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
+import { Worker } from 'lanemq/tasks/worker';
+import * as v from 'valibot';
+import { isolated, app as isolatedApp } from './step-tasks.ts';
+
+let broker: TestBroker;
+const warnings: string[] = [];
+const logger = { ...console, info() {}, debug() {}, error() {}, warn: (text: string) => warnings.push(text) };
+const app = new App({ logger });
+
+before(async () => {
+  broker = await startTestBroker(app);
+});
+after(() => broker.stop());
+
+async function fresh(options = {}) {
+  app.queues.clear();
+  app.hooks.length = 0;
+  await broker.reset();
+  return app.queue('docs', options);
+}
+
+async function start(t: TestContext, served = app): Promise<void> {
+  const worker = new Worker(served, { grace: 0 });
+  t.after(() => worker.stop());
+  await worker.start();
+}
+
+const range = (length: number) => Array.from({ length }, (_, n) => n);
+const drain = (options = {}) => broker.drain({ timeout: '10s', ...options });
+
+test('a failed run does not keep the lock under which its later steps start', async () => {
+  const docs = await fresh();
+  let last: Promise<unknown> = Promise.resolve();
+  const locked = (work: () => Promise<unknown>) => {
+    const result = last.then(() => sleep(1)).then(work);
+    last = result.catch(() => {});
+    return result;
+  };
+  const task = docs.task({ name: 'job' }, (_, job) => {
+    const page = (n: number) => (job.attempt === 1 ? Promise.reject(new Error('down')) : n);
+    return Promise.all(range(3).map((n) => locked(() => job.step(`page-${n}`, () => page(n)))));
+  });
+  const ref = await task.enqueue();
+  assert.equal((await drain()).retried, 1);
+  assert.deepEqual(await ref.result(), [0, 1, 2]);
+});
+
+test('a wait ends, or is interrupted, while a step that needs it is running', async () => {
+  const docs = await fresh();
+  const child = docs.task({ name: 'child' }, () => 'child');
+  const task = docs.task({ name: 'job' }, (_, job) => {
+    const waits = [
+      job.sleep('nap', 100).then(() => null),
+      job.waitFor('go', { timeout: '1d' }),
+      job.gather('all', [child.prepare()]),
+    ];
+    return job.step('use', () =>
+      app
+        .job(job.id)
+        .send('go', 'event')
+        .then(() => Promise.all(waits)),
+    );
+  });
+  const limited = docs.task({ name: 'limited', timeout: 300, retries: 0 }, (_, job) => {
+    const review = job.waitFor('review', { timeout: '1d' });
+    return job.step('use', () => review);
+  });
+  const refs = [await task.enqueue(), await limited.enqueue()];
+  await drain({ concurrency: 3 });
+  assert.deepEqual(await refs[0].result(), [null, 'event', ['child']]);
+  await assert.rejects(refs[1].result(), new RegExp(TimeoutError.name));
+});
+
+test('a wait that fails before it is awaited is no unhandled rejection', async () => {
+  const docs = await fresh();
+  const task = docs.task({ name: 'job' }, async (_, job) => {
+    const review = job.waitFor('review', { timeout: 0 });
+    await job.step('slow', () => sleep(150));
+    return review.catch((error) => error instanceof EventTimeout);
+  });
+  const ref = await task.enqueue();
+  await drain();
+  assert.equal(await ref.result(), true);
+});
+
+test('a hook that waits, or starts a step after the handler, fails its job', async () => {
+  const docs = await fresh();
+  const hooks = {
+    before: (job: Job, next) => job.sleep('nap', '1d').then(next),
+    after: (job: Job, next) => next().then(() => job.step('audit', () => {})),
+    suspended: (job: Job, next) => next().finally(() => job.step('audit', () => {})),
+  };
+  app.hook((job, next) => hooks[job.task](job, next));
+  for (const name of Object.keys(hooks))
+    await docs.task({ name }, (_, job) => name === 'suspended' && job.sleep('nap', '1d')).enqueue();
+  const { errors } = await drain({ skipSleeps: true });
+  assert.deepEqual(errors.map((error) => error.split('\n')[0]).sort(), [
+    'DeadLetter: audit cannot start after the handler has ended',
+    'DeadLetter: audit cannot start after the handler has ended',
+    'DeadLetter: nap cannot wait in a hook',
+  ]);
+});
+
+test('a hook that wraps errors does not turn a suspension into a failure, and nothing is logged', async () => {
+  const docs = await fresh();
+  app.hook((job, next) => next().catch((error) => Promise.reject(new Error(`${job.task}: ${error.message}`))));
+  await docs
+    .task({ name: 'job', retries: 0 }, (_, job) => job.waitFor('go', { timeout: '1d' }).catch(() => {}))
+    .enqueue();
+  warnings.length = 0;
+  assert.deepEqual(await drain({ skipTimeouts: true }), { completed: 1, retried: 0, dead: 0, errors: [] });
+  assert.deepEqual(warnings, []);
+});
+
+test('a deploy may add, remove and reorder calls, and a stored value that no longer fits is named', async () => {
+  const ran = [];
+  const step = (job: Job, name: string, options?) => job.step(name, () => ran.push(name) && name, options);
+  const old = (await fresh()).task({ name: 'job' }, async (_, job) => {
+    for (const name of ['a', 'b', 'removed']) await step(job, name);
+    await job.waitFor('go', { timeout: '1d' });
+  });
+  const refs = [await old.enqueue({ isTyped: false }), await old.enqueue({ isTyped: true })];
+  await drain();
+  app.queues.clear();
+  app.queue('docs').task({ name: 'job' }, async ({ isTyped }, job) => {
+    await job.waitFor('go', { timeout: '1d' });
+    return [
+      await step(job, 'b', isTyped ? { schema: v.number() } : {}),
+      await step(job, 'added'),
+      await step(job, 'a'),
+    ];
+  });
+  ran.length = 0;
+  for (const ref of refs) await ref.send('go');
+  await drain();
+  assert.deepEqual([await refs[0].result(), ran], [['b', 'added', 'a'], ['added']]);
+  await assert.rejects(refs[1].result(), /step b has another type/);
+});
+
+test('a parent that fails halfway through enqueueing adds only the missing children, and is woken a few times', async (t) => {
+  const docs = await fresh();
+  let [parentRuns, childRuns] = [0, 0];
+  const child = app.queue('pages').task({ name: 'child' }, ({ n }) => ++childRuns && n);
+  const parent = docs.task({ name: 'parent', backoff: 1 }, async (_, job) => {
+    parentRuns += 1;
+    const children = range(1100).map((n) => child.prepare({ n }));
+    return (await job.gather('all', children)).every((result, n) => result === n);
+  });
+  const pushes = t.mock.method(app.client.jobs, 'pushAwaited');
+  pushes.mock.mockImplementationOnce(() => Promise.reject(new Error('the worker has died')), 1);
+  const ref = await parent.enqueue();
+  const startMs = performance.now();
+  await start(t);
+  assert.equal(await ref.result({ timeout: '60s' }), true);
+  assert.deepEqual([pushes.mock.calls.map((call) => call.arguments[1].length), childRuns], [[1000, 100, 100], 1100]);
+  // Apart from the last child, only the periodic check wakes it.
+  assert.ok(parentRuns <= 4 + (performance.now() - startMs) / 2000, `${parentRuns} runs`);
+});
+
+test('a task in a process resumes after a crash, and can wait, gather and write', async (t) => {
+  const own = await startTestBroker(isolatedApp);
+  t.after(() => own.stop());
+  const ref = await isolated.enqueue();
+  await ref.send('go', 'event');
+  const drained = await own.drain({ module: new URL('./step-tasks.js', import.meta.url), skipSleeps: true });
+  assert.deepEqual([drained.retried, await ref.result({ timeout: 0 })], [1, [[4], 'event']]);
+  for await (const update of ref.output()) assert.deepEqual(update, { reset: false, chunks: ['once'] });
+});
+
+test('values, events and output are the same after a wait', async () => {
+  const docs = await fresh();
+  const value = JSON.parse('{"z":"\\ud83d","2":"\\u0000","__proto__":{"a":1e21},"b":[0.1,null]}');
+  const seen = [];
+  const task = docs.task({ name: 'job' }, async (_, job) => {
+    seen.push(await job.step('a', () => value));
+    for (const half of '😀'.split('')) job.write(half);
+    seen.push(await job.waitFor('go', { timeout: '1d' }));
+  });
+  const ref = await task.enqueue();
+  await drain();
+  await ref.send('go', value);
+  await drain();
+  assert.equal(JSON.stringify(seen), JSON.stringify([value, value, value]));
+  for await (const { chunks } of ref.output()) assert.equal(chunks.join(''), '😀');
+});

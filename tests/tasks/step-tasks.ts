@@ -1,0 +1,16 @@
+/** The app of step-faults.test.ts, which a child process can import. */
+import { App } from 'lanemq/tasks';
+
+export const app = new App({ logger: null });
+const queue = app.queue('isolated');
+const double = queue.task({ name: 'double', runIn: 'process' }, ({ n }, job) => job.step('double', () => n * 2));
+
+export const isolated = queue.task({ name: 'isolated', runIn: 'process' }, async (_, job) => {
+  const first = await job.step('pid', () => {
+    job.write('once');
+    return process.pid;
+  });
+  if (first === process.pid) process.exit(1);
+  await job.sleep('nap', '1d');
+  return [await job.gather('all', [double.prepare({ n: 2 })]), await job.waitFor('go', { timeout: '1d' })];
+});
