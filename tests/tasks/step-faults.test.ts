@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import * as api from '@opentelemetry/api';
+import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import { App, EventTimeout, type Job, TimeoutError } from 'lanemq/tasks';
 import { startTestBroker, type TestBroker } from 'lanemq/tasks/testing';
 import { Worker } from 'lanemq/tasks/worker';
 import * as v from 'valibot';
+import { eventually } from '../e2e/clock.ts';
 import { isolated, app as isolatedApp } from './step-tasks.ts';
 
 let broker: TestBroker;
@@ -188,4 +191,49 @@ test('values, events and output are the same after a wait', async () => {
   await drain();
   assert.equal(JSON.stringify(seen), JSON.stringify([value, value, value]));
   for await (const { chunks } of ref.output()) assert.equal(chunks.join(''), '😀');
+});
+
+test('a parent learns of children that expired, lost their lease too often or were forgotten', async () => {
+  const docs = await fresh();
+  const settings = {
+    expiring: { ttl: 1 },
+    crashing: { leaseTime: 1, maxDeliveries: 1 },
+    forgetting: { forgetAfterSeconds: 1 },
+  };
+  for (const [name, options] of Object.entries(settings)) await app.client.queue(name).configure(options);
+  const children = Object.keys(settings).map((name) => app.queue(name).declare({ name }));
+  const parent = docs.task({ name: 'parent' }, async (_, job) => {
+    const jobs = children.map((child) => child.prepare(undefined, { key: 'only' }));
+    return (await job.gather('all', jobs, { returnOutcomes: true })).map(({ outcome }) => outcome);
+  });
+  const ref = await parent.enqueue();
+  await drain();
+  await app.client.queue('crashing').pop();
+  await app.client.ack((await app.client.queue('forgetting').pop())[0]);
+  const forgotten = (await children[2].prepare(undefined, { key: 'only' })).ref;
+  await eventually(async () => (await forgotten.status()).state === 'unknown', 30_000, 'the child is forgotten');
+  // The broker applies a ttl and a delivery limit at a pop.
+  await sleep(1100);
+  for (const name of ['expiring', 'crashing']) await app.client.queue(name).wait(false).pop();
+  await drain();
+  assert.deepEqual(await ref.result({ timeout: '20s' }), ['expired', 'failed', 'unknown']);
+});
+
+test('each step that runs is a span within that of its run', async (t) => {
+  const exporter = new InMemorySpanExporter();
+  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+  const traced = new App({ url: broker.url, bearerToken: broker.token, logger: null, tracing: api });
+  const task = traced.queue('traced').task({ name: 'job', backoff: 1 }, async (_, job) => {
+    await job.step('a', () => {});
+    await job.step('b', () => job.attempt > 1 || Promise.reject(new Error('down')));
+  });
+  await start(t, traced);
+  t.after(() => traced.close());
+  await (await task.enqueue()).result({ timeout: '20s' });
+  const spans = exporter.getFinishedSpans().filter(({ name }) => name.startsWith('step '));
+  assert.deepEqual(
+    spans.map(({ name, status }) => `${name} ${status.code}`),
+    ['step a 0', 'step b 2', 'step b 0'],
+  );
+  assert.ok(spans.every(({ parentSpanContext }) => parentSpanContext !== undefined));
 });
